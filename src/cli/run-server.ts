@@ -70,8 +70,8 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   });
   openTracer(server, config, report);
   setAtStart(server, config.parameters);
-  if (config.worker !== 0) joinWorkers(server);
   cluster.start();
+  if (config.worker !== 0) await joinWorkers(server);
   lobby.open(server);
   const isReady = cluster.membership.whenReady().then(() => server.level.whenRaised());
   // It takes the loop a tenth of a second to load: clients of RESP come first.

@@ -8,6 +8,12 @@ import type { TurnReplies } from "./session/turn-replies.ts";
 /** Longest delay that timers take. */
 const PAUSE_MS_MAX = 2 ** 31 - 1;
 
+/** What is held, and for how long from now on. */
+export interface Pause {
+  readonly writesOnly: boolean;
+  readonly timeoutMs: number;
+}
+
 /** What a pause needs of its server. */
 export interface PauseHost {
   readonly clock: Clock;

@@ -22,6 +22,7 @@ import { CutSessions } from "./session/cut-sessions.ts";
 import { SessionList } from "./session/session-list.ts";
 import { CommandEntry, type SessionCommand } from "./command-entry.ts";
 import { LoginGuard } from "./commands/login-guard.ts";
+import { entryIds } from "./entry-ids.ts";
 import { LatencyMonitor } from "./latency/latency-monitor.ts";
 import { HotKeys } from "./hot-keys.ts";
 import { Monitors } from "./monitor/monitors.ts";
@@ -90,7 +91,7 @@ export class RespServer {
   readonly readAhead: ReadAhead = new ReadAhead();
   readonly repeated: RepeatedCommands = new RepeatedCommands();
   readonly sessions: SessionList = new SessionList();
-  readonly slowLog: SlowLog = new SlowLog();
+  readonly slowLog: SlowLog = new SlowLog(entryIds(this));
   readonly hotKeys: HotKeys = new HotKeys();
   readonly latency: LatencyMonitor = new LatencyMonitor();
   readonly logins: LoginGuard = new LoginGuard();

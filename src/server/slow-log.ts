@@ -1,5 +1,6 @@
 // The slow log: commands that took longer than a threshold, newest first, bounded.
 import type { Args } from "../resp/args.ts";
+import type { EntryIds } from "./entry-ids.ts";
 
 const ARGUMENTS_SHOWN_MAX = 32;
 const ARGUMENT_BYTES_SHOWN_MAX = 128;
@@ -21,11 +22,16 @@ export class SlowLog {
   thresholdUsec = 10_000;
   lengthMax = 128;
   #entries: SlowEntry[] = [];
-  #nextId = 0;
+  #total = 0;
+  readonly #idOf: EntryIds;
+
+  constructor(idOf: EntryIds) {
+    this.#idOf = idOf;
+  }
 
   /** Slow commands since start, those that are not kept any more among them. */
   get total(): number {
-    return this.#nextId;
+    return this.#total;
   }
 
   get entries(): readonly SlowEntry[] {
@@ -61,7 +67,7 @@ export class SlowLog {
     client: { readonly address: string; readonly name: string },
   ): void {
     this.#entries.unshift({
-      id: this.#nextId++,
+      id: this.#idOf(this.#total++),
       time: Math.floor(nowMs / 1000),
       usec: Math.round(usec),
       args: shownArguments(name, args, shownCount),

@@ -16,6 +16,7 @@ export type NodeLimit =
   | "wholeAnswerBytesMax"
   | "forwardAnswerMsMax"
   | "workerAnswerMsMax"
+  | "workerMonitorBytesMax"
   | "oldAddressMsMax"
   | "longWorkElements"
   | "longWorkBytes"
@@ -109,7 +110,13 @@ export const betweenNodes: Record<NodeLimit, Limit> = {
     value: 3_000,
     unit: "ms",
     protects: "clients that ask about all `--workers` while one of them hangs",
-    beyond: "INFO leaves that worker out; CLIENT LIST and CLIENT KILL name it in an error",
+    beyond: "INFO leaves that worker out, MONITOR begins; the other commands name it in an error",
+  },
+  workerMonitorBytesMax: {
+    value: 32 * MIB,
+    unit: "bytes",
+    protects: "memory of `--workers`, while lines of MONITOR wait to go from one to another",
+    beyond: "the monitors that would miss lines are closed",
   },
   oldAddressMsMax: {
     value: 2_000,

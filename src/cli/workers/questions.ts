@@ -1,25 +1,37 @@
 // How the questions of a worker get to the others and their answers back: through the process above
-// them, on the channels that it has to its children anyway.
+// them, on the channels that it has to its children anyway. The lines of MONITOR go the same way.
 import { limits } from "../../base/limits/limits.ts";
+import { argsOf } from "../../resp/argument-words.ts";
+import type { Pause } from "../../server/client-pause.ts";
+import { pauseOf } from "../../server/commands/client.ts";
 import type { RespServer } from "../../server/resp-server.ts";
 import { answerWorker } from "../../server/worker-answers.ts";
 import type { Answered, WorkerQuestion } from "../../server/workers.ts";
+import { MonitorRelay, UnsentLines } from "./monitor-relay.ts";
 
 /** What a worker sends. */
 export type FromWorker =
   | { readonly kind: "serves" }
   | { readonly kind: "asks"; readonly id: number; readonly question: WorkerQuestion }
-  | { readonly kind: "answers"; readonly id: number; readonly answer: unknown };
+  | { readonly kind: "answers"; readonly id: number; readonly answer: unknown }
+  | { readonly kind: "watches"; readonly isOn: boolean }
+  | { readonly kind: "shows"; readonly lines: Uint8Array }
+  | { readonly kind: "loses" };
 
 /** What a worker is sent. */
 export type ToWorker =
   | { readonly kind: "asked"; readonly id: number; readonly question: WorkerQuestion }
-  | { readonly kind: "answered"; readonly id: number; readonly answered: Answered };
+  | { readonly kind: "answered"; readonly id: number; readonly answered: Answered }
+  | { readonly kind: "joined"; readonly pause: Pause | null }
+  | { readonly kind: "watched"; readonly isOn: boolean }
+  | { readonly kind: "shown"; readonly lines: Uint8Array }
+  | { readonly kind: "lost" };
 
 /** One process of a worker. */
 export interface WorkerLink {
   readonly number: number;
-  send(message: ToWorker): void;
+  /** @param onSent Called when the message takes no more memory here. */
+  send(message: ToWorker, onSent?: () => void): void;
 }
 
 /** A question that not all have answered. */
@@ -29,55 +41,119 @@ interface Round {
   readonly end: () => void;
 }
 
-/** In a worker: lets its server ask the others, and answers them. */
-export function joinWorkers(server: RespServer): void {
+/**
+ * In a worker: lets its server ask the others, and answers them. Resolves when a pause and monitors
+ * from before its start hold here, too.
+ */
+export function joinWorkers(server: RespServer): Promise<void> {
+  const { monitors } = server;
   const open = new Map<number, (answered: Answered) => void>();
+  const unsent = new UnsentLines();
   let lastId = 0;
   // It fails when the process above has gone, and this one ends with it.
-  const send = (message: FromWorker): void => void process.send!(message, () => {});
+  const send = (message: FromWorker, onSent = (): void => {}): void =>
+    void process.send!(message, onSent);
   server.workers = {
     ask(question, onAnswered) {
       open.set(++lastId, onAnswered);
       send({ kind: "asks", id: lastId, question });
     },
+    watch: (isOn) => send({ kind: "watches", isOn }),
+    show(lines) {
+      if (!unsent.isFull) return send({ kind: "shows", lines }, unsent.add(lines));
+      monitors.setWatchedElsewhere(false);
+      send({ kind: "loses" });
+    },
   };
-  process.on("message", (message: ToWorker) => {
-    const { id } = message;
-    if (message.kind === "asked") {
-      send({ kind: "answers", id, answer: answerWorker(server, message.question) });
-      return;
-    }
-    open.get(id)!(message.answered);
-    open.delete(id);
+  return new Promise((resolve) => {
+    process.on("message", (message: ToWorker) => {
+      switch (message.kind) {
+        case "joined": {
+          const { pause } = message;
+          if (pause !== null) server.pause.begin(pause.writesOnly, pause.timeoutMs);
+          return resolve();
+        }
+        case "asked": {
+          const answer = answerWorker(server, message.question);
+          return send({ kind: "answers", id: message.id, answer });
+        }
+        case "answered":
+          open.get(message.id)!(message.answered);
+          return void open.delete(message.id);
+        case "watched":
+          return monitors.setWatchedElsewhere(message.isOn);
+        case "shown":
+          return monitors.showOfWorker(message.lines);
+        case "lost":
+          return monitors.closeThoseOfAllWorkers();
+      }
+    });
+    send({ kind: "serves" });
   });
-  send({ kind: "serves" });
 }
 
 /** In the process above the workers. */
 export class QuestionRelay {
   readonly #serving = new Set<WorkerLink>();
   readonly #rounds = new Map<number, Round>();
+  readonly #monitors = new MonitorRelay(this.#serving);
+  /** The last pause of all workers, for one that starts before its end. */
+  #pause = { writesOnly: true, endsAtMs: 0 };
   #lastId = 0;
 
   take(from: WorkerLink, message: FromWorker): void {
-    if (message.kind === "serves") this.#serving.add(from);
-    else if (message.kind === "asks") this.#begin(from, message.id, message.question);
-    else {
-      const round = this.#rounds.get(message.id);
-      round?.answers.push(message.answer);
-      if (round !== undefined) awaitNoMore(round, from);
+    switch (message.kind) {
+      case "serves":
+        this.#serving.add(from);
+        this.#monitors.tell(from);
+        return from.send({ kind: "joined", pause: this.#restOfPause() });
+      case "asks":
+        return this.#begin(from, message.id, message.question);
+      case "answers": {
+        const round = this.#rounds.get(message.id);
+        round?.answers.push(message.answer);
+        if (round !== undefined) awaitNoMore(round, from);
+        return;
+      }
+      case "watches":
+        return this.#monitors.watch(from, message.isOn);
+      case "shows":
+        return this.#monitors.show(from, message.lines);
+      case "loses":
+        return this.#monitors.lose(from);
     }
   }
 
   /** A process has ended, and its clients have gone with it. */
   leave(link: WorkerLink): void {
     this.#serving.delete(link);
+    this.#monitors.watch(link, false);
     for (const round of this.#rounds.values()) awaitNoMore(round, link);
+  }
+
+  #restOfPause(): Pause | null {
+    const { writesOnly, endsAtMs } = this.#pause;
+    const timeoutMs = Math.ceil(endsAtMs - performance.now());
+    return timeoutMs > 0 ? { writesOnly, timeoutMs } : null;
+  }
+
+  /** As at each worker, a second pause makes the first longer and stricter, never less. */
+  #notePause({ kind, words }: WorkerQuestion): void {
+    if (kind === "unpause" || this.#restOfPause() === null) {
+      this.#pause = { writesOnly: true, endsAtMs: 0 };
+    }
+    if (kind === "unpause") return;
+    const { writesOnly, timeoutMs } = pauseOf(argsOf(words));
+    this.#pause.writesOnly &&= writesOnly;
+    this.#pause.endsAtMs = Math.max(this.#pause.endsAtMs, performance.now() + timeoutMs);
   }
 
   #begin(asker: WorkerLink, askersId: number, question: WorkerQuestion): void {
     const id = ++this.#lastId;
-    const awaited = new Set([...this.#serving].filter((link) => link !== asker));
+    // If the asker did its part at once, a PAUSE and an UNPAUSE that cross would leave some paused.
+    const isOnPause = question.kind === "pause" || question.kind === "unpause";
+    if (isOnPause) this.#notePause(question);
+    const awaited = new Set([...this.#serving].filter((link) => isOnPause || link !== asker));
     const answers: unknown[] = [];
     const end = (): void => {
       clearTimeout(timer);

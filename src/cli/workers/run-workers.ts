@@ -91,7 +91,8 @@ class Workers {
     place.worker = worker;
     place.readyMs = 0;
     // It fails when the worker has just died, which its `exit` tells.
-    const send = (message: object): void => void worker.send(message, () => {});
+    const send = (message: object, onSent = (): void => {}): void =>
+      void worker.send(message, onSent);
     const link: WorkerLink = { number: place.number, send };
     worker.on("message", (message: FromWorker | "order") => {
       if (message === "order") send(place.order);

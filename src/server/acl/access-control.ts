@@ -6,6 +6,7 @@ import { argsOf } from "../../resp/argument-words.ts";
 import { clientLine } from "../commands/client-line.ts";
 import type { CommandEntry } from "../command-entry.ts";
 import type { Args } from "../../resp/args.ts";
+import { entryIds } from "../entry-ids.ts";
 import type { RespServer } from "../resp-server.ts";
 import { NOT_KNOWN_YET } from "../system-data.ts";
 import { isLoopback, MUST_HAVE_PASSWORD } from "../loopback.ts";
@@ -43,7 +44,7 @@ const LIFE_BYTES = 8;
 
 /** Who may do what. Users are replaced when their rules change, never changed. */
 export class AccessControl {
-  readonly log: AccessLog = new AccessLog();
+  readonly log: AccessLog;
   /** The program that this server runs in: it may do all, whatever users there are. */
   readonly owner: User;
   readonly #server: RespServer;
@@ -56,6 +57,7 @@ export class AccessControl {
 
   constructor(server: RespServer) {
     this.#server = server;
+    this.log = new AccessLog(entryIds(server));
     // No user can get this name.
     this.owner = this.#userOf("this process", ["on", ...ALL_RIGHTS]);
     this.#password = server.options.password;

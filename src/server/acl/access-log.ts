@@ -1,4 +1,5 @@
 // What was refused lately, for ACL LOG: on this node alone, in bounded memory.
+import type { EntryIds } from "../entry-ids.ts";
 
 /** The same refusal within this time is counted, not listed again. */
 const SAME_MS = 60_000;
@@ -41,7 +42,12 @@ export class AccessLog {
   #oldest: Link | null = null;
   #length = 0;
   #lengthMax = 128;
-  #nextId = 0;
+  #total = 0;
+  readonly #idOf: EntryIds;
+
+  constructor(idOf: EntryIds = (count) => count) {
+    this.#idOf = idOf;
+  }
 
   /** At most so many entries, the newest first. */
   newest(count: number): AccessLogEntry[] {
@@ -60,7 +66,7 @@ export class AccessLog {
     const last = this.#byKind.get(kind);
     const known = last !== undefined && nowMs - last.entry.updatedMs <= SAME_MS ? last : null;
     if (known !== null) this.#unlink(known);
-    const before = known?.entry ?? { id: this.#nextId++, createdMs: nowMs, count: 0 };
+    const before = known?.entry ?? { id: this.#idOf(this.#total++), createdMs: nowMs, count: 0 };
     const { id, createdMs, count } = before;
     const texts = { object, username, client: cut(denial.client) };
     const entry = { ...denial, ...texts, id, createdMs, updatedMs: nowMs, count: count + 1 };

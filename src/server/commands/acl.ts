@@ -13,8 +13,10 @@ import { DEFAULT_USER, shownRule, type User } from "../acl/user.ts";
 import { argsFrom } from "../../resp/argument-words.ts";
 import { reportAct } from "../audit.ts";
 import type { SessionCommand } from "../command-entry.ts";
+import type { RespServer } from "../resp-server.ts";
 import { actLater } from "../session/later-act.ts";
 import type { Session } from "../session/session.ts";
+import { withOtherWorkers } from "../workers.ts";
 import { container, echoed, type Row } from "./family.ts";
 
 const GENPASS_BITS = 256;
@@ -180,17 +182,32 @@ function log(session: Session, args: Args, reply: Reply): void {
     access.log.clear();
     const user = session.state.user.name;
     reportAct(session, { command: "acl|log", subject: "reset", user, outcome: "done" });
-    reply.ok();
+    withOtherWorkers(session, "refusalsReset", args, reply, (_answers, to) => to.ok());
     return;
   }
-  const count = args.count === 2 ? LOG_ENTRIES : integerArgument(args, 2);
+  const count = logCountOf(args);
   if (Number.isNaN(count)) {
     reply.error(NOT_AN_INTEGER);
     return;
   }
-  const entries = access.log.newest(count);
-  reply.array(entries.length);
-  for (const entry of entries) replyLogEntry(entry, session.server.nowMs(), reply);
+  const own = refusalsHere(session.server, args);
+  withOtherWorkers(session, "refusals", args, reply, (others, to) => {
+    const all = [own, ...others].flat();
+    // One log has its order, whatever the clock did.
+    if (others.length > 0) all.sort((left, right) => right.updatedMs - left.updatedMs);
+    const entries = all.slice(0, Math.min(count, access.log.lengthMax));
+    to.array(entries.length);
+    for (const entry of entries) replyLogEntry(entry, session.server.nowMs(), to);
+  });
+}
+
+function logCountOf(args: Args): number {
+  return args.count === 2 ? LOG_ENTRIES : integerArgument(args, 2);
+}
+
+/** This node's part of an ACL LOG with words that are right. */
+export function refusalsHere({ access }: RespServer, args: Args): AccessLogEntry[] {
+  return access.log.newest(logCountOf(args));
 }
 
 function replyLogEntry(entry: AccessLogEntry, nowMs: number, reply: Reply): void {

@@ -5,11 +5,12 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { refusalOfWorker } from "../client-ids.ts";
+import type { Pause } from "../client-pause.ts";
 import type { SessionCommand } from "../command-entry.ts";
 import type { RespServer } from "../resp-server.ts";
 import type { Session } from "../session/session.ts";
 import { trackingRows } from "../tracking/commands.ts";
-import { askEveryWorker, meansAllWorkers } from "../workers.ts";
+import { askEveryWorker, meansAllWorkers, seesOneServer } from "../workers.ts";
 import { type ClientFilter, killFilter, listedSessions } from "./client-filter.ts";
 import { clientLine } from "./client-line.ts";
 import { clientNameError, libraryNameError } from "./client-name.ts";
@@ -167,18 +168,44 @@ function noTouch(session: Session, args: Args, reply: Reply): void {
 }
 
 function pause(session: Session, args: Args, reply: Reply): void {
-  const timeoutMs = integerArgument(args, 2);
-  const writesOnly = args.count === 4 && args.is(3, "WRITE");
+  const { writesOnly, timeoutMs } = pauseOf(args);
   if (args.count > 4) reply.error(SYNTAX_ERROR);
   else if (args.count === 4 && !writesOnly && !args.is(3, "ALL")) {
     reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
   } else if (Number.isNaN(timeoutMs)) {
     reply.error("ERR timeout is not an integer or out of range");
   } else if (timeoutMs < 0) reply.error("ERR timeout is negative");
-  else {
-    session.server.pause.begin(writesOnly, timeoutMs);
+  else if (meansAllWorkers(session, reply)) {
+    askEveryWorker(session, "pause", args, (_answers, late) => late.ok());
+  } else {
+    pauseHere(session.server, args);
     reply.ok();
   }
+}
+
+/** What the words of a CLIENT PAUSE ask for. */
+export function pauseOf(args: Args): Pause {
+  const writesOnly = args.count === 4 && args.is(3, "WRITE");
+  return { writesOnly, timeoutMs: integerArgument(args, 2) };
+}
+
+/** CLIENT PAUSE with words that are right, at this node. */
+export function pauseHere(server: RespServer, args: Args): void {
+  const { writesOnly, timeoutMs } = pauseOf(args);
+  server.pause.begin(writesOnly, timeoutMs);
+}
+
+function unpause(session: Session, args: Args, reply: Reply): void {
+  const { server } = session;
+  if (meansAllWorkers(session, reply)) {
+    askEveryWorker(session, "unpause", args, (_answers, late) => late.ok());
+    return;
+  }
+  server.pause.end();
+  // A transaction cannot wait for the others, but must not leave them paused. One that hangs ends
+  // its pause when it goes on.
+  if (seesOneServer(session)) server.workers!.ask({ kind: "unpause", words: [] }, () => {});
+  reply.ok();
 }
 
 /** CLIENT and its subcommands. */
@@ -309,10 +336,7 @@ export const clientCommands: readonly SessionCommand[] = container(
       summary: "Ends a CLIENT PAUSE.",
       complexity: "O(N) in the held connections",
       since: "6.2.0",
-      run: (session, _args, reply) => {
-        session.server.pause.end();
-        reply.ok();
-      },
+      run: unpause,
     },
   ],
 );

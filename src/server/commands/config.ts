@@ -1,4 +1,5 @@
 // CONFIG GET, SET, RESETSTAT, REWRITE over the table of parameters.
+import { invariant } from "../../base/invariant.ts";
 import { globMatches } from "../../commands/glob.ts";
 import { wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
@@ -10,13 +11,15 @@ import {
   checkParameters,
   type Failure,
   findParameter,
+  isOfAllWorkers,
   parameters,
   setParameters,
   shownValue,
 } from "../config/parameters.ts";
+import type { RespServer } from "../resp-server.ts";
 import { actLater } from "../session/later-act.ts";
 import type { Session } from "../session/session.ts";
-import { askEveryWorker, meansAllWorkers } from "../workers.ts";
+import { type Answered, meansAllWorkers, silenceError, withOtherWorkers } from "../workers.ts";
 import { container, echoed, word } from "./family.ts";
 
 /** The reply comes when all nodes have agreed. */
@@ -79,7 +82,7 @@ function failed(name: string, why: string): string {
 function set(session: Session, args: Args, reply: Reply): void {
   const subject = parametersOf(args);
   const given = args.count % 2 === 0 ? assignments(args) : wrongArity("config|set");
-  const error = typeof given === "string" ? given : change(session, given, subject);
+  const error = typeof given === "string" ? given : change(session, given, subject, reply);
   if (error === LATER) return;
   const outcome = error === "" ? "done" : "refused";
   reportAct(session, { command: "config|set", subject, user: session.state.user.name, outcome });
@@ -88,11 +91,18 @@ function set(session: Session, args: Args, reply: Reply): void {
 }
 
 /** Returns an error reply, empty: none; or {@link LATER}. */
-function change(session: Session, given: readonly Assignment[], subject: string): string {
+function change(
+  session: Session,
+  given: readonly Assignment[],
+  subject: string,
+  reply: Reply,
+): string {
   const { server } = session;
   const isShared = ({ parameter }: Assignment): boolean => parameter.isShared === true;
   const shared = given.filter(isShared);
-  if (shared.length === 0) return errorOf(setParameters(server, given));
+  const isOfAll = meansAllWorkers(session, reply);
+  const passed = given.filter(({ parameter }) => isOfAll && isOfAllWorkers(parameter));
+  if (shared.length + passed.length === 0) return errorOf(setParameters(server, given));
   const refusal = errorOf(checkParameters(server, given));
   if (refusal !== "") return refusal;
   if (session.lastEntry?.name !== "config|set") {
@@ -102,16 +112,37 @@ function change(session: Session, given: readonly Assignment[], subject: string)
     );
   }
   actLater(session, subject, async () => {
-    await server.sharedSettings.change(shared);
+    if (shared.length > 0) await server.sharedSettings.change(shared);
     const failure = errorOf(
       setParameters(
         server,
         given.filter((each) => !isShared(each)),
       ),
     );
-    return (late) => (failure === "" ? late.ok() : late.error(failure));
+    const error = failure === "" && passed.length > 0 ? await passOn(server, passed) : failure;
+    return (late) => (error === "" ? late.ok() : late.error(error));
   });
   return LATER;
+}
+
+/** Has the other workers set parameters; resolves with an error reply, empty: none. */
+async function passOn({ workers }: RespServer, given: readonly Assignment[]): Promise<string> {
+  const texts = given.flatMap(({ parameter, text }) => [parameter.name, text]);
+  const words = texts.map((text) => Buffer.from(text));
+  const { silent } = await new Promise<Answered>((resolve) => {
+    workers!.ask({ kind: "configure", words }, resolve);
+  });
+  return silent.length === 0 ? "" : silenceError(silent);
+}
+
+/** This worker's part of a CONFIG SET at another one. */
+export function setForWorker(server: RespServer, args: Args): void {
+  const given = Array.from({ length: args.count / 2 }, (_, at) => ({
+    parameter: findParameter(args.text(2 * at))!,
+    text: args.text(2 * at + 1),
+  }));
+  const failure = setParameters(server, given);
+  invariant(failure === null, "the worker that asks has taken the same values");
 }
 
 function errorOf(failure: Failure | null): string {
@@ -146,8 +177,7 @@ export const configCommands: readonly SessionCommand[] = container(
       since: "2.0.0",
       run: (session, args, reply) => {
         session.server.resetStats();
-        if (!meansAllWorkers(session, reply)) reply.ok();
-        else askEveryWorker(session, "resetStats", args, (_answers, late) => late.ok());
+        withOtherWorkers(session, "resetStats", args, reply, (_answers, to) => to.ok());
       },
     },
     {

@@ -124,7 +124,7 @@ describe("the graph", () => {
   const graphOf = (samples: readonly (readonly [ago: number, ms: number])[]): string[] => {
     const monitor = new LatencyMonitor();
     for (const [ago, ms] of samples) monitor.record("command", ms, (at - ago) * 1000);
-    return latencyGraph(monitor.find("command")!, at * 1000).split("\n");
+    return latencyGraph(monitor.events()[0]!, at * 1000).split("\n");
   };
 
   test("one sample fills its column", () => {

@@ -3,50 +3,75 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandEntry, SessionCommand } from "../command-entry.ts";
 import { latencyGraph } from "../latency/latency-graph.ts";
-import { LATENCY_EVENTS, type LatencyEvent } from "../latency/latency-monitor.ts";
+import { joinEvents, LATENCY_EVENTS, type LatencyEvent } from "../latency/latency-monitor.ts";
 import type { RespServer } from "../resp-server.ts";
 import type { Session } from "../session/session.ts";
+import { withOtherWorkers } from "../workers.ts";
 import { container, echoed, type Row, word } from "./family.ts";
 
-function latest(session: Session, _args: Args, reply: Reply): void {
-  const events = session.server.latency.events();
-  reply.array(events.length);
-  for (const { name, samples, msMax } of events) {
-    const last = samples.at(-1)!;
-    reply.array(4);
-    reply.bulkText(name);
-    reply.integer(last.time);
-    reply.integer(last.ms);
-    reply.integer(msMax);
-  }
+/** Writes a reply from the events of this node, or of all workers where they are meant. */
+function withEvents(
+  session: Session,
+  args: Args,
+  reply: Reply,
+  write: (events: readonly LatencyEvent[], reply: Reply) => void,
+): void {
+  withOtherWorkers(session, "latency", args, reply, (others, to) => {
+    const own = session.server.latency.events();
+    write(others.length === 0 ? own : joinEvents([own, ...others].flat()), to);
+  });
+}
+
+function latest(session: Session, args: Args, reply: Reply): void {
+  withEvents(session, args, reply, (events, to) => {
+    to.array(events.length);
+    for (const { name, samples, msMax } of events) {
+      const last = samples.at(-1)!;
+      to.array(4);
+      to.bulkText(name);
+      to.integer(last.time);
+      to.integer(last.ms);
+      to.integer(msMax);
+    }
+  });
 }
 
 function history(session: Session, args: Args, reply: Reply): void {
-  const samples = session.server.latency.find(word(args, 2))?.samples ?? [];
-  reply.array(samples.length);
-  for (const { time, ms } of samples) {
-    reply.array(2);
-    reply.integer(time);
-    reply.integer(ms);
-  }
+  const wanted = word(args, 2);
+  withEvents(session, args, reply, (events, to) => {
+    const samples = events.find(({ name }) => name === wanted)?.samples ?? [];
+    to.array(samples.length);
+    for (const { time, ms } of samples) {
+      to.array(2);
+      to.integer(time);
+      to.integer(ms);
+    }
+  });
 }
 
 function reset(session: Session, args: Args, reply: Reply): void {
-  const { latency } = session.server;
+  const own = forgetEventsHere(session.server, args);
+  withOtherWorkers(session, "latencyReset", args, reply, (others, to) => {
+    to.integer(new Set([own, ...others].flat()).size);
+  });
+}
+
+/** This node's part of a LATENCY RESET: the names of the events that it has forgotten. */
+export function forgetEventsHere({ latency }: RespServer, args: Args): string[] {
   const names = new Set<string>();
   for (let at = 2; at < args.count; at++) names.add(word(args, at));
   const wanted = args.count === 2 ? latency.events().map(({ name }) => name) : [...names];
-  reply.integer(wanted.filter((name) => latency.forget(name)).length);
+  return wanted.filter((name) => latency.forget(name));
 }
 
 function graph(session: Session, args: Args, reply: Reply): void {
-  const { server } = session;
-  const event = server.latency.find(word(args, 2));
-  if (event === undefined) {
-    reply.error(`ERR No samples available for event '${echoed(args, 2)}'`);
-  } else {
-    reply.verbatim("txt", latencyGraph(event, server.nowMs()));
-  }
+  const wanted = word(args, 2);
+  const missing = `ERR No samples available for event '${echoed(args, 2)}'`;
+  withEvents(session, args, reply, (events, to) => {
+    const event = events.find(({ name }) => name === wanted);
+    if (event === undefined) to.error(missing);
+    else to.verbatim("txt", latencyGraph(event, session.server.nowMs()));
+  });
 }
 
 function doctor(session: Session, _args: Args, reply: Reply): void {

@@ -276,6 +276,11 @@ const watchParameters: readonly Parameter[] = [
   }),
 ];
 
+/** Whether all workers take a change of it: those of the logs that they show as one. */
+export function isOfAllWorkers(parameter: Parameter): boolean {
+  return watchParameters.includes(parameter);
+}
+
 const notificationParameter = shared(
   tunable({
     name: "notify-keyspace-events",

@@ -36,6 +36,21 @@ export const LATENCY_EVENTS: ReadonlyMap<string, string> = new Map([
   ["log-write", "a write of the log took long to be on disk: the disk is slow or shared"],
 ]);
 
+/** Events of several workers as one server would have recorded them, by name. */
+export function joinEvents(events: readonly LatencyEvent[]): LatencyEvent[] {
+  const names = [...new Set(events.map(({ name }) => name))].toSorted();
+  return names.map((name) => {
+    const parts = events.filter((event) => event.name === name);
+    const longest = new Map<number, number>();
+    for (const { time, ms } of parts.flatMap(({ samples }) => samples)) {
+      longest.set(time, Math.max(ms, longest.get(time) ?? 0));
+    }
+    const all = [...longest].map(([time, ms]) => ({ time, ms }));
+    const samples = all.toSorted((left, right) => left.time - right.time).slice(-SAMPLES_MAX);
+    return { name, samples, msMax: Math.max(...parts.map(({ msMax }) => msMax)) };
+  });
+}
+
 /** The latency events of one server. */
 export class LatencyMonitor {
   /** Milliseconds from which something is an event; 0: nothing is. */
@@ -68,10 +83,6 @@ export class LatencyMonitor {
   /** Events that happened, each with at least one sample, by name. */
   events(): LatencyEvent[] {
     return [...this.#events.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
-  }
-
-  find(name: string): LatencyEvent | undefined {
-    return this.#events.get(name);
   }
 
   /** Forgets an event; false when there was none. */

@@ -1,4 +1,4 @@
-// MONITOR: clients that are shown what the clients of this node run.
+// MONITOR: clients that are shown what the clients of this node run, or those of all workers.
 import { Args } from "../../resp/args.ts";
 import { argsFrom } from "../../resp/argument-words.ts";
 import type { CommandEntry } from "../command-entry.ts";
@@ -16,6 +16,15 @@ export class Monitors {
   /** Whose command runs; null while nobody watches, so that a command costs one comparison. */
   running: Session | null = null;
   readonly sessions: Set<Session> = new Set();
+  /** Somebody watches, here or at another worker: asked for every command. */
+  isOn = false;
+  /** Those of the sessions that watch all workers. */
+  readonly #ofAll = new Set<Session>();
+  /** Those of them that wait for their OK, before which no line may come. */
+  readonly #coming = new Set<Session>();
+  #isWatchedElsewhere = false;
+  /** Lines of this turn for other workers: a message for each would cost more than its command. */
+  #outgoing: Buffer[] = [];
   readonly #server: RespServer;
   /** What the session had queued before its command. */
   #queued: OpenTransaction | null = null;
@@ -27,11 +36,44 @@ export class Monitors {
   add(session: Session): void {
     session.state.isMonitor = true;
     this.sessions.add(session);
+    this.isOn = true;
+  }
+
+  /** Adds one that watches the other workers, too; its lines begin with the returned function. */
+  addForAllWorkers(session: Session): () => void {
+    this.add(session);
+    if (this.#ofAll.size === 0) this.#server.workers!.watch(true);
+    this.#ofAll.add(session);
+    this.#coming.add(session);
+    return () => void this.#coming.delete(session);
   }
 
   remove(session: Session): void {
     session.state.isMonitor = false;
-    this.sessions.delete(session);
+    if (!this.sessions.delete(session)) return;
+    this.isOn = this.sessions.size > 0 || this.#isWatchedElsewhere;
+    this.#coming.delete(session);
+    if (this.#ofAll.delete(session) && this.#ofAll.size === 0) this.#server.workers!.watch(false);
+  }
+
+  /** Whether another worker has monitors that want the lines of this one. */
+  setWatchedElsewhere(isWatched: boolean): void {
+    this.#isWatchedElsewhere = isWatched;
+    this.isOn = this.sessions.size > 0 || isWatched;
+  }
+
+  /** Lines of another worker have come, with their secrets hidden there. */
+  showOfWorker(lines: Uint8Array): void {
+    this.#push(this.#ofAll, Buffer.from(lines.buffer, lines.byteOffset, lines.length));
+    this.#server.replies.wantFlush();
+  }
+
+  /** Lines of other workers were lost: who watches them is closed, and so knows of the gap. */
+  closeThoseOfAllWorkers(): void {
+    for (const session of [...this.#ofAll]) {
+      this.#server.reportClosed(session, "output of MONITOR piles up between workers");
+      session.destroy();
+    }
   }
 
   /** A client's rights have changed: who may not watch any more is cut off. */
@@ -76,8 +118,24 @@ export class Monitors {
     const { state, connection } = session;
     const from = `${state.database} ${connection.remote}`;
     const line = monitorLine(this.#server.nowMs(), from, args, shownCount);
-    for (const monitor of this.sessions) this.#server.replies.push(monitor, line);
+    this.#push(this.sessions, line);
+    if (this.#isWatchedElsewhere && this.#outgoing.push(line) === 1) {
+      this.#server.scheduler.soon(() => this.#passOn());
+    }
   }
+
+  #push(monitors: ReadonlySet<Session>, lines: Buffer): void {
+    for (const monitor of monitors) {
+      if (!this.#coming.has(monitor)) this.#server.replies.push(monitor, lines);
+    }
+  }
+
+  #passOn(): void {
+    const lines = Buffer.concat(this.#outgoing);
+    this.#outgoing = [];
+    this.#server.workers!.show(lines);
+  }
+
   /** How many arguments, the name counted, are surely no secrets. */
   #shownCount(entry: CommandEntry, args: Args): number {
     if (entry.hidesArguments) return entry.name.includes("|") ? 2 : 1;

@@ -53,7 +53,7 @@ export function admit(session: Session, args: Args): CommandEntry | null | undef
       return null;
     }
   }
-  if (server.monitors.sessions.size > 0) server.monitors.expect(session);
+  if (server.monitors.isOn) server.monitors.expect(session);
   return entry;
 }
 

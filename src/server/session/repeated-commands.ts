@@ -140,6 +140,6 @@ function areAdmitted({ server, state }: Session): boolean {
     !server.hasColdValues &&
     !server.pause.holdsWrites &&
     server.tracer === null &&
-    server.monitors.sessions.size === 0
+    !server.monitors.isOn
   );
 }
