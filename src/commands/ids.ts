@@ -280,4 +280,6 @@ export const CommandId = {
   countKeys: 228,
   /** Sessions whose replies nobody asks for again, see `end-sessions.ts`. */
   endSessions: 229,
+  /** The last step of a shard, see `end-shard.ts`. */
+  endShard: 230,
 } as const;

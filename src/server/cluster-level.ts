@@ -30,6 +30,9 @@ export const PLACED_COPIES = 6;
 /** From this level on, nodes send each other what has any length: docs/internals/levels.md. */
 export const ANY_LENGTH = 7;
 
+/** From this level on, logs alone say what became of shards and of operations over several. */
+export const ONE_TRUTH = 8;
+
 /** What commands mean in the entries of a level; limits of work have a setting of their own. */
 export function semanticsAt(level: number): number {
   if (level >= ANY_LENGTH) return Semantics.payloadsOfToday;

@@ -17,7 +17,7 @@ import {
   withSlotsAt,
 } from "../cluster/sharding/shard-plan.ts";
 import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
-import { ANY_LENGTH, MOVING_SLOTS, PLACED_COPIES } from "./cluster-level.ts";
+import { ANY_LENGTH, ONE_TRUTH, MOVING_SLOTS, PLACED_COPIES } from "./cluster-level.ts";
 import type {
   BalanceAdvice,
   BalanceMode,
@@ -47,6 +47,7 @@ export class ClusterSharding implements ShardingView {
     this.#level = level;
     const { sharding, sessionEnds } = this.#cluster.node;
     sharding.mayPlace = level >= PLACED_COPIES;
+    sharding.mayEnd = level >= ONE_TRUTH;
     sessionEnds.mayTell = level >= ANY_LENGTH;
   }
 

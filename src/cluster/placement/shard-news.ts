@@ -1,7 +1,7 @@
 // What the leader of a shard tells nodes that have no vote in it: who leads, where its slots are,
 // who has copies. They cannot see that for themselves.
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { keptLoans } from "../../commands/log/loan-book.ts";
+import { isEmptyShard } from "../../commands/log/end-shard.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { FIRST_SHARD, Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
@@ -104,7 +104,6 @@ export function newsOf({ id, replica, memory }: Shard): ShardNews {
     keys += size;
     if (size > 0) databases.push(database, size, keyspace.sizeWithExpiry(database));
   }
-  const isEmpty = ownership.count === 0 && !ownership.hasLocks && keptLoans(keyspace).length === 0;
   return {
     kind: "shardNews",
     shard: id,
@@ -117,7 +116,7 @@ export function newsOf({ id, replica, memory }: Shard): ShardNews {
     voters: [...new Set([...raft.conf.voters, ...raft.conf.votersOutgoing])],
     learners: [...membersOf(raft.conf)].filter((node) => !raft.conf.voters.includes(node)),
     takers: [...ownership.locks].map(({ to }) => to),
-    isEmpty,
+    isEmpty: isEmptyShard(keyspace),
     keys,
     bytes: memory.dataBytes,
     databases,

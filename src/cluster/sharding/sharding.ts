@@ -2,7 +2,7 @@
 // where the plan wants them, and the first shard's leader lets go of shards that are empty.
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { keptLoans } from "../../commands/log/loan-book.ts";
+import { isEmptyShard } from "../../commands/log/end-shard.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -27,6 +27,7 @@ import {
   plannedOwners,
   type ShardPlan,
 } from "./shard-plan.ts";
+import { endShard } from "./shard-ends.ts";
 import { SlotGiver } from "./slot-giver.ts";
 
 /** The node around it. */
@@ -56,6 +57,8 @@ export class Sharding {
   movesFromMs: number = Infinity;
   /** Shards need not be at all members: these know that. */
   mayPlace = false;
+  /** False while slots move and some members do not know how a shard ends. */
+  mayEnd = true;
   /** A member that is silent for so long is lost; its copies are made elsewhere. */
   downAfterMs: number = Infinity;
   readonly #home: ShardingHome;
@@ -73,8 +76,8 @@ export class Sharding {
   #hopelessSinceMs = 0;
   /** Since when this node leads the first shard. */
   #servesSinceMs = 0;
-  /** Since when shards that shall go are empty, by number. */
-  readonly #emptySinceMs = new Map<number, number>();
+  /** No shard is asked to end before. */
+  #endsFromMs = 0;
 
   constructor(home: ShardingHome) {
     this.#home = home;
@@ -123,7 +126,7 @@ export class Sharding {
     }
     if (!system.replica.serving) this.#servesSinceMs = environment.clock.monotonicMs();
     if (!system.replica.serving || this.#isChanging) return;
-    this.#removeEmpty();
+    this.#endEmpty();
     this.#replaceStillborn();
     this.#noteLost();
     this.#followMembers();
@@ -274,25 +277,32 @@ export class Sharding {
     this.#behind = this.#behind.filter(({ index }) => index > appliedIndex);
   }
 
-  /** A shard that shall go, and has nothing any more, leaves the plan: then all nodes drop it. */
-  #removeEmpty(): void {
-    const { shards, shardSet, farShards, environment } = this.#home;
+  /** Shards that shall go, and seem to have nothing any more, are asked to end. */
+  #endEmpty(): void {
+    const { shardSet, transactions, environment } = this.#home;
     const nowMs = environment.clock.monotonicMs();
-    const empty = shardSet.plan.shards.filter(({ id, leaves }) => {
-      if (leaves !== true || !isEmpty(id, shards, farShards.byId, nowMs)) {
-        this.#emptySinceMs.delete(id);
-        return false;
-      }
-      const sinceMs = this.#emptySinceMs.get(id) ?? nowMs;
-      this.#emptySinceMs.set(id, sinceMs);
-      return nowMs - sinceMs > EMPTY_MS;
-    });
+    if (!this.mayMove || !this.mayEnd || nowMs < this.#endsFromMs) return;
+    const { plan } = shardSet;
+    const empty = plan.shards.filter(({ id, leaves }) => leaves === true && this.#seemsEmpty(id));
     if (empty.length === 0) return;
-    failpoints.reached?.("shard.empty");
-    this.#change((plan) => ({
-      ...plan,
-      shards: plan.shards.filter(({ id }) => empty.every((shard) => shard.id !== id)),
-    }));
+    this.#endsFromMs = Infinity;
+    const endings = empty.map(async ({ id }) => {
+      const without = await endShard(transactions.logs, id, plan);
+      if (without !== null) await this.change(without);
+    });
+    Promise.all(endings)
+      .finally(() => {
+        this.#endsFromMs = environment.clock.monotonicMs() + END_AGAIN_MS;
+      })
+      .catch(environment.onFatal);
+  }
+
+  #seemsEmpty(id: number): boolean {
+    const { shards, farShards } = this.#home;
+    const far = farShards.byId.get(id);
+    if (far !== undefined) return far.news?.isEmpty === true;
+    const copy = shards.get(id)?.replica;
+    return copy !== undefined && copy.raft.leader !== 0 && isEmptyShard(copy.applier.keyspace);
   }
 }
 
@@ -300,30 +310,5 @@ export class Sharding {
 const BACK_MS = 5_000;
 /** So long nobody leads a shard before it is given up. */
 const HOPELESS_MS = 30_000;
-/** So long a shard is empty before it leaves: others may not know yet that they give it nothing. */
-const EMPTY_MS = 3_000;
-
-/** What was told longer ago may be wrong by now. */
-const NEWS_MS_MAX = 2_500;
-
-/** All of its slots are elsewhere, and no other shard may ask it for anything. */
-function isEmpty(
-  id: number,
-  here: ReadonlyMap<number, Shard>,
-  far: FarShards["byId"],
-  nowMs: number,
-): boolean {
-  for (const other of here.values()) {
-    for (const { to } of other.replica.applier.keyspace.ownership.locks)
-      if (to === id) return false;
-  }
-  for (const { news } of far.values()) {
-    if (news === null || nowMs - news.atMs > NEWS_MS_MAX || news.takers.includes(id)) return false;
-  }
-  const replica = here.get(id)?.replica;
-  if (far.has(id) || replica === undefined) return far.get(id)?.news?.isEmpty === true;
-  const { raft, applier } = replica;
-  const { ownership } = applier.keyspace;
-  if (raft.leader === 0 || raft.appliedIndex < raft.commitIndex || ownership.hasLocks) return false;
-  return ownership.count === 0 && keptLoans(applier.keyspace).length === 0;
-}
+/** A shard that could not end is asked again after so long. */
+const END_AGAIN_MS = 1_000;

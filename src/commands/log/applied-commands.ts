@@ -2,6 +2,7 @@
 import type { DataCommand } from "../command.ts";
 import { borrowCommand } from "./borrow.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
+import { endShardCommand } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
 import { expireKeysCommand } from "./expire-keys.ts";
 import { loanCommands } from "./loans.ts";
@@ -39,4 +40,5 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   countKeysCommand,
   recallCommand,
   endSessionsCommand,
+  endShardCommand,
 ]);

@@ -13,6 +13,7 @@ import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { CommandId } from "../ids.ts";
 import { BenchContext } from "./bench-context.ts";
+import { hasEnded } from "./end-shard.ts";
 import { keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
   behindLoan,
@@ -221,11 +222,10 @@ function borrow(context: CommandContext, args: Args, reply: Reply): void {
 }
 
 /** Why the operation must not run here: the coordinator did not know where all slots are. */
-export function refusalOfBorrowed(
-  { keyspace: { ownership } }: CommandContext,
-  borrowed: Borrowed,
-): number | null {
+export function refusalOfBorrowed({ keyspace }: CommandContext, borrowed: Borrowed): number | null {
   const { flags, own, parts } = borrowed;
+  const { ownership } = keyspace;
+  if (hasEnded(keyspace)) return LoanStatus.elsewhere;
   if (flags.isWhole) {
     if (ownership.hasLocks) return LoanStatus.locked;
     const count = parts.reduce((sum, { slots }) => sum + slots, ownership.count);

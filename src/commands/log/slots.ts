@@ -12,6 +12,7 @@ import type { Reply } from "../../resp/reply.ts";
 import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
 import { CommandId } from "../ids.ts";
+import { hasEnded } from "./end-shard.ts";
 import { slotsLentBy } from "./loans.ts";
 import { takeTokens } from "./slot-tokens.ts";
 
@@ -19,7 +20,7 @@ import { takeTokens } from "./slot-tokens.ts";
 export const MOVE_DONE = 1;
 /** Reply of a step that did not happen, and never will. */
 export const MOVE_REFUSED = 0;
-/** Reply of a taker that lends all it has at present: the same step may come again. */
+/** Reply of a taker that has ended, or lends all it has at present: it is to be declined. */
 export const MOVE_LATER = 2;
 
 /** What a taker gets. */
@@ -98,6 +99,7 @@ export const takeSlotsCommand: DataCommand = {
       invariant(known.length === arrivals.length, "slots that move together come together");
       return !known.some((arrival) => isDeclined(keyspace, arrival));
     }
+    if (hasEnded(keyspace)) return MOVE_LATER;
     // What empties databases here has not happened to these slots, or has already.
     if (ownership.lockOf(WHOLE_LOAN) !== undefined) return MOVE_LATER;
     // They are back before it was noted here that they had left.

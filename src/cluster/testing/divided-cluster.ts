@@ -1,0 +1,73 @@
+// Three simulated nodes with all copies of several shards, for tests of what happens between those.
+import { viewOf } from "../../base/bytes.ts";
+import { invariant } from "../../base/invariant.ts";
+import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { KvorumNode } from "../node.ts";
+import { type ShardPlan, spreadPlan } from "../sharding/shard-plan.ts";
+import { SimCluster } from "./sim-cluster.ts";
+
+/** Numbers of the machines. */
+export const MACHINES: readonly number[] = [1, 2, 3];
+
+/** See above. */
+export class DividedCluster extends SimCluster {
+  /** @param count Shards, of one size. */
+  static async of(seed: number, count = 3): Promise<DividedCluster> {
+    const cluster = new DividedCluster(seed);
+    await cluster.form(3, 3);
+    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMove = true;
+    await cluster.change((plan) => spreadPlan(plan, count, MACHINES));
+    const shards = Array.from({ length: count }, (_, at) => at + 1);
+    const hasShare = (number: number, shard: number): boolean =>
+      Math.abs(cluster.slotsAt(number, shard) - SLOT_COUNT / count) < 2;
+    await cluster.until("all shards have their slots", () =>
+      MACHINES.every((number) => shards.every((shard) => hasShare(number, shard))),
+    );
+    return cluster;
+  }
+
+  nodeOf(number: number): KvorumNode {
+    return this.machine(number).node!.node;
+  }
+
+  replicaAt(number: number, shard: number): Replica {
+    return this.nodeOf(number).shards.get(shard)!.replica;
+  }
+
+  /** By the copy of a machine; 0 without one. */
+  slotsAt(number: number, shard: number): number {
+    return this.nodeOf(number).shards.get(shard)?.replica.applier.keyspace.ownership.count ?? 0;
+  }
+
+  /** The machine that serves a shard; 0: none. */
+  leaderOf(shard: number): number {
+    const serves = (number: number): boolean =>
+      this.machine(number).node?.node.shards.get(shard)?.replica.serving === true;
+    return MACHINES.find(serves) ?? 0;
+  }
+
+  /** Lets a machine lead a shard. */
+  async handOver(shard: number, to: number): Promise<void> {
+    const from = this.leaderOf(shard);
+    if (from === to) return;
+    const replica = this.replicaAt(from, shard);
+    replica.raft.transferLeadership(this.nodeOf(to).identity.nodeId);
+    this.nodeOf(from).wantTurn(replica);
+    await this.until("another one leads", () => this.leaderOf(shard) === to);
+  }
+
+  async change(update: (plan: ShardPlan) => ShardPlan): Promise<void> {
+    const refusal = await this.world.settle(this.nodeOf(this.leader()).sharding.change(update));
+    invariant(refusal === null, "the plan changes");
+  }
+
+  /** A key of a shard: the first of `k<from>`, `k<from + 1>` and so on. */
+  keyIn(shard: number, from = 0): string {
+    const { map } = this.nodeOf(this.leader()).router;
+    for (let count = from; ; count++) {
+      const key = `k${count}`;
+      if (map.ownerOf(slotOf(viewOf(Buffer.from(key)), 0, key.length)) === shard) return key;
+    }
+  }
+}
