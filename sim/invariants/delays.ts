@@ -6,6 +6,8 @@ import type { Asked } from "../load/client.ts";
 
 /** No command takes so long where nothing but connections was lost. */
 const DELAY_MS_MAX = 3_000;
+/** That holds for so many that are sent together. */
+export const PIPELINE_MAX = 20;
 /** After other faults a cluster may be as slow for so long. */
 const SETTLED_MS = 10_000;
 

@@ -43,8 +43,8 @@ export interface ClientSetting {
    * equal nothing was.
    */
   calm(): string | null;
-  /** Is told of each command that has ended. */
-  onAsked?(asked: Asked): void;
+  /** Is told of all commands that have ended, and how many were sent together. */
+  onAsked?(asked: Asked, commands: number): void;
 }
 
 /** One client, which does one thing after the other. */
@@ -139,7 +139,7 @@ export class LoadClient {
     const replies = (await connection?.ask(commands, this.#setting.replyTimeoutMs, take)) ?? null;
     const returnedAt = replies === null ? Infinity : this.nowMs();
     const asked = { client, invokedAt, returnedAt, replies };
-    this.#setting.onAsked?.(asked);
+    this.#setting.onAsked?.(asked, commands.length);
     return asked;
   }
 }

@@ -17,8 +17,8 @@ const FEW_KEYS = 4;
 const WRITE_EVERY_MS = [40, 100] as const;
 const LINK_BYTES_PER_MS = [3_000, 8_000] as const;
 const VALUE = "r".repeat(30_000);
-/** So does the leader's disk: four accesses for each file of the log, two readers, three times. */
-const ACCESSES_PER_FILE = 24;
+/** So does the leader's disk: each reader needs four accesses for a file of the log; three times. */
+const ACCESSES_PER_FILE = 12;
 
 /** What such a phase needs of its run. */
 export interface ReturnStage {
@@ -43,7 +43,10 @@ export async function returnUnderLoad(stage: ReturnStage, client: LoadClient): P
   for (const machine of away) machine.kill();
   const keys = plan.knobs.maxMemoryBytes > 0 ? FEW_KEYS : KEYS;
   const writer = { isWanted: true, isOver: false };
-  const readMs = (VALUE.length / plan.knobs.segmentBytes) * ACCESSES_PER_FILE * plan.diskMs.max;
+  const readersMax = away.length + Math.max(0, MACHINES_MAX - machines.length);
+  // Those of a value, and the one that is being written.
+  const files = VALUE.length / plan.knobs.segmentBytes + 1;
+  const readMs = readersMax * files * ACCESSES_PER_FILE * plan.diskMs.max;
   void write(client, keys, Math.max(readMs, random.between(...WRITE_EVERY_MS)), writer);
   await stage.until(() => false, random.between(500, 5_000));
 

@@ -19,7 +19,7 @@ import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { lookAtMemory } from "../invariants/memory.ts";
 import { Rest } from "../invariants/rest.ts";
-import { judgeDelay } from "../invariants/delays.ts";
+import { judgeDelay, PIPELINE_MAX } from "../invariants/delays.ts";
 import { judgeEnding } from "../invariants/endings.ts";
 import { checkEngines } from "../invariants/engines.ts";
 import { Watches } from "../invariants/watches.ts";
@@ -303,8 +303,10 @@ export class Run {
       nextClientNumber: () => ++this.#clientNumber,
       replyTimeoutMs: this.#plan.replyTimeoutMs,
       calm: () => this.#calm(),
-      onAsked: (asked) => {
-        if (isQuick) judgeDelay(asked, this.#world, this.#nemesis, found);
+      onAsked: (asked, commands) => {
+        // Each of a long pipeline may have to wait for the one before it, in another shard.
+        if (isQuick && commands <= PIPELINE_MAX)
+          judgeDelay(asked, this.#world, this.#nemesis, found);
       },
     });
   }

@@ -6,10 +6,13 @@ export type WaitLimit =
   | "leaderlessMsMax"
   | "aloneMsMax"
   | "commitMsMax"
+  | "lockedMsMax"
+  | "turnMsMax"
   | "loanStepMsMax"
   | "lenderAsksMs"
   | "homeSendsMs"
   | "sessionIdleMsMax"
+  | "sessionSweepMs"
   | "repliesOfSessionMax"
   | "longRepliesBytesMax";
 
@@ -21,6 +24,7 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "clients whose commands wait for an election",
     beyond: "the command fails with CLUSTERDOWN, and was not executed",
+    drawn: [2_500, 4_000],
   },
   aloneMsMax: {
     // Many clients lose patience after two seconds.
@@ -28,12 +32,26 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "the same, where no election can succeed since no majority answers",
     beyond: "the same",
+    drawn: [300, 1_000],
   },
   commitMsMax: {
     value: 8_000,
     unit: "ms",
     protects: "clients whose writes are in the log, and wait for a majority",
     beyond: "the write fails with UNCERTAIN",
+    drawn: [3_000, 6_000],
+  },
+  lockedMsMax: {
+    value: 5_000,
+    unit: "ms",
+    protects: "clients whose keys are held by a move, or by a command over several shards",
+    beyond: "the command fails with TRYAGAIN, and was not executed",
+  },
+  turnMsMax: {
+    value: (of) => of("leaderlessMsMax") + 3_000,
+    unit: "ms",
+    protects: "clients whose commands wait for the answer of another shard to an earlier one",
+    beyond: "the command fails with CLUSTERDOWN, and was not executed",
   },
   loanStepMsMax: {
     // What waits for a leader is refused before.
@@ -47,19 +65,27 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "keys that are lent to a command over several shards, whose node may have ended",
     beyond: "their shard asks what has become of the command",
+    drawn: [100, 600],
   },
   homeSendsMs: {
     value: 5_000,
     unit: "ms",
     protects: "the changes of such a command, of which nobody has said that they have arrived",
     beyond: "the shard where it ran sends them itself",
+    drawn: [500, 3_000],
   },
-  // The last three decide what entries of the log do: all nodes need the same, of any release.
+  // The last four decide what entries of the log do: all nodes need the same, of any release.
   sessionIdleMsMax: {
     value: 15 * 60_000,
     unit: "ms",
     protects: "memory: replies are remembered for writes that another node may send again",
     beyond: "those of a client that is silent for so long are forgotten",
+  },
+  sessionSweepMs: {
+    value: (of) => Math.ceil(of("sessionIdleMsMax") / 15),
+    unit: "ms",
+    protects: "processor time: all remembered replies are looked through, to find such clients",
+    beyond: "nothing is told",
   },
   repliesOfSessionMax: {
     value: 64 * KIB,

@@ -1,6 +1,7 @@
 // Commands of one connection take effect in the order in which they were sent, whatever shards have
 // their keys: a session has operations open in one shard at a time, and what is for another one
 // waits here until those are answered. What makes that quick: `bursts.ts` and `joint-turn.ts`.
+import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -22,8 +23,6 @@ import type { JointTurn } from "./joint-turn.ts";
 import type { Route } from "./routes.ts";
 import { ScriptRequest } from "./script-request.ts";
 
-/** So long an operation waits for its turn while shards do not answer. */
-const WAITING_MS_MAX = 8_000;
 /** Shards that answer within this do: a long pipeline to and fro may take its time. */
 const ANSWER_MS_MAX = 1_000;
 /** So many scripts go to their shard together. */
@@ -199,9 +198,9 @@ export class SessionLanes {
   /** With the node's tick: forgets idle sessions and gives up what waited too long. */
   tick(): void {
     const nowMs = this.#now();
-    const sinceMs = nowMs - WAITING_MS_MAX;
+    const sinceMs = nowMs - limits.turnMsMax;
     for (const lane of this.#waiting) {
-      if (lane.stillAt(nowMs) < WAITING_MS_MAX) continue;
+      if (lane.stillAt(nowMs) < limits.turnMsMax) continue;
       while (lane.waiting.length > 0 && lane.waiting[0]!.sinceMs < sinceMs) this.#giveUp(lane);
     }
     if (this.#lanes.size > this.#sizeKept * 2 + 1024) {

@@ -23,7 +23,6 @@ import {
 export const FORGOTTEN_ERROR = "UNCERTAIN the reply of this retried write is no longer known";
 /** Such replies are remembered however many bytes the table has. */
 const SHORT_REPLY_BYTES_MAX = 256;
-const SWEEP_INTERVAL_MS = 60_000;
 
 /** What is known of an operation that arrives: run it, or answer without running it. */
 export type Delivery =
@@ -190,7 +189,7 @@ export class SessionTable {
 
   /** Forgets idle sessions, now and then; a function of shard time alone. */
   sweep(nowMs: number): void {
-    if (nowMs - this.#sweptAtMs < SWEEP_INTERVAL_MS) return;
+    if (nowMs - this.#sweptAtMs < limits.sessionSweepMs) return;
     failpoints.reached?.("sessions.swept");
     this.#sweptAtMs = nowMs;
     for (const [session, { lastUseMs }] of this.#sessions) {
@@ -201,7 +200,8 @@ export class SessionTable {
 
   /** Whether {@link SessionTable.sweep} would forget something. */
   isOver(nowMs: number): boolean {
-    if (nowMs - this.#sweptAtMs < SWEEP_INTERVAL_MS || nowMs <= this.#quietUntilMs) return false;
+    if (nowMs - this.#sweptAtMs < limits.sessionSweepMs || nowMs <= this.#quietUntilMs)
+      return false;
     let oldestMs = nowMs;
     for (const { lastUseMs } of this.#sessions.values()) oldestMs = Math.min(oldestMs, lastUseMs);
     for (const run of this.#ended.runs) oldestMs = Math.min(oldestMs, run.nowMs);

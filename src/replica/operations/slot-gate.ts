@@ -1,6 +1,7 @@
 // Lets into the log, and read, only what is this shard's to do: operations go back whose routes are
 // older than the last slots that left, and those on slots that are locked, by a move or a
 // transaction over shards, wait here. What their sessions send behind them waits, too.
+import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -21,8 +22,6 @@ import { divide } from "./batch-parts.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 
-/** So long a client waits for a lock. */
-const LOCKED_MS_MAX = 5_000;
 const STILL_LOCKED =
   "TRYAGAIN a transaction or a move holds these keys for too long; the command was not executed";
 const MAY_HAVE_RUN =
@@ -220,7 +219,7 @@ export class SlotGate {
   /** Refuses what has waited for too long; true when replies were written. */
   dropStale(nowMs: number): boolean {
     const oldest = this.#held[0];
-    if (oldest === undefined || nowMs - oldest.sinceMs < LOCKED_MS_MAX) return false;
+    if (oldest === undefined || nowMs - oldest.sinceMs < limits.lockedMsMax) return false;
     // Behind it waits what came later, of the same sessions among others: none may pass it.
     for (const batch of this.#takeHeld()) batch.fail(STILL_LOCKED, MAY_HAVE_RUN, true);
     return true;
