@@ -39,11 +39,6 @@ export async function ask<T>(method: string, path: string, body?: unknown): Prom
   return (text === "" ? undefined : JSON.parse(text)) as T;
 }
 
-/** Reads text. @throws ApiError */
-export async function askText(path: string): Promise<string> {
-  return (await send("GET", path)).text();
-}
-
 async function send(method: string, path: string, body?: string): Promise<Response> {
   const request = { method, ...(body === undefined ? {} : { body }) };
   const accept = { headers: { accept: "application/json" } };

@@ -7,7 +7,7 @@ import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { machineOf, openCluster, openServer, type Report } from "../embedded/node-assembly.ts";
 import { release } from "../embedded/release.ts";
 import { HttpPort } from "../http/http-port.ts";
-import type { HttpServer } from "../http/http-server.ts";
+import type { HttpOptions, HttpServer } from "../http/http-server.ts";
 import { spareDescriptors } from "../platform/system/descriptors.ts";
 import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
@@ -77,8 +77,8 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   // It takes the loop a tenth of a second to load: clients of RESP come first.
   stop.begin();
   await Promise.race([isReady, stop.wanted, pause(HTTP_LATE_MS_MAX)]);
-  const web =
-    http === null ? null : await openWeb(http, server, cluster, { ...config, sources }, report);
+  const parts = { server, cluster, network: networks.peers };
+  const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
   const ready = isReady.then(() => sayReady(cluster, config, port));
   await Promise.race([ready, stop.wanted]);
   await readScriptEngine();
@@ -112,16 +112,14 @@ function openHttp(
 
 async function openWeb(
   port: HttpPort,
-  server: RespServer,
-  cluster: ClusterNode,
+  parts: Pick<HttpOptions, "server" | "cluster" | "network">,
   config: ServerConfig & { readonly sources: SettingPlaces },
   report: Report,
 ): Promise<HttpServer> {
   // Loaded here because it takes as long as all else of a start: RESP's clients are served by now.
   const { HttpServer } = await import("../http/http-server.ts");
   return HttpServer.open({
-    server,
-    cluster,
+    ...parts,
     port,
     provedName: config.tls?.namesUsers === true ? provedName : undefined,
     metricsOpen: config.metricsOpen,

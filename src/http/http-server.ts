@@ -24,7 +24,10 @@ import { KEYS_PATH } from "./routes/key-request.ts";
 import { servePages } from "./pages.ts";
 
 /** What the endpoints are served with. */
-export interface HttpOptions extends Pick<HttpContext, "server" | "cluster"> {
+export interface HttpOptions extends Pick<
+  HttpContext,
+  "server" | "cluster" | "network" | "metricsOpen"
+> {
   readonly port: HttpPort;
   /** The user whom that certificate names, for requests that name none; absent: nobody. */
   readonly provedName?: ProvedName | undefined;
@@ -33,8 +36,6 @@ export interface HttpOptions extends Pick<HttpContext, "server" | "cluster"> {
   /** Who gave settings at start, by their names in CONFIG. */
   readonly sources: ReadonlyMap<string, string>;
   readonly report: ServerReport;
-  /** `/metrics` needs no login. */
-  readonly metricsOpen: boolean;
 }
 
 /** The endpoints on their port. */
@@ -47,11 +48,13 @@ export class HttpServer {
   #isEnding = false;
 
   private constructor(options: HttpOptions) {
-    const { server, cluster } = options;
+    const { server, cluster, network, metricsOpen } = options;
     this.#options = options;
     this.#context = {
       server,
       cluster,
+      network,
+      metricsOpen,
       clients: new Clients(server),
       logins: new Logins(server, options.provedName ?? null),
       recorder: new Recorder(server, () => clusterTotals(options)),

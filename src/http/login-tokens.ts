@@ -15,6 +15,8 @@ import type { RespServer } from "../server/resp-server.ts";
 
 /** A token ends so long after the login. */
 const TOKEN_MS = 12 * 60 * 60 * 1000;
+/** One for a request to other nodes: long enough for clocks that differ. */
+const BRIEF_MS = 60_000;
 /** A key signs for so long. */
 const SIGNS_MS = TOKEN_MS;
 /** Public keys by their ids, with the end of the last token that they may have signed. */
@@ -68,6 +70,8 @@ interface SigningKey {
 export class LoginTokens {
   readonly #server: RespServer;
   #own: SigningKey | null = null;
+  /** Under way for brief tokens, of which a page asks for several at once. */
+  #sharing: Promise<void> | null = null;
   /** By user. */
   readonly #read = new Map<string, ReadLogins>();
 
@@ -79,8 +83,26 @@ export class LoginTokens {
   async issue(user: string): Promise<string> {
     const own = this.#ownKey();
     if (!own.isShared) await this.#share(own);
-    const { id, signs: key } = own;
-    const untilMs = this.#server.clock.wallMs() + TOKEN_MS;
+    return this.#sign(own, user, TOKEN_MS);
+  }
+
+  /** A token for one request to other nodes. It waits for no leader: they refuse it instead. */
+  async issueBrief(user: string): Promise<string> {
+    const own = this.#ownKey();
+    const { node, scheduler } = this.#server;
+    if (!own.isShared && node.isLed()) {
+      this.#sharing ??= this.#share(own).finally(() => (this.#sharing = null));
+      const shared = this.#sharing;
+      await new Promise<void>((resolve, reject) => {
+        const timer = scheduler.after(limits.httpNodeAnswerMs / 2, resolve);
+        shared.finally(() => timer.cancel()).then(resolve, reject);
+      });
+    }
+    return this.#sign(own, user, BRIEF_MS);
+  }
+
+  #sign({ id, signs: key }: SigningKey, user: string, lastsMs: number): string {
+    const untilMs = this.#server.clock.wallMs() + lastsMs;
     const name = Buffer.from(user, "latin1").toString("base64url");
     const signature = sign(null, this.#signed(user, untilMs), key).toString("base64url");
     return `${name}.${untilMs.toString(36)}.${id}.${signature}`;

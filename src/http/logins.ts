@@ -93,6 +93,14 @@ export class Logins {
     return this.#tokens.issue(user);
   }
 
+  /**
+   * A token with which this node asks others for a user whom it knows. Not what he has shown: his
+   * password stays here, and his certificate cannot be passed on.
+   */
+  vouch(user: string): Promise<string> {
+    return this.#tokens.issueBrief(user);
+  }
+
   /** Ends the login of a request, if it has one, on all nodes. */
   async end(headers: IncomingHttpHeaders): Promise<void> {
     const cookie = this.#cookie.exec(headers.cookie ?? "")?.[1];

@@ -2,6 +2,7 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { z } from "zod";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import type { Network } from "../platform/network.ts";
 import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/resp-server.ts";
@@ -16,6 +17,10 @@ import type { UnsentAnswers } from "./unsent-answers.ts";
 export interface HttpContext {
   readonly server: RespServer;
   readonly cluster: ClusterNode;
+  /** Reaches the HTTP ports of other nodes; with TLS it trusts the nodes' authority alone. */
+  readonly network: Network;
+  /** `/metrics` needs no login. */
+  readonly metricsOpen: boolean;
   readonly clients: Clients;
   readonly logins: Logins;
   readonly recorder: Recorder;

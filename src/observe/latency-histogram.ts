@@ -64,6 +64,13 @@ export class LatencyHistogram {
     return steps;
   }
 
+  /** Each step that has runs, with its own alone: those of several nodes can be added up. */
+  counted(): [usec: number, runs: number][] {
+    return [...this.#counts.entries()]
+      .filter(([, runs]) => runs > 0)
+      .map(([step, runs]) => [usecOf(step), runs]);
+  }
+
   /** Microseconds in which so many percent of the runs were done, to the next step. */
   percentile(percent: number): number {
     const wanted = Math.ceil((this.count * percent) / 100);

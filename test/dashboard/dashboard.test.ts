@@ -237,11 +237,46 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
 
   test("shows where time goes, and what happened", async () => {
     await open("Performance");
-    await seen(/^This page tells of node \d and its clients alone/);
     await seen("to a majority");
     await seen("a hash");
     await open("Events");
     await seen(/leads shard|This node started/);
+    expect(tab.problems).toEqual([]);
+  });
+
+  test("shows the performance of all nodes, or of one, and names one that hangs", async () => {
+    const { page } = tab;
+    const other = (leader + 1) % 3;
+    const address = `127.0.0.1:${cluster.nodes[other]!.port}`;
+    for (const place of [leader, other]) {
+      const client = await cluster.connect(place);
+      await Promise.all(Array.from({ length: 450 }, () => client.ask("ECHO", "x")));
+      client.close();
+    }
+    const far = await cluster.connect(other);
+    await far.ask("CLIENT", "SETNAME", "far-away");
+    await open("Performance");
+    const calls = page.getByRole("row").filter({ hasText: /^echo/ }).getByRole("cell").nth(1);
+    await expect.poll(() => calls.textContent(), PATIENCE).toBe("900");
+    await page.getByLabel("Node").selectOption(address);
+    await expect.poll(() => calls.textContent(), PATIENCE).toBe("450");
+    const row = page.getByRole("row").filter({ hasText: "far-away" });
+    expect(await row.textContent()).toContain(address);
+    await row.getByRole("button", { name: "Disconnect" }).click();
+    await inDialog("Disconnect").click();
+    await row.waitFor({ state: "detached" });
+    far.close();
+    const { program } = cluster.nodes[other]!;
+    program.signal("SIGSTOP");
+    try {
+      await seen(/^No figures: node \d \(127.0.0.1:\d+\) (does not answer|is offline)/);
+      await page.getByLabel("Node").selectOption("");
+      await seen(/^Of 2 of 3 nodes: node \d/);
+      await expect.poll(() => calls.textContent(), PATIENCE).toBe("450");
+    } finally {
+      program.signal("SIGCONT");
+    }
+    await expect.poll(() => calls.textContent(), PATIENCE).toBe("900");
     expect(tab.problems).toEqual([]);
   });
 

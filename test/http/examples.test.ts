@@ -23,15 +23,20 @@ describe("docs/reference/http.md", () => {
   let url = "";
   let client: RespConnection;
   let clientId = "";
+  let second: RespConnection;
+  let secondId = "";
 
   beforeAll(async () => {
     const server = await KvorumServer.start(lab, { fsync: "no", http: true });
     url = `http://127.0.0.1:${server.port + HTTP_PORT_DISTANCE}`;
     client = await server.connect();
     clientId = (await client.call("CLIENT", "ID")).text;
+    second = await server.connect();
+    secondId = (await second.call("CLIENT", "ID")).text;
   });
   afterAll(() => {
     client.close();
+    second.close();
     return lab.close();
   });
 
@@ -42,7 +47,8 @@ describe("docs/reference/http.md", () => {
   test.skipIf(!isInstalled("curl")).each(lines)("%s", async (line) => {
     const command = line
       .replace("curl ", String.raw`curl -sS -w '\n%{http_code}' `)
-      .replace("/v1/clients/1", `/v1/clients/${clientId}`);
+      .replace("/v1/clients/1", `/v1/clients/${clientId}`)
+      .replace("/v1/cluster/clients/1", `/v1/cluster/clients/${secondId}`);
     const start = STREAMS.find(([path]) => line.includes(path))?.[1] ?? "";
     const { stdout } = await promisify(execFile)("sh", ["-c", `${command}; true`], {
       env: { ...process.env, URL: url },

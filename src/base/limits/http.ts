@@ -12,6 +12,8 @@ export type HttpLimit =
   | "httpPipelineCommandsMax"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
+  | "httpNodeAnswerMs"
+  | "httpNodeAnswerBytesMax"
   | "endedLoginsMax";
 
 /** What each of them says of itself. */
@@ -70,6 +72,18 @@ export const http: Record<HttpLimit, Limit> = {
     unit: "ms",
     protects: "the same, from users who do not come back",
     beyond: "a session that no request has used for as long ends",
+  },
+  httpNodeAnswerMs: {
+    value: 2_000,
+    unit: "ms",
+    protects: "the time in which figures of all nodes are answered, from a node that hangs",
+    beyond: "the answer names that node as missing",
+  },
+  httpNodeAnswerBytesMax: {
+    value: 64 * MIB,
+    unit: "bytes",
+    protects: "memory for what another node tells of its figures",
+    beyond: "the answer names that node as missing",
   },
   endedLoginsMax: {
     value: 4_096,

@@ -44,30 +44,57 @@ const info = route({
   },
 });
 
+/** A command that took long. */
+export interface SlowEntry {
+  readonly id: number;
+  readonly atSeconds: number;
+  readonly usec: number;
+  readonly command: readonly unknown[];
+  readonly client: string;
+  readonly name: string;
+}
+
+/** See above. */
+export const slowEntrySchema: z.ZodType<SlowEntry> = z.object({
+  id: z.number(),
+  atSeconds: z.number().describe("Unix time"),
+  usec: z.number(),
+  command: z.array(z.unknown()).describe("Long arguments are cut"),
+  client: z.string(),
+  name: z.string(),
+});
+
+/** The slow log of this node. @throws Problem */
+export async function slowLogHere(call: Call, limit: number): Promise<SlowEntry[]> {
+  const entries = itemsOf(await ask(call, "SLOWLOG", "GET", String(limit)));
+  return entries.map((entry) => {
+    const [id, atSeconds, usec, command, client, name] = itemsOf(entry).map(jsonOf);
+    return { id, atSeconds, usec, command, client, name } as SlowEntry;
+  });
+}
+
+/** The connections to this node, or the first of them. @throws Problem */
+export async function clientsHere(call: Call, limit?: number): Promise<Record<string, string>[]> {
+  const lines = textOf(await ask(call, "CLIENT", "LIST")).split("\n");
+  const wanted = lines.filter((line) => line !== "").slice(0, limit);
+  return wanted.map((line) => fieldsOf(line, " ", "="));
+}
+
+/** Closes a connection to this node. @throws Problem */
+export async function killClientHere(call: Call, id: string): Promise<void> {
+  const killed = await ask(call, "CLIENT", "KILL", "ID", id);
+  if (textOf(killed) === "0") throw new Problem("NOT_FOUND", "there is no client of this id");
+}
+
 const slowLog = route({
   method: "GET",
   path: "/v1/slowlog",
   group: "Node",
   summary: "Commands that took long at this node, the latest first",
   query: z.object({ limit: z.coerce.number().int().min(1).max(1000).default(100) }),
-  answer: z.array(
-    z.object({
-      id: z.number(),
-      atSeconds: z.number().describe("Unix time"),
-      usec: z.number(),
-      command: z.array(z.unknown()).describe("Long arguments are cut"),
-      client: z.string(),
-      name: z.string(),
-    }),
-  ),
+  answer: z.array(slowEntrySchema),
   example: "$URL/v1/slowlog",
-  run: async (call) => {
-    const entries = itemsOf(await ask(call, "SLOWLOG", "GET", String(call.query.limit)));
-    return entries.map((entry) => {
-      const [id, atSeconds, usec, command, client, name] = itemsOf(entry).map(jsonOf);
-      return { id, atSeconds, usec, command, client, name };
-    });
-  },
+  run: (call) => slowLogHere(call, call.query.limit),
 });
 
 const clients = route({
@@ -81,11 +108,7 @@ const clients = route({
   }),
   answer: z.array(texts),
   example: "$URL/v1/clients",
-  run: async (call) => {
-    const lines = textOf(await ask(call, "CLIENT", "LIST")).split("\n");
-    const wanted = lines.filter((line) => line !== "").slice(0, call.query.limit);
-    return wanted.map((line) => fieldsOf(line, " ", "="));
-  },
+  run: (call) => clientsHere(call, call.query.limit),
 });
 
 const killClient = route({
@@ -95,10 +118,7 @@ const killClient = route({
   summary: "Closes a connection",
   answer: "none",
   example: "-X DELETE $URL/v1/clients/1",
-  run: async (call) => {
-    const killed = await ask(call, "CLIENT", "KILL", "ID", pathParameter(call.request));
-    if (textOf(killed) === "0") throw new Problem("NOT_FOUND", "there is no client of this id");
-  },
+  run: (call) => killClientHere(call, pathParameter(call.request)),
 });
 
 const settings = route({

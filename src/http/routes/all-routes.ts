@@ -9,6 +9,7 @@ import { keyRoutes } from "./keys.ts";
 import { listKeys } from "./listing.ts";
 import { loginRoutes } from "./login.ts";
 import { observeRoutes } from "./observe.ts";
+import { performanceRoutes } from "./performance.ts";
 import { shardRoutes } from "./shards.ts";
 import { openApiRoute } from "./openapi.ts";
 
@@ -21,6 +22,7 @@ export const allRoutes: readonly Route[] = [
   ...clusterRoutes,
   ...shardRoutes,
   ...adminRoutes,
+  ...performanceRoutes,
   ...loginRoutes,
   ...healthRoutes,
   ...observeRoutes,

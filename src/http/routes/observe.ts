@@ -2,10 +2,16 @@
 import { z } from "zod";
 import { METRICS_CONTENT_TYPE } from "../../observe/metrics-text.ts";
 import { serverMetricsText } from "../../server/metrics/metrics.ts";
-import { bytesSchema, jsonBytes } from "../json-values.ts";
+import { jsonBytes } from "../json-values.ts";
+import { type HotKey, hotKeySchema } from "../merged-figures.ts";
 import { accepted } from "../problem.ts";
-import { route, type Route } from "../route.ts";
+import { type Call, route, type Route } from "../route.ts";
 import { runCommand } from "../run-command.ts";
+
+/** Who may run this may read metrics. */
+export const METRICS_RIGHT: readonly string[] = ["INFO", "modules"];
+/** As many as `HOTKEYS GET` tells. */
+export const HOT_KEYS_MAX = 128;
 
 const metrics = route({
   method: "GET",
@@ -15,7 +21,7 @@ const metrics = route({
   notes:
     "They are listed in `docs/reference/metrics.md`; none holds a key or a value. Needs the " +
     "right to `INFO`, or `--metrics-open yes`.",
-  right: ["INFO", "modules"],
+  right: METRICS_RIGHT,
   answer: "text",
   example: "$URL/metrics",
   run: ({ context, reply }) => {
@@ -24,12 +30,30 @@ const metrics = route({
   },
 });
 
-const hotKey = z.object({
-  database: z.int(),
-  key: bytesSchema,
-  accesses: z.int().describe("Commands on it, at least"),
-  perSecond: z.number(),
+/** The keys that clients of one node use most. */
+export interface NodeHotKeys {
+  readonly keys: readonly HotKey[];
+  readonly accesses: number;
+  readonly seconds: number;
+}
+
+/** See above. */
+export const hotKeysSchema: z.ZodType<NodeHotKeys> = z.object({
+  keys: z.array(hotKeySchema),
+  accesses: z.int().describe("Commands on all keys in the same time"),
+  seconds: z.number().describe("The time that was counted"),
 });
+
+/** Those of this node. @throws Problem */
+export async function hotKeysHere(call: Call, count: number): Promise<NodeHotKeys> {
+  // The command's own rules say who may know.
+  accepted(await runCommand(call, 0, ["HOTKEYS", "GET", String(count)]));
+  const { keys, ...rest } = call.context.server.hotKeys.top(count);
+  const named = keys.map(({ database, key, accesses, perSecond }) => {
+    return { database, key: jsonBytes(Buffer.from(key, "latin1")), accesses, perSecond };
+  });
+  return { keys: named, ...rest };
+}
 
 const hotKeys = route({
   method: "GET",
@@ -40,24 +64,11 @@ const hotKeys = route({
     "Counted always, from samples of the commands. Uses of the last minute or two count. Needs " +
     "the right to `HOTKEYS GET`.",
   query: z.object({
-    count: z.coerce.number().int().min(1).max(128).default(10).describe("How many keys"),
+    count: z.coerce.number().int().min(1).max(HOT_KEYS_MAX).default(10).describe("How many keys"),
   }),
-  answer: z.object({
-    keys: z.array(hotKey),
-    accesses: z.int().describe("Commands on all keys in the same time"),
-    seconds: z.number().describe("The time that was counted"),
-  }),
+  answer: hotKeysSchema,
   example: '"$URL/v1/hotkeys?count=3"',
-  run: async (call) => {
-    const { count } = call.query;
-    // The command's own rules say who may know.
-    accepted(await runCommand(call, 0, ["HOTKEYS", "GET", String(count)]));
-    const { keys, ...rest } = call.context.server.hotKeys.top(count);
-    const named = keys.map(({ database, key, accesses, perSecond }) => {
-      return { database, key: jsonBytes(Buffer.from(key, "latin1")), accesses, perSecond };
-    });
-    return { keys: named, ...rest };
-  },
+  run: (call) => hotKeysHere(call, call.query.count),
 });
 
 /** Endpoints for monitoring. */

@@ -2,6 +2,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterNode } from "../../cluster/cluster-node.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { NodeNetwork } from "../../platform/system/node-network.ts";
 import { ServerTester } from "../../server/testing/server-tester.ts";
 import { type HttpCredentials, HttpPort } from "../http-port.ts";
 import { HttpServer } from "../http-server.ts";
@@ -51,6 +52,7 @@ export class HttpTester {
       metricsOpen: false,
       server: tester.server,
       cluster: CLUSTER,
+      network: new NodeNetwork(),
       port,
       pages: "/nowhere",
       sources: new Map(),

@@ -1,0 +1,84 @@
+// A panel of figures that several nodes tell: it says who is missing from them, and why.
+import type { ComponentChildren } from "preact";
+import { ask } from "../api.ts";
+import { state } from "../live.ts";
+import { type Loaded, Show, useLoaded } from "./states.tsx";
+
+const PERIOD_MS = 5000;
+
+/** Whose figures an answer has. */
+export interface Coverage {
+  readonly nodes: readonly number[];
+  readonly missing: readonly {
+    readonly node: number;
+    readonly why: string;
+    readonly status?: number;
+  }[];
+}
+
+const WHYS: Readonly<Record<string, string>> = {
+  offline: "is offline",
+  noHttp: "serves no HTTP",
+  unreachable: "cannot be reached at its HTTP port",
+  silent: "does not answer",
+  refused: "refuses to tell",
+  unreadable: "gives an answer that cannot be read",
+};
+
+/** Where clients reach a node. */
+export function addressOf({ host, port }: { readonly host: string; readonly port: number }) {
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/** `2 (10.0.0.2:6379)`; the id alone for who may not see the cluster. */
+export function nodeName(id: number): string {
+  const node = state.value?.cluster.nodes.find((each) => each.id === id);
+  return node === undefined ? String(id) : `${id} (${addressOf(node)})`;
+}
+
+/** Loads again and again. @param node Its address; empty: all nodes. */
+export function useGathered<T>(what: string, node: string, more: Record<string, string> = {}) {
+  const query = new URLSearchParams(node === "" ? more : { ...more, node }).toString();
+  const path = `/v1/cluster/${what}${query === "" ? "" : `?${query}`}`;
+  return useLoaded(() => ask<T & Coverage>("GET", path), [path], PERIOD_MS);
+}
+
+/** Without an answer of any node it shows nothing: "nothing was slow" would be a guess. */
+export function Gathered<T extends Coverage>({
+  title,
+  note,
+  loaded,
+  children,
+}: {
+  title: string;
+  note?: string;
+  loaded: Loaded<T>;
+  children: (data: T) => ComponentChildren;
+}) {
+  return (
+    <section class="panel">
+      <header>
+        <h2>{title}</h2>
+        {note !== undefined && <span class="note">{note}</span>}
+      </header>
+      <Show loaded={loaded}>
+        {(data) => (
+          <>
+            {data.missing.length > 0 && <p class="lacking">{lackText(data)}</p>}
+            {data.nodes.length > 0 && children(data)}
+          </>
+        )}
+      </Show>
+    </section>
+  );
+}
+
+function lackText({ nodes, missing }: Coverage): string {
+  const whys = missing.map(({ node, why, status }) => {
+    const code = status === undefined ? "" : ` (status ${status})`;
+    return `node ${nodeName(node)} ${WHYS[why] ?? why}${code}`;
+  });
+  const all = nodes.length + missing.length;
+  const whose = nodes.length === 0 ? "No figures" : `Of ${nodes.length} of ${all} nodes`;
+  return `${whose}: ${whys.join("; ")}.`;
+}

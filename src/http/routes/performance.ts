@@ -1,0 +1,223 @@
+// Where time goes in the whole cluster. Each endpoint needs the right that its twin for one node
+// needs, and answers with what the nodes have told in time.
+import { z } from "zod";
+import { serverMetricsText } from "../../server/metrics/metrics.ts";
+import {
+  type CommandCounts,
+  commandCountsSchema,
+  countsOfInfo,
+  mergedCommands,
+  mergedHotKeys,
+  mergedStages,
+  hotKeySchema,
+  percentilesShape,
+} from "../merged-figures.ts";
+import {
+  coverage,
+  gather,
+  nodeNamed,
+  OtherNode,
+  requireUsers,
+  tokenOf,
+  type Told,
+} from "../other-nodes.ts";
+import { accepted, Problem } from "../problem.ts";
+import { pathParameter, route, type Route } from "../route.ts";
+import { clientsHere, killClientHere, slowEntrySchema, slowLogHere } from "./admin.ts";
+import { HOT_KEYS_MAX, hotKeysHere, hotKeysSchema, METRICS_RIGHT } from "./observe.ts";
+
+const group = "Performance";
+const NAMES = "its id, `HOST:PORT` as for clients of RESP, or `self`";
+const query = z.object({ node: z.string().optional().describe(`Only this node: ${NAMES}`) });
+const texts = z.record(z.string(), z.string());
+const ofNode = z.object({ node: z.number() });
+
+const writes = route({
+  method: "GET",
+  path: "/v1/cluster/writes",
+  group,
+  summary: "Times of writes by stage, over all nodes",
+  notes:
+    "The endpoints of this group ask the HTTP ports of the other nodes, as the same user. " +
+    "`missing` names those that have not answered in time; the status is 200 all the same. This " +
+    "one needs a login, and the right that `/metrics` needs.",
+  query,
+  answer: z.object({
+    ...coverage,
+    stages: z.array(z.object({ stage: z.string(), count: z.number(), ...percentilesShape })),
+  }),
+  example: "$URL/v1/cluster/writes",
+  run: async (call) => {
+    const { server, clients, metricsOpen } = call.context;
+    if (!metricsOpen) accepted(await clients.reader(call.user, 0).call(...METRICS_RIGHT));
+    const { told, whose } = await gather(call, serverMetricsText(server), (other) =>
+      other.text("GET", "/metrics"),
+    );
+    return { ...whose, stages: mergedStages(told.map(({ value }) => value)) };
+  },
+});
+
+interface NodeCommands {
+  readonly commands: readonly CommandCounts[];
+  readonly isOlder?: boolean;
+}
+
+const nodeCommands = z.object({ commands: z.array(commandCountsSchema) });
+const nodeInfo = z.object({ commandstats: texts.default({}) });
+
+async function commandsOf(other: OtherNode): Promise<Told<NodeCommands>> {
+  const told = await other.json("/v1/cluster/commands?node=self", nodeCommands);
+  if ("value" in told || told.status !== 404) return told;
+  // Earlier releases lack this endpoint.
+  const info = await other.json("/v1/info", nodeInfo);
+  if (!("value" in info)) return info;
+  return { value: { commands: countsOfInfo(info.value.commandstats), isOlder: true } };
+}
+
+const commands = route({
+  method: "GET",
+  path: "/v1/cluster/commands",
+  group,
+  summary: "Calls and times of each command, over all nodes",
+  notes: "Percentiles are those of the nodes' histograms added up. Needs the right to `INFO`.",
+  query,
+  right: ["INFO", "modules"],
+  answer: z.object({
+    ...coverage,
+    withoutHistograms: z
+      .array(z.number())
+      .describe("Nodes of an earlier release: in the counts, but not in the percentiles"),
+    commands: z.array(commandCountsSchema.and(z.object(percentilesShape))),
+  }),
+  example: "$URL/v1/cluster/commands",
+  run: async (call) => {
+    const own = call.context.server.commands.all
+      .filter(({ calls, rejectedCalls, latency }) => calls + rejectedCalls > 0 || latency !== null)
+      .map(({ name, calls, failedCalls, usec, latency }): CommandCounts => {
+        const histogram = latency?.counted() ?? [];
+        return { name, calls, failedCalls, timedCalls: latency?.count ?? 0, usec, histogram };
+      });
+    const { told, whose } = await gather<NodeCommands>(call, { commands: own }, commandsOf);
+    return {
+      ...whose,
+      withoutHistograms: told.filter(({ value }) => value.isOlder).map(({ node }) => node),
+      commands: mergedCommands(told.flatMap(({ value }) => value.commands)),
+    };
+  },
+});
+
+const hotKeys = route({
+  method: "GET",
+  path: "/v1/cluster/hotkeys",
+  group,
+  summary: "The keys that clients of all nodes use most",
+  notes: "Needs the right to `HOTKEYS GET`.",
+  query: query.extend({
+    count: z.coerce.number().int().min(1).max(HOT_KEYS_MAX).default(10).describe("How many keys"),
+  }),
+  answer: z.object({
+    ...coverage,
+    keys: z.array(
+      hotKeySchema.and(z.object({ nodes: z.array(z.number()).describe("Where, the most first") })),
+    ),
+    accesses: z.int().describe("Commands on all keys in the same time"),
+  }),
+  example: '"$URL/v1/cluster/hotkeys?count=3"',
+  run: async (call) => {
+    // All that a node knows: a key that is first at none of them may be first in the sum.
+    const { told, whose } = await gather(call, await hotKeysHere(call, HOT_KEYS_MAX), (other) =>
+      other.json(`/v1/hotkeys?count=${HOT_KEYS_MAX}`, hotKeysSchema),
+    );
+    const keys = mergedHotKeys(told.flatMap(({ node, value }) => named(node, value.keys)));
+    const accesses = told.reduce((sum, { value }) => sum + value.accesses, 0);
+    return { ...whose, keys: keys.slice(0, call.query.count), accesses };
+  },
+});
+
+const slowLog = route({
+  method: "GET",
+  path: "/v1/cluster/slowlog",
+  group,
+  summary: "Commands that took long at any node, the latest first",
+  notes: "Needs the right to `SLOWLOG GET`.",
+  query: query.extend({ limit: z.coerce.number().int().min(1).max(1000).default(100) }),
+  answer: z.object({ ...coverage, entries: z.array(slowEntrySchema.and(ofNode)) }),
+  example: "$URL/v1/cluster/slowlog",
+  run: async (call) => {
+    const { limit } = call.query;
+    const { told, whose } = await gather(call, await slowLogHere(call, limit), (other) =>
+      other.json(`/v1/slowlog?limit=${limit}`, z.array(slowEntrySchema)),
+    );
+    const entries = told
+      .flatMap(({ node, value }) => named(node, value))
+      .toSorted((left, right) => right.atSeconds - left.atSeconds);
+    return { ...whose, entries: entries.slice(0, limit) };
+  },
+});
+
+const clients = route({
+  method: "GET",
+  path: "/v1/cluster/clients",
+  group,
+  summary: "Connections to all nodes, with the fields of CLIENT LIST",
+  notes: "Needs the right to `CLIENT LIST`.",
+  query: query.extend({
+    limit: z.coerce.number().int().min(1).default(100).describe("Taken from the nodes in turn"),
+  }),
+  answer: z.object({ ...coverage, clients: z.array(ofNode.extend({ fields: texts })) }),
+  example: "$URL/v1/cluster/clients",
+  run: async (call) => {
+    const { limit } = call.query;
+    const { told, whose } = await gather(call, await clientsHere(call, limit), (other) =>
+      other.json(`/v1/clients?limit=${limit}`, z.array(texts)),
+    );
+    // In turn, or the first node alone would fill a short list.
+    const all = told
+      .flatMap(({ node, value }) => value.map((fields, place) => ({ node, fields, place })))
+      .toSorted((left, right) => left.place - right.place);
+    return { ...whose, clients: all.slice(0, limit).map(({ node, fields }) => ({ node, fields })) };
+  },
+});
+
+const killClient = route({
+  method: "DELETE",
+  path: "/v1/cluster/clients/{id}",
+  group,
+  summary: "Closes a connection to any node",
+  notes: "Needs the right to `CLIENT KILL`.",
+  query: z.object({ node: z.string().default("self").describe(`Whose client it is: ${NAMES}`) }),
+  answer: "none",
+  example: '-X DELETE "$URL/v1/cluster/clients/1?node=self"',
+  run: async (call) => {
+    requireUsers(call);
+    const id = pathParameter(call.request);
+    const refusal = call.context.clients.refusalOf(call.user, ["CLIENT", "KILL", "ID", id]);
+    if (refusal !== null) throw Problem.ofReply(refusal);
+    const node = nodeNamed(call, call.query.node);
+    if (node.isSelf) return killClientHere(call, id);
+    // It becomes a part of a path.
+    if (!/^\d+$/.test(id)) throw new Problem("ERR", "the id of a client is a number");
+    const told = await new OtherNode(call, node, tokenOf(call)).text("DELETE", `/v1/clients/${id}`);
+    if ("value" in told) return undefined;
+    if (told.status === 404) throw new Problem("NOT_FOUND", "there is no client of this id");
+    if (told.why === "silent" || told.why === "unreadable") {
+      throw new Problem("UNCERTAIN", `node ${node.id} has not said whether it closed it`);
+    }
+    const why = told.status === undefined ? "cannot be reached" : `answers with ${told.status}`;
+    throw new Problem("TRYAGAIN", `the HTTP port of node ${node.id} ${why}`);
+  },
+});
+
+function named<T extends object>(node: number, all: readonly T[]): (T & { node: number })[] {
+  return all.map((each) => Object.assign({ node }, each));
+}
+
+/** Endpoints of the dashboard's page Performance. */
+export const performanceRoutes: readonly Route[] = [
+  writes,
+  commands,
+  hotKeys,
+  slowLog,
+  clients,
+  killClient,
+];

@@ -1,0 +1,184 @@
+// Figures of all nodes from any one of them: with logins, with TLS, with nodes that hang, serve no
+// HTTP or run an earlier release.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
+import { freePort } from "../../bench/servers/ports.ts";
+import { callApi } from "../../src/cli/http-client.ts";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { kvorumPath } from "../support/kvorum-server.ts";
+import { Lab, repository } from "../support/lab.ts";
+import { commandOf, RELEASES } from "../support/releases.ts";
+
+const PATHS = ["writes", "commands", "hotkeys", "slowlog", "clients"];
+const PATIENCE = { timeout: 30_000 };
+
+interface Answer {
+  readonly status: number;
+  readonly nodes: number[];
+  readonly missing: { node: number; why: string }[];
+  readonly withoutHistograms: number[];
+  readonly stages: { count: number }[];
+  readonly commands: { name: string; calls: number; p50: number | null }[];
+  readonly keys: { key: string; nodes: number[] }[];
+  readonly entries: { node: number; command: string[] }[];
+  readonly clients: { node: number; fields: Record<string, string> }[];
+}
+
+async function ask(url: string, path: string, login = "", method = "GET"): Promise<Answer> {
+  const authorization = `Basic ${Buffer.from(login).toString("base64")}`;
+  const headers = login === "" ? {} : { authorization };
+  const answer = await fetch(`${url}/v1/cluster/${path}`, { method, headers });
+  const body = (answer.status === 204 ? {} : await answer.json()) as Answer;
+  return { ...body, status: answer.status };
+}
+
+async function callsOf(url: string, name: string, query = ""): Promise<number | undefined> {
+  return (await ask(url, `commands${query}`)).commands.find((each) => each.name === name)?.calls;
+}
+
+async function idOf(url: string): Promise<number> {
+  return ((await (await fetch(`${url}/v1/cluster`)).json()) as { self: number }).self;
+}
+
+describe("three nodes", () => {
+  const lab = new Lab();
+  let cluster: ProcessCluster;
+  let ids: number[];
+  let url: string;
+
+  beforeAll(async () => {
+    cluster = await ProcessCluster.start(lab, 3, [], true);
+    url = cluster.url(0);
+    ids = await Promise.all([0, 1, 2].map((place) => idOf(cluster.url(place))));
+    await vi.waitUntil(async () => (await ask(url, "slowlog")).missing.length === 0, PATIENCE);
+  });
+  afterAll(() => lab.close());
+
+  test("calls are added up, or those of the node that is named", async () => {
+    for (const place of [0, 1, 1, 2, 2, 2, 2]) await cluster.ask(place, "ECHO", "x");
+    expect(await callsOf(url, "echo")).toBe(7);
+    expect(await callsOf(url, "echo", "?node=self")).toBe(1);
+    expect(await callsOf(url, "echo", `?node=${ids[1]}`)).toBe(2);
+    expect(await callsOf(url, "echo", `?node=127.0.0.1:${cluster.nodes[2]!.port}`)).toBe(4);
+    expect((await ask(url, "commands?node=127.0.0.1:1")).status).toBe(404);
+  });
+
+  test("a follower tells the times of the leader's writes", async () => {
+    await cluster.ask(0, "SET", "written", "x");
+    const follower = ((await cluster.leader()) + 1) % 3;
+    const { stages } = await ask(cluster.url(follower), "writes");
+    expect(stages.at(-1)!.count).toBeGreaterThan(0);
+  });
+
+  test("slow commands and hot keys name their nodes", async () => {
+    // A command that is passed on to the leader is timed nowhere.
+    const leader = await cluster.leader();
+    const follower = cluster.url((leader + 1) % 3);
+    const client = await cluster.connect(leader);
+    await client.ask("CONFIG", "SET", "slowlog-log-slower-than", "0");
+    await client.ask("KEYS", "slow*");
+    await client.ask("CONFIG", "SET", "slowlog-log-slower-than", "10000");
+    for (let round = 0; round < 500; round++) await client.ask("GET", "hot");
+    client.close();
+    const { entries } = await ask(follower, "slowlog");
+    expect(entries.find(({ command }) => command[1] === "slow*")?.node).toBe(ids[leader]);
+    const { keys } = await ask(follower, "hotkeys");
+    expect(keys[0]).toMatchObject({ key: "hot", nodes: [ids[leader]] });
+  });
+
+  test("users have the rights that they have at one node", async () => {
+    await cluster.ask(0, "ACL", "SETUSER", "ann", "on", ">pw", "+slowlog|get");
+    await Promise.all([0, 1, 2].map((place) => cluster.untilCaughtUp(place)));
+    expect(await ask(url, "slowlog", "ann:pw")).toMatchObject({ status: 200, missing: [] });
+    for (const path of PATHS.filter((each) => each !== "slowlog")) {
+      expect((await ask(url, `${path}?node=${ids[1]}`, "ann:pw")).status, `of ${path}`).toBe(403);
+    }
+    expect((await ask(url, `clients/1?node=${ids[1]}`, "ann:pw", "DELETE")).status).toBe(403);
+  });
+
+  test("a client of another node is listed, and closed", async () => {
+    const client = await cluster.connect(1);
+    await client.ask("CLIENT", "SETNAME", "far");
+    const found = (await ask(url, "clients")).clients.find(
+      ({ fields }) => fields["name"] === "far",
+    );
+    expect(found?.node).toBe(ids[1]);
+    const close = async (id: string): Promise<number> =>
+      (await ask(url, `clients/${id}?node=${ids[1]}`, "", "DELETE")).status;
+    expect(await close(found!.fields["id"]!)).toBe(204);
+    expect(await close(found!.fields["id"]!)).toBe(404);
+    expect(await close("1%20x")).toBe(400);
+    client.close();
+  });
+
+  test("a node that hangs is named, and the others are told meanwhile", async () => {
+    const leader = await cluster.leader();
+    const place = (leader + 1) % 3;
+    const { program } = cluster.nodes[place]!;
+    program.signal("SIGSTOP");
+    const answers = await Promise.all(PATHS.map((path) => ask(cluster.url(leader), path)));
+    program.signal("SIGCONT");
+    for (const { nodes, missing } of answers) {
+      expect(nodes.length).toBe(2);
+      expect(missing).toEqual([{ node: ids[place], why: expect.stringMatching(/silent|offline/) }]);
+    }
+  });
+});
+
+describe("nodes that differ", () => {
+  let lab: Lab;
+  afterEach(() => lab.close());
+
+  test.for(RELEASES)("one of %s is counted", async (release, { skip }) => {
+    lab = new Lab();
+    const old = commandOf(release);
+    // A clone without history has no earlier release.
+    if (old === null) return skip();
+    const cluster = await ProcessCluster.start(lab, 3, [], true, old);
+    cluster.command = kvorumPath;
+    await cluster.kill(0);
+    await cluster.restart(0);
+    const url = cluster.url(0);
+    await cluster.ask(0, "ACL", "SETUSER", "ann", "on", ">pw", "+@all");
+    for (const place of [0, 1, 2]) await cluster.ask(place, "ECHO", "x");
+    for (const path of PATHS) {
+      const nodes = async (): Promise<number[]> => (await ask(url, path)).nodes;
+      await expect.poll(nodes, PATIENCE).toHaveLength(3);
+    }
+    expect(await callsOf(url, "echo")).toBe(3);
+    expect((await ask(url, "commands")).withoutHistograms).toHaveLength(2);
+    // The first release checks tokens in another way.
+    const refusal = { why: "refused", status: 401 };
+    const missing = release === RELEASES[0] ? [refusal, refusal] : [];
+    await expect.poll(() => ask(url, "slowlog", "ann:pw"), PATIENCE).toMatchObject({ missing });
+    return undefined;
+  });
+
+  test("with a password, certificates of clients and threads; one serves no HTTP", async () => {
+    lab = new Lab();
+    const file = (name: string): string => join(repository, "test/support/certificates", name);
+    const places = [0, 1, 2];
+    const first = await freePort(places.flatMap((at) => [at, 2_000 + at, 10_000 + at]));
+    const peers = places.map((at) => `127.0.0.1:${first + 10_000 + at}`).join(",");
+    const nodes = places.map((at) =>
+      lab.start(process.execPath, [
+        ...[kvorumPath, "server", "--port", `${first + at}`, "--data", lab.freshFolder("node")],
+        ...["--join", peers, "--bootstrap-expect", "3", "--http", at === 2 ? "no" : "yes"],
+        ...["--tls-cert-file", file("node.pem"), "--tls-key-file", file("node.key")],
+        ...["--tls-ca-cert-file", file("authority.pem"), "--tls-auth-clients", "yes"],
+        ...["--requirepass", "opensesame", "--cluster-secret", "of these three nodes alone"],
+        ...["--io-threads", "1"],
+      ]),
+    );
+    await Promise.all(nodes.map((node) => node.seen(/^kvorum\b.*\bready\b/m)));
+    const [ca, cert, key] = ["authority.pem", "node.pem", "node.key"].map((name) =>
+      readFileSync(file(name)),
+    );
+    const tls = { ca: ca!, cert: cert!, key: key!, rejectUnauthorized: true };
+    const address = { host: "localhost", port: first + 2_000, user: "", password: "opensesame" };
+    await expect
+      .poll(() => callApi({ ...address, tls }, "GET", "/v1/cluster/commands"), PATIENCE)
+      .toMatchObject({ nodes: { length: 2 }, missing: [{ why: "noHttp" }] });
+  });
+});
