@@ -2,9 +2,11 @@
 import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
 import { FAULTS } from "./faults/nemesis.ts";
+import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
 import { LOADS } from "./load/workloads.ts";
 import { LIMIT_NAMES, type LimitValues } from "./run/limits.ts";
+import { TRIALS } from "./trials/trials.ts";
 
 /** Seeds of a run of seeds when nothing else is said. */
 const SEEDS = 200;
@@ -27,6 +29,8 @@ export interface SimOptions {
   readonly onDisk: boolean;
   /** The only load, by name; empty: those that the seeds draw. */
   readonly load: string;
+  /** The trial of all runs, by name; empty: those that the seeds draw. */
+  readonly trial: string;
   /** Limits with other values than the seeds draw. */
   readonly limits: LimitValues;
   /** Prints all that happens; for one seed. */
@@ -52,6 +56,7 @@ export const HELP: string = `npm run sim -- [OPTIONS]: whole clusters in simulat
   --fault NAME     has one kind of fault alone, as "old tail"
   --on-disk        lets values leave memory: see docs/internals/value-log.md
   --load NAME      has one load alone, as "long reply"
+  --trial NAME     ends each run with this trial, as "hot key"
   --limit N=VALUE  gives a limit of docs/reference/limits.md a value; may be repeated
   --trace          prints all that happens, for one seed
   --planted [NAME] looks for planted bugs until it finds them: one, or all
@@ -75,6 +80,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
       fault: { type: "string" },
       "on-disk": { type: "boolean" },
       load: { type: "string" },
+      trial: { type: "string" },
       limit: { type: "string", multiple: true },
       planted: { type: "string" },
       json: { type: "string" },
@@ -97,6 +103,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     fault: faultOf(values.fault),
     onDisk: values["on-disk"] === true,
     load: loadOf(values.load),
+    trial: trialOf(values.trial),
     limits: limitsOf(values.limit),
     trace,
     planted,
@@ -107,7 +114,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
 }
 
 function faultOf(name = ""): string {
-  const names = [...FAULTS, ZONE_FAULT].map((fault) => fault.name);
+  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT].map((fault) => fault.name);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`there is no fault "${name}", only ${names.join(", ")}`);
 }
@@ -115,6 +122,12 @@ function faultOf(name = ""): string {
 function loadOf(name = ""): string {
   if (name === "" || LOADS.includes(name)) return name;
   throw new Error(`there is no load "${name}", only ${LOADS.join(", ")}`);
+}
+
+function trialOf(name = ""): string {
+  const names = TRIALS.map((trial) => trial.name);
+  if (name === "" || names.includes(name)) return name;
+  throw new Error(`there is no trial "${name}", only ${names.join(", ")}`);
 }
 
 function limitsOf(texts: readonly string[] = []): LimitValues {

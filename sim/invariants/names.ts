@@ -41,6 +41,10 @@ export const INVARIANTS = [
   "each command is answered once",
   "what is too long is refused",
   "who is behind catches up",
+  "a script's error is its own",
+  "a wrong clock stays in its shards",
+  "nobody starves",
+  "what cannot go on costs little",
 ] as const;
 
 /** Name of a rule. */

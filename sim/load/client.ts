@@ -148,7 +148,8 @@ export class LoadClient {
 export function outcomeOf(reply: ReplyValue | undefined): Outcome {
   if (reply === undefined) return "unknown";
   if (reply.kind !== "error") return "ok";
-  return reply.text.startsWith("UNCERTAIN") ? "unknown" : "failed";
+  // What has run without its reply is judged as what may have.
+  return /^(UNCERTAIN|ERR it has run;)/.test(reply.text) ? "unknown" : "failed";
 }
 
 /** Whether all commands were done: who goes on after a refused `WATCH` guards nothing. */

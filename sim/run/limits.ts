@@ -12,12 +12,16 @@ const SMALL_PART = 0.35;
 /** Names of all limits. */
 export const LIMIT_NAMES: readonly LimitName[] = Object.keys(limitList) as LimitName[];
 
-/** Those that are small in a run. Each by chance of its own: a new one changes no other. */
-export function drawLimits(seed: number): LimitValues {
+/**
+ * Those that are small in a run. Each by chance of its own: a new one changes no other.
+ *
+ * @param always Small whatever chance says.
+ */
+export function drawLimits(seed: number, always: readonly LimitName[] = []): LimitValues {
   const drawn = LIMIT_NAMES.flatMap((name): [LimitName, number][] => {
     const range = limitList[name].drawn;
     const random = new SimRandom(seed ^ hashText(name));
-    if (range === undefined || !random.chance(SMALL_PART)) return [];
+    if (range === undefined || !(random.chance(SMALL_PART) || always.includes(name))) return [];
     const [least, most] = range;
     // As many from 1 to 2 as from 10 to 20.
     return [[name, Math.round(least * (most / least) ** random.fraction())]];

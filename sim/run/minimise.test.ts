@@ -17,6 +17,8 @@ function replayOf(count: number, needed: readonly number[]) {
       faultWanted: "",
       isOnDisk: false,
       loadWanted: "",
+      trialWanted: "",
+      trial: "",
       limitsWanted: {},
       limits: {},
       nodes: 3,

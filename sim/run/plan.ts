@@ -6,11 +6,13 @@ import type { ServerKnobs } from "../cluster/server.ts";
 import { COMBINED_FAULTS } from "../faults/combined.ts";
 import { FAILPOINT_FAULT } from "../faults/failpoints.ts";
 import { FAULTS } from "../faults/nemesis.ts";
+import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import { plantedBugs } from "../../src/base/planted-bugs.ts";
 import type { EvictionPolicy } from "../../src/replica/removals/eviction-policy.ts";
 import { FAULT_CLASSES, type FaultClass } from "../faults/stage.ts";
 import { BEYOND_LOADS, type BeyondLoad } from "../load/workloads.ts";
+import { TRIALS } from "../trials/trials.ts";
 import { drawLimits, type LimitValues } from "./limits.ts";
 
 /** Size, settings, load and faults of one run. */
@@ -28,6 +30,10 @@ export interface Plan {
   readonly onlyLoad: string;
   /** At the end machines come back, and join, while others write much. */
   readonly returns: boolean;
+  /** Name of the trial at the end; empty: there is none. */
+  readonly trial: string;
+  /** Some scripts return errors of their own. */
+  readonly scriptsFail: boolean;
   readonly clients: number;
   /** Commands after which clients stop. */
   readonly commands: number;
@@ -47,6 +53,8 @@ export interface Plan {
   readonly faultClasses: readonly FaultClass[];
   /** Kinds of faults, by name, that the run keeps to; null: all of its classes. */
   readonly faultNames: readonly string[] | null;
+  /** Those of `PAIR_FAULTS` that it may have, by name. */
+  readonly pairFaults: readonly string[];
   readonly faultEveryMs: readonly [number, number];
   readonly delayMs: LinkDelay;
   /** What a link carries, bytes; null: as much as there is. */
@@ -78,7 +86,9 @@ const MEMORY_BYTES = 700_000;
 const EVICTING_PART = 0.2;
 const SMALL_CACHE_BYTES = 2_000;
 const SMALL_CACHE_PART = 0.5;
-const DIVIDED_PART = 0.3;
+const DIVIDED_PART = 0.5;
+/** Of these: they have more nodes, and take most time. */
+const FEW_COPIES_PART = 0.35;
 const PLACED_PART = 0.5;
 /** Of the others, so many divide themselves. */
 const BALANCED_PART = 0.4;
@@ -90,6 +100,12 @@ const DEAR_COMMANDS_PART = 0.3;
 const BEYOND_PART = 0.35;
 const RETURNS_PART = 0.5;
 const SLOW_PART = 0.3;
+const SCRIPTS_FAIL_PART = 0.3;
+/** For each fault between two machines. */
+const PAIR_PART = 0.3;
+/** Of the runs that can have one: divided by hand, with enough nodes, and no memory limit. */
+const TRIAL_PART = 0.6;
+const TRIAL_NODES_MIN = 3;
 /** Of the runs with enough nodes. */
 const ZONED_PART = 0.3;
 const ZONES = 3;
@@ -150,7 +166,7 @@ function drawBalances(seed: number): boolean {
 /** Whether shards are at some of the nodes only: then there are so many; 0: at all. */
 function drawPlacedNodes(seed: number): number {
   const random = new SimRandom(seed ^ 0x706c6163);
-  return drawDivides(seed) && random.chance(PLACED_PART) ? random.between(4, 5) : 0;
+  return drawDivides(seed) && random.chance(FEW_COPIES_PART) ? random.between(4, 5) : 0;
 }
 
 /** Some loads of those that live beyond limits; drawn as the memory limit is. */
@@ -181,9 +197,10 @@ const FOCUSED_THINK_MS_MIN = 100;
 
 /** Draws a plan that has one kind of fault alone, by name, as often as the seed says. */
 export function drawFocusedPlan(seed: number, commands: number, fault: string): Plan {
-  const plan = drawPlan(seed, commands);
+  const plan = drawUsualPlan(seed, commands);
   const thinkMs = Math.max(plan.thinkMs, FOCUSED_THINK_MS_MIN);
-  const focused = { ...plan, thinkMs, faultClasses: FAULT_CLASSES, faultNames: [fault] };
+  const faults = { faultClasses: FAULT_CLASSES, faultNames: [fault], pairFaults: [fault] };
+  const focused = { ...plan, thinkMs, ...faults };
   if (fault === ZONE_FAULT.name) return withZones(focused);
   return { ...focused, nodes: 3, copies: 0, zones: 0 };
 }
@@ -205,8 +222,47 @@ function withZones(plan: Plan): Plan {
   return { ...plan, nodes, zones: ZONES, divides, copies, balances, thinkMs, knobs, faultEveryMs };
 }
 
+/** The same with a trial, by name, and all that it needs. */
+export function withTrial(plan: Plan, trial: string): Plan {
+  const { small } = TRIALS.find(({ name }) => name === trial)!;
+  return {
+    ...plan,
+    trial,
+    nodes: Math.max(plan.nodes, TRIAL_NODES_MIN),
+    knobs: { ...plan.knobs, maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" },
+    limits: drawLimits(plan.seed, small),
+    divides: true,
+    balances: false,
+    returns: false,
+  };
+}
+
+/** Faults between two machines; drawn as the memory limit is. */
+function withPairFaults(plan: Plan): Plan {
+  const random = new SimRandom(plan.seed ^ 0x70616972);
+  const pairFaults = PAIR_FAULTS.map(({ name }) => name).filter(() => random.chance(PAIR_PART));
+  // Faults that consist of several need the cluster for themselves.
+  const isFocused = COMBINED_FAULTS.some(({ name }) => name === plan.faultNames?.[0]);
+  if (isFocused || isPlanted()) return plan;
+  return {
+    ...plan,
+    pairFaults,
+    faultNames: plan.faultNames && [...plan.faultNames, ...pairFaults],
+  };
+}
+
 /** Draws a plan. The same seed gives the same plan for ever. */
 export function drawPlan(seed: number, commands: number): Plan {
+  const plan = withPairFaults(drawUsualPlan(seed, commands));
+  const { divides, balances, nodes, knobs, returns } = plan;
+  const random = new SimRandom(seed ^ 0x74726961);
+  const isFit = divides && !balances && nodes >= TRIAL_NODES_MIN && knobs.maxMemoryBytes === 0;
+  if (!isFit || returns || !random.chance(TRIAL_PART)) return plan;
+  const { name } = TRIALS[random.between(0, TRIALS.length - 1)]!;
+  return { ...withTrial(plan, name), commands: Math.ceil(commands * DEAR_COMMANDS_PART) };
+}
+
+function drawUsualPlan(seed: number, commands: number): Plan {
   const random = new SimRandom(seed ^ 0x706c616e);
   const pick = <T>(...of: readonly T[]): T => of[random.between(0, of.length - 1)]!;
   const mix = pick<Mix>("classes", "classes", "swarm", "focused");
@@ -238,6 +294,8 @@ export function drawPlan(seed: number, commands: number): Plan {
     beyond: drawBeyond(seed),
     onlyLoad: "",
     returns: livesBeyondLimits(seed) && new SimRandom(seed ^ 0x6177617a).chance(RETURNS_PART),
+    trial: "",
+    scriptsFail: new SimRandom(seed ^ 0x6661696c).chance(SCRIPTS_FAIL_PART) && !isPlanted(),
     clients: random.between(2, 8),
     commands: livesBeyondLimits(seed) ? Math.ceil(commands * DEAR_COMMANDS_PART) : commands,
     // What consists of several faults takes time: the load goes on as long.
@@ -250,6 +308,7 @@ export function drawPlan(seed: number, commands: number): Plan {
     faultClasses: FAULT_CLASSES.filter(() => mix !== "classes" || random.chance(0.6)),
     zones,
     faultNames: withZoneFault(drawNames(mix, random), zones),
+    pairFaults: [],
     faultEveryMs: [faultMs / 4, faultMs * 2],
     delayMs: { min: 0.05, max: pick(0.2, 1, 10) },
     bytesPerMs: drawBytesPerMs(seed),

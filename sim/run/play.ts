@@ -5,8 +5,9 @@ import type { FaultClass } from "../faults/stage.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { BEYOND_LOADS } from "../load/workloads.ts";
 import type { LimitValues } from "./limits.ts";
-import { drawFocusedPlan, drawPlan, type Plan, withValuesOnDisk } from "./plan.ts";
-import { Run, type RunFinding, type RunReport } from "./run.ts";
+import { drawFocusedPlan, drawPlan, type Plan, withTrial, withValuesOnDisk } from "./plan.ts";
+import type { RunFinding, RunReport } from "./report.ts";
+import { Run } from "./run.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
 
 /** One seed's outcome in what may be sent between processes. Times in ms. */
@@ -17,6 +18,9 @@ export interface SeedReport {
   readonly faultWanted: string;
   readonly isOnDisk: boolean;
   readonly loadWanted: string;
+  readonly trialWanted: string;
+  /** The one that the run was to have; empty: none. */
+  readonly trial: string;
   /** As asked for. */
   readonly limitsWanted: LimitValues;
   /** All that were small. */
@@ -46,6 +50,8 @@ export interface Play {
   readonly onDisk?: boolean;
   /** The only load, by name; empty, or not given: those that the seed draws. */
   readonly load?: string;
+  /** The trial, by name; empty, or not given: the one that the seed draws, if any. */
+  readonly trial?: string;
   /** Limits with other values than the seed draws. */
   readonly limits?: LimitValues;
 }
@@ -65,17 +71,19 @@ export async function playSeed(
 }
 
 function planOf(
-  { seed, commands, fault = "", onDisk = false, load = "", limits = {} }: Play,
+  { seed, commands, fault = "", onDisk = false, load = "", trial = "", limits = {} }: Play,
   without: Without,
 ): Plan {
   const drawn = fault === "" ? drawPlan(seed, commands) : drawFocusedPlan(seed, commands, fault);
-  const plan = onDisk ? withValuesOnDisk(drawn) : drawn;
+  const tried = trial === "" ? drawn : withTrial(drawn, trial);
+  const plan = onDisk ? withValuesOnDisk(tried) : tried;
   const small = Object.entries({ ...plan.limits, ...limits }).filter(
     ([name]) => !without.has(name),
   );
   return {
     ...plan,
     limits: Object.fromEntries(small),
+    scriptsFail: plan.scriptsFail || load === "script error",
     ...(load !== "" && { onlyLoad: load, beyond: BEYOND_LOADS.filter((name) => name === load) }),
   };
 }
@@ -88,6 +96,8 @@ function summarise(report: RunReport, play: Play, wallMs: number): SeedReport {
     faultWanted: play.fault ?? "",
     isOnDisk: plan.knobs.onDisk !== "none",
     loadWanted: play.load ?? "",
+    trialWanted: play.trial ?? "",
+    trial: plan.trial,
     limitsWanted: play.limits ?? {},
     limits: plan.limits,
     nodes: plan.nodes,

@@ -1,7 +1,6 @@
 // One run: a cluster comes up, is loaded and harmed, heals, and is judged.
 import { DbError } from "../../src/base/errors.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import type { Failpoint } from "../../src/base/failpoints.ts";
 import { largeBuffers } from "../../src/base/large-buffers.ts";
 import { loadScripts } from "../../src/scripts/loaded-engine.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -13,7 +12,8 @@ import { Fleet } from "../cluster/fleet.ts";
 import type { Ending, Machine } from "../cluster/machine.ts";
 import { setClocks } from "../faults/clocks.ts";
 import { failpointFault, FailpointMeter } from "../faults/failpoints.ts";
-import { type Happened, Nemesis } from "../faults/nemesis.ts";
+import { Nemesis } from "../faults/nemesis.ts";
+import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { Stage } from "../faults/stage.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -26,9 +26,11 @@ import { Watches } from "../invariants/watches.ts";
 import { CLIENT_PORT } from "../cluster/server.ts";
 import { LoadClient } from "../load/client.ts";
 import type { Workload } from "../load/workload.ts";
+import { playTrial } from "../trials/trials.ts";
 import { printLimits } from "./limits.ts";
 import type { Plan } from "./plan.ts";
 import type { Without } from "./play.ts";
+import type { RunFinding, RunReport } from "./report.ts";
 import { returnUnderLoad } from "./return.ts";
 import { workloadsOf } from "./workloads.ts";
 import type { Transcript } from "./transcript.ts";
@@ -50,31 +52,6 @@ const RESTART_AFTER_MS = 200;
 /** Starts of one machine after which nobody starts it any more. */
 const STARTS_MAX = 1_000;
 const FINDINGS_MAX = 20;
-
-/** Something that must not be. */
-export interface RunFinding {
-  readonly rule: InvariantName;
-  readonly atMs: number;
-  readonly text: string;
-}
-
-/** What came of a run. */
-export interface RunReport {
-  readonly plan: Plan;
-  readonly findings: readonly RunFinding[];
-  /** What a judge gave up on: not to be counted as fine. */
-  readonly undecided: readonly string[];
-  readonly faults: readonly Happened[];
-  /** Simulated time, ms. */
-  readonly simulatedMs: number;
-  readonly commands: number;
-  readonly events: number;
-  /** Fingerprint of all that happened: the same seed gives the same. */
-  readonly digest: string;
-  readonly looked: ReadonlyMap<InvariantName, number>;
-  /** How often each failpoint was reached. */
-  readonly failpoints: ReadonlyMap<Failpoint, number>;
-}
 
 /** Plays and judges one plan. */
 export class Run {
@@ -134,6 +111,7 @@ export class Run {
     const faults = { classes, names, everyMs, without };
     this.#meter = new FailpointMeter(() => this.#world.running);
     const more = [failpointFault(this.#meter), ...(plan.zones > 0 ? [ZONE_FAULT] : [])];
+    more.push(...PAIR_FAULTS.filter(({ name }) => plan.pairFaults.includes(name)));
     const onFault = (text: string): void => transcript.fault(text);
     this.#nemesis = new Nemesis(this.#stage, faults, more, plan.seed, onFault);
     this.#workloads = workloadsOf(plan);
@@ -220,6 +198,7 @@ export class Run {
     await this.#until(() => this.#idle, READ_MS);
     if (this.#plan.returns) await this.#return(client);
     await this.#must("everything is read", this.#readAll(client), READ_MS);
+    if (this.#findings.length === 0) await this.#trial();
     const equal = await this.#until(() => this.#fleet.equal, EQUAL_MS);
     if (!equal) {
       const text = `not equal ${EQUAL_MS} ms after healing: ${this.#fleet.describe()}`;
@@ -237,6 +216,16 @@ export class Run {
       found: (text: string) => this.#found("who is behind catches up", text),
     };
     return returnUnderLoad(stage, client);
+  }
+
+  #trial(): Promise<void> {
+    return playTrial(this.#plan.trial, {
+      stage: this.#stage,
+      until: (isDone, limitMs) => this.#until(isDone, limitMs),
+      settle: () => this.#divider?.settle(),
+      act: (text) => this.#transcript.fault(text),
+      found: (rule, text) => this.#found(rule, text),
+    });
   }
 
   async #judgeRest(): Promise<void> {

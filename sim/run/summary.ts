@@ -2,10 +2,13 @@
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { FAULT_CLASSES } from "../faults/stage.ts";
 import { FAULTS } from "../faults/nemesis.ts";
+import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import { INVARIANTS } from "../invariants/names.ts";
 import { LIMIT_NAMES, printLimits } from "./limits.ts";
 import type { SeedReport, Without } from "./play.ts";
+
+const KINDS = [...FAULTS, ...PAIR_FAULTS];
 
 /** All seeds of a run of seeds. */
 export class Summary {
@@ -18,11 +21,12 @@ export class Summary {
   /** Wall time of the runs themselves, added up over all processes. */
   playedMs = 0;
   readonly faults: Map<string, number> = new Map(
-    [...FAULTS.map(({ name }) => name), ZONE_FAULT.name, "failpoint"].map((name) => [name, 0]),
+    [...KINDS.map(({ name }) => name), ZONE_FAULT.name, "failpoint"].map((name) => [name, 0]),
   );
   readonly failpoints: Map<string, number> = new Map(FAILPOINTS.map((name) => [name, 0]));
   /** By limit the runs in which it was small. */
   readonly limits: Map<string, number> = new Map();
+  readonly trials: Map<string, number> = new Map();
   readonly looked: Map<string, number> = new Map(INVARIANTS.map((name) => [name, 0]));
 
   add(report: SeedReport): void {
@@ -34,6 +38,7 @@ export class Summary {
     this.simulatedMs += report.simulatedMs;
     this.playedMs += report.wallMs;
     for (const name of LIMIT_NAMES) if (name in report.limits) addTo(this.limits, name, 1);
+    if (report.trial !== "") addTo(this.trials, report.trial, 1);
     for (const { name } of report.faults) addTo(this.faults, name, 1);
     for (const [rule, count] of report.looked) addTo(this.looked, rule, count);
     for (const [name, count] of report.failpoints) addTo(this.failpoints, name, count);
@@ -52,6 +57,7 @@ export class Summary {
       `speed        ${perSecond.toFixed(1)} seeds a second and core, ` +
         `${each(this.commands)} commands and ${each(this.events)} events each`,
       ...this.#faultLines(),
+      `trials       ${[...this.trials].map(([name, count]) => `${name} ${count}`).join(", ")}`,
       `small limits ${[...this.limits].map(([name, count]) => `${name} ${count}`).join(", ")}`,
       ...this.#failpointLines(),
       `rules        ${[...this.looked].map(([rule, count]) => `${rule} ${count}`).join("; ")}`,
@@ -72,7 +78,7 @@ export class Summary {
 
   #faultLines(): string[] {
     return FAULT_CLASSES.map((kind) => {
-      const names = FAULTS.filter((fault) => fault.kind === kind).map(({ name }) => name);
+      const names = KINDS.filter((fault) => fault.kind === kind).map(({ name }) => name);
       if (kind === "process") names.push(ZONE_FAULT.name, "failpoint");
       const counts = names.map((name) => `${name} ${this.faults.get(name)}`);
       const total = names.reduce((sum, name) => sum + this.faults.get(name)!, 0);
@@ -92,13 +98,15 @@ export function printFailure(report: SeedReport, without: Without): string {
   const engine = isOnDisk ? " --on-disk" : "";
   const load = report.loadWanted === "" ? "" : ` --load "${report.loadWanted}"`;
   const limits = Object.entries(report.limitsWanted).map(([name, to]) => ` --limit ${name}=${to}`);
-  const others = `${fault}${engine}${load}${limits.join("")}`;
+  const trial = report.trialWanted === "" ? "" : ` --trial "${report.trialWanted}"`;
+  const others = `${fault}${engine}${load}${trial}${limits.join("")}`;
   const asked = `--seed ${seed} --commands ${commandsWanted}${others}`;
   const left = without.size === 0 ? "" : ` (${without.size} that do not matter left out)`;
   return [
     `seed ${seed} FAILED: npm run sim -- ${asked} --trace`,
     `${nodes} nodes; small limits: ${printLimits(report.limits) || "none"}; faults${left}:`,
     ...schedule.map((line) => `  ${line}`),
+    ...(report.trial === "" ? [] : [`  at the end the trial "${report.trial}"`]),
     ...findings.map(({ rule, atMs, text }) => `at ${atMs.toFixed(0)} ms: ${rule}: ${text}`),
   ].join("\n");
 }

@@ -1,6 +1,7 @@
 // The loads of a run, by its plan.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
+import { ScriptErrorLoad } from "../load/script-errors.ts";
 import type { Workload } from "../load/workload.ts";
 import { drawWorkloads, loadsBeyondLimits } from "../load/workloads.ts";
 import type { Plan } from "./plan.ts";
@@ -11,6 +12,7 @@ export function workloadsOf(plan: Plan): Workload[] {
   const skewMs = faultClasses.includes("clock") ? SKEW_MS_MAX : 0;
   const random = new SimRandom(seed ^ 0x6c6f6164);
   const usual = drawWorkloads(random, skewMs, largePart, knobs.maxMemoryBytes > 0);
-  const all = [...usual, ...loadsBeyondLimits(beyond)];
+  const failing = plan.scriptsFail ? [new ScriptErrorLoad()] : [];
+  const all = [...usual, ...failing, ...loadsBeyondLimits(beyond)];
   return onlyLoad === "" ? all : all.filter(({ name }) => name === onlyLoad);
 }

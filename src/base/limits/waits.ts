@@ -46,6 +46,7 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "clients whose keys are held by a move, or by a command over several shards",
     beyond: "the command fails with TRYAGAIN, and was not executed",
+    drawn: [1_500, 4_000],
   },
   turnMsMax: {
     value: (of) => of("leaderlessMsMax") + 3_000,
@@ -80,6 +81,7 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "memory: replies are remembered for writes that another node may send again",
     beyond: "those of a client that is silent for so long are forgotten",
+    drawn: [45_000, 60_000],
   },
   sessionSweepMs: {
     value: (of) => Math.ceil(of("sessionIdleMsMax") / 15),
@@ -92,11 +94,13 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "number",
     protects: "the same, for one client; a node has fewer of its writes under way",
     beyond: "the oldest is forgotten: sent again, its write is answered with UNCERTAIN",
+    drawn: [4, 64],
   },
   longRepliesBytesMax: {
     value: 16 * MIB,
     unit: "bytes",
     protects: "the same, for all clients of a shard",
     beyond: "only replies of up to 256 bytes are remembered; for others it is UNCERTAIN",
+    drawn: [256, 64 * KIB],
   },
 };

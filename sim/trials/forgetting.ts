@@ -1,0 +1,151 @@
+// Trials in which what nodes remember of writes is gone when it is needed: by time, or for room.
+import { limits } from "../../src/base/limits/limits.ts";
+import type { Machine } from "../cluster/machine.ts";
+import { LOST_ANSWERS, loseAnswers } from "../faults/pairs.ts";
+import type { Scene } from "./scene.ts";
+import { Tally, type TallyOptions } from "./tally.ts";
+
+const BUSY = { writers: 8, pipelineMax: 6, thinkMs: 10 };
+const SLOW = { writers: 8, pipelineMax: 6, thinkMs: 600 };
+const PIPELINES: TallyOptions = {
+  writers: 7,
+  ways: ["transaction", ...Array.from({ length: 6 }, () => "pipeline" as const)],
+  pipelineMax: 80,
+  thinkMs: 200,
+};
+const HOUR_MS = 3_600_000;
+const DAY_SECONDS = 86_400;
+/** Longer than a trial takes, shorter than a clock is off. */
+const LIFE_SECONDS = 1_800;
+const LOSSES = 5;
+
+/** Until all that was remembered is forgotten, ms. */
+function forgottenMs({ random }: Scene): number {
+  return limits.sessionIdleMsMax + 2 * limits.sessionSweepMs + random.between(1_000, 3_000);
+}
+
+/** Begins to write, and returns right behind an answered transaction; null: nobody answers. */
+async function begin(scene: Scene): Promise<Tally | null> {
+  // Keys that expire make leaders put their time into the log.
+  if ((await scene.expiringKeys(DAY_SECONDS)) === null) return null;
+  const tally = new Tally(scene, BUSY);
+  for (let left = scene.random.between(1, 6); left > 0; left--) await tally.untilAnswered();
+  return tally;
+}
+
+/** Returns what brings it back. */
+function sendAway({ run: { stage } }: Scene, machine: Machine, isPaused: boolean): () => void {
+  const { process } = machine.host;
+  if (isPaused) process?.pause();
+  else stage.powerCut(machine);
+  return () => (isPaused ? process?.resume() : stage.restart(machine));
+}
+
+/** All machines are off, or paused, and come back one after the other. It costs no events. */
+export async function allAway(scene: Scene): Promise<void> {
+  const tally = await begin(scene);
+  if (tally === null) return;
+  tally.stop();
+  const isPaused = scene.random.chance(0.25);
+  const forMs = forgottenMs(scene);
+  scene.run.act(`all are ${isPaused ? "paused" : "without power"} for ${forMs} ms`);
+  const returns = scene.fleet.machines.map((machine) => sendAway(scene, machine, isPaused));
+  await scene.pass(forMs);
+  for (const comeBack of returns) {
+    comeBack();
+    await scene.pass(scene.random.between(0, 450));
+  }
+  await tally.judge();
+}
+
+/** One machine is, with writes under way whose answers it has not got. */
+export async function oneAway(scene: Scene): Promise<void> {
+  const { fleet, random, run } = scene;
+  const tally = await begin(scene);
+  if (tally === null) return;
+  const away = scene.pick(fleet.machines);
+  const others = fleet.machines.filter((machine) => machine !== away);
+  const ends = others.map((other) => loseAnswers(run.stage, other, away));
+  // Its writes were sent just now, or wait to be sent again.
+  await scene.pass(random.between(0, scene.pick([30, 30, 3_000])));
+  tally.stop();
+  const isPaused = random.chance(0.7);
+  const forMs = forgottenMs(scene);
+  run.act(`${away.name} is ${isPaused ? "paused" : "without power"} for ${forMs} ms`);
+  const comeBack = sendAway(scene, away, isPaused);
+  await scene.pass(500);
+  for (const end of ends) end();
+  await scene.pass(forMs);
+  comeBack();
+  await tally.judge();
+}
+
+/** Answers are lost again and again, while the tables of replies are small. */
+export async function fullTables(scene: Scene): Promise<void> {
+  const { random, run } = scene;
+  const tally = new Tally(scene, PIPELINES);
+  for (let at = 0; at < LOSSES; at++) {
+    await tally.untilAnswered();
+    const loss = LOST_ANSWERS.begin(run.stage, random);
+    if (loss === null) break;
+    run.act(loss.what);
+    await scene.pass(random.between(...LOST_ANSWERS.forMs));
+    loss.undo?.();
+  }
+  await tally.judge();
+}
+
+/** One clock is an hour off: that harms the keys of shards which its machine leads, no others. */
+export async function wrongClock(scene: Scene): Promise<void> {
+  const { fleet, random, run } = scene;
+  // A node reads the wall clock when it starts, and then leads only where no other can, as a rule.
+  const isAlone = random.chance(0.5);
+  if (isAlone && !(await scene.keepOneCopy())) return;
+  const keys = await scene.expiringKeys(LIFE_SECONDS);
+  if (keys === null) return;
+  const tally = new Tally(scene, SLOW);
+  await tally.untilAnswered();
+  const wrong = scene.pick(fleet.machines);
+  const led = new Set<number>();
+  const look = (): void => {
+    for (const { id, replica } of wrong.server?.cluster.node.shards.values() ?? []) {
+      if (replica.isLeader) led.add(id);
+    }
+  };
+  const other = scene.pick(fleet.machines.filter((machine) => machine !== wrong));
+  const endLoss = loseAnswers(run.stage, wrong, other);
+  await scene.pass(random.between(0, 500));
+  const offMs = random.chance(0.8) ? HOUR_MS : -HOUR_MS;
+  const starting = isAlone ? [wrong] : scene.pick([[], [wrong], fleet.machines, fleet.machines]);
+  const names = starting.map(({ name }) => name).join(" ") || "none";
+  run.act(`clock of ${wrong.name} off by ${offMs} ms; machines that restart: ${names}`);
+  for (const machine of starting) run.stage.kill(machine);
+  wrong.host.wallSkewMs += offMs;
+  for (const machine of starting) run.stage.restart(machine);
+  await scene.pass(random.between(0, 300), look);
+  endLoss();
+  await scene.pass(random.between(3_000, 6_000), look);
+  wrong.host.wallSkewMs -= offMs;
+  run.act(`clock of ${wrong.name} is right again; it has led shards ${[...led].join(" ")}`);
+  // Its process has the wrong time as long as it lives.
+  run.stage.kill(wrong);
+  run.stage.restart(wrong);
+  await tally.judge();
+  const spared = [...keys].filter(([shard]) => !led.has(shard));
+  await scene.answered(lookForKeys(scene, spared, wrong));
+}
+
+/** One at a time: a pipeline may become a transaction. */
+async function lookForKeys(
+  scene: Scene,
+  keys: readonly (readonly [number, string])[],
+  wrong: Machine,
+): Promise<void> {
+  const client = scene.client();
+  for (const [shard, key] of keys) {
+    const { replies } = await client.askUntilAnswered(["GET", key]);
+    if (replies![0]!.kind !== "nil") continue;
+    const text = `${key} has expired in shard ${shard}, which ${wrong.name} never led`;
+    scene.run.found("a wrong clock stays in its shards", text);
+  }
+}
