@@ -1,6 +1,7 @@
 // What `npm run sim` is asked for.
 import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
+import { BESIDE_DEAD } from "./faults/beside-dead.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
@@ -114,7 +115,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
 }
 
 function faultOf(name = ""): string {
-  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT].map((fault) => fault.name);
+  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT].map((fault) => fault.name).concat(BESIDE_DEAD);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`there is no fault "${name}", only ${names.join(", ")}`);
 }

@@ -12,6 +12,7 @@ export interface FoundBy extends Play {
 const ENDS: InvariantName = "a server ends for a reason";
 const STATES: InvariantName = "equal logs make equal states";
 const LEASE: InvariantName = "one lease at a time";
+const SERVING: InvariantName = "an accepted act leaves all shards serving";
 
 /** Others are found by plays of a part. */
 type SimulatedBug = Exclude<PlantedBug, (typeof SHARD_BUGS | typeof LOG_BUGS)[number]>;
@@ -66,6 +67,8 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     fault: "resets",
     rule: "a lost connection delays nobody",
   },
+  deadVotersCounted: { seed: 2, commands: 600, fault: "beside the dead", rule: SERVING },
+  leaverCounted: { seed: 1, commands: 600, fault: "beside the dead", rule: SERVING },
   expiryBySlowClock: {
     seed: 551,
     commands: 600,

@@ -45,6 +45,7 @@ export const INVARIANTS = [
   "a wrong clock stays in its shards",
   "nobody starves",
   "what cannot go on costs little",
+  "an accepted act leaves all shards serving",
 ] as const;
 
 /** Name of a rule. */

@@ -3,6 +3,7 @@ import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { LinkDelay } from "../../src/platform/simulated/sim-link.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
+import { BESIDE_DEAD, drawBesideDead, withBesideDead } from "../faults/beside-dead.ts";
 import { COMBINED_FAULTS } from "../faults/combined.ts";
 import { FAILPOINT_FAULT } from "../faults/failpoints.ts";
 import { FAULTS } from "../faults/nemesis.ts";
@@ -34,6 +35,8 @@ export interface Plan {
   readonly trial: string;
   /** Some scripts return errors of their own. */
   readonly scriptsFail: boolean;
+  /** At the very end members are removed and drained beside dead ones. */
+  readonly besideDead: boolean;
   readonly clients: number;
   /** Commands after which clients stop. */
   readonly commands: number;
@@ -201,6 +204,7 @@ export function drawFocusedPlan(seed: number, commands: number, fault: string): 
   const thinkMs = Math.max(plan.thinkMs, FOCUSED_THINK_MS_MIN);
   const faults = { faultClasses: FAULT_CLASSES, faultNames: [fault], pairFaults: [fault] };
   const focused = { ...plan, thinkMs, ...faults };
+  if (fault === BESIDE_DEAD) return withBesideDead(focused);
   if (fault === ZONE_FAULT.name) return withZones(focused);
   return { ...focused, nodes: 3, copies: 0, zones: 0 };
 }
@@ -296,6 +300,7 @@ function drawUsualPlan(seed: number, commands: number): Plan {
     returns: livesBeyondLimits(seed) && new SimRandom(seed ^ 0x6177617a).chance(RETURNS_PART),
     trial: "",
     scriptsFail: new SimRandom(seed ^ 0x6661696c).chance(SCRIPTS_FAIL_PART) && !isPlanted(),
+    besideDead: drawBesideDead(seed) && !isPlanted(),
     clients: random.between(2, 8),
     commands: livesBeyondLimits(seed) ? Math.ceil(commands * DEAR_COMMANDS_PART) : commands,
     // What consists of several faults takes time: the load goes on as long.

@@ -10,6 +10,7 @@ import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { type Dividing, dividerOf } from "./dividing.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import type { Ending, Machine } from "../cluster/machine.ts";
+import { actBesideDead } from "../faults/beside-dead.ts";
 import { setClocks } from "../faults/clocks.ts";
 import { failpointFault, FailpointMeter } from "../faults/failpoints.ts";
 import { Nemesis } from "../faults/nemesis.ts";
@@ -31,7 +32,7 @@ import { printLimits } from "./limits.ts";
 import type { Plan } from "./plan.ts";
 import type { Without } from "./play.ts";
 import type { RunFinding, RunReport } from "./report.ts";
-import { returnUnderLoad } from "./return.ts";
+import { returnUnderLoad, type ReturnStage } from "./return.ts";
 import { workloadsOf } from "./workloads.ts";
 import type { Transcript } from "./transcript.ts";
 
@@ -144,6 +145,7 @@ export class Run {
     await this.#load();
     this.#heal();
     await this.#judgeLiveness(first);
+    await actBesideDead(this.#phase("an accepted act leaves all shards serving"));
     this.#watch.lookCloser();
     return this.#report(this.#judge());
   }
@@ -192,11 +194,10 @@ export class Run {
   }
 
   async #judgeLiveness(client: LoadClient): Promise<void> {
-    const serves = this.#probe(client);
-    await this.#must("a healed quorum serves", serves, HEALED_MS);
+    await this.#must("a healed quorum serves", this.#probe(client), HEALED_MS);
     // What clients still wait for ends first: it belongs to the history.
     await this.#until(() => this.#idle, READ_MS);
-    if (this.#plan.returns) await this.#return(client);
+    if (this.#plan.returns) await returnUnderLoad(this.#phase("who is behind catches up"), client);
     await this.#must("everything is read", this.#readAll(client), READ_MS);
     if (this.#findings.length === 0) await this.#trial();
     const equal = await this.#until(() => this.#fleet.equal, EQUAL_MS);
@@ -206,16 +207,15 @@ export class Run {
     } else await this.#judgeRest();
   }
 
-  #return(client: LoadClient): Promise<void> {
-    const stage = {
+  #phase(rule: InvariantName): ReturnStage {
+    return {
       plan: this.#plan,
       fleet: this.#fleet,
       until: (isDone: () => boolean, limitMs: number) => this.#until(isDone, limitMs),
       transfers: () => this.#meter.counts.get("send.begun") ?? 0,
       act: (text: string) => this.#transcript.fault(text),
-      found: (text: string) => this.#found("who is behind catches up", text),
+      found: (text: string) => this.#found(rule, text),
     };
-    return returnUnderLoad(stage, client);
   }
 
   #trial(): Promise<void> {

@@ -53,6 +53,10 @@ export const plantedBugs = {
   changeToldEarly: false,
   /** An answer that was lost with a connection is waited for. */
   lostAnswerAwaited: false,
+  /** Voters that do not answer count for the majority that a change must leave. */
+  deadVotersCounted: false,
+  /** A node that is removed counts for the majority that must agree to the end of its vote. */
+  leaverCounted: false,
   /** A shard lends keys to a transaction that is over. */
   loanAfterItsEnd: false,
   /** One that refused a transaction at once lends to it when it is asked again. */

@@ -4,6 +4,7 @@ import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import type { ConfState, ConfStep } from "../raft/types.ts";
 import type { Clock } from "../platform/clock.ts";
+import { keepsMajority } from "./membership/living-majority.ts";
 import { lacksTooMuch } from "./membership/member-lags.ts";
 import {
   heirOf,
@@ -70,7 +71,7 @@ export class ShardMembers {
     }
     const steps =
       wanted.length > 0 ? this.#stepsToSome(shard, wanted, facts) : this.#stepsTo(members, facts);
-    if (steps.length === 0) return;
+    if (steps.length === 0 || !keepsMajority(facts, steps, (id) => members.has(id))) return;
     raft.proposeConf({ steps, context: new Uint8Array(0) });
     this.#owner.wantTurn(shard.replica);
   }

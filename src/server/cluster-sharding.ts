@@ -3,6 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import { birthRefusal, drainRefusal } from "../cluster/membership/refusals.ts";
 import type { HeardNews } from "../cluster/placement/shard-news.ts";
 import type { Shard } from "../cluster/shard.ts";
 import {
@@ -117,6 +118,12 @@ export class ClusterSharding implements ShardingView {
     const update = (plan: ShardPlan): ShardPlan | string => {
       const changed = this.#apply(wish, plan);
       if (typeof changed === "string") return changed;
+      const { node } = this.#cluster;
+      const reason =
+        wish.kind === "drain"
+          ? drainRefusal(node, changed, wish.nodeId)
+          : birthRefusal(node, plan, changed);
+      if (reason !== null) return `ERR ${reason}`;
       effect = "nodeId" in wish ? this.#effectOnNode(wish) : this.#effectOf(plan, changed);
       // What somebody wants stays, whatever the balancer thinks of it.
       return { ...changed, isOwn: false };

@@ -1,5 +1,6 @@
 // What would make a cluster work better: more shards, other slots in them, or fewer. A pure
 // function of the plan and of what the nodes tell, so that its judgement can be tested as tables.
+import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import {
@@ -105,6 +106,7 @@ function dividedForWorkers(view: BalanceView, present: number): Advice | null {
   if (!isFresh || present >= nodes.length) return null;
   const grown = withNewShards(plan, nodes.length - present, voters);
   const sharers = sharersOf({ plan: grown, hasWorkers: true });
+  invariant(sharers.length > 0, "slots that leave the first shard have another to go to");
   const owners = plannedOwners(grown);
   const homeless = [...owners.keys()].filter((slot) => !sharers.includes(owners[slot]!));
   for (const [place, slot] of homeless.entries()) {
@@ -137,6 +139,7 @@ function divided(view: BalanceView, busiest: NodeFigures, present: number): Advi
     return `${busy}, but ${share} of the commands need keys of several slots`;
   }
   const count = Math.min(nodes.length, present + calm);
+  invariant(count > present, "a division makes more shards");
   const grown = withNewShards(plan, count - present, voters);
   const reason = `${busy}, and ${calm} of ${nodes.length} nodes have room`;
   return {
@@ -186,6 +189,7 @@ function sharersOf({ plan: { shards }, hasWorkers }: Division): number[] {
 }
 
 function busiestOf(nodes: readonly NodeFigures[]): NodeFigures {
+  invariant(nodes.length > 0, "work is judged only where a node is up");
   return nodes.reduce((most, node) => (node.busyPermille > most.busyPermille ? node : most));
 }
 

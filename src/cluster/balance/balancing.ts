@@ -1,13 +1,15 @@
 // Lets the cluster divide and spread by itself: the leader of the first shard follows the
 // balancer's advice, once that has held for a while and the last change is done.
+import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { argsOf } from "../../resp/argument-words.ts";
+import { birthRefusal, type Sight } from "../membership/refusals.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import { countHosts, type SiteOf } from "../placement/sites.ts";
+import { countHosts } from "../placement/sites.ts";
 import type { Shard } from "../shard.ts";
 import type { PlanChange } from "../sharding/sharding.ts";
 import { encodePlan, plannedOwners, type ShardPlan } from "../sharding/shard-plan.ts";
@@ -38,12 +40,12 @@ export interface BalanceChange {
 export type BalanceMode = "on" | "advise" | "off";
 
 /** The node around it. */
-export interface BalancingHome {
+export interface BalancingHome extends Sight {
   readonly figures: Figures;
-  readonly system: Shard;
   readonly shards: ReadonlyMap<number, Shard>;
   readonly sharding: {
     readonly isOpen: boolean;
+    readonly mayPlace: boolean;
     giverOf(shard: Shard): { readonly stuck: readonly number[] };
     change(update: PlanChange): Promise<string | null>;
   };
@@ -51,7 +53,6 @@ export interface BalancingHome {
   readonly shardSet: { readonly plan: ShardPlan };
   readonly router: { readonly map: { ownerOf(slot: number): number } };
   readonly environment: Pick<NodeEnvironment, "report" | "onFatal"> & { readonly clock: Clock };
-  readonly siteOf: SiteOf;
 }
 
 /** See above. */
@@ -80,7 +81,9 @@ export class Balancing {
     const { plan } = shardSet;
     const ids = nodes.map(({ id }) => id);
     const hasWorkers = countHosts(ids, siteOf) < ids.length;
-    return adviceFor({ plan, nodes, voters, hasWorkers, demand: () => figures.demand() });
+    const advice = adviceFor({ plan, nodes, voters, hasWorkers, demand: () => figures.demand() });
+    if (typeof advice === "string") return advice;
+    return birthRefusal(this.#home, plan, advice.plan) ?? advice;
   }
 
   /** With the node's tick. */
@@ -113,6 +116,7 @@ export class Balancing {
 
   async #act({ kind, reason, plan }: Advice): Promise<void> {
     const { sharding, shardSet, environment, transactions } = this.#home;
+    invariant(plan.lastId >= shardSet.plan.lastId, "no number of a shard is given twice");
     const before = encodePlan(shardSet.plan);
     // Somebody else may have changed it meanwhile: then his word counts.
     const refusal = await sharding.change((present) =>

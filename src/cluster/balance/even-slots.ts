@@ -1,5 +1,6 @@
 // Gives slots from shards with much work to shards with little, few slots and in few pieces. A pure
 // function.
+import { invariant } from "../../base/invariant.ts";
 
 /** Shards whose work differs so little from the mean stay as they are. */
 const TOLERANCE = 0.04;
@@ -41,7 +42,9 @@ export function evenSlots(
     const [above, below] = [giver.work - mean, mean - taker.work];
     const isEven = Math.max(above, below) <= mean * TOLERANCE;
     if (isEven || Math.min(above, below) <= mean * PIECE_MIN) break;
+    invariant(giver !== taker, "no shard gives slots to itself");
     const [first, end] = pieceOf(giver.slots, weights, Math.min(above, below), (above + below) / 2);
+    invariant(first <= end && end <= giver.slots.length, "a shard gives only slots that it has");
     const piece = giver.slots.splice(first, end - first);
     if (piece.length === 0) giver.isStuck = true;
     const work = piece.reduce((sum, slot) => sum + weights[slot]!, 0);

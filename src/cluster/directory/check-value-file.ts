@@ -1,6 +1,7 @@
 // Verifies the values of one file of the value log, and tells which are damaged.
 import { Buffer } from "node:buffer";
 import { codeOf } from "../../base/errors.ts";
+import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
@@ -40,6 +41,7 @@ export class ValueFileCheck {
 
   async run(): Promise<void> {
     const records = this.#records;
+    invariant(records.length % 2 === 0, "each record comes with its offset");
     for (let at = 0; at < records.length;) {
       const from = records[at + 1]!;
       let end = at + 2;
@@ -69,6 +71,7 @@ export class ValueFileCheck {
     let readBytes = 0;
     for (let one = at; one < end; one += 2) {
       const [ref, offset] = [this.#records[one]!, this.#records[one + 1]!];
+      invariant(offset >= from, "values are read in their order in the file");
       const length = this.#lengthOf(one);
       if (bytes === null || !this.#isSound(ref, bytes, offset - from, length)) {
         this.#damaged.add(nameOfKey(this.#keyspace, ref), offset);
@@ -124,6 +127,10 @@ export class DamagedEntries {
   /** @param isMissing The whole file is. */
   tell(observer: ValuesObserver, isMissing: boolean): void {
     if (this.#count === 0) return;
+    invariant(
+      this.#first.length === Math.min(this.#count, NAMED_MAX),
+      "the first damaged entries are kept by name",
+    );
     const [one, several] = this.#kind;
     if (isMissing) {
       const what = this.#count === 1 ? one : `${this.#count} ${several}`;

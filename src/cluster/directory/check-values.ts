@@ -283,6 +283,7 @@ class ShardCheck {
       const sorted = Uint32Array.from(records);
       // As numbers of 64 bits, little endian, they are sorted by offset without a call for each.
       new BigUint64Array(sorted.buffer).sort();
+      invariant(sorted[1]! <= sorted.at(-1)!, "records are sorted by their offsets");
       files.set(file, sorted);
     }
     return files;

@@ -1,6 +1,7 @@
 // `kvorum convert`: lets the data of a node that does not run go over to the other engine. Until
 // the last step the node can be started as it was; a conversion that was killed is begun anew.
 import { DbError } from "../../base/errors.ts";
+import { invariant } from "../../base/invariant.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
@@ -111,6 +112,7 @@ class Rewriting {
           this.#home.onProgress((writers.length - 1 + done) / indexes.size);
         });
       }
+      invariant(writers.length === indexes.size, "no snapshot is replaced before all are written");
       // One that holds its values is as good for the disk engine: it may end in the midst of this.
       for (const writer of writers) await writer.finish();
     } catch (error) {
@@ -137,6 +139,7 @@ class Rewriting {
   async #write(shard: number, index: number, onProgress: (done: number) => void): Promise<void> {
     const { disk, clock, scheduler, cacheBytes } = this.#home;
     const store = new SnapshotStore(disk, scheduler, `${this.#directory}/snapshots/shard-${shard}`);
+    invariant(index > 0, "only a shard that has a snapshot is written anew");
     const file = await store.find(index);
     const onFatal = (error: Error): void => {
       throw error;

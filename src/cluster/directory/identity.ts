@@ -3,6 +3,7 @@
 import { crc32OfText } from "../../base/checksum.ts";
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Engine } from "../node-environment.ts";
@@ -107,6 +108,10 @@ export async function saveIdentity(
       ? { format: FORMAT, checksum: checksumOf(identity), identity }
       : { format: FORMAT_WITH_ENGINE, checksum: checksumOf(identity, engine), identity, engine };
   const bytes = Buffer.from(JSON.stringify(file, null, 2) + "\n");
+  invariant(
+    (file.format === FORMAT) === (file.engine === undefined),
+    "a file that names an engine is of the format that older releases refuse",
+  );
   await replaceFile(disk, directory, IDENTITY_FILE, bytes);
   failpoints.reached?.("identity.saved");
 }

@@ -1,4 +1,5 @@
 // Collects, per shard, what the log holds when a node starts.
+import { invariant } from "../../base/invariant.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { EntryType, HardState } from "../../raft/types.ts";
 import type { WalVisitor } from "../../wal/wal-types.ts";
@@ -16,6 +17,10 @@ export class RecoveredShard {
   tailAfter(index: number): Entry[] {
     const first = this.entries[0];
     if (first === undefined) return [];
+    invariant(
+      this.entries.at(-1)!.index === first.index + this.entries.length - 1,
+      "recovered entries have no gaps",
+    );
     return this.entries.slice(Math.max(0, index + 1 - first.index));
   }
 }
@@ -33,6 +38,10 @@ export class Recovery implements WalVisitor {
       if (place < 0 || place > entries.length) entries.length = 0;
       else entries.length = place;
     }
+    invariant(
+      entries.length === 0 || entries.at(-1)!.index + 1 === index,
+      "an entry is put behind the one before it",
+    );
     entries.push({ term, index, type: type as EntryType, data: bytes });
   }
 

@@ -2,6 +2,7 @@
 // small file. Why and what for: docs/decisions/0009-votes-of-logs-that-may-have-lost-entries.md.
 import { crc32OfText } from "../../base/checksum.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { writeAll } from "../../platform/disk-file.ts";
 import type { Raft } from "../../raft/types.ts";
@@ -175,6 +176,7 @@ export class Trust {
   }
 
   #onTrusted(): void {
+    invariant(!this.#run.trusted, "only a log in doubt regains trust");
     failpoints.reached?.("trust.regained");
     this.#run = { ...this.#run, trusted: true };
     this.#environment.report("info", "this node's log is whole: its vote counts again", {});

@@ -1,6 +1,7 @@
 // Where this node believes its peers are: the replicated address book, a copy of it on disk for the
 // next start, and what peers that moved have told since.
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import { decodeCopy, encodeCopy } from "./address-copy.ts";
@@ -82,6 +83,7 @@ export class AddressList {
   }
 
   #save(book: AddressBook): void {
+    invariant(book === this.#book, "only the newest book is saved");
     const bytes = encodeCopy(book);
     this.#saving = this.#saving
       .then(() => replaceFile(this.#disk, this.#directory, COPY_FILE, bytes))

@@ -2,6 +2,7 @@
 // How, and why there are never two: docs/internals/membership.md.
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import type { Random } from "../../platform/random.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import { BootstrapOutcome } from "../../transport/generated/messages.ts";
@@ -81,6 +82,7 @@ export class Bootstrap {
   }
 
   async #collect(others: readonly PeerAddress[]): Promise<BootstrapRound> {
+    invariant(others.length + 1 >= this.#expect, "promises are asked of all who are expected");
     const replies = await this.#askAll(others, this.#state.bootstrapId);
     for (const { address, reply } of replies) {
       if (reply.outcome === BootstrapOutcome.promised) continue;

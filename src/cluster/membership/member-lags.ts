@@ -1,5 +1,6 @@
 // What members lack of their leader's log, in bytes and in time. Not in entries: one may hold a
 // single write or thousands.
+import { invariant } from "../../base/invariant.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
 
@@ -76,6 +77,7 @@ export class MemberLags {
     const marks = this.#marks;
     // A new leader may have replaced the end of the log.
     while (marks.length > 1 && marks.at(-1)!.index > index) marks.pop();
+    invariant(marks.length > 0, "the oldest mark of the log stays");
     if (marks.at(-1)!.index >= index) return;
     const bytes = this.#replica.persister.appendedBytes;
     marks.push({ atMs: this.#clock.monotonicMs(), index, bytes });
@@ -113,6 +115,7 @@ export class MemberLags {
     const since = marks.at(-1)!.bytes - next.bytes;
     if (at === 0) return { bytes: since + this.#dataBytes(), ms };
     const { index, bytes } = marks[at - 1]!;
+    invariant(index <= match && match < next.index, "an index lies between the marks around it");
     const part = (next.index - match) / (next.index - index);
     return { bytes: Math.round(since + part * (next.bytes - bytes)), ms };
   }

@@ -1,10 +1,12 @@
 // What the leader does about members: takes in who asks, promotes who has caught up, replaces who
 // is gone.
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import { JoinOutcome } from "../../transport/generated/messages.ts";
 import type { CallReply } from "../../transport/handler.ts";
 import type { JoinRequest } from "../../transport/peer-message.ts";
 import type { ConfStep } from "../../raft/types.ts";
+import { keepsMajority } from "./living-majority.ts";
 import { lacksTooMuch } from "./member-lags.ts";
 import { fromWire } from "./join.ts";
 import { joinReply, welcome } from "./membership-answers.ts";
@@ -19,7 +21,7 @@ import {
   withoutMember,
 } from "./membership-types.ts";
 import type { KvorumNode } from "../node.ts";
-import { FIRST_SHARD } from "../../keyspace/ownership.ts";
+import { removalRefusal } from "./refusals.ts";
 
 /** A question to join that was not decided after so long is answered "later". */
 const JOIN_MS_MAX = 4_000;
@@ -71,6 +73,7 @@ export class LeaderDuties {
       reply(joinReply(this.#node, this.#owner.self, JoinOutcome.joinRefused, refusal));
       return;
     }
+    invariant(nodeId === 0 || !isNew, "who has an id and is let in is in the book");
     const sinceMs = this.#node.environment.clock.monotonicMs();
     this.#applicants.push({ request, reply, sinceMs });
     this.run(sinceMs);
@@ -94,8 +97,9 @@ export class LeaderDuties {
       this.#propose([], withMember(applied, self));
       return;
     }
-    const steps = nextSteps(this.#facts());
-    if (steps.length === 0) return;
+    const facts = this.#facts();
+    const steps = nextSteps(facts);
+    if (steps.length === 0 || !keepsMajority(facts, steps, () => true)) return;
     const removed = steps.filter((step) => step.action === "remove");
     const book = removed.reduce((left, step) => withoutMember(left, step.id), applied);
     if (this.#propose(steps, book) !== null) return;
@@ -105,41 +109,13 @@ export class LeaderDuties {
 
   /** Takes a node out of the cluster, or only says whether that can be; null, or why not. */
   remove(id: number, dryRun: boolean): string | null {
-    const plan = planRemoval(this.#facts(), id);
+    const facts = this.#facts();
+    // One that leads will hand over first.
+    const plan = planRemoval(dryRun ? { ...facts, leader: 0 } : facts, id);
     if (plan.kind === "refused") return plan.reason;
-    const needing = this.#shardThatNeeds(id);
-    if (needing !== null) {
-      const { shard, silent } = needing;
-      const why = silent.length === 0 ? "" : ` while node ${silent.join(", ")} does not answer`;
-      const what = `shard ${shard} cannot change its members without node ${id}${why}`;
-      return `${what}: kvorum node drain ${id}`;
-    }
-    if (dryRun) return null;
+    const refusal = removalRefusal(this.#node, id, plan.steps);
+    if (refusal !== null || dryRun) return refusal;
     return this.#propose(plan.steps, withoutMember(this.#owner.applied, id));
-  }
-
-  /**
-   * Who is no member is not heard any more: a shard in which the others that answer are no majority
-   * would not decide anything again. Null: there is none.
-   */
-  #shardThatNeeds(id: number): { shard: number; silent: readonly number[] } | null {
-    const { shards, farShards } = this.#node;
-    const here = [...shards.values()].map(({ id: shard, replica }) => {
-      return { shard, voters: replica.raft.conf.voters };
-    });
-    const far = [...farShards.byId.values()].map(({ id: shard, news }) => {
-      return { shard, voters: news?.voters ?? [] };
-    });
-    const { raft } = this.#node.system.replica;
-    const answers = (node: number): boolean =>
-      node === raft.id || raft.progress(node)?.active === true;
-    for (const { shard, voters } of [...here, ...far]) {
-      if (shard === FIRST_SHARD || !voters.includes(id)) continue;
-      const others = voters.filter((node) => node !== id);
-      const silent = others.filter((node) => !answers(node));
-      if ((others.length - silent.length) * 2 <= voters.length) return { shard, silent };
-    }
-    return null;
   }
 
   /** The voter that can take over soonest; 0 when there is none. */
@@ -197,6 +173,10 @@ export class LeaderDuties {
   #proposeMember(book: AddressBook, request: JoinRequest, known: Member | undefined): boolean {
     const id = known?.id ?? book.lastId + 1;
     const address = fromWire(request)!;
+    invariant(
+      known !== undefined || memberOf(book, id) === undefined,
+      "a new node gets an id that nobody has",
+    );
     const token = known?.token ?? request.token;
     const steps: ConfStep[] = known === undefined ? [{ action: "addLearner", id }] : [];
     if (this.#propose(steps, withMember(book, { id, token, ...address })) !== null) return false;
@@ -211,6 +191,10 @@ export class LeaderDuties {
 
   /** Proposes a change with the book that belongs to it; null, or why it was refused. */
   #propose(steps: readonly ConfStep[], book: AddressBook): string | null {
+    invariant(
+      steps.every(({ action, id }) => action !== "remove" || memberOf(book, id) === undefined),
+      "who is removed leaves the book by the same entry",
+    );
     const context = Buffer.from(encodeBook(book));
     const outcome = this.#node.system.replica.raft.proposeConf({ steps, context });
     this.#node.wantTurn();

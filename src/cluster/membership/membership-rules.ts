@@ -1,4 +1,5 @@
 // Who should vote: pure rules from the configuration and the leader's knowledge to the next change.
+import { invariant } from "../../base/invariant.ts";
 import type { ConfState, ConfStep, ProgressView } from "../../raft/types.ts";
 import { chooseApart, closeness, countHosts, sharesHost, type SiteOf } from "../placement/sites.ts";
 
@@ -91,6 +92,10 @@ export function nextSteps(facts: MembershipFacts): readonly ConfStep[] {
 function promotions(facts: MembershipFacts): readonly ConfStep[] {
   const { conf, siteOf } = facts;
   const ready = caughtUpLearners(facts);
+  invariant(
+    ready.every((id) => !conf.voters.includes(id)),
+    "no learner votes",
+  );
   const wanted = votersWanted(countHosts([...conf.voters, ...ready], siteOf));
   const missing = wanted - conf.voters.length;
   return chooseApart(ready, conf.voters, missing, siteOf).map((id) => ({ action: "addVoter", id }));
@@ -114,10 +119,11 @@ function partings(facts: MembershipFacts): readonly ConfStep[] {
   const movable = without(conf.voters, leader).toSorted((a, b) => cost(b, b) - cost(a, a));
   for (const voter of movable) {
     const [heir] = chooseApart(ready, without(conf.voters, voter), 1, siteOf);
-    if (cost(heir!, voter) >= cost(voter, voter)) continue;
+    invariant(heir !== undefined, "of learners that are ready one is chosen");
+    if (cost(heir, voter) >= cost(voter, voter)) continue;
     return [
       { action: "addLearner", id: voter },
-      { action: "addVoter", id: heir! },
+      { action: "addVoter", id: heir },
     ];
   }
   return [];
@@ -174,6 +180,7 @@ export function planRemoval(facts: MembershipFacts, id: number): RemovalPlan {
     return { kind: "steps", steps: [remove, { action: "addVoter", id: heir }] };
   }
   const weakest = weakestVoter(facts, stay);
+  invariant(stay.length >= 2, "who gives up a second vote leaves one");
   return { kind: "steps", steps: [remove, { action: "addLearner", id: weakest }] };
 }
 

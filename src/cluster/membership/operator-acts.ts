@@ -12,6 +12,8 @@ import type { KvorumNode } from "../node.ts";
 const ACT_MS_MAX = 5_000;
 /** The leader's answer, its own waiting included. */
 const ANSWER_MS_MAX = 7_000;
+/** What stands against a removal often passes so soon: an election, the removal before it. */
+const PASSING_MS = 1_500;
 /** An election may be under way. */
 const LEADER_MS_MAX = 3_000;
 /** Who was just elected serves when its first entry is applied: it is asked again. */
@@ -55,7 +57,6 @@ export class OperatorActs {
 
   /** Whether {@link remove} would be refused, and why. */
   async checkRemoval(id: number): Promise<void> {
-    if (this.#leader === id && this.#node.system.replica.raft.conf.voters.length > 1) return;
     await this.#request({ kind: "actRequest", act: Act.removeNode, nodeId: id, dryRun: true });
   }
 
@@ -115,6 +116,17 @@ export class OperatorActs {
     if (!this.#node.system.replica.serving) return reply(ActOutcome.actElsewhere);
     if (act === Act.moveLeadership) return this.#moveFromHere(nodeId);
     if (act !== Act.removeNode) return refused("ERR this node's release does not know that act");
+    return this.#removeHere(nodeId, dryRun);
+  }
+
+  async #removeHere(nodeId: number, dryRun: boolean): Promise<ActReply> {
+    const { replica } = this.#node.system;
+    const isDecided = (): boolean =>
+      !replica.serving ||
+      memberOf(this.#owner.applied, nodeId) === undefined ||
+      this.#duties.remove(nodeId, true) === null;
+    await this.#owner.until(isDecided, PASSING_MS);
+    if (!replica.serving) return reply(ActOutcome.actElsewhere);
     const reason = this.#duties.remove(nodeId, dryRun);
     if (reason !== null) return refused(`ERR ${reason}`);
     const isGone = (): boolean => memberOf(this.#owner.applied, nodeId) === undefined;

@@ -1,5 +1,6 @@
 // How the copies of a shard get to the nodes that shall have them: pure rules from what its leader
 // knows to the next change of members.
+import { invariant } from "../../base/invariant.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { ConfStep } from "../../raft/types.ts";
 import { hasCaughtUp, type MembershipFacts, votersWanted } from "../membership/membership-rules.ts";
@@ -33,6 +34,10 @@ export function nextCopyStep(facts: MembershipFacts, wanted: readonly number[]):
   if (!voting.every((id) => id === leader || follows(id))) return null;
   const coming = voting.filter((id) => !conf.voters.includes(id));
   const staying = voting.filter((id) => conf.voters.includes(id));
+  invariant(
+    coming.every((id) => present.has(id)),
+    "who gets a vote has a copy",
+  );
   const votesMissing = votersWanted(countHosts(voting, siteOf)) - staying.length;
   const steps: ConfStep[] = [
     ...surplus.filter((id) => id !== leader).map((id) => ({ action: "remove", id }) as const),
@@ -40,6 +45,10 @@ export function nextCopyStep(facts: MembershipFacts, wanted: readonly number[]):
       (id) => ({ action: "addVoter", id }) as const,
     ),
   ];
+  invariant(
+    steps.length > 0 || (surplus.length === 1 && surplus[0] === leader),
+    "only a leader that is the last to go hands over",
+  );
   // A leader that goes lets one of those lead who stay, and that one removes it.
   return steps.length === 0 ? { kind: "handOver" } : { kind: "steps", steps };
 }

@@ -1,6 +1,7 @@
 // Leaders of shards spread over the nodes: who leads more shards than another by two or more hands
 // one over, and who is emptied all of them. All nodes see who leads what, so they need not agree on
 // anything first.
+import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { Heartbeats } from "../heartbeats.ts";
@@ -96,6 +97,8 @@ export class LeaderSpread {
     if (next === null) return;
     const { replica, id } = next.shard;
     this.#triedMs = nowMs;
+    invariant(next.heir !== replica.raft.id, "a shard is handed to another node");
+    invariant(replica.raft.conf.voters.includes(next.heir), "only a voter is asked to lead");
     replica.raft.transferLeadership(next.heir);
     const facts = { shard: id, to: next.heir };
     const why = this.#isDrained ? "is emptied" : "leads more shards than others";

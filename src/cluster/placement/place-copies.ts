@@ -1,5 +1,6 @@
 // Which nodes have copies of which shards: even numbers, and as little moving as possible. A pure
 // function of the plan and the members.
+import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { PlannedShard, ShardPlan } from "../sharding/shard-plan.ts";
 import { apart, chooseApart, closeness, countHosts, type SiteOf } from "./sites.ts";
@@ -57,6 +58,11 @@ export function placeCopies(
   const shards = plan.shards.map((shard): PlannedShard => {
     const chosen = places.get(shard.id);
     if (chosen === undefined) return withoutNodes(shard);
+    invariant(chosen.length === copies, "each shard gets as many copies as there shall be");
+    invariant(
+      chosen.every((id) => nodes.includes(id)),
+      "copies go only to nodes that may have some",
+    );
     const voters = shard.id > lastBornId ? chosen.toSorted((a, b) => a - b) : shard.voters;
     return { ...shard, voters, nodes: [...chosen, ...replicas] };
   });
@@ -72,6 +78,7 @@ function bestTaker(
 ): number {
   const counts = copiesAt(places, nodes);
   const free = nodes.filter((id) => !chosen.includes(id));
+  invariant(free.length > 0, "there are never more copies than takers");
   const cost = (id: number): number => closeness(id, chosen, siteOf);
   return free.reduce((best, id) => {
     const difference = cost(id) - cost(best) || counts.get(id)! - counts.get(best)!;
@@ -111,6 +118,10 @@ function evenCopies(places: Places, nodes: readonly number[], siteOf: SiteOf): v
   for (;;) {
     const move = evenMove(places, nodes, siteOf);
     if (move === null) return;
+    invariant(
+      move.chosen.includes(move.from) && !move.chosen.includes(move.to),
+      "a copy moves from who has it to who has none",
+    );
     move.chosen[move.chosen.indexOf(move.from)] = move.to;
   }
 }

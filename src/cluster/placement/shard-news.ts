@@ -1,5 +1,6 @@
 // What the leader of a shard tells nodes that have no vote in it: who leads, where its slots are,
 // who has copies. They cannot see that for themselves.
+import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isEmptyShard } from "../../commands/log/end-shard.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
@@ -87,6 +88,7 @@ export class ShardNewsTeller {
   #tell(shard: Shard, others: readonly number[]): void {
     const reached = others.filter((id) => this.#home.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (reached.length === 0) return;
+    invariant(shard.replica.serving, "only the leader of a shard tells of it");
     const news = newsOf(shard);
     for (const id of reached) this.#home.send(id, news);
   }

@@ -1,5 +1,6 @@
 // Where nodes stand, so that one failure takes along as few copies as possible: two nodes on one
 // host fail together, and so may those in one zone.
+import { invariant } from "../../base/invariant.ts";
 import type { Member } from "../membership/membership-types.ts";
 
 /** See above. Nodes of which nothing is said stand apart, all in the same zone. */
@@ -69,5 +70,6 @@ export function chooseApart(
     const costs = free.map((id) => closeness(id, others, siteOf));
     chosen.push(free[costs.indexOf(Math.min(...costs))]!);
   }
+  invariant(new Set(chosen).size === chosen.length, "nobody is chosen twice");
   return chosen;
 }

@@ -1,5 +1,6 @@
 // One state on its way to a follower, as its sender sees it: the pieces that may leave now, those
 // that have no answer yet, and how far it is.
+import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { SnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
 import type { SnapshotChunk } from "../../transport/peer-message.ts";
@@ -64,6 +65,7 @@ export class OutgoingState {
     const made = this.#open[this.#next - this.taken];
     if (made !== undefined) return made;
     if (!this.#isRoom) return null;
+    invariant(this.#next === this.taken + this.#open.length, "chunks are made without a gap");
     const piece = this.#rest ?? this.stream.next();
     const { meta } = this.stream;
     const { id, term, indexMin, totalBytes } = this.facts;
@@ -88,6 +90,7 @@ export class OutgoingState {
 
   /** What {@link next} gave has left. */
   sent(): void {
+    invariant(this.#next < this.taken + this.#open.length, "only a chunk that was made leaves");
     this.#next++;
   }
 

@@ -2,6 +2,7 @@
 // core agrees. Who leads meanwhile does not matter: what is committed is right for all.
 import type { LogMessage } from "../../base/log-messages.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { MessageType, Role, type SnapshotMark } from "../../raft/types.ts";
@@ -212,6 +213,7 @@ export class StateReceiver {
     failpoints.reached?.("install.piece.written");
     receiving.takenBytes += data.length;
     if (!last) {
+      invariant(receiving.taken < receiving.sequence, "only chunks that came are written");
       receiving.taken++;
       this.#tellWork(receiving);
       return;

@@ -2,6 +2,7 @@
 // One that was begun goes on when another node leads: what is committed is right for all.
 import type { LogMessage } from "../../base/log-messages.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -123,6 +124,7 @@ export class StateSender {
       },
       begin: () => this.#begin(follower),
     };
+    invariant(!this.#followers.has(to), "a transfer has ended before the next one begins");
     this.#followers.set(to, follower);
     turns.ask(follower);
     if (follower.state === null) this.#wait(follower, nowMs);
@@ -147,6 +149,7 @@ export class StateSender {
     const owner = this.#owner;
     const { raft } = owner.replica;
     const { to, indexMin, term } = follower;
+    invariant(follower.state === null, "a follower is sent one state at a time");
     const stream = owner.stream();
     const { index } = stream.meta;
     const nowMs = owner.clock.monotonicMs();

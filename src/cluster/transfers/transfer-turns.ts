@@ -1,5 +1,6 @@
 // Whose turn it is when several nodes need whole states of this one: one after the other is quicker
 // for all. Only beside a slow one, whose receiver or link is the reason, the next may begin.
+import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 
 /** A state that somebody needs. */
@@ -25,6 +26,7 @@ export class TransferTurns {
 
   /** Its turn comes, now or with a later tick. */
   ask(taker: TurnTaker): void {
+    invariant(!this.#running.has(taker), "who has its turn does not ask for one");
     this.#waiting.add(taker);
     this.tick();
   }
@@ -41,6 +43,7 @@ export class TransferTurns {
     const waiting = [...this.#waiting];
     const next = waiting.find(({ isVoter }) => isVoter) ?? waiting[0]!;
     this.#waiting.delete(next);
+    invariant(!this.#running.has(next), "a turn begins once");
     this.#running.add(next);
     next.begin();
   }

@@ -1,0 +1,121 @@
+// The end of some runs: machines die for good, and an operator removes and drains others, and
+// changes the number of copies. Whatever of it is accepted, all shards serve afterwards.
+import { DbError } from "../../src/base/errors.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { ONE_TRUTH } from "../../src/server/cluster-level.ts";
+import { ClusterSharding } from "../../src/server/cluster-sharding.ts";
+import type { ShardingWish } from "../../src/server/sharding-view.ts";
+import type { Machine } from "../cluster/machine.ts";
+import { shardsNotServing } from "../invariants/serving.ts";
+import type { Plan } from "../run/plan.ts";
+import type { ReturnStage } from "../run/return.ts";
+
+/** Its name for `--fault`. */
+export const BESIDE_DEAD = "beside the dead";
+
+/** Of all runs. */
+const PART = 0.25;
+/** After so long nobody takes the dead for living, and leaders without a majority have resigned. */
+const NOTICED_MS = 5_000;
+/** All shards serve within this time, ms. */
+const SERVING_MS = 60_000;
+const ACT_MS_MAX = 20_000;
+const PAUSES_MS = [0, 0, 30, 300, 3_000] as const;
+
+/** Whether the run of a seed ends so; by chance of its own. */
+export function drawBesideDead(seed: number): boolean {
+  return new SimRandom(seed ^ 0x64656164).chance(PART);
+}
+
+/** The same plan for a run that ends so; most often with fewer copies than nodes. */
+export function withBesideDead(plan: Plan): Plan {
+  const nodes = [3, 4, 5, 5, 5][new SimRandom(plan.seed ^ 0x64656165).between(0, 4)]!;
+  const copies = nodes > 3 ? 3 : 0;
+  return { ...plan, besideDead: true, nodes, copies, divides: copies > 0, balances: false };
+}
+
+/** See above. Nothing is healed afterwards. */
+export async function actBesideDead(stage: ReturnStage): Promise<void> {
+  const { plan, fleet } = stage;
+  if (!plan.besideDead || fleet.machines.length < 3 || !fleet.equal) return;
+  const random = new SimRandom(plan.seed ^ 0x64656166);
+  const ids = new Map(fleet.machines.map((one) => [one, one.server!.cluster.node.identity.nodeId]));
+  const draw = (): Machine => [...ids.keys()][random.between(0, ids.size - 1)]!;
+  const pause = (ms: number): Promise<boolean> => stage.until(() => false, ms);
+  const allServe = (): Promise<boolean> =>
+    stage.until(() => shardsNotServing(fleet)?.length === 0, SERVING_MS);
+  const spread = (): Promise<boolean> => {
+    const [count, copies] = [random.between(2, 5), random.chance(0.75) ? 3 : 1];
+    return wish(stage, `${count} shards at ${copies} nodes`, { kind: "spread", count, copies });
+  };
+  if (plan.copies > 0 && (await spread())) await pause(NOTICED_MS);
+  for (let deaths = random.between(0, 2); deaths >= 0; deaths--) {
+    const victim = draw();
+    if (victim.down || !isSpare(stage, ids.get(victim)!)) continue;
+    stage.act(`${victim.name} dies for good`);
+    victim.kill();
+  }
+  await pause(NOTICED_MS);
+  // The deaths alone were too much, while copies moved.
+  if (!(await allServe())) return;
+  const removed: Machine[] = [];
+  for (let acts = random.between(2, 5); acts > 0; acts--) {
+    const machine = draw();
+    const nodeId = ids.get(machine)!;
+    const chance = plan.copies > 0 ? random.fraction() : 0;
+    if (chance < 0.65) {
+      if (await remove(stage, machine, nodeId)) removed.push(machine);
+    } else if (chance < 0.85) {
+      await wish(stage, `${machine.name} is drained`, { kind: "drain", nodeId });
+    } else await spread();
+    await pause(PAUSES_MS[random.between(0, PAUSES_MS.length - 1)]!);
+  }
+  for (const machine of removed) if (!machine.down) machine.kill();
+  await pause(NOTICED_MS);
+  if (await allServe()) return;
+  const shards = shardsNotServing(fleet)?.join(" ") ?? "1";
+  stage.found(`shards ${shards} do not serve after ${SERVING_MS} ms: ${fleet.describe()}`);
+}
+
+/** Whether each shard keeps a majority that runs without this node. */
+function isSpare({ fleet }: ReturnStage, id: number): boolean {
+  const nodes = fleet.serving.map(({ server }) => server!.cluster.node);
+  const others = new Set(nodes.map(({ identity }) => identity.nodeId));
+  others.delete(id);
+  return nodes
+    .flatMap(({ shards }) => Array.from(shards.values(), ({ replica }) => replica.raft.conf.voters))
+    .every((voters) => voters.filter((voter) => others.has(voter)).length * 2 > voters.length);
+}
+
+function remove(stage: ReturnStage, { name }: Machine, id: number): Promise<boolean> {
+  const acts = stage.fleet.leader?.server?.cluster.membership.acts;
+  return ask(stage, `${name} is removed`, acts?.remove(id));
+}
+
+function wish(stage: ReturnStage, what: string, wished: ShardingWish): Promise<boolean> {
+  const cluster = stage.fleet.leader?.server?.cluster;
+  if (cluster === undefined) return ask(stage, what, undefined);
+  const view = new ClusterSharding(cluster);
+  view.useLevel(ONE_TRUTH);
+  return ask(stage, what, view.change(wished, false));
+}
+
+/** Whether an act is accepted. */
+async function ask(
+  stage: ReturnStage,
+  what: string,
+  act: Promise<unknown> | undefined,
+): Promise<boolean> {
+  if (act === undefined) return false;
+  const answers: string[] = [];
+  act.then(
+    () => answers.push("accepted"),
+    (error: unknown) => {
+      if (!(error instanceof DbError)) stage.found(`${what}: ${String(error)}`);
+      return answers.push(String(error));
+    },
+  );
+  await stage.until(() => answers.length > 0, ACT_MS_MAX);
+  stage.act(`${what}: ${answers[0] ?? "no answer"}`);
+  return answers[0] === "accepted";
+}

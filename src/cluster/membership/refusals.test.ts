@@ -1,0 +1,178 @@
+// No act leaves a shard without a majority that lives: it is refused, with reason and way out.
+import { describe, expect, test } from "vitest";
+import { invariant } from "../../base/invariant.ts";
+import { ONE_TRUTH } from "../../server/cluster-level.ts";
+import { ClusterSharding } from "../../server/cluster-sharding.ts";
+import type { ShardingWish } from "../../server/sharding-view.ts";
+import type { ClusterNode } from "../cluster-node.ts";
+import { spreadPlan } from "../sharding/shard-plan.ts";
+import { SimCluster } from "../testing/sim-cluster.ts";
+
+/** Nodes are named by their ids here. */
+class Bench extends SimCluster {
+  readonly #numbers = new Map<number, number>();
+
+  static async of(nodes: number): Promise<Bench> {
+    const bench = new Bench(14);
+    await bench.form(nodes, nodes === 4 ? 3 : nodes);
+    await bench.world.advance(2_000);
+    for (let number = 1; number <= nodes; number++) {
+      const { identity, sharding } = bench.machine(number).node!.node;
+      bench.#numbers.set(identity.nodeId, number);
+      sharding.mayMove = sharding.mayPlace = true;
+    }
+    return bench;
+  }
+
+  get first(): ClusterNode {
+    return this.machine(this.leader()).node!;
+  }
+
+  nodeOf(id: number): ClusterNode {
+    return this.machine(this.#numbers.get(id)!).node!;
+  }
+
+  /** The leader of shard 2. */
+  get second() {
+    return [...this.#numbers.values()]
+      .map((number) => this.machine(number).node?.node.shards.get(2)?.replica)
+      .find((replica) => replica?.serving === true)?.raft;
+  }
+
+  /** Wants shard 2 at these nodes. */
+  async want(nodes: readonly number[]): Promise<void> {
+    const changed = this.first.node.sharding.change((plan) => {
+      const spread = spreadPlan(plan, 2, nodes);
+      const shards = spread.shards.map((shard) => (shard.id === 2 ? { ...shard, nodes } : shard));
+      return { ...spread, shards, copies: nodes.length };
+    });
+    invariant((await this.world.settle(changed)) === null, "the plan is taken");
+  }
+
+  async place(nodes: readonly number[]): Promise<void> {
+    await this.want(nodes);
+    await this.world.advance(5_000);
+    invariant(this.second?.conf.voters.join() === nodes.join(), "the copies are there");
+  }
+
+  async lose(...ids: number[]): Promise<void> {
+    for (const id of ids) this.kill(this.#numbers.get(id)!);
+    await this.world.advance(5_000);
+  }
+
+  remove(id: number): Promise<void> {
+    return this.world.settle(this.first.membership.acts.remove(id));
+  }
+
+  wish(wish: ShardingWish): Promise<string> {
+    const view = new ClusterSharding(this.first);
+    view.useLevel(ONE_TRUTH);
+    return this.world.settle(view.change(wish, false));
+  }
+}
+
+describe("a node is not removed", () => {
+  test.each([
+    { nodes: 3, dead: [3], why: "node 3 does not answer: start it" },
+    { nodes: 5, dead: [3, 4], why: "nodes 3, 4 do not answer: start them" },
+  ])("when the first shard of $nodes needs it to end the change", async ({ nodes, dead, why }) => {
+    const bench = await Bench.of(nodes);
+    await bench.lose(...dead);
+    await expect(bench.remove(2)).rejects.toThrow(
+      `ERR the cluster would have no majority without node 2 while ${why}, or first kvorum node ` +
+        "remove 3",
+    );
+    await bench.remove(3);
+    await bench.world.advance(1_000);
+    await bench.remove(2);
+    await bench.world.advance(5_000);
+    expect(await bench.run(1, "set", "key", "1")).toBe("+OK\r\n");
+  });
+
+  test("by a new leader, which takes the dead for active", async () => {
+    const bench = await Bench.of(5);
+    await bench.place([1, 2, 3]);
+    await bench.lose(3);
+    await expect(bench.remove(1)).rejects.toThrow("while node 3 does not answer");
+  });
+
+  test("nor does a trial say so of the one that leads", async () => {
+    const bench = await Bench.of(3);
+    await bench.world.settle(bench.first.membership.acts.checkRemoval(1));
+    await bench.lose(3);
+    const trial = bench.world.settle(bench.first.membership.acts.checkRemoval(1));
+    await expect(trial).rejects.toThrow("no majority without node 1");
+  });
+
+  test("while nothing is known of a new shard", async () => {
+    const bench = await Bench.of(4);
+    await bench.want([4]);
+    expect(bench.first.membership.remove(4)).toMatch(/^no leader of shard 2 is heard.*try again/);
+  });
+
+  test("by old news of a shard that has moved to it since", async () => {
+    const bench = await Bench.of(5);
+    await bench.place([4]);
+    const { farShards } = bench.first.node;
+    farShards.onNews = () => {};
+    await bench.place([5]);
+    await expect(bench.remove(5)).rejects.toThrow("no leader of shard 2 is heard");
+  });
+
+  test("at any moment at which the only copy moves to it", async () => {
+    const bench = await Bench.of(5);
+    await bench.place([4]);
+    await bench.want([5]);
+    while (bench.second?.conf.voters.join() !== "5") {
+      expect(bench.first.membership.remove(5)).toMatch(/shard 2/);
+      await bench.world.advance(5);
+    }
+  });
+
+  test("while a shard shrinks to it", async () => {
+    const bench = await Bench.of(5);
+    await bench.place([2, 3, 4]);
+    await bench.want([4]);
+    expect(bench.first.membership.remove(4)).toMatch(/^the copies of shard 2 move/);
+  });
+
+  test("right behind another of the same shard, but soon after", async () => {
+    const bench = await Bench.of(5);
+    await bench.place([2, 3, 4]);
+    await bench.remove(2);
+    await bench.remove(3);
+    await bench.lose(2, 3);
+    expect(bench.second?.conf.voters).toEqual([1, 4, 5]);
+  });
+});
+
+test("a node is not drained while too few of the others are up", async () => {
+  const bench = await Bench.of(4);
+  await bench.place([2, 3, 4]);
+  await bench.lose(4);
+  await expect(bench.wish({ kind: "drain", nodeId: 2 })).rejects.toThrow(
+    "ERR too few could take over from node 2 while node 4 does not answer: add a node, or start " +
+      "it, or first kvorum node remove 4",
+  );
+  await bench.wish({ kind: "drain", nodeId: 4 });
+});
+
+describe("no shard is made whose first voters are dead", () => {
+  test("by an operator", async () => {
+    const bench = await Bench.of(4);
+    await bench.lose(4);
+    await expect(bench.wish({ kind: "spread", count: 5, copies: 1 })).rejects.toThrow(
+      "ERR a new shard would have no majority while node 4 does not answer: start it",
+    );
+    await bench.wish({ kind: "spread", count: 5, copies: 3 });
+  });
+
+  test("by the balancer", async () => {
+    const bench = await Bench.of(4);
+    const { balancing, figures, sharding } = bench.first.node;
+    await bench.world.settle(sharding.change((plan) => ({ ...plan, copies: 1 })));
+    await bench.lose(2);
+    figures.busyPermille = 900;
+    expect(balancing.advice()).toMatch(/^a new shard would have no majority while node 2/);
+  });
+});

@@ -1,0 +1,183 @@
+// Why an act of an operator or of the balancer is refused, and the way out: the rule of
+// `living-majority.ts`, applied to what one node knows of all shards.
+import { invariant } from "../../base/invariant.ts";
+import { FIRST_SHARD } from "../../keyspace/ownership.ts";
+import { isJoint, membersOf } from "../../raft/conf-change.ts";
+import type { ConfStep } from "../../raft/types.ts";
+import type { KvorumNode } from "../node.ts";
+import { placeCopies } from "../placement/place-copies.ts";
+import { countHosts } from "../placement/sites.ts";
+import type { PlannedShard, ShardPlan } from "../sharding/shard-plan.ts";
+import {
+  hasAnswered,
+  type Living,
+  livingWithout,
+  missedAfter,
+  missedIn,
+} from "./living-majority.ts";
+
+/** Nodes tell each other every second that they are there. */
+const HEARD_MS_MAX = 3_000;
+/** Who had copies of a shard longer ago says nothing. */
+const KNOWN_MS_MAX = 3_000;
+
+/** Who has copies of a shard. */
+interface Copies {
+  readonly voters: readonly number[];
+  readonly holders: readonly number[];
+  readonly isJoint: boolean;
+}
+
+/** What tells a node who lives, and where shards would be made. */
+export interface Sight extends Pick<
+  KvorumNode,
+  "members" | "system" | "heartbeats" | "versionOf" | "siteOf"
+> {
+  readonly sharding: { readonly mayPlace: boolean };
+}
+
+/** Who lives, as any node sees it. */
+function livingAt(node: Sight): Living {
+  const members = node.members();
+  const { raft, isLeader } = node.system.replica;
+  const isHeard = (id: number): boolean => {
+    if (id === raft.id) return true;
+    const progress = isLeader ? raft.progress(id) : null;
+    if (progress?.active === false) return false;
+    if (hasAnswered(progress)) return true;
+    const silentMs = node.heartbeats.silentMs(id);
+    return silentMs === -1 ? node.versionOf(id) !== 0 : silentMs <= HEARD_MS_MAX;
+  };
+  return { isMember: (id) => members.includes(id), isHeard };
+}
+
+/**
+ * Null, or why a node cannot leave the cluster now. Nobody listens to it from the first step on.
+ *
+ * @param steps Those that take it out of the first shard, which this node leads.
+ */
+export function removalRefusal(
+  node: KvorumNode,
+  id: number,
+  steps: readonly ConfStep[],
+): string | null {
+  const removes = (step: ConfStep): boolean => step.action === "remove" && step.id === id;
+  invariant(steps.some(removes), "the steps of a removal remove the node");
+  const living = livingAt(node);
+  const { conf, id: leader } = node.system.replica.raft;
+  const missed = conf.voters.includes(id)
+    ? missedAfter({ conf, leader }, steps, livingWithout(living, id))
+    : null;
+  if (missed !== null) {
+    const others = missed.filter((other) => other !== id);
+    const what = `the cluster would have no majority without node ${id}`;
+    return `${what} while ${silent(others)}: ${startOrRemove(others)}`;
+  }
+  for (const shard of node.shardSet.plan.shards) {
+    const refusal = shard.id === FIRST_SHARD ? null : needOf(node, shard, id, living);
+    if (refusal !== null) return refusal;
+  }
+  return null;
+}
+
+/** Null, or why a shard cannot do without a node. */
+function needOf(node: KvorumNode, shard: PlannedShard, id: number, living: Living): string | null {
+  const name = `shard ${shard.id}`;
+  const copies = copiesOf(node, shard.id);
+  if (copies === null) {
+    const what = `no leader of ${name} is heard, so that nobody knows whether it needs node ${id}`;
+    return `${what}: start the nodes that are down, and try again`;
+  }
+  const { voters, holders } = copies;
+  if (copies.isJoint && holders.includes(id)) return `${name} changes its members: try again`;
+  const rest = livingWithout(living, id);
+  const missed = voters.includes(id) ? missedIn(voters, rest) : null;
+  if (missed !== null) {
+    const others = missed.filter((other) => other !== id);
+    const what = `${name} cannot change its members without node ${id}`;
+    const gone = others.find((other) => !living.isMember(other));
+    if (gone !== undefined) return `${what} before it has let go of node ${gone}: try again`;
+    const why = others.length === 0 ? "" : ` while ${silent(others)}`;
+    return `${what}${why}: kvorum node drain ${id}`;
+  }
+  // Its leader may have given votes away that nobody here knows of yet; to no silent node, though.
+  const wanted = (shard.nodes ?? node.members()).filter((each) => living.isMember(each));
+  const isMoving = holders.some((holder) => !wanted.includes(holder));
+  if (!isMoving || !living.isHeard(id) || node.siteOf(id).isReplica === true) return null;
+  const coming = wanted.filter((each) => node.siteOf(each).isReplica !== true);
+  const isNeeded = coming.includes(id)
+    ? missedIn(coming, rest) !== null
+    : voters.length === 1 && holders.includes(id);
+  if (!isNeeded) return null;
+  const what = `the copies of ${name} move, and may need node ${id}`;
+  return `${what}: try again when they are there, or kvorum node drain ${id}`;
+}
+
+/** By its leader's word of the last seconds; null: there is none. */
+function copiesOf({ shards, farShards, environment }: KvorumNode, id: number): Copies | null {
+  invariant(id !== FIRST_SHARD, "the first shard is judged by its own steps");
+  const copy = shards.get(id);
+  const news = farShards.byId.get(id)?.news;
+  const isTold = news && environment.clock.monotonicMs() - news.atMs <= KNOWN_MS_MAX;
+  if (isTold && copy?.replica.serving !== true) {
+    const { voters, learners } = news;
+    // Who is about to lose its vote stands in both lists.
+    const isChanging = learners.some((learner) => voters.includes(learner));
+    return { voters: [...new Set(voters)], holders: [...voters, ...learners], isJoint: isChanging };
+  }
+  if (copy === undefined || copy.ageMs > KNOWN_MS_MAX) return null;
+  const { raft } = copy.replica;
+  // A new copy knows the first voters alone.
+  if (raft.termAt(raft.appliedIndex) !== raft.term) return null;
+  const { conf } = raft;
+  return { voters: conf.voters, holders: [...membersOf(conf)], isJoint: isJoint(conf) };
+}
+
+/**
+ * Null, or why a node cannot be emptied: copies go only when all that shall have them are up.
+ *
+ * @param plan With that node among the drained.
+ */
+export function drainRefusal(node: Sight, plan: ShardPlan, id: number): string | null {
+  const { drained = [], copies = Infinity, shards } = plan;
+  invariant(drained.includes(id), "the plan that is judged empties the node");
+  const { siteOf } = node;
+  const living = livingAt(node);
+  const staying = node
+    .members()
+    .filter((each) => !drained.includes(each) && siteOf(each).isReplica !== true);
+  if (staying.length === 0) return "no node that may vote would be left: add one first";
+  // Nothing is lost with one that does not answer.
+  if (!living.isHeard(id)) return null;
+  const down = staying.filter((each) => !living.isHeard(each));
+  const up = staying.filter((each) => !down.includes(each));
+  const needed = shards.length === 1 ? 1 : Math.min(copies, countHosts(staying, siteOf));
+  if (countHosts(up, siteOf) >= needed) return null;
+  const what = `too few could take over from node ${id} while ${silent(down)}`;
+  return `${what}: add a node, or ${startOrRemove(down)}`;
+}
+
+/** Null, or why the shards that a plan has more than the present one would find no leader. */
+export function birthRefusal(node: Sight, present: ShardPlan, plan: ShardPlan): string | null {
+  if (plan.lastId === present.lastId) return null;
+  const living = livingAt(node);
+  const { shards } = node.sharding.mayPlace
+    ? placeCopies(plan, node.members(), present.lastId, node.siteOf)
+    : plan;
+  for (const { id, voters } of shards) {
+    const missed = id > present.lastId ? missedIn(voters, living) : null;
+    if (missed === null) continue;
+    return `a new shard would have no majority while ${silent(missed)}: ${startOrRemove(missed)}`;
+  }
+  return null;
+}
+
+function silent(ids: readonly number[]): string {
+  if (ids.length === 1) return `node ${ids[0]} does not answer`;
+  return ids.length === 0 ? "no other votes" : `nodes ${ids.join(", ")} do not answer`;
+}
+
+function startOrRemove(ids: readonly number[]): string {
+  if (ids.length === 0) return "add a node first";
+  return `start ${ids.length === 1 ? "it" : "them"}, or first kvorum node remove ${ids[0]}`;
+}
