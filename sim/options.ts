@@ -115,7 +115,9 @@ export function parseOptions(argv: readonly string[]): SimOptions {
 }
 
 function faultOf(name = ""): string {
-  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT].map((fault) => fault.name).concat(BESIDE_DEAD);
+  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT]
+    .map((fault) => fault.name)
+    .concat(BESIDE_DEAD);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`there is no fault "${name}", only ${names.join(", ")}`);
 }

@@ -17,7 +17,7 @@ const FEW_KEYS = 4;
 const WRITE_EVERY_MS = [40, 100] as const;
 const LINK_BYTES_PER_MS = [3_000, 8_000] as const;
 const VALUE = "r".repeat(30_000);
-/** So does the leader's disk: each reader needs four accesses for a file of the log; three times. */
+/** So does the leader's disk: a reader needs four accesses for a file of the log; three times. */
 const ACCESSES_PER_FILE = 12;
 
 /** What such a phase needs of its run. */

@@ -150,6 +150,7 @@ export class KvorumNode implements PeersOwner, ShardHome {
       beforeTurn: (isClosing) => this.router.beforeTurn(isClosing),
       onApplied: (replica) => this.#onApplied(replica),
       giveBack: (batch) => this.giveBack(batch),
+      takeRequest: (...request) => this.transactions.takeRequest(...request),
       onLeadership: (replica) => this.#onLeadership(replica),
       onLogFull: (isFull) => this.#onLogFull(isFull),
       onLogFailed: (error) => endFor(error, environment, this.replicas, this.#trust),

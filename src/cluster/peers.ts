@@ -32,12 +32,28 @@ import type { ShardNewsTeller } from "./placement/shard-news.ts";
 import type { Router } from "./routing/router.ts";
 import type { Shard } from "./shard.ts";
 import type { ShardSet } from "./shard-set.ts";
+import { CommandId } from "../commands/ids.ts";
 
 /** From this version of the protocol on, nodes know of replies in parts, and of what takes long. */
 const PARTS_VERSION = 7;
+/** From this one on, a refusal is told apart from a reply. */
+const OUTCOMES_VERSION = 8;
 /** Bit of a forward's `hops` that marks a read. */
 const FORWARD_READ = 0x100;
 const NO_BYTES = new Uint8Array(0);
+const OUTCOMES = {
+  done: ForwardOutcome.done,
+  refused: ForwardOutcome.forwardRefused,
+  notLeader: ForwardOutcome.notLeader,
+  moved: ForwardOutcome.moved,
+  uncertain: ForwardOutcome.uncertain,
+} as const;
+const LOAN_ENDS: ReadonlySet<number> = new Set([
+  CommandId.returnKeys,
+  CommandId.askHome,
+  CommandId.declineLoan,
+  CommandId.forgetLoans,
+]);
 const TOO_MANY_REPLIES =
   "BUSY too many replies to writes through other nodes are kept, for nodes that may ask again; " +
   "try again later, or write at the node that leads";
@@ -138,6 +154,11 @@ export class Peers implements PeerHandler {
     return (this.#transport?.versionOf(id) ?? 0) >= PARTS_VERSION;
   }
 
+  /** Whether a node is known to tell refusals apart from replies. */
+  knowsOutcomes(id: number): boolean {
+    return (this.#transport?.versionOf(id) ?? 0) >= OUTCOMES_VERSION;
+  }
+
   /** False: not now. */
   sendAnswer(to: number, request: number, answer: ForwardAnswer, leader: number): boolean {
     if (answer.kind === "part") {
@@ -145,12 +166,13 @@ export class Peers implements PeerHandler {
       if (!this.#knowsParts(to)) return false;
       return this.#transport?.send(to, { kind: "forwardPart", request, at, length, data }) ?? false;
     }
+    const isText = answer.kind === "refused" && !this.knowsOutcomes(to);
     const reply: ForwardReply = {
       kind: "forwardReply",
       request,
-      outcome: outcomeOf(answer),
+      outcome: isText ? ForwardOutcome.done : OUTCOMES[answer.kind],
       leader,
-      reply: answer.kind === "done" ? answer.reply : NO_BYTES,
+      reply: bytesOf(answer),
     };
     return this.#transport?.send(to, reply) ?? false;
   }
@@ -259,6 +281,7 @@ export class Peers implements PeerHandler {
     const isTooLong = router.operationLimit.refusalOf(operation.length);
     if (isTooLong !== null) return isTooLong;
     const refusal = router.writeRefusal(true);
+    if (refusal !== null && endsLoan(operation)) return router.refusals.removal;
     if (refusal === null) return shardSet.tokens.refusalOfOperation(operation);
     return growsMemory(operation) ? refusal : router.writeRefusal(false);
   }
@@ -309,15 +332,17 @@ export class Peers implements PeerHandler {
   }
 }
 
-function outcomeOf(answer: ForwardAnswer): number {
-  if (answer.kind === "done") return ForwardOutcome.done;
-  if (answer.kind === "moved") return ForwardOutcome.moved;
-  return answer.kind === "notLeader" ? ForwardOutcome.notLeader : ForwardOutcome.uncertain;
+function bytesOf(answer: ForwardAnswer): Uint8Array {
+  if (answer.kind === "refused") return Buffer.from(`-${answer.error}\r\n`);
+  return answer.kind === "done" ? answer.reply : NO_BYTES;
 }
 
 function answerOf(reply: ForwardReply): ForwardAnswer {
   if (reply.outcome === ForwardOutcome.done) {
-    return { kind: "done", reply: new Uint8Array(reply.reply) };
+    return { kind: "done", reply: Buffer.from(reply.reply) };
+  }
+  if (reply.outcome === ForwardOutcome.forwardRefused) {
+    return { kind: "refused", error: Buffer.from(reply.reply.subarray(1, -2)).toString() };
   }
   if (reply.outcome === ForwardOutcome.moved) return { kind: "moved" };
   return { kind: reply.outcome === ForwardOutcome.notLeader ? "notLeader" : "uncertain" };
@@ -329,4 +354,10 @@ function growsMemory(operation: Uint8Array): boolean {
   const command = appliedCommands.byId(operationCommandId(viewOf(operation), 0));
   if (command === undefined || command === execCommand) return true;
   return command.flags.includes("denyoom");
+}
+
+/** Whether an encoded operation lets locked keys go on, or frees what is kept for that. */
+function endsLoan(operation: Uint8Array): boolean {
+  if (operation.length < OPERATION_HEADER_BYTES || plantedBugs.fullLenderRefuses) return false;
+  return LOAN_ENDS.has(operationCommandId(viewOf(operation), 0));
 }

@@ -10,7 +10,7 @@ import type { Forwarder } from "../replica/forwarding/forwarder.ts";
 import type { WriterIdentities } from "../replica/forwarding/writer-identities.ts";
 import type { Writer } from "../replica/forwarding/writers.ts";
 import type { Replica } from "../replica/replica.ts";
-import { isAnswer, type LogPort } from "./transactions/log-port.ts";
+import { type LogPort, numberOf } from "./transactions/log-port.ts";
 
 /** So often shards are told. */
 const LOOK_MS = 1_000;
@@ -98,8 +98,8 @@ export class SessionEnds {
   async #ask(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): Promise<void> {
     const { logs } = this.#home.transactions;
     const args = endSessionsArguments(ended, acknowledged);
-    const reply = await logs.run(shard, endSessionsCommand, args);
+    const answer = await logs.run(shard, endSessionsCommand, args);
     this.#told.delete(shard);
-    if (isAnswer(reply)) onDone();
+    if (numberOf(answer) !== null) onDone();
   }
 }

@@ -40,6 +40,8 @@ import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import type { TransferTurns } from "./transfers/transfer-turns.ts";
 import { Upkeep } from "./upkeep.ts";
 import { ShardValues } from "./values/shard-values.ts";
+import { isLeaderRequest } from "../commands/log/leader-requests.ts";
+import { encodedOperation } from "../commands/log/operation.ts";
 
 /** Entries applied without a look at anything else: some tens of milliseconds. */
 const APPLYING_BYTES_MAX = 2 * 1024 * 1024;
@@ -223,7 +225,10 @@ export class Shard implements ShardEntrance {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    this.replica.submit(command, isWrite, database, args, target, sequence);
+    const { replica } = this;
+    if (!replica.serving || !isLeaderRequest(command.id)) {
+      replica.submit(command, isWrite, database, args, target, sequence);
+    } else replica.takeRequest(encodedOperation(command.id, database, args), target, sequence);
   }
 
   submitEncoded(isWrite: boolean, bytes: Uint8Array, target: ReplyTarget, sequence: number): void {

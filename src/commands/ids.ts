@@ -282,4 +282,8 @@ export const CommandId = {
   endSessions: 229,
   /** The last step of a shard, see `end-shard.ts`. */
   endShard: 230,
+  /** For a leader, and never in the log: see `leader-requests.ts`. */
+  transact: 231,
+  askHome: 232,
+  giveSlots: 233,
 } as const;

@@ -13,4 +13,6 @@ export const Semantics = {
    * and XACKDEL take one of their words.
    */
   payloadsOfToday: 4,
+  /** A retried write whose reply is forgotten never counts as a new one. */
+  oneTruth: 5,
 } as const;

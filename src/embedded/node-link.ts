@@ -24,6 +24,7 @@ import type { RespServer } from "../server/resp-server.ts";
 import { OpenCalls } from "./open-calls.ts";
 import { ValueReply } from "./value-reply.ts";
 import { WordBuffer } from "./word-buffer.ts";
+import type { Failure } from "../replica/outcome.ts";
 
 const DATABASE = 0;
 
@@ -290,7 +291,7 @@ export class NodeLink implements Link, ReplyTarget {
     this.#calls.settle(sequence, this.#reply.take());
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.#calls.settle(sequence, errorFrom(error));
   }
 

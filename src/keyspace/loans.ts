@@ -28,9 +28,15 @@ export interface KeyLoans {
    * The records of keys as they are, with the last removals in their slots.
    *
    * @param isBrief Nobody will look at the values: most come as empty strings.
+   * @param knownMs Keys that have expired later than this are left out.
    * @returns Null when that would be more than `limitBytes`.
    */
-  read(names: LentNames, limitBytes: number, isBrief?: boolean): Uint8Array | null;
+  read(
+    names: LentNames,
+    limitBytes: number,
+    isBrief?: boolean,
+    knownMs?: number,
+  ): Uint8Array | null;
   /** Somebody uses these keys, which counts when keys are evicted. */
   noteUse(names: LentNames): void;
   /** When time alone first changes one of the keys, in Unix ms; `Infinity`: never. */

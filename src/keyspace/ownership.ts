@@ -81,7 +81,10 @@ export interface SlotOwnership {
   isLocked(slot: number): boolean;
   /** Whether it knows of any slot that has ever moved. */
   readonly knowsMoves: boolean;
-  /** How often a slot has moved, as far as this shard knows. */
+  /**
+   * Rises with each move of a slot, as far as this shard knows: the version of the plan by which it
+   * came, or below level 8 how often it has moved.
+   */
   movesOf(slot: number): number;
   /**
    * The shard that has a slot, as far as this one knows: itself, or where the slot went from here.

@@ -3,7 +3,7 @@
 import type { KeyVisitor } from "./keyspace.ts";
 import type { SlotLock } from "./ownership.ts";
 
-/** A slot that comes, and how often it has moved with this. */
+/** A slot that comes, with its new version: see `SlotOwnership.movesOf`. */
 export interface SlotArrival {
   readonly slot: number;
   readonly moves: number;
@@ -26,9 +26,13 @@ export interface SlotMoves {
    * @param content What {@link read} gave there.
    */
   take(arrivals: readonly SlotArrival[], version: number, content: Uint8Array): void;
-  /** The slots of a lock have arrived elsewhere: their keys go. */
-  leave(lock: SlotLock): void;
-  /** Slots that were on their way here will never come: they are where they were. */
+  /**
+   * The slots of a lock have arrived elsewhere: their keys go.
+   *
+   * @param moves The version that they have there; absent: one more than each had here.
+   */
+  leave(lock: SlotLock, moves?: number): void;
+  /** A move will never happen: its slots are where they were, and count as moved. */
   decline(arrivals: readonly SlotArrival[], shard: number): void;
   /** Visits the live keys of one slot of any database, in no order, until the visitor stops it. */
   visit(database: number, slot: number, visit: KeyVisitor): void;

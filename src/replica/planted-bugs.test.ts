@@ -15,6 +15,7 @@ import { SessionTable } from "./apply/session-table.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SnapshotStream } from "./snapshots/snapshot-stream.ts";
 import { SnapshotInstaller } from "./snapshots/snapshots.ts";
+import type { Failure } from "./outcome.ts";
 
 const VOTE: Message = {
   type: MessageType.vote,
@@ -43,7 +44,7 @@ class Target implements ReplyTarget {
   }
   closeReply(): void {}
   rawReply(): void {}
-  failReply(_sequence: number, error: string): void {
+  failReply(_sequence: number, { error }: Failure): void {
     this.errors.push(error.split(" ")[0]!);
   }
 }

@@ -7,6 +7,7 @@ import type { FoundEntries, Message, SnapshotMark, SnapshotRequest } from "../ra
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { Replica } from "./replica.ts";
+import type { ReplyTarget } from "./reply-target.ts";
 
 /** Settings of a replica. */
 export interface ReplicaOptions {
@@ -74,6 +75,8 @@ export interface ReplicaHost {
   onLeadership(replica: Replica): void;
   /** Slots have left the shard since these operations were sent to it. */
   giveBack(batch: Batch): void;
+  /** An operation is for the leader itself, not for its log; its bytes are kept. */
+  takeRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
   /** The loaded state of a snapshot that the core has accepted. */
   installSnapshot(replica: Replica, mark: SnapshotMark): Applier;
   sendSnapshot(replica: Replica, request: SnapshotRequest): void;

@@ -18,6 +18,7 @@ import { LogView } from "./log/log-view.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplicaHost, ReplicaLog } from "./replica-host.ts";
 import { WriterIdentities } from "./forwarding/writer-identities.ts";
+import type { ReplyTarget } from "./reply-target.ts";
 
 /**
  * Under relaxed sync nobody waits for the log: a frame goes out when it is this big, or this old.
@@ -51,6 +52,7 @@ export interface ReplicaSetEnvironment {
   flushReplies(): void;
   onApplied(replica: Replica): void;
   giveBack(batch: Batch): void;
+  takeRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
   onLeadership(replica: Replica): void;
   onLogFull(isFull: boolean): void;
   onLogFailed(error: DbError): void;
@@ -360,6 +362,10 @@ export class ReplicaSet implements ReplicaHost, WalListener {
 
   giveBack(batch: Batch): void {
     this.#environment.giveBack(batch);
+  }
+
+  takeRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void {
+    this.#environment.takeRequest(replica, bytes, target, sequence);
   }
 
   onLeadership(replica: Replica): void {

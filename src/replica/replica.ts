@@ -256,7 +256,8 @@ export class Replica implements ReadsOwner {
     // A long script that runs was admitted, and no slot is locked or let go meanwhile.
     const isRunning = this.operations.open === this.proposer.long?.batch;
     if (!isRunning && !this.slots.admitOpen()) {
-      this.#refused = !this.operations.hasReads; // These run in this very turn.
+      // Reads run in this very turn.
+      this.#refused = this.operations.open.count > 0 && !this.operations.hasReads;
       return;
     }
     const batch = this.operations.open;
@@ -391,6 +392,10 @@ export class Replica implements ReadsOwner {
 
   giveBack(batch: Batch): void {
     this.#host.giveBack(batch);
+  }
+
+  takeRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void {
+    this.#host.takeRequest(this, bytes, target, sequence);
   }
 
   retryReads(batches: readonly Batch[]): void {

@@ -3,6 +3,7 @@ import type { DataCommand } from "../commands/command.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
 import type { RespWriter } from "../resp/writer.ts";
+import type { Failure } from "./outcome.ts";
 
 /**
  * Receives the reply of each operation it submitted, identified by the sequence it gave.
@@ -23,8 +24,8 @@ export interface ReplyTarget {
   closeReplies?(count: number): void;
   /** What was written of the open reply is void: `failReply` comes next. */
   dropReply?(sequence: number): void;
-  /** The operation gets an error as its reply: text with its code, `ERR ...`. */
-  failReply(sequence: number, error: string): void;
+  /** The operation has no reply of its own; one that is an error comes as any other. */
+  failReply(sequence: number, failure: Failure): void;
   /**
    * A reply that is RESP bytes already (from the leader that ran the operation); bytes are kept.
    */
@@ -34,8 +35,10 @@ export interface ReplyTarget {
   /**
    * Slots have left the shard since an operation was sent there. Absent: this node routes it again
    * itself.
+   *
+   * @param wasSent It is a write that went to another node, which may have run it.
    */
-  moved?(sequence: number): void;
+  moved?(sequence: number, wasSent: boolean): void;
   /**
    * One of its operations, of a kind that may be slow, took so long to run; comes behind its reply.
    *
@@ -45,6 +48,8 @@ export interface ReplyTarget {
   ran?(command: DataCommand, usec: number, args: Args, quickRuns: number): void;
   /** Its operations come from many callers: those for one shard wait for none of another. */
   readonly isUnordered?: boolean;
+  /** Its writes may run twice: no shard has to remember their replies. */
+  readonly isRepeatable?: boolean;
   /** Nobody waits for this reply any more: a long read may be given up, without a reply. */
   isGone?(sequence: number): boolean;
   /** The error that a read gets whose reply has more bytes than it takes; null: it takes them. */

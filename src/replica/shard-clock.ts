@@ -3,6 +3,7 @@ import { failpoints } from "../base/failpoints.ts";
 import { plantedBugs } from "../base/planted-bugs.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { EntryHeader } from "./apply/entry-header.ts";
+import { limits } from "../base/limits/limits.ts";
 
 /** How far ahead of its own time a leader may read expiries before it commits a new ceiling. */
 export const CEILING_AHEAD_MS = 1_000;
@@ -77,6 +78,11 @@ export class ShardClock {
     const ownMs = this.#ownMs();
     const slewMs = Math.ceil((ownMs - this.#ledSinceMs) * SLEW);
     return Math.max(ownMs, ownMs + this.#aheadMs - slewMs, this.#floorMs, this.#state().timeMs);
+  }
+
+  /** The latest time that is taken from other shards: one wrong clock must not spread. */
+  get latestMs(): number {
+    return this.#ownMs() + limits.otherShardAheadMsMax;
   }
 
   #ownMs(): number {

@@ -2,6 +2,8 @@
 
 /** Up to here a loop is faster than a way into C++; a long text would be made of as many pieces. */
 const SHORT_TEXT = 64;
+const NO_BYTES = new Uint8Array(0);
+const NO_VIEW = new DataView(NO_BYTES.buffer);
 
 /**
  * Arguments as ranges. One instance is reused for every command: nothing may keep it, or a view of
@@ -18,8 +20,8 @@ export class Args {
   lengths: Int32Array;
 
   constructor(capacity = 64) {
-    this.bytes = new Uint8Array(0);
-    this.view = new DataView(this.bytes.buffer);
+    this.bytes = NO_BYTES;
+    this.view = NO_VIEW;
     this.offsets = new Int32Array(capacity);
     this.lengths = new Int32Array(capacity);
   }

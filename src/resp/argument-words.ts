@@ -22,8 +22,23 @@ export function argsOf(words: readonly (string | Uint8Array)[]): Args {
 
 /** Parts, copied, as arguments behind a name that nobody reads. */
 export function argsOfParts(parts: readonly (DataView | Uint8Array)[]): Args {
-  const words = parts.map((part) => new Uint8Array(part.buffer, part.byteOffset, part.byteLength));
-  return argsOf(["", ...words]);
+  let size = 0;
+  for (const { byteLength } of parts) size += byteLength;
+  const bytes = Buffer.allocUnsafe(size);
+  const args = new Args(parts.length + 2);
+  args.setMemory(bytes, viewOf(bytes));
+  args.count = parts.length + 1;
+  let at = 0;
+  for (let place = 0; place < parts.length; place++) {
+    const part = parts[place]!;
+    const { byteLength } = part;
+    const isView = part instanceof DataView;
+    bytes.set(isView ? new Uint8Array(part.buffer, part.byteOffset, byteLength) : part, at);
+    args.offsets[place + 1] = at;
+    args.lengths[place + 1] = byteLength;
+    at += byteLength;
+  }
+  return args;
 }
 
 /** The arguments from one on, in the same memory: a command within a command. */

@@ -35,6 +35,7 @@ export const ONE_TRUTH = 8;
 
 /** What commands mean in the entries of a level; limits of work have a setting of their own. */
 export function semanticsAt(level: number): number {
+  if (level >= ONE_TRUTH) return Semantics.oneTruth;
   if (level >= ANY_LENGTH) return Semantics.payloadsOfToday;
   return level >= FIELDS_AS_PUT ? Semantics.fieldsAsPut : Semantics.first;
 }

@@ -42,13 +42,14 @@ export class ClusterSharding implements ShardingView {
 
   constructor(cluster: ClusterNode) {
     this.#cluster = cluster;
+    this.useLevel(this.#level);
   }
 
   useLevel(level: number): void {
     this.#level = level;
-    const { sharding, sessionEnds } = this.#cluster.node;
+    const { sharding, sessionEnds, transactions } = this.#cluster.node;
     sharding.mayPlace = level >= PLACED_COPIES;
-    sharding.mayEnd = level >= ONE_TRUTH;
+    transactions.coordinator.hasEarlierNodes = level < ONE_TRUTH;
     sessionEnds.mayTell = level >= ANY_LENGTH;
   }
 
@@ -112,7 +113,7 @@ export class ClusterSharding implements ShardingView {
   }
 
   async change(wish: ShardingWish, isTrial: boolean): Promise<string> {
-    this.#requireLevel();
+    this.#requireLevel("nodeId" in wish ? MOVING_SLOTS : ONE_TRUTH);
     const { sharding, shardSet } = this.#cluster.node;
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
@@ -148,15 +149,15 @@ export class ClusterSharding implements ShardingView {
     return Uint32Array.from({ length: SLOT_COUNT }, (_, slot) => map.ownerOf(slot));
   }
 
-  /** Older releases know of one shard. */
-  #requireLevel(): void {
-    if (this.#level >= MOVING_SLOTS) return;
+  /** Older releases know of one shard, or move slots by other steps. */
+  #requireLevel(level: number): void {
+    if (this.#level >= level) return;
     const { membership, transport } = this.#cluster;
     const { nameOf } = this.#cluster.node;
     const others = membership.book.members.filter(({ id }) => id !== membership.self.id);
     const reasons = others.flatMap(({ id }) => {
       const version = transport.versionOf(id);
-      if (version >= MOVING_SLOTS) return [];
+      if (version >= level) return [];
       return [`${nameOf(id)} ${version === 0 ? "is away" : "runs an older release"}`];
     });
     const why = reasons.length === 0 ? "they are just taking it into use" : reasons.join(", ");

@@ -8,6 +8,7 @@ import type { Reply } from "../resp/reply.ts";
 import { RespWriter } from "../resp/writer.ts";
 import { argsOf } from "../resp/argument-words.ts";
 import type { Backend } from "./backend.ts";
+import { errorOf, type Failure } from "../replica/outcome.ts";
 
 /** Why a node does not know what all nodes share: without a majority the end of a log is open. */
 export const NOT_KNOWN_YET =
@@ -164,11 +165,12 @@ export class SystemData implements ReplyTarget {
   rawReply(sequence: number, bytes: Uint8Array): void {
     const text = Buffer.from(bytes).toString("latin1").trimEnd();
     if (text.startsWith(":")) this.#take(sequence)?.resolve(Number(text.slice(1)));
-    else this.failReply(sequence, text.slice(1));
+    // That of a write whose reply is forgotten, or a refusal by a leader of an earlier release.
+    else this.#take(sequence)?.reject(new DbError("UNCERTAIN", text.slice(1)));
   }
 
-  failReply(sequence: number, error: string): void {
-    this.#take(sequence)?.reject(new DbError("REFUSED", error));
+  failReply(sequence: number, failure: Failure): void {
+    this.#take(sequence)?.reject(errorOf(failure));
   }
 
   #take(sequence: number): Waiter | undefined {

@@ -11,6 +11,8 @@ export type WaitLimit =
   | "loanStepMsMax"
   | "lenderAsksMs"
   | "homeSendsMs"
+  | "otherShardAheadMsMax"
+  | "resendMsMax"
   | "sessionIdleMsMax"
   | "sessionSweepMs"
   | "repliesOfSessionMax"
@@ -44,7 +46,7 @@ export const waits: Record<WaitLimit, Limit> = {
   lockedMsMax: {
     value: 5_000,
     unit: "ms",
-    protects: "clients whose keys are held by a move, or by a command over several shards",
+    protects: "clients in a line that stands still: a move or another command holds their keys",
     beyond: "the command fails with TRYAGAIN, and was not executed",
     drawn: [1_500, 4_000],
   },
@@ -74,6 +76,18 @@ export const waits: Record<WaitLimit, Limit> = {
     protects: "the changes of such a command, of which nobody has said that they have arrived",
     beyond: "the shard where it ran sends them itself",
     drawn: [500, 3_000],
+  },
+  otherShardAheadMsMax: {
+    value: 5_000,
+    unit: "ms",
+    protects: "keys with an expiry, from the wrong clock of another shard's leader",
+    beyond: "a shard's time does not follow the other one further ahead of its own leader's clock",
+  },
+  resendMsMax: {
+    value: (of) => Math.floor(of("sessionIdleMsMax") / 3),
+    unit: "ms",
+    protects: "writes that may have run, at a node that stood still: their replies get forgotten",
+    beyond: "the write is not sent again, and fails with UNCERTAIN",
   },
   // The last four decide what entries of the log do: all nodes need the same, of any release.
   sessionIdleMsMax: {

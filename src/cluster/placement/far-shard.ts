@@ -12,6 +12,7 @@ import type { BatchObserver } from "../../replica/operations/stage-times.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ShardEntrance } from "../routing/entrance.ts";
 import type { HeardNews } from "./shard-news.ts";
+import { patienceMs } from "../../replica/outcome.ts";
 
 /** Leaders tell of themselves every second: one that is silent for so long leads no more. */
 const SILENT_MS_MAX = 5_000;
@@ -137,7 +138,7 @@ export class FarShard implements ShardEntrance {
   /** With the node's tick. Returns whether replies were written. */
   tick(nowMs: number, isAlone: boolean): boolean {
     this.flush();
-    const unsentMsMax = isAlone ? limits.aloneMsMax : limits.leaderlessMsMax;
+    const unsentMsMax = isAlone ? limits.aloneMsMax : patienceMs("leader");
     return this.#forwarder.tick(nowMs, this.leader !== 0, unsentMsMax);
   }
 }

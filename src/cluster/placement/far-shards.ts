@@ -28,6 +28,7 @@ export interface FarShardsHome {
     sendForward(shard: number, to: number, operation: ForwardedOperation): boolean;
     tellLeft(shard: number, to: number, requests: readonly number[]): void;
     takesParts(id: number): boolean;
+    knowsOutcomes(id: number): boolean;
   };
   /** Slots have left a shard since these operations were sent there. */
   giveBack(batch: Batch): void;
@@ -64,6 +65,7 @@ export class FarShards {
         forward: (to, operation) => peers.sendForward(id, to, operation),
         leave: (to, requests) => peers.tellLeft(id, to, requests),
         tellsStraysInText: (node) => !peers.takesParts(node),
+        refusesInText: (node) => !peers.knowsOutcomes(node),
       },
       () => environment.clock.monotonicMs(),
       this.numbers,

@@ -21,6 +21,8 @@ async function divided(seed: number, sync: WalSync): Promise<SimCluster> {
   const changed = node.sharding.change((plan) => spreadPlan(plan, SHARDS, [1]));
   expect(await cluster.world.settle(changed)).toBeNull();
   await cluster.until("all have slots", () => node.router.map.owners.length === SHARDS);
+  // Where nobody waits for the disk, a power cut would take the division along.
+  await cluster.world.settle(node.replicas.syncLog());
   await cluster.until("the node knows that it is alone", () => node.router.beforeTurn(false));
   return cluster;
 }
@@ -133,8 +135,7 @@ test.each([
   }
   failpoints.reached = null;
   expect(wrong).toEqual([]);
-  // Where nobody waits for the disk, steps that lock slots are alone in their turn.
-  expect(apart > 0).toBe(run.sync !== "no");
+  expect(apart).toBeGreaterThan(0);
 });
 
 test("a burst over all shards is in the log at once", async () => {

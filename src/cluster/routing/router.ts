@@ -36,6 +36,7 @@ import { SessionLanes, type WaitingOperation } from "./session-lanes.ts";
 import { visitKeys } from "../../commands/key-positions.ts";
 import { runBurst, runShared } from "./shared-operations.ts";
 import { SlotMap } from "./slot-map.ts";
+import { refused } from "../../replica/outcome.ts";
 
 /** The shards of a node. */
 export interface RouterOwner extends RefusalsOwner {
@@ -178,7 +179,7 @@ export class Router {
   ): void {
     const refusal = this.refusals.removal ?? this.operationLimit.refusalOfArgs(args);
     if (refusal !== null) {
-      target.failReply(sequence, refusal);
+      target.failReply(sequence, refused(refusal));
       return;
     }
     const { only } = this.map;

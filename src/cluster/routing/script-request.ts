@@ -13,6 +13,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import { stringsAt } from "../transactions/reply-parts.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import type { WaitingOperation } from "./session-lanes.ts";
+import type { Failure } from "../../replica/outcome.ts";
 
 const STAR = 0x2a;
 
@@ -104,8 +105,8 @@ export class ScriptRequest implements ReplyTarget {
     this.#onEnd({ answered, strays });
   }
 
-  failReply(_sequence: number, error: string): void {
-    for (const { target, sequence } of this.#scripts) target.failReply(sequence, error);
+  failReply(_sequence: number, failure: Failure): void {
+    for (const { target, sequence } of this.#scripts) target.failReply(sequence, failure);
     this.#onEnd({ answered: this.#scripts.length, strays: null });
   }
 

@@ -1,17 +1,11 @@
 // Commands of one connection take effect in the order in which they were sent, whatever shards have
 // their keys: a session has operations open in one shard at a time, and what is for another one
 // waits here until those are answered. What makes that quick: `bursts.ts` and `joint-turn.ts`.
-import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import {
-  encodeOperation,
-  hasOrigin,
-  OperationBuffer,
-  operationCommandId,
-} from "../../commands/log/operation.ts";
+import { encodedOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { readsAllKeys } from "../../commands/log/operation-slots.ts";
 import { isScripted } from "../../commands/log/script.ts";
 import { type Batch, LOGGED } from "../../replica/operations/batch.ts";
@@ -22,14 +16,13 @@ import type { ShardEntrance } from "./entrance.ts";
 import type { JointTurn } from "./joint-turn.ts";
 import type { Route } from "./routes.ts";
 import { ScriptRequest } from "./script-request.ts";
+import { gaveUp, isTooOld, patienceMs } from "../../replica/outcome.ts";
 
 /** Shards that answer within this do: a long pipeline to and fro may take its time. */
 const ANSWER_MS_MAX = 1_000;
 /** So many scripts go to their shard together. */
 const SCRIPTS_MAX = 64;
 const SCRIPTS_BYTES_MAX = 1024 * 1024;
-const NOT_DONE = "CLUSTERDOWN the shards of earlier commands did not answer; it was not executed";
-const UNCERTAIN = "UNCERTAIN no shard has answered in time; the write may or may not take effect";
 
 /** An operation that waits, encoded. */
 export interface WaitingOperation {
@@ -167,9 +160,7 @@ export class SessionLanes {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    const buffer = new OperationBuffer(args.span + 64);
-    encodeOperation(buffer, command.id, database, 0, args);
-    const bytes = Uint8Array.from(buffer.part());
+    const bytes = encodedOperation(command.id, database, args);
     this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now() });
     this.#ends.onAnswered();
   }
@@ -179,7 +170,7 @@ export class SessionLanes {
     failpoints.reached?.("lanes.takenBack");
     batch.forEach((kind, buffer, at, length, target, sequence) => {
       if (target.moved !== undefined) {
-        target.moved(sequence);
+        target.moved(sequence, kind === LOGGED && hasOrigin(buffer.bytes, at));
         return;
       }
       const bytes = Uint8Array.from(buffer.bytes.subarray(at, at + length));
@@ -198,9 +189,9 @@ export class SessionLanes {
   /** With the node's tick: forgets idle sessions and gives up what waited too long. */
   tick(): void {
     const nowMs = this.#now();
-    const sinceMs = nowMs - limits.turnMsMax;
+    const sinceMs = nowMs - patienceMs("turn");
     for (const lane of this.#waiting) {
-      if (lane.stillAt(nowMs) < limits.turnMsMax) continue;
+      if (lane.stillAt(nowMs) < patienceMs("turn")) continue;
       while (lane.waiting.length > 0 && lane.waiting[0]!.sinceMs < sinceMs) this.#giveUp(lane);
     }
     if (this.#lanes.size > this.#sizeKept * 2 + 1024) {
@@ -216,6 +207,10 @@ export class SessionLanes {
       if (next === undefined) break;
       const { bytes, isWrite, target, sequence } = next;
       if (lane.overtakes(sequence, target)) return;
+      if (hasOrigin(bytes, 0) && isTooOld(next.sinceMs, this.#now())) {
+        this.#giveUp(lane);
+        continue;
+      }
       if (this.#goTogether(lane, target)) continue;
       const route = this.#ends.route(bytes);
       // A script may turn out to use keys of other shards.
@@ -303,7 +298,7 @@ export class SessionLanes {
   #giveUp(lane: Lane): void {
     const { bytes, isWrite, target, sequence } = this.#drop(lane);
     const wentOut = isWrite && hasOrigin(bytes, 0);
-    target.failReply(sequence, wentOut ? UNCERTAIN : NOT_DONE);
+    target.failReply(sequence, gaveUp("turn", wentOut));
   }
 
   #drop(lane: Lane): WaitingOperation {

@@ -12,7 +12,7 @@ import {
 import { readsAllKeys } from "../../commands/log/operation-slots.ts";
 import { execCommand } from "../../commands/log/transaction.ts";
 import { readStrays } from "../../commands/log/strays.ts";
-import { FORGOTTEN_ERROR } from "../../replica/apply/session-table.ts";
+import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import { wasSent } from "../transactions/earlier-replies.ts";
@@ -23,8 +23,9 @@ import type { Route } from "./routes.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
 import type { WaitingOperation } from "./session-lanes.ts";
 import type { SlotMap } from "./slot-map.ts";
-
-const MINUS = 0x2d;
+import { gaveUp } from "../../replica/outcome.ts";
+import { isError } from "../transactions/log-port.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 
 /** Runs some as one transaction and answers each; false: none has happened. */
 export async function runBurst(
@@ -36,14 +37,20 @@ export async function runBurst(
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
   const operation = { command: execCommand, args, database: 0, protocol };
   const outcome = await coordinator.run(operation, placesOf(map));
-  if ("again" in outcome || outcome.isRefused === true) return false;
+  if (outcome.outcome === "again" || outcome.outcome === "notDone") return false;
+  if (outcome.outcome !== "done") {
+    if (plantedBugs.unknownBurstGoesAgain) return false;
+    for (const { target, sequence, isWrite } of operations) {
+      target.failReply(sequence, isWrite ? outcome : gaveUp("shard", false));
+    }
+    return true;
+  }
   const reply = Buffer.from(outcome.reply);
-  const isFailed = reply[0] === MINUS;
-  const items = isFailed ? [] : itemsOf(reply);
-  invariant(isFailed || items.length === operations.length, "each command has its reply");
+  // It has run, and the home had no room for its replies.
+  const items = isError(reply) ? operations.map(() => reply) : itemsOf(reply);
+  invariant(items.length === operations.length, "each command has its reply");
   for (const [place, { target, sequence, isWrite }] of operations.entries()) {
-    if (isFailed) target.failReply(sequence, reply.toString("latin1", 1).trim());
-    else target.rawReply(sequence, Uint8Array.from(items[place]!), !isWrite);
+    target.rawReply(sequence, Uint8Array.from(items[place]!), !isWrite);
   }
   return true;
 }
@@ -82,7 +89,7 @@ export async function runShared(
     if (earlier.kind === "known" && strays === null) {
       failpoints.reached?.("lanes.recalled");
       if (earlier.reply.length > 0) target.rawReply(sequence, earlier.reply);
-      else target.failReply(sequence, FORGOTTEN_ERROR);
+      else target.failReply(sequence, REPLY_FORGOTTEN);
       return operations.slice(1);
     }
   }
@@ -103,8 +110,13 @@ export async function runShared(
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const operation = { command, args, database, protocol, isGone };
   const outcome = await coordinator.run(operation, places, strays ?? undefined);
-  if ("again" in outcome) return operations;
-  target.rawReply(sequence, outcome.reply, !isWrite);
-  if (outcome.usec !== undefined) target.ran?.(command, outcome.usec, args, 0);
+  if (outcome.outcome === "again") return operations;
+  if (outcome.outcome === "done") {
+    target.rawReply(sequence, outcome.reply, !isWrite);
+    if (outcome.usec !== undefined) target.ran?.(command, outcome.usec, args, 0);
+  } else {
+    const isRead = !isWrite && outcome.outcome === "unknown";
+    target.failReply(sequence, isRead ? gaveUp("shard", false) : outcome);
+  }
   return operations.slice(1);
 }

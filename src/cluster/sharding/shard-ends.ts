@@ -2,10 +2,8 @@
 // message says is enough for that, since both may be old. The logs themselves are asked.
 import { failpoints } from "../../base/failpoints.ts";
 import { endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
-import type { LogPort } from "../transactions/log-port.ts";
+import { type LogPort, numberOf } from "../transactions/log-port.ts";
 import type { ShardPlan } from "./shard-plan.ts";
-
-const YES = Buffer.from(":1\r\n");
 
 /**
  * Ends a shard, and waits for those that may have given it slots: until one of them has heard what
@@ -19,7 +17,7 @@ export async function endShard(
   { shards, lastId }: ShardPlan,
 ): Promise<((present: ShardPlan) => ShardPlan) | null> {
   const agrees = async (shard: number): Promise<boolean> =>
-    YES.equals(await logs.run(shard, endShardCommand, endShardArguments(id)));
+    numberOf(await logs.run(shard, endShardCommand, endShardArguments(id))) === 1;
   if (!(await agrees(id))) return null;
   failpoints.reached?.("shard.empty");
   const others = shards.filter((shard) => shard.id !== id);

@@ -26,6 +26,8 @@ export type SlotRange = readonly [first: number, last: number];
 
 /** See above. */
 export interface ShardPlan {
+  /** Rises with each change; absent: 0. */
+  readonly version?: number;
   /** The highest number that was ever given: none is used twice. */
   readonly lastId: number;
   /** By number. */
@@ -53,8 +55,9 @@ export function decodePlan(text: string | undefined): ShardPlan {
 
 /** The plan as text, the same for equal plans: what is not there is left out. */
 export function encodePlan(plan: ShardPlan): string {
-  const { lastId, shards, copies, isOwn, drained = [], lost = [] } = plan;
+  const { version, lastId, shards, copies, isOwn, drained = [], lost = [] } = plan;
   return JSON.stringify({
+    version,
     lastId,
     copies,
     isOwn: isOwn || undefined,
@@ -64,6 +67,14 @@ export function encodePlan(plan: ShardPlan): string {
       return { id, voters, slots, leaves: leaves || undefined, nodes };
     }),
   });
+}
+
+/** Higher than any count of moves that a slot has from before level 8. */
+const FIRST_SLOT_VERSION = 2 ** 24;
+
+/** What slots are marked with that move by a plan: they move again only by a newer one. */
+export function slotVersionOf({ version = 0 }: ShardPlan): number {
+  return FIRST_SLOT_VERSION + version;
 }
 
 /** Whether a node shall have a copy of a shard. */

@@ -1,5 +1,5 @@
-// How one node takes part in the division of its cluster: the leaders of the shards give slots to
-// where the plan wants them, and the first shard's leader lets go of shards that are empty.
+// How one node takes part in the division of its cluster: the leaders of the shards fetch the slots
+// that the plan gives them, and the first shard's leader lets go of shards that are empty.
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { isEmptyShard } from "../../commands/log/end-shard.ts";
@@ -17,7 +17,8 @@ import { placeCopies } from "../placement/place-copies.ts";
 import { countHosts, type SiteOf } from "../placement/sites.ts";
 import type { SlotMap } from "../routing/slot-map.ts";
 import type { ShardSet } from "../shard-set.ts";
-import { isAnswer, type LogPort } from "../transactions/log-port.ts";
+import { numberOf } from "../transactions/log-port.ts";
+import type { Transactions } from "../transactions/transactions.ts";
 import {
   decodePlan,
   encodePlan,
@@ -26,9 +27,14 @@ import {
   type PlannedShard,
   plannedOwners,
   type ShardPlan,
+  slotVersionOf,
 } from "./shard-plan.ts";
 import { endShard } from "./shard-ends.ts";
 import { SlotGiver } from "./slot-giver.ts";
+import { type SlotPlan, SlotTaker } from "./slot-taker.ts";
+import { invariant } from "../../base/invariant.ts";
+import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
+import type { Replica } from "../../replica/replica.ts";
 
 /** The node around it. */
 export interface ShardingHome {
@@ -36,7 +42,7 @@ export interface ShardingHome {
   readonly shards: ReadonlyMap<number, Shard>;
   readonly system: Shard;
   readonly farShards: FarShards;
-  readonly transactions: { readonly logs: LogPort };
+  readonly transactions: Pick<Transactions, "logs" | "coordinator" | "homeOf">;
   readonly heartbeats: Pick<Heartbeats, "silentMs">;
   /** For how long a member is not there; -1: never heard from. */
   awayMs(id: number): number;
@@ -57,16 +63,13 @@ export class Sharding {
   movesFromMs: number = Infinity;
   /** Shards need not be at all members: these know that. */
   mayPlace = false;
-  /** False while slots move and some members do not know how a shard ends. */
-  mayEnd = true;
   /** A member that is silent for so long is lost; its copies are made elsewhere. */
   downAfterMs: number = Infinity;
   readonly #home: ShardingHome;
-  readonly #givers = new Map<Shard, SlotGiver>();
-  #plan: ShardPlan | null = null;
-  #owners: Uint32Array = new Uint32Array(0);
-  /** What the shards were told last: null, or by slot who shall have it. */
-  #told: Uint32Array | null = null;
+  readonly #movers = new Map<Replica, { readonly giver: SlotGiver; readonly taker: SlotTaker }>();
+  #planned: (SlotPlan & { readonly plan: ShardPlan }) | null = null;
+  /** What the shards go by; null: nothing moves. */
+  #told: SlotPlan | null = null;
   #isChanging = false;
   /** Members with their sites, and a plan that is right for them. */
   #placed: { readonly conf: ConfState; readonly plan: ShardPlan; readonly siteOf: SiteOf } | null =
@@ -78,6 +81,8 @@ export class Sharding {
   #servesSinceMs = 0;
   /** No shard is asked to end before. */
   #endsFromMs = 0;
+  /** When no shard seemed ready to end, for the last time. */
+  #neededMs = 0;
 
   constructor(home: ShardingHome) {
     this.#home = home;
@@ -88,41 +93,55 @@ export class Sharding {
     return this.mayMove || this.#home.environment.clock.wallMs() >= this.movesFromMs;
   }
 
-  /** Slots that a shard here has given away since the start, and what is too large to go. */
-  giverOf(shard: Shard): SlotGiver {
+  /** Knows what is too large to go. */
+  giverOf({ replica }: Shard): SlotGiver {
+    return this.#moversOf(replica).giver;
+  }
+
+  /** Another shard asks one for slots that is led here: see {@link SlotGiver.give}. */
+  give(replica: Replica, wanted: SlotsWanted): Promise<Uint8Array | null> {
+    return this.#moversOf(replica).giver.give(wanted);
+  }
+
+  #moversOf(replica: Replica): { readonly giver: SlotGiver; readonly taker: SlotTaker } {
+    const known = this.#movers.get(replica);
+    if (known !== undefined) return known;
     const { transactions, shardSet, router } = this.#home;
-    let giver = this.#givers.get(shard);
-    if (giver === undefined) {
-      const places = {
-        // Slots on their way to a shard that cannot take them would stand still.
-        has: (id: number) => this.#leaderOf(id) !== 0,
-        isGone: (id: number) => shardSet.isGone(id),
-        ownerOf: (slot: number) => router.map.ownerOf(slot),
-      };
-      giver = new SlotGiver(shard.id, shard.replica, transactions.logs, places);
-      this.#givers.set(shard, giver);
-    }
-    return giver;
+    const places = {
+      answers: (id: number) => this.#leaderOf(id) !== 0 || shardSet.isGone(id),
+      ownerOf: (slot: number) => router.map.ownerOf(slot),
+      plan: () => this.#told,
+      home: () => transactions.homeOf(replica),
+    };
+    const { shard } = replica.options;
+    const giver = new SlotGiver(shard, replica, transactions.logs, places);
+    const made = { giver, taker: new SlotTaker(shard, replica, transactions.logs, places) };
+    this.#movers.set(replica, made);
+    return made;
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { shards, shardSet, environment, system, replicas } = this.#home;
+    const { shards, shardSet, environment, system, replicas, transactions } = this.#home;
     if (this.#behind.length > 0) this.#tellReached();
-    if (!shardSet.isDivided && this.#givers.size === 0) return;
+    if (!shardSet.isDivided && this.#movers.size === 0) return;
     this.mayMove ||= this.isOpen;
-    if (this.#plan !== shardSet.plan) {
-      this.#plan = shardSet.plan;
-      this.#owners = plannedOwners(shardSet.plan);
+    const { plan } = shardSet;
+    if (this.#planned?.plan !== plan) {
+      this.#planned = { plan, owners: plannedOwners(plan), version: slotVersionOf(plan) };
     }
-    for (const shard of this.#givers.keys()) {
-      if (shards.get(shard.id) !== shard) this.#givers.delete(shard);
+    for (const replica of this.#movers.keys()) {
+      if (shards.get(replica.options.shard)?.replica !== replica) this.#movers.delete(replica);
     }
-    const owners = this.mayMove ? this.#owners : null;
-    if (owners !== this.#told) replicas.tickAll();
-    this.#told = owners;
-    for (const shard of shards.values()) {
-      if (replicas.isTicked(shard.replica)) this.giverOf(shard).run(owners, environment.onFatal);
+    // Nodes of earlier releases would not know the steps.
+    const told = this.mayMove && !transactions.coordinator.hasEarlierNodes ? this.#planned : null;
+    if (told !== this.#told) replicas.tickAll();
+    this.#told = told;
+    for (const { replica } of shards.values()) {
+      if (!replicas.isTicked(replica)) continue;
+      const { giver, taker } = this.#moversOf(replica);
+      giver.run(told?.owners ?? null, environment.onFatal);
+      if (replica.serving) taker.run(environment.onFatal);
     }
     if (!system.replica.serving) this.#servesSinceMs = environment.clock.monotonicMs();
     if (!system.replica.serving || this.#isChanging) return;
@@ -138,9 +157,10 @@ export class Sharding {
     return farShards.byId.get(id)?.leader ?? shards.get(id)?.replica.raft.leader ?? 0;
   }
 
-  /** A shard has no slots to give. */
-  isIdle(shard: Shard): boolean {
-    return this.giverOf(shard).isIdle;
+  /** A shard has no slots to give, and none to take. */
+  isIdle({ replica }: Shard): boolean {
+    const { giver, taker } = this.#moversOf(replica);
+    return giver.isIdle && taker.isIdle;
   }
 
   /**
@@ -155,16 +175,20 @@ export class Sharding {
       const present = decodePlan(before);
       const plan = update(present);
       if (typeof plan === "string") return plan;
-      const text = encodePlan(this.#place(plan, present));
-      if (text === before) return null;
+      const { version = 0 } = present;
+      const placed = this.#place(plan, present);
+      if (encodePlan({ ...placed, version }) === encodePlan({ ...present, version })) return null;
+      const text = encodePlan({ ...placed, version: version + 1 });
       const args = argsOf(["", PLAN_NAME, text, before]);
       const { logs } = this.#home.transactions;
-      const reply = await logs.run(FIRST_SHARD, systemSetCommand, args, SYSTEM_DATABASE);
-      if (!isAnswer(reply)) return Buffer.from(reply.subarray(1)).toString("latin1").trim();
-      const index = Number(Buffer.from(reply.subarray(1)).toString("latin1"));
+      const answer = await logs.run(FIRST_SHARD, systemSetCommand, args, SYSTEM_DATABASE);
+      if (answer.outcome !== "done") return answer.error;
+      const index = numberOf(answer);
+      invariant(index !== null, "a change of shared data replies with its place");
       await this.#reach(Math.abs(index));
-      // A negative number: somebody else was quicker.
-      if (index > 0) return null;
+      // A negative number: somebody else was quicker, or an earlier sending of this very change.
+      const { keyspace } = this.#home.system.replica.applier;
+      if (index > 0 || readSystemValue(keyspace, PLAN_NAME) === text) return null;
     }
   }
 
@@ -281,10 +305,14 @@ export class Sharding {
   #endEmpty(): void {
     const { shardSet, transactions, environment } = this.#home;
     const nowMs = environment.clock.monotonicMs();
-    if (!this.mayMove || !this.mayEnd || nowMs < this.#endsFromMs) return;
+    if (this.#told === null || nowMs < this.#endsFromMs) return;
     const { plan } = shardSet;
     const empty = plan.shards.filter(({ id, leaves }) => leaves === true && this.#seemsEmpty(id));
-    if (empty.length === 0) return;
+    if (empty.length === 0) {
+      this.#neededMs = nowMs;
+      return;
+    }
+    if (nowMs - this.#neededMs < END_AFTER_MS) return;
     this.#endsFromMs = Infinity;
     const endings = empty.map(async ({ id }) => {
       const without = await endShard(transactions.logs, id, plan);
@@ -312,3 +340,5 @@ const BACK_MS = 5_000;
 const HOPELESS_MS = 30_000;
 /** A shard that could not end is asked again after so long. */
 const END_AGAIN_MS = 1_000;
+/** Until then nodes have their answers from one that is empty: else these would be UNCERTAIN. */
+const END_AFTER_MS = 2_000;

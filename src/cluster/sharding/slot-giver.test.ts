@@ -1,116 +1,152 @@
-// What the leader of a shard does with locks that others have left, or still set.
+// Slots between a giver and a taker, and what a leader does with locks that others have left.
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { checkBeforeLog, comesFromOtherShard } from "../../commands/log/before-log.ts";
+import { giveSlotsCommand, readSlotsWanted } from "../../commands/log/leader-requests.ts";
+import { keptLoans } from "../../commands/log/loan-book.ts";
 import {
-  lockArguments,
-  lockSlotsCommand,
   MOVE_LATER,
   MOVE_REFUSED,
   takeSlotsCommand,
   unlockSlotsCommand,
 } from "../../commands/log/slots.ts";
+import type { Outcome } from "../../replica/outcome.ts";
 import { ShardTester } from "../../replica/testing/shard-tester.ts";
-import { slot } from "../../replica/testing/slot-play.ts";
+import { lock, slot } from "../../replica/testing/slot-play.ts";
 import type { Args } from "../../resp/args.ts";
+import { Home } from "../transactions/home.ts";
 import type { LogPort } from "../transactions/log-port.ts";
+import { Returns } from "../transactions/returns.ts";
 import { SlotGiver } from "./slot-giver.ts";
+import { SlotTaker } from "./slot-taker.ts";
 
-const GIVEN = { failures: [] as unknown[], wentTo: [2, 3], values: ["$1\r\n1\r\n", "$1\r\n2\r\n"] };
+const VERSION = 2 ** 24;
+const [ONE, NIL] = ["$1\r\n1\r\n", "$-1\r\n"];
+
+let shards: ShardTester[];
+let givers: SlotGiver[];
+/** Of the leaders that propose. */
+let term: number;
+/** Answers in the place of a shard; null: that does. */
+let intercept: (...step: Parameters<LogPort["run"]>) => string | null;
+
+const done = (reply: string): Outcome => ({ outcome: "done", reply: Buffer.from(reply, "latin1") });
+
+const port: LogPort = {
+  read: () => expect.fail("moves read nothing"),
+  async run(shard, command, args) {
+    if (command === giveSlotsCommand) {
+      const bytes = await givers[shard - 1]!.give(readSlotsWanted(args));
+      return done(
+        bytes === null ? NIL : `$${bytes.length}\r\n${Buffer.from(bytes).toString("latin1")}\r\n`,
+      );
+    }
+    if (comesFromOtherShard(command.id))
+      checkBeforeLog(command.id, args, { term, latestMs: Infinity });
+    return done(intercept(shard, command, args) ?? shards[shard - 1]!.apply(command, args));
+  },
+};
+
+function replicaOf(shard: ShardTester) {
+  const clock = { nowMs: () => shard.timeMs, latestMs: Infinity };
+  return { applier: shard.leader, serving: true, clock };
+}
+
+function ownerOf(at: number): number {
+  return shards.find(({ leader }) => leader.keyspace.ownership.has(at))!.shard;
+}
+
+beforeEach(() => {
+  shards = [new ShardTester(1), new ShardTester(2)];
+  shards[0]!.run(0, "set", "a", "1");
+  const places = { answers: () => true, ownerOf };
+  givers = shards.map((shard) => new SlotGiver(shard.shard, replicaOf(shard), port, places));
+  term = 1;
+  intercept = () => null;
+});
 
 afterEach(() => changeLimits({}));
 
-let first: ShardTester;
-let second: ShardTester;
-let third: ShardTester;
-beforeEach(() => {
-  first = new ShardTester(1);
-  second = new ShardTester(2);
-  third = new ShardTester(3);
-  first.run(0, "set", "a", "1");
-  first.run(0, "set", "b", "2");
-});
-
-/** Slots that were too large to go, when the giver looked last. */
-let stuck: readonly number[] = [];
-
-/** Gives `a` to the second shard, `b` to the third; tells what has come of it. */
-async function give(run: LogPort["run"]): Promise<typeof GIVEN> {
-  const replica = { applier: first.leader, serving: true, clock: { nowMs: () => first.timeMs } };
-  const places = { has: () => true, isGone: () => false, ownerOf: () => 1 };
-  const giver = new SlotGiver(1, replica, { run, read: run }, places);
+/** Has the slot of `a` fetched by a plan; returns the shards that have it then. */
+async function move(to: number, version: number): Promise<number[]> {
   const owners = new Uint32Array(SLOT_COUNT).fill(1);
-  owners[slot("a")] = 2;
-  owners[slot("b")] = 3;
-  const failures: unknown[] = [];
-  for (let tick = 0; tick < 20; tick++) {
-    giver.run(owners, (error) => failures.push(error));
+  owners[slot("a")] = to;
+  const plan = { owners, version };
+  const replica = replicaOf(shards[to - 1]!);
+  const returns = new Returns(port);
+  const home = new Home(to, 1, replica, port, returns);
+  const taker = new SlotTaker(to, replica, port, { plan: () => plan, home: () => home, ownerOf });
+  for (let tick = 0; tick < 10; tick++) {
+    for (const giver of givers) giver.run(owners, (error) => expect.fail(error.message));
+    taker.run((error) => expect.fail(error.message));
     await new Promise(setImmediate);
   }
-  const { ownership } = first.leader.keyspace;
-  ({ stuck } = giver);
-  return {
-    failures,
-    wentTo: [ownership.wentTo(slot("a")), ownership.wentTo(slot("b"))],
-    values: [second.run(0, "get", "a"), third.run(0, "get", "b")],
-  };
+  await returns.forget();
+  for (const { leader } of shards) {
+    expect([leader.keyspace.ownership.hasLocks, keptLoans(leader.keyspace)]).toEqual([false, []]);
+  }
+  const having = shards.filter(({ leader }) => leader.keyspace.ownership.has(slot("a")));
+  return having.map(({ shard }) => shard);
 }
 
-test("slots go where the lock says that came first under the same number", async () => {
-  // The last leader's proposal was on its way to this one.
-  let late: (() => string) | null = () =>
-    first.apply(lockSlotsCommand, lockArguments(1, 2, [slot("a")]));
-  const given = await give(async (shard, command, args) => {
-    late?.();
-    late = null;
-    return Buffer.from([first, second, third][shard - 1]!.apply(command, args));
-  });
-  expect(given).toEqual(GIVEN);
+test("a slot moves only by a newer plan than the one by which it came", async () => {
+  expect(await move(2, VERSION + 5)).toEqual([2]);
+  expect(shards.map((shard) => shard.run(0, "get", "a"))).toEqual([NIL, ONE]);
+  expect(await move(1, VERSION + 4)).toEqual([2]);
+  expect(await move(1, VERSION + 6)).toEqual([1]);
+  expect(shards[0]!.run(0, "get", "a")).toBe(ONE);
 });
 
-test("a shard that cannot take slots now does not take them when they have gone on", async () => {
-  let late: Args | null = null;
-  const answers: string[] = [];
-  const given = await give(async (shard, command, args) => {
-    if (shard !== 1 && command === takeSlotsCommand && late === null) {
-      late = args.copy();
-      return Buffer.from(`:${MOVE_LATER}\r\n`);
-    }
-    const reply = Buffer.from([first, second, third][shard - 1]!.apply(command, args));
-    // What the last leader had sent arrives.
-    if (command === unlockSlotsCommand) answers.push(third.apply(takeSlotsCommand, late!));
-    return reply;
-  });
-  expect(answers).toEqual([`:${MOVE_REFUSED}\r\n`]);
-  expect(given).toEqual(GIVEN);
+test("what a leader has asked for is not taken by its successor, and can move by the same plan", async () => {
+  term = 2;
+  expect(await move(2, VERSION)).toEqual([1]);
+  term = 1;
+  expect(await move(2, VERSION)).toEqual([2]);
 });
-
-const toShards: LogPort["run"] = async (shard, command, args) =>
-  Buffer.from([first, second, third][shard - 1]!.apply(command, args));
-
-const STAYED = { ...GIVEN, wentTo: [1, 3], values: ["$-1\r\n", "$1\r\n2\r\n"] };
 
 test("a slot whose kept replies are too long stays, and says so", async () => {
-  const { sessions } = first.leader;
+  const { leader, timeMs } = shards[0]!;
   for (let sequence = 0; sequence < 5; sequence++) {
-    sessions.arrive(9, sequence, 0, first.timeMs);
-    sessions.remember(9, sequence, new Uint8Array(30_000), slot("a"));
+    leader.sessions.arrive(9, sequence, 0, timeMs);
+    leader.sessions.remember(9, sequence, new Uint8Array(30_000), slot("a"));
   }
   changeLimits({ slotBytesMax: 100_000 });
-  expect(await give(toShards)).toEqual(STAYED);
-  expect(stuck).toEqual([slot("a")]);
-  // The client has them: there is little left.
-  sessions.arrive(9, 5, 5, first.timeMs);
-  expect(await give(toShards)).toEqual(GIVEN);
-  expect(stuck).toEqual([]);
+  expect(await move(2, VERSION)).toEqual([1]);
+  expect(givers[0]!.stuck).toEqual([slot("a")]);
+  // The client has them: there is little left, when the slot is measured again.
+  leader.sessions.arrive(9, 5, 5, timeMs);
+  for (let tick = 0; tick < 200; tick++)
+    givers[0]!.run(null, (error) => expect.fail(error.message));
+  expect(await move(2, VERSION)).toEqual([2]);
+  expect(givers[0]!.stuck).toEqual([]);
 });
 
 test("a move that is too long to be sent is given up, and the slot goes on", async () => {
-  first.run(0, "set", "a", "x".repeat(5_000));
-  first.apply(lockSlotsCommand, lockArguments(1, 2, [slot("a")]));
+  shards[0]!.run(0, "set", "a", "x".repeat(5_000));
   changeLimits({ deliveryBytesMax: 4_000 });
-  expect(await give(toShards)).toEqual(STAYED);
-  expect(stuck).toEqual([slot("a")]);
-  expect(first.run(0, "set", "a", "1")).toBe("+OK\r\n");
-  expect(await give(toShards)).toEqual(GIVEN);
+  expect(await move(2, VERSION)).toEqual([1]);
+  expect(givers[0]!.stuck).toEqual([slot("a")]);
+  expect(shards[0]!.run(0, "set", "a", "1")).toBe("+OK\r\n");
+});
+
+test("a move that an earlier release has begun is ended", async () => {
+  lock(shards[0]!, shards[1]!, [slot("a")]);
+  expect(await move(1, 0)).toEqual([2]);
+  expect(shards[1]!.run(0, "get", "a")).toBe(ONE);
+});
+
+test("its taker, if that cannot take the slots now, does not when they have gone on", async () => {
+  lock(shards[0]!, shards[1]!, [slot("a")]);
+  let late: Args | null = null;
+  const answers: string[] = [];
+  intercept = (_shard, command, args) => {
+    // What the last leader had sent arrives.
+    if (command === unlockSlotsCommand) answers.push(shards[1]!.apply(takeSlotsCommand, late!));
+    if (command !== takeSlotsCommand) return null;
+    late = args.copy();
+    return `:${MOVE_LATER}\r\n`;
+  };
+  expect(await move(1, 0)).toEqual([1]);
+  expect(answers).toEqual([`:${MOVE_REFUSED}\r\n`]);
 });

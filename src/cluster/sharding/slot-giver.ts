@@ -1,42 +1,29 @@
-// Moves the slots of a shard that shall be elsewhere, some at a time, while its leader is here: see
-// docs/internals/slot-moves.md. A leader that falls leaves locks; the next one goes on with them.
+// Lends slots to the shard that asks for them, some at a time, while the leader of theirs is here.
+// See docs/internals/slot-moves.md.
 import { limits } from "../../base/limits/limits.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import {
-  declineArguments,
-  declineSlotsCommand,
-  leaveSlotsCommand,
-  lockArguments,
-  lockSlotsCommand,
-  MOVE_DONE,
-  MOVE_LATER,
-  moveArguments,
-  type SlotDelivery,
-  takeArguments,
-  takeSlotsCommand,
-  unlockSlotsCommand,
-} from "../../commands/log/slots.ts";
-import { isLoan, type SlotLock, type SlotOwnership } from "../../keyspace/ownership.ts";
+import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
+import { givenLoan } from "../../commands/log/loan-book.ts";
+import { homeOf } from "../../commands/log/loan-format.ts";
+import { lockArguments, lockSlotsCommand, packGiven } from "../../commands/log/slots.ts";
+import type { SlotOwnership } from "../../keyspace/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { deliveryBytesOf } from "../../replica/apply/slot-delivery.ts";
-import { GONE, isAnswer, type LogPort } from "../transactions/log-port.ts";
+import type { LogPort } from "../transactions/log-port.ts";
+import { earlierMoveOf, endEarlierMove } from "./earlier-moves.ts";
 
 /** What was too large is measured again after so many ticks: that takes some milliseconds each. */
 const LARGE_TICKS = 200;
 /** A node that does not lead looks only when so few slots are left: else it would read them all. */
 const LEFT_SLOTS_MAX = 64;
 
-/** First byte of an integer as a reply, and the digits of its outcomes. */
-const INTEGER = 0x3a;
-const [DONE, LATER] = [0x30 + MOVE_DONE, 0x30 + MOVE_LATER];
-
 /** Where slots may go, as far as this node knows. */
 export interface SlotPlaces {
-  /** A shard that is being made here takes no slots yet. */
-  has(shard: number): boolean;
-  /** It has left the cluster. */
-  isGone(shard: number): boolean;
+  /** Somebody leads it, or it has left the cluster. */
+  answers(shard: number): boolean;
   /** The shard that has a slot. */
   ownerOf(slot: number): number;
 }
@@ -52,16 +39,17 @@ export interface GivingReplica {
 export class SlotGiver {
   /** Slots that are too large to go, as they were found last. */
   stuck: readonly number[] = [];
-  movedSlots = 0;
-  movedBytes = 0;
   readonly #shard: number;
   readonly #replica: GivingReplica;
   readonly #logs: LogPort;
   readonly #places: SlotPlaces;
+  /** By slot the shard that shall have it; null: that is not known. */
   #owners: Uint32Array | null = null;
-  #isBusy = false;
+  #isEnding = false;
+  /** Settles when those who have asked so far have their answers. */
+  #line: Promise<unknown> = Promise.resolve();
   #ticks = 0;
-  /** By slot that was too large: the tick from which on it is measured again. */
+  /** Slots that are too large, with the tick at which they are measured again. */
   readonly #large = new Map<number, number>();
   /** Nothing was due with these owners, when the shard had noted so many changes. */
   #idle: { readonly owners: Uint32Array; readonly of: SlotOwnership; changes: number } | null =
@@ -74,29 +62,91 @@ export class SlotGiver {
     this.#logs = logs;
   }
 
-  /**
-   * Moves what is due, until nothing is. With the node's tick.
-   *
-   * @param owners By slot the shard that shall have it; null: nothing may move now but what is on
-   *   its way.
-   */
+  /** With the node's tick. */
   run(owners: Uint32Array | null, onFailed: (error: Error) => void): void {
     this.#owners = owners;
     this.#ticks++;
-    if (this.#isBusy) return;
-    if (!this.#replica.serving) {
-      if (this.#ticks % LARGE_TICKS === 0) this.stuck = this.#largeAmongLast();
-      return;
-    }
-    const next = this.#next();
-    if (next !== null) this.#moveAll(next).catch(onFailed);
+    const { serving, applier } = this.#replica;
+    if (serving) this.stuck = this.#due().filter((slot) => this.#large.has(slot));
+    else if (this.#ticks % LARGE_TICKS === 0) this.stuck = this.#largeAmongLast();
+    const lock = serving && !this.#isEnding ? earlierMoveOf(applier.keyspace) : undefined;
+    if (lock === undefined || !this.#places.answers(lock.to)) return;
+    this.#isEnding = true;
+    endEarlierMove(this.#logs, this.#replica, lock, (slot) => this.#places.ownerOf(slot))
+      .finally(() => {
+        this.#isEnding = false;
+      })
+      .catch(onFailed);
   }
 
   /** Nothing is due until the plan changes, or what the shard knows of slots. */
   get isIdle(): boolean {
     const { ownership } = this.#replica.applier.keyspace;
-    if (this.#isBusy || ownership.hasLocks) return false;
+    if (this.#isEnding || ownership.hasLocks) return false;
     return this.#owners === null || this.#knowsNothingDue(this.#owners);
+  }
+
+  /**
+   * Locks some of the slots, and gives all that belongs to them.
+   *
+   * @returns No bytes: none can go now. Null: the same, and some may be locked.
+   */
+  give(wanted: SlotsWanted): Promise<Uint8Array | null> {
+    const given = this.#line.then(() => this.#give(wanted));
+    this.#line = given;
+    return given;
+  }
+
+  async #give({ loan, version, slots }: SlotsWanted): Promise<Uint8Array | null> {
+    if (!this.#replica.serving) return null;
+    const { keyspace } = this.#replica.applier;
+    if (givenLoan(keyspace, loan) === null) {
+      const { ownership } = keyspace;
+      const here = slots.filter((slot) => ownership.has(slot));
+      const open = this.#choose(
+        here.filter((slot) => !ownership.isLocked(slot)),
+        version,
+      );
+      // One that is lent all the time waits in line by itself: it holds up no others there.
+      const chosen = open.length > 0 ? open : this.#choose(here, version).slice(0, 1);
+      if (chosen.length === 0) return new Uint8Array(0);
+      const args = lockArguments(ownership.lastMove + 1, homeOf(loan), chosen, loan);
+      await this.#logs.run(this.#shard, lockSlotsCommand, args);
+    }
+    // The state may be another one by now: that of a snapshot.
+    const { applier, clock, serving } = this.#replica;
+    const given = serving ? givenLoan(applier.keyspace, loan) : null;
+    if (given === null) return null;
+    const lock = applier.keyspace.ownership.lockOf(given.lock);
+    invariant(lock?.to === given.home, "slots stand still as long as a loan of theirs is noted");
+    const bytes = packGiven(lock.move, applier.deliver(lock, clock.nowMs()));
+    if (bytes.length <= limits.deliveryBytesMax) return bytes;
+    // More than an entry takes: they have grown since they were measured.
+    failpoints.reached?.("slots.tooLong");
+    for (const slot of lock.slots) this.#large.set(slot, this.#ticks + LARGE_TICKS);
+    return null;
+  }
+
+  #choose(wanted: readonly number[], version: number): number[] {
+    const { applier } = this.#replica;
+    const { ownership } = applier.keyspace;
+    const slots: number[] = [];
+    let bytes = 0;
+    for (const slot of wanted) {
+      // It has come by a plan that the asker does not know yet.
+      if (ownership.movesOf(slot) >= version && !plantedBugs.oldPlanMoves) continue;
+      if ((this.#large.get(slot) ?? 0) > this.#ticks) continue;
+      const slotBytes = deliveryBytesOf(applier, slot);
+      if (slotBytes > limits.slotBytesMax) {
+        this.#large.set(slot, this.#ticks + LARGE_TICKS);
+        continue;
+      }
+      this.#large.delete(slot);
+      if (slots.length > 0 && bytes + slotBytes > limits.slotGroupBytesMax) break;
+      bytes += slotBytes;
+      if (slots.push(slot) === limits.slotGroupSlotsMax) break;
+    }
+    return slots;
   }
 
   #knowsNothingDue(owners: Uint32Array): boolean {
@@ -105,131 +155,24 @@ export class SlotGiver {
     return idle?.owners === owners && idle.of === ownership && idle.changes === ownership.changes;
   }
 
-  async #moveAll(first: SlotLock): Promise<void> {
-    this.#isBusy = true;
-    let next: SlotLock | null = first;
-    while (next !== null && (await this.#move(next))) next = this.#next();
-    this.#isBusy = false;
-  }
-
-  /** A lock that is there already, or the slots of the next one. */
-  #next(): SlotLock | null {
+  /** Slots that are here, and shall be elsewhere. */
+  #due(): number[] {
+    const owners = this.#owners;
+    if (owners === null || this.#knowsNothingDue(owners)) return [];
     const { ownership } = this.#replica.applier.keyspace;
-    for (const lock of ownership.locks) {
-      const isReachable = this.#places.has(lock.to) || this.#places.isGone(lock.to);
-      if (!isLoan(lock.move) && isReachable) return lock;
-    }
-    return this.#owners === null ? null : this.#choose(this.#owners);
-  }
-
-  #choose(owners: Uint32Array): SlotLock | null {
-    const { applier } = this.#replica;
-    const { ownership } = applier.keyspace;
-    const { changes } = ownership;
-    if (this.#knowsNothingDue(owners)) return null;
-    const stuck: number[] = [];
-    let isWaiting = false;
-    const slots: number[] = [];
-    let [to, bytes] = [0, 0];
+    const due: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const owner = owners[slot]!;
-      if (owner === this.#shard || !ownership.has(slot)) continue;
-      isWaiting = true;
-      if (ownership.isLocked(slot) || !this.#places.has(owner)) continue;
-      if (to !== 0 && owner !== to) continue;
-      const isLarge = (this.#large.get(slot) ?? 0) > this.#ticks;
-      const slotBytes = isLarge ? Infinity : deliveryBytesOf(applier, slot);
-      if (slotBytes > limits.slotBytesMax) {
-        if (!isLarge) this.#large.set(slot, this.#ticks + LARGE_TICKS);
-        stuck.push(slot);
-        continue;
-      }
-      if (slots.length > 0 && bytes + slotBytes > limits.slotGroupBytesMax) break;
-      to = owner;
-      bytes += slotBytes;
-      if (slots.push(slot) === limits.slotGroupSlotsMax) break;
+      if (owners[slot] !== this.#shard && ownership.has(slot)) due.push(slot);
     }
-    this.stuck = stuck;
-    this.#idle = isWaiting ? null : { owners, of: ownership, changes };
-    return slots.length === 0 ? null : { move: ownership.lastMove + 1, to, slots };
+    this.#idle = due.length > 0 ? null : { owners, of: ownership, changes: ownership.changes };
+    return due;
   }
 
   /** What the leader finds, as a copy sees it. */
   #largeAmongLast(): readonly number[] {
     const { applier } = this.#replica;
-    const { ownership } = applier.keyspace;
-    const left: number[] = [];
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const owner = this.#owners?.[slot] ?? this.#shard;
-      if (owner === this.#shard || !ownership.has(slot)) continue;
-      if (left.push(slot) > LEFT_SLOTS_MAX) return [];
-    }
+    const left = this.#due();
+    if (left.length > LEFT_SLOTS_MAX) return [];
     return left.filter((slot) => deliveryBytesOf(applier, slot) > limits.slotBytesMax);
-  }
-
-  /** False: it did not go on as it should; the next tick looks again. */
-  async #move({ move, to, slots }: SlotLock): Promise<boolean> {
-    const { keyspace } = this.#replica.applier;
-    if (keyspace.ownership.lockOf(move) === undefined) {
-      await this.#logs.run(this.#shard, lockSlotsCommand, lockArguments(move, to, slots));
-    }
-    // The state may be another one by now: that of a snapshot.
-    const { applier, clock } = this.#replica;
-    // And a proposal of the last leader may have come first: other slots, for another shard.
-    const lock = applier.keyspace.ownership.lockOf(move);
-    if (lock === undefined || !this.#replica.serving) return false;
-    failpoints.reached?.("slots.locked");
-    const delivery = applier.deliver(lock, clock.nowMs());
-    const { keys, tokens, replies } = delivery;
-    const isTooLong = keys.length + tokens.length + replies.length > limits.deliveryBytesMax;
-    const isThere = isTooLong
-      ? await this.#giveUp(lock, delivery)
-      : await this.#isTaken(lock, delivery);
-    // The next tick asks again.
-    if (isThere === null) return false;
-    failpoints.reached?.("slots.taken");
-    const ending = isThere ? leaveSlotsCommand : unlockSlotsCommand;
-    const left = await this.#logs.run(this.#shard, ending, moveArguments(move));
-    if (!isAnswer(left) || !isThere) return false;
-    failpoints.reached?.("slots.left");
-    this.movedSlots += lock.slots.length;
-    this.movedBytes += delivery.keys.length;
-    return true;
-  }
-
-  /** Whether the taker has the slots now; false: it never will by this move. Null: not known. */
-  async #isTaken({ to, slots }: SlotLock, delivery: SlotDelivery): Promise<boolean | null> {
-    const taken = await this.#logs.run(to, takeSlotsCommand, takeArguments(delivery));
-    // It has left the cluster: its slots, if it ever had them, are with others.
-    if (taken === GONE) return this.#isElsewhere(slots);
-    if (taken[0] !== INTEGER) return null;
-    if (taken[1] !== LATER) return taken[1] === DONE;
-    return this.#isThereAllTheSame(to, slots, delivery);
-  }
-
-  #isElsewhere(slots: readonly number[]): boolean {
-    return this.#places.ownerOf(slots[0]!) !== this.#shard;
-  }
-
-  /**
-   * More than an entry takes: it has grown since it was measured, or a leader of an older release
-   * did not look at all of it. As {@link SlotGiver.#isTaken}.
-   */
-  #giveUp({ to, slots }: SlotLock, delivery: SlotDelivery): Promise<boolean | null> {
-    failpoints.reached?.("slots.tooLong");
-    for (const slot of slots) this.#large.set(slot, this.#ticks + LARGE_TICKS);
-    return this.#isThereAllTheSame(to, slots, delivery);
-  }
-
-  /** What the last leader has sent may still come, when the slots have gone on here. */
-  async #isThereAllTheSame(
-    to: number,
-    slots: readonly number[],
-    { arrivals }: SlotDelivery,
-  ): Promise<boolean | null> {
-    const args = declineArguments(this.#shard, arrivals);
-    const declined = await this.#logs.run(to, declineSlotsCommand, args);
-    if (declined === GONE) return this.#isElsewhere(slots);
-    return declined[0] === INTEGER ? declined[1] !== DONE : null;
   }
 }

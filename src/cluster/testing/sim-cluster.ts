@@ -15,6 +15,7 @@ import type { PeerHandler } from "../../transport/handler.ts";
 import { MessageFaults } from "../../transport/testing/message-faults.ts";
 import { ClusterNode, type ClusterOptions } from "../cluster-node.ts";
 import { defaultNodeOptions, type NodeRequest } from "../node-environment.ts";
+import type { Failure } from "../../replica/outcome.ts";
 
 /** Seeds for tests that run several: from `first` on, `count` of them or KVORUM_SEEDS. */
 export function seedsFrom(first: number, count: number): number[] {
@@ -145,7 +146,7 @@ export class SimClient implements ReplyTarget {
     this.rawReply(sequence, this.#writer.take());
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.rawReply(sequence, Buffer.from(`-${error}\r\n`));
   }
 

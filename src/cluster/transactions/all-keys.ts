@@ -15,7 +15,7 @@ import {
 } from "../../commands/log/count-keys.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
-import { bulkOf, isAnswer, type LogPort } from "./log-port.ts";
+import { bulkOf, isError, type LogPort } from "./log-port.ts";
 import { numberAt, type ReplyString, stringAt, stringsAt } from "./reply-parts.ts";
 import type { SharedOperation, SlotMap } from "./coordinator.ts";
 import { type Part, WalkedParts } from "./walked-parts.ts";
@@ -82,7 +82,7 @@ export class AllKeys {
       this.#askAll(CommandId.countKeys, args, database, map, isGone);
     let before = await look();
     for (let looks = 1; ; looks++) {
-      const failed = before?.find((reply) => !isAnswer(reply));
+      const failed = before?.find((reply) => isError(reply));
       if (before === null || failed !== undefined) return failed ?? null;
       const counts = before.map(countOf);
       const reply = await read(counts);
@@ -90,8 +90,8 @@ export class AllKeys {
       if (map.isPart) return reply;
       const after = await look();
       if (reply === null || after === null) return null;
-      if (!isAnswer(reply)) return reply;
-      const isKnown = after.every(isAnswer);
+      if (isError(reply)) return reply;
+      const isKnown = !after.some(isError);
       const later = isKnown ? after.map(countOf) : [];
       if (isKnown && later.every((each, at) => isUndisturbed(counts[at]!, each))) return reply;
       if (looks === STILL_LOOKS_MAX) {
@@ -109,7 +109,7 @@ export class AllKeys {
     const { version } = map;
     const lists = await this.#askAll(command.id, args, database, map, isGone);
     if (lists === null) return null;
-    const failed = lists.find((reply) => !isAnswer(reply));
+    const failed = lists.find((reply) => isError(reply));
     if (failed !== undefined) return failed;
     return map.version === version ? joined(lists) : withoutDoubles(lists);
   }
@@ -130,7 +130,7 @@ export class AllKeys {
       let end = slot + 1;
       while (end < SLOT_COUNT && part[end] === 1 && map.shardOf(end) === shard) end++;
       const reply = await this.#readAt(slot, place, operation, map);
-      if (reply === null || !isAnswer(reply)) return reply;
+      if (reply === null || isError(reply)) return reply;
       const next = stringAt(reply, SCAN_HEAD_BYTES);
       const position = Number(Buffer.from(next.content).toString());
       const found = stringsAt(reply, SCAN_HEAD_BYTES + next.whole.length);
@@ -163,7 +163,7 @@ export class AllKeys {
     for (let draw = 0; draw < DRAWS_MAX; draw++) {
       const sizes = await this.#askAll(CommandId.dbsize, args, database, map);
       if (sizes === null) return null;
-      const failed = sizes.find((reply) => !isAnswer(reply));
+      const failed = sizes.find((reply) => isError(reply));
       if (failed !== undefined) return failed;
       const counts = sizes.map((reply) => numberAt(reply));
       const total = counts.reduce((sum, count) => sum + count, 0);

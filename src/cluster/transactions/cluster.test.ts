@@ -135,7 +135,8 @@ test.each([4, 5, 6])(
       cluster.boot(number);
       await cluster.world.advance(3_000);
     }
-    await cluster.world.advance(5_000);
+    // A new leader counts the time of what is kept from when it has found it.
+    await cluster.world.advance(8_000);
     let elements = 0;
     for (const list of lists) elements += Number((await cluster.run(2, "llen", list)).slice(1));
     expect(elements).toBe(60);

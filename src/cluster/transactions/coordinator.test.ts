@@ -10,7 +10,7 @@ import { OperationMix } from "./testing/operation-mix.ts";
 import { LoanPlay } from "./testing/loan-play.ts";
 
 function textOf(outcome: SharedOutcome): string {
-  return "reply" in outcome ? Buffer.from(outcome.reply).toString("latin1") : outcome.again;
+  return "reply" in outcome ? Buffer.from(outcome.reply).toString("latin1") : outcome.outcome;
 }
 
 beforeAll(loadScripts);
@@ -109,8 +109,9 @@ describe("operations over shards", () => {
     for (const shard of play.shards) shard.check();
   });
 
-  test.each([1, 2, 3, 4])("at random, with all that can go wrong, seed %i", async (seed) => {
-    const play = new LoanPlay(seed);
+  test.each([1, 2, 3, 4, 5, 7])("at random, with all that can go wrong, seed %i", async (seed) => {
+    // The last two by the steps of earlier releases.
+    const play = new LoanPlay(seed, seed > 4);
     play.repeats = 15;
     const mix = new OperationMix(play);
     for (let round = 0; round < 6; round++) {

@@ -19,7 +19,7 @@ import type { Random } from "../../platform/random.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { bulkOf, isAnswer, type LogPort } from "./log-port.ts";
+import { bytesOf, type LogPort } from "./log-port.ts";
 
 /** Where nothing stands still for so many looks, a transaction reads. */
 const LOOKS_MAX = 2;
@@ -86,8 +86,8 @@ export class KeyReads {
     keys: readonly Uint8Array[],
     purpose: ReadPurposeCode,
   ): Promise<ReadKeys | null> {
-    const reply = await this.#port.run(shard, readKeysCommand, readArguments(keys, purpose));
-    const bytes = isAnswer(reply) ? bulkOf(reply) : null;
+    const answer = await this.#port.run(shard, readKeysCommand, readArguments(keys, purpose));
+    const bytes = bytesOf(answer);
     const found = bytes === null ? LoanStatus.over : readKeysReply(bytes);
     return typeof found === "number" ? null : found;
   }
@@ -99,12 +99,12 @@ export class KeyReads {
     { mark, dueMs }: ReadKeys,
     nowMs: number,
   ): Promise<boolean> {
-    const reply = await this.#port.run(
+    const answer = await this.#port.run(
       shard,
       readKeysCommand,
       readArguments(keys, ReadPurpose.values, mark),
     );
-    const bytes = isAnswer(reply) ? bulkOf(reply) : null;
+    const bytes = bytesOf(answer);
     const atMs = bytes === null ? null : sameAtMs(bytes);
     return atMs !== null && (dueMs > nowMs || atMs >= nowMs);
   }

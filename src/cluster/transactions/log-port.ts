@@ -1,16 +1,16 @@
 // How transactions over shards reach the logs of the shards: whoever puts a node together gives it.
 import type { DataCommand } from "../../commands/command.ts";
+import { type Failure, gaveUp, type Outcome } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 
 /** The logs of all shards. */
 export interface LogPort {
   /**
    * Runs an operation in the log of a shard, wherever its leader is, and a read at the leader. It
-   * waits before the log while a slot of its keys is locked, and is repeated until it is answered.
+   * waits before the log while a slot of its keys is locked, and is repeated while leaders change.
    *
    * @param args Stay as they are until then.
-   * @returns The reply as RESP2. An error in place of what the command replies: it is not known
-   *   whether the operation has run. {@link GONE}: it has not, and there is no such shard any more.
+   * @returns Replies are RESP2. {@link GONE}: there is no such shard any more.
    * @param onTime Told how many microseconds it took here, before the promise resolves.
    */
   run(
@@ -19,10 +19,10 @@ export interface LogPort {
     args: Args,
     database?: number,
     onTime?: (usec: number) => void,
-  ): Promise<Uint8Array>;
+  ): Promise<Outcome>;
   /**
-   * The same for a read that is no use when slots have left the shard meanwhile: then null. It ends
-   * when its client has gone, with an error.
+   * The reply of a read, which may be an error; null when slots have left the shard meanwhile. It
+   * ends when its client has gone.
    */
   read(
     shard: number,
@@ -33,21 +33,33 @@ export interface LogPort {
   ): Promise<Uint8Array | null>;
 }
 
-/** Stands for the reply of a shard that has left the cluster. */
-export const GONE: Uint8Array = Buffer.from("+GONE\r\n");
+/** Of an operation for a shard that has left the cluster. */
+export const GONE: Failure = gaveUp("shard", false);
 
 const MINUS = 0x2d;
 const DOLLAR = 0x24;
+const COLON = 0x3a;
 const LF = 0x0a;
 
-/** The bytes of a bulk string; null when the reply is something else. */
+/** The bytes of a bulk string; null when the reply is nil, or something else. */
 export function bulkOf(reply: Uint8Array): Uint8Array | null {
-  if (reply[0] !== DOLLAR) return null;
+  if (reply[0] !== DOLLAR || reply[1] === MINUS) return null;
   const from = reply.indexOf(LF) + 1;
   return reply.subarray(from, reply.length - 2);
 }
 
-/** Whether a command has replied; else an error has taken its place. */
-export function isAnswer(reply: Uint8Array): boolean {
-  return reply[0] !== MINUS;
+/** The bytes with which a step has replied; null: it has not. */
+export function bytesOf(answer: Outcome): Uint8Array | null {
+  return answer.outcome === "done" ? bulkOf(answer.reply) : null;
+}
+
+/** The number with which a step has replied; null: it has not. */
+export function numberOf(answer: Outcome): number | null {
+  if (answer.outcome !== "done" || answer.reply[0] !== COLON) return null;
+  return Number(Buffer.from(answer.reply.subarray(1)).toString("latin1"));
+}
+
+/** Whether a reply is of the type of errors. */
+export function isError(reply: Uint8Array): boolean {
+  return reply[0] === MINUS;
 }

@@ -1,68 +1,67 @@
-// Ends transactions over shards whose coordinator is gone: the leader of each shard looks after
-// what is lent there, and after what it keeps for others.
+// The one timer of loans: the leader of each shard walks over its records, asks for what is lent
+// there for long, and sends again what it keeps for others.
 import { limits } from "../../base/limits/limits.ts";
-import { givenLoans, type KeptLoan, keptLoans } from "../../commands/log/loan-book.ts";
+import { givenLoans, keptLoans } from "../../commands/log/loan-book.ts";
 import type { LoanId } from "../../commands/log/loan-format.ts";
-import {
-  forgetArguments,
-  forgetLoansCommand,
-  returnArguments,
-  returnKeysCommand,
-} from "../../commands/log/loans.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
-import { isAnswer, type LogPort } from "./log-port.ts";
-import { settleLoan } from "./coordinator.ts";
+import type { Returns } from "./returns.ts";
 
 /** A shard that this node leads. */
 export interface LedShard {
   readonly id: number;
   readonly keyspace: Keyspace;
-  /** Shard time. */
-  readonly nowMs: number;
+}
+
+interface Seen {
+  /** When its record was found first. */
+  readonly sinceMs: number;
+  isEnding: boolean;
 }
 
 /** See above. */
 export class LoanSettler {
-  readonly #port: LogPort;
-  /** Loans that are being ended, by shard, coordinator and number. */
-  readonly #ending = new Set<string>();
+  readonly #returns: Returns;
+  /** Records that the last look has found, by shard, coordinator and number. */
+  #seen = new Map<string, Seen>();
 
-  constructor(port: LogPort) {
-    this.#port = port;
+  constructor(returns: Returns) {
+    this.#returns = returns;
   }
 
-  /** Looks at one shard; now and then. */
-  look({ id, keyspace, nowMs }: LedShard): void {
-    if (keyspace.ownership.hasLocks) {
-      for (const given of givenLoans(keyspace)) {
-        if (nowMs - given.sinceMs < limits.lenderAsksMs) continue;
-        this.#end(id, given, async () => {
-          await settleLoan(this.#port, given, given.home, id);
-        });
+  /**
+   * Looks at all shards; now and then.
+   *
+   * @param nowMs Monotonic: shard time stands still after it has followed a clock that is ahead.
+   */
+  look(shards: readonly LedShard[], nowMs: number): void {
+    const before = this.#seen;
+    this.#seen = new Map();
+    const end = (
+      shard: number,
+      loan: LoanId,
+      afterMs: number,
+      run: () => Promise<unknown>,
+    ): void => {
+      const name = `${shard}/${loan.coordinator}/${loan.number}`;
+      const seen = before.get(name) ?? { sinceMs: nowMs, isEnding: false };
+      this.#seen.set(name, seen);
+      if (seen.isEnding || nowMs - seen.sinceMs < afterMs) return;
+      seen.isEnding = true;
+      void run().finally(() => {
+        seen.isEnding = false;
+      });
+    };
+    for (const { id, keyspace } of shards) {
+      for (const given of keyspace.ownership.hasLocks ? givenLoans(keyspace) : []) {
+        end(id, given, limits.lenderAsksMs, () => this.#returns.settle(given, given.home, id));
+      }
+      for (const { coordinator, number, sinceMs: timeMs, outcomes } of keptLoans(keyspace)) {
+        const loan = { coordinator, number, below: 0 };
+        const lenders = outcomes.map(({ shard }) => shard);
+        end(id, loan, limits.homeSendsMs, () =>
+          this.#returns.giveBack(loan, id, lenders, { timeMs, outcomes }),
+        );
       }
     }
-    for (const kept of keptLoans(keyspace)) {
-      if (nowMs - kept.sinceMs < limits.homeSendsMs) continue;
-      this.#end(id, kept, () => this.#deliver(id, kept));
-    }
-  }
-
-  #end(shard: number, { coordinator, number }: LoanId, run: () => Promise<void>): void {
-    const name = `${shard}/${coordinator}/${number}`;
-    if (this.#ending.has(name)) return;
-    this.#ending.add(name);
-    void run().finally(() => this.#ending.delete(name));
-  }
-
-  async #deliver(home: number, kept: KeptLoan): Promise<void> {
-    const { outcomes, coordinator, number, sinceMs } = kept;
-    const loan = { coordinator, number, below: 0 };
-    const replies = outcomes.map(({ shard, changes }) => {
-      const args = returnArguments(loan, sinceMs, changes);
-      return this.#port.run(shard, returnKeysCommand, args);
-    });
-    // Whoever has not answered is asked again, later.
-    if (!(await Promise.all(replies)).every(isAnswer)) return;
-    await this.#port.run(home, forgetLoansCommand, forgetArguments([loan]));
   }
 }

@@ -1,32 +1,45 @@
-// The logs of all shards, for transactions over them: operations go to the leader as those of
-// clients do.
-import { limits } from "../../base/limits/limits.ts";
+// Steps of transactions and moves on their way to the logs of shards: they go to the leader as
+// operations of clients do.
+import { invariant } from "../../base/invariant.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { isSlotStep } from "../../commands/log/slots.ts";
 import type { Clock } from "../../platform/clock.ts";
+import type { OwnWriter, WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
+import {
+  type Failure,
+  gaveUp,
+  isTooOld,
+  type Outcome,
+  patienceMs,
+  refused,
+  REFUSED_LATER,
+  replyOf,
+  unknown,
+} from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
-import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ShardEntrance } from "../routing/entrance.ts";
-import { GONE, isAnswer, type LogPort } from "./log-port.ts";
+import { GONE, isError, type LogPort } from "./log-port.ts";
 
-const NOT_HERE = "CLUSTERDOWN this node does not know of the shard yet";
-const LEFT = Buffer.from("-CLUSTERDOWN the client has gone; the command was not executed\r\n");
-const HAS_LEFT = "UNCERTAIN the shard has left the cluster; the write may or may not take effect";
+const HAS_LEFT = unknown("the shard has left the cluster");
+const NO_REPLY = unknown("the shard does not remember its reply");
 
 interface Asked {
   readonly command: DataCommand;
   readonly args: Args;
   readonly database: number;
   readonly sinceMs: number;
-  readonly onReply: (reply: Uint8Array) => void;
+  readonly onEnd: (outcome: Outcome) => void;
   /** Slots have left the shard; absent: then it goes there again. */
   readonly onMoved?: () => void;
   /** Nobody waits for the reply any more. */
   readonly isGone?: (() => boolean) | undefined;
   readonly onTime?: ((usec: number) => void) | undefined;
   /** A leader may have run it: what later ones refuse does not change that. */
-  uncertain?: string;
+  mayHaveRun: boolean;
 }
 
 /** Where the shards are. */
@@ -37,15 +50,32 @@ export interface ShardPlaces {
   isGone(id: number): boolean;
 }
 
+/**
+ * What goes to a shard in one session keeps its order on the way. So what ends a lock has another
+ * one than what waits for that; and a leader reads all keys in steps only in one of their own.
+ */
+type Way = Extract<OwnWriter, "transactions" | "borrower" | "settler" | "allKeys">;
+
+function wayOf({ id, flags }: DataCommand): Way {
+  const mayWait = id === CommandId.lendKeys || id === CommandId.lockSlots;
+  if (mayWait || id === CommandId.giveSlots || !flags.includes("write")) return "borrower";
+  const isEnd = isSlotStep(id) || id === CommandId.askHome || id === CommandId.endShard;
+  return isEnd ? "settler" : "transactions";
+}
+
 /** See above. */
 export class ShardLogs implements LogPort {
   readonly #places: ShardPlaces;
   readonly #identities: WriterIdentities;
   readonly #clock: Clock;
   readonly #refusalOf: (args: Args) => string | null;
-  readonly #writers = new Map<number, ShardWriter>();
-  /** Reads of all keys: a leader runs them in steps when their session has nothing else open. */
-  readonly #readers = new Map<number, ShardWriter>();
+  /** By shard. */
+  readonly #writers: Readonly<Record<Way, Map<number, ShardWriter>>> = {
+    transactions: new Map(),
+    borrower: new Map(),
+    settler: new Map(),
+    allKeys: new Map(),
+  };
 
   /** @param refusalOf The error for an operation that is too long for the log, else null. */
   constructor(
@@ -60,18 +90,25 @@ export class ShardLogs implements LogPort {
     this.#clock = clock;
   }
 
+  /** Steps that are on their way. */
+  get openCount(): number {
+    const writers = Object.values(this.#writers).flatMap((way) => [...way.values()]);
+    return writers.reduce((sum, { openCount }) => sum + openCount, 0);
+  }
+
   run(
     shard: number,
     command: DataCommand,
     args: Args,
     database = 0,
     onTime?: Asked["onTime"],
-  ): Promise<Uint8Array> {
+  ): Promise<Outcome> {
     const refusal = this.#refusalOf(args);
-    if (refusal !== null) return Promise.resolve(Buffer.from(`-${refusal}\r\n`));
-    return new Promise((onReply) => {
+    if (refusal !== null) return Promise.resolve(refused(refusal));
+    return new Promise((onEnd) => {
       const sinceMs = this.#clock.monotonicMs();
-      this.#of(shard, this.#writers).submit({ command, args, database, sinceMs, onReply, onTime });
+      const asked = { command, args, database, sinceMs, onEnd, onTime, mayHaveRun: false };
+      this.#writerOf(shard, wayOf(command)).submit(asked);
     });
   }
 
@@ -85,49 +122,52 @@ export class ShardLogs implements LogPort {
     return new Promise((resolve) => {
       const sinceMs = this.#clock.monotonicMs();
       const onMoved = (): void => resolve(null);
-      const onReply = (reply: Uint8Array): void => resolve(reply === GONE ? null : reply);
-      const asked = { command, args, database, sinceMs, onReply, onMoved, isGone };
-      this.#of(shard, this.#readers).submit(asked);
+      const onEnd = (end: Outcome): void => {
+        if (end.outcome === "done") resolve(end.reply);
+        else resolve(end === GONE ? null : replyOf(end));
+      };
+      const asked = { command, args, database, sinceMs, onEnd, onMoved, isGone, mayHaveRun: false };
+      this.#writerOf(shard, "allKeys").submit(asked);
     });
   }
 
-  /** With the node's tick: what was refused is tried again. */
+  /** With the node's tick: what has found no leader is tried again. */
   tick(): void {
-    for (const [shard, writer] of [...this.#writers, ...this.#readers]) {
-      writer.leaveGone();
-      writer.tryAgain();
-      if (this.#places.isGone(shard)) writer.end();
+    for (const writers of Object.values(this.#writers)) {
+      for (const writer of writers.values()) writer.tick();
     }
   }
 
-  #of(shard: number, writers: Map<number, ShardWriter>): ShardWriter {
+  #writerOf(shard: number, way: Way): ShardWriter {
+    const writers = this.#writers[way];
     const known = writers.get(shard);
     if (known !== undefined) return known;
-    const name = writers === this.#readers ? "allKeys" : "transactions";
-    const identity = this.#identities.take(name, shard);
-    const made = new ShardWriter(shard, this.#places, identity, this.#clock);
+    const identity = this.#identities.take(way, shard);
+    const made = new ShardWriter(shard, way, this.#places, identity, this.#clock);
     writers.set(shard, made);
     return made;
   }
 }
 
-/** Writes to one shard's log, for many transactions at once. */
+/** One session with one shard, for many callers at once. */
 class ShardWriter implements ReplyTarget {
   readonly protocol = 2;
   readonly sessionId: number;
+  readonly isRepeatable: boolean;
   readonly #shard: number;
   readonly #places: ShardPlaces;
   readonly #clock: Clock;
   readonly #reply = new RespWriter(4096);
   /** By sequence, in order. */
   readonly #open = new Map<number, Asked>();
-  #refused: Asked[] = [];
+  #again: Asked[] = [];
   #next = 1;
   /** What was answered last. */
   #answered: Asked | null = null;
 
-  constructor(shard: number, places: ShardPlaces, sessionId: number, clock: Clock) {
+  constructor(shard: number, way: Way, places: ShardPlaces, sessionId: number, clock: Clock) {
     this.#shard = shard;
+    this.isRepeatable = way !== "transactions";
     this.#places = places;
     this.sessionId = sessionId;
     this.#clock = clock;
@@ -138,48 +178,68 @@ class ShardWriter implements ReplyTarget {
     return this.#next;
   }
 
+  get openCount(): number {
+    return this.#open.size + this.#again.length;
+  }
+
   submit(asked: Asked): void {
     const { command, args, database } = asked;
+    const entrance = this.#places.entranceOf(this.#shard);
+    if (entrance === undefined) {
+      if (this.#places.isGone(this.#shard)) this.#endGone(asked);
+      else this.#again.push(asked);
+      return;
+    }
     const sequence = this.#next++;
     this.#open.set(sequence, asked);
-    const entrance = this.#places.entranceOf(this.#shard);
-    if (entrance !== undefined) {
-      const isWrite = command.flags.includes("write");
-      const { longReads } = entrance;
-      const isLong = !isWrite && longReads?.isLong(command, database, args) === true;
-      if (isLong && longReads.take(command, database, args, this, sequence)) return;
-      entrance.submit(command, isWrite, database, args, this, sequence);
-    } else if (this.#places.isGone(this.#shard)) this.#take(sequence)?.onReply(GONE);
-    else this.failReply(sequence, NOT_HERE);
+    const isWrite = command.flags.includes("write");
+    const { longReads } = entrance;
+    const isLong = !isWrite && longReads?.isLong(command, database, args) === true;
+    if (isLong && longReads.take(command, database, args, this, sequence)) return;
+    entrance.submit(command, isWrite, database, args, this, sequence);
   }
 
-  tryAgain(): void {
-    const refused = this.#refused;
-    if (refused.length === 0) return;
-    this.#refused = [];
-    for (const asked of refused) this.submit(asked);
-  }
-
-  /** Reads end whose clients have gone. */
-  leaveGone(): void {
-    for (const [sequence, { isGone }] of [...this.#open]) {
-      if (isGone?.() === true) this.#take(sequence)?.onReply(LEFT);
+  tick(): void {
+    if (this.openCount === 0) return;
+    const isGone = this.#places.isGone(this.#shard);
+    for (const [sequence, asked] of [...this.#open]) {
+      if (asked.isGone?.() === true) this.#take(sequence)?.onEnd(gaveUp("client", false));
+      else if (isGone && this.#open.delete(sequence)) {
+        asked.mayHaveRun = asked.command.flags.includes("write");
+        this.#endGone(asked);
+      }
     }
+    const again = this.#again;
+    this.#again = [];
+    const nowMs = this.#clock.monotonicMs();
+    for (const asked of again) {
+      const isLate = isTooOld(asked.sinceMs, nowMs);
+      const isUnknown = this.#places.entranceOf(this.#shard) === undefined && !isGone;
+      if (isLate || (isUnknown && this.#isLate(asked)))
+        asked.onEnd(gaveUp("shard", asked.mayHaveRun));
+      else this.submit(asked);
+    }
+  }
+
+  /** What a step that may come twice has done at a shard that is gone, matters to nobody. */
+  #endGone({ onEnd, mayHaveRun }: Asked): void {
+    onEnd(mayHaveRun && !this.isRepeatable ? HAS_LEFT : GONE);
+  }
+
+  #isLate({ sinceMs }: Asked): boolean {
+    return this.#clock.monotonicMs() - sinceMs > patienceMs("shard");
   }
 
   isGone(sequence: number): boolean {
     return !this.#open.has(sequence);
   }
 
-  /** There is no shard any more that could answer. */
-  end(): void {
-    for (const sequence of [...this.#open.keys()]) {
-      this.#take(sequence)?.onReply(Buffer.from(`-${HAS_LEFT}\r\n`));
-    }
-  }
-
   openReply(): RespWriter {
     return this.#reply;
+  }
+
+  dropReply(): void {
+    this.#reply.length = 0;
   }
 
   closeReply(sequence: number): void {
@@ -190,28 +250,33 @@ class ShardWriter implements ReplyTarget {
     this.#answered?.onTime?.(usec);
   }
 
-  rawReply(sequence: number, bytes: Uint8Array): void {
+  rawReply(sequence: number, reply: Uint8Array): void {
     const asked = this.#take(sequence);
     if (asked === undefined) return;
-    const { uncertain } = asked;
-    const isUnclear = uncertain !== undefined && !isAnswer(bytes);
-    asked.onReply(isUnclear ? Buffer.from(`-${uncertain}\r\n`) : bytes);
+    // No step replies with an error: a table of replies has, or a leader of an earlier release.
+    const isLost = isError(reply) && asked.command.flags.includes("write");
+    asked.onEnd(isLost ? NO_REPLY : { outcome: "done", reply });
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, failure: Failure): void {
     const asked = this.#take(sequence);
     if (asked === undefined) return;
-    if (error.startsWith("UNCERTAIN")) asked.uncertain ??= error;
-    const isLate = this.#clock.monotonicMs() - asked.sinceMs > limits.loanStepMsMax;
-    if (isLate) asked.onReply(Buffer.from(`-${asked.uncertain ?? error}\r\n`));
-    else this.#refused.push(asked);
+    const isUnknown = failure.outcome === "unknown" && asked.command.flags.includes("write");
+    invariant(asked.onMoved === undefined || !isUnknown, "who gives up after a move only reads");
+    asked.mayHaveRun = isUnknown || (asked.mayHaveRun && !plantedBugs.lastFailureCounts);
+    const mayPass = failure.lacksLeader || failure.outcome === "unknown";
+    if (mayPass && failure !== REFUSED_LATER && !this.#isLate(asked)) this.#again.push(asked);
+    else if (isUnknown) asked.onEnd(failure);
+    else if (mayPass) asked.onEnd(gaveUp("shard", asked.mayHaveRun));
+    else asked.onEnd(asked.mayHaveRun ? REFUSED_LATER : failure);
   }
 
   /** Slots have left the shard; the step itself says whether that concerns it. */
-  moved(sequence: number): void {
+  moved(sequence: number, wasSent: boolean): void {
     const asked = this.#take(sequence);
     if (asked === undefined) return;
-    if (asked.onMoved === undefined) this.#refused.push(asked);
+    asked.mayHaveRun ||= wasSent;
+    if (asked.onMoved === undefined) this.#again.push(asked);
     else asked.onMoved();
   }
 

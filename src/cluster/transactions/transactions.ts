@@ -1,23 +1,44 @@
-// Transactions over the shards of one node's cluster: those that it leads, and those of others that
-// it has to end.
+// Transactions over shards at one node: those of its clients, those whose home it leads, and the
+// timer that ends what others have left.
+import { viewOf } from "../../base/bytes.ts";
+import { invariant } from "../../base/invariant.ts";
+import { CommandId } from "../../commands/ids.ts";
+import {
+  readSlotsWanted,
+  readTransaction,
+  type SlotsWanted,
+  transactCommand,
+} from "../../commands/log/leader-requests.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
+import { readQuestion } from "../../commands/log/loans.ts";
+import { decodeOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
-import type { OperationLimit } from "../../replica/operations/operation-limit.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
+import type { OperationLimit } from "../../replica/operations/operation-limit.ts";
+import { refused, REFUSED_LATER } from "../../replica/outcome.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { ReplyTarget } from "../../replica/reply-target.ts";
+import { Args } from "../../resp/args.ts";
 import { TransactionCoordinator } from "./coordinator.ts";
+import { Home } from "./home.ts";
+import { Returns } from "./returns.ts";
 import { LoanSettler } from "./settler.ts";
 import { ShardLogs, type ShardPlaces } from "./shard-logs.ts";
 
-const LOOK_MS = 500;
+const LOOK_MS = 250;
 
 /** The node around them. */
 export interface TransactionsHome {
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly shardSet: ShardPlaces & { readonly isDivided: boolean };
-  readonly environment: { readonly clock: Clock; readonly random: Random };
+  readonly sharding: { give(replica: Replica, wanted: SlotsWanted): Promise<Uint8Array | null> };
+  readonly environment: {
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly onFatal: (error: Error) => void;
+  };
   readonly router: { readonly operationLimit: OperationLimit };
   readonly identity: { readonly hashSeed: readonly [number, number] };
   readonly replicas: {
@@ -31,31 +52,91 @@ export interface TransactionsHome {
 export class Transactions {
   readonly coordinator: TransactionCoordinator;
   readonly logs: ShardLogs;
-  readonly #home: TransactionsHome;
+  readonly #node: TransactionsHome;
+  readonly #returns: Returns;
   readonly #settler: LoanSettler;
+  readonly #homes = new WeakMap<Replica, Home>();
   #lookedMs = 0;
 
-  constructor(home: TransactionsHome) {
-    const { shardSet, environment, replicas } = home;
+  constructor(node: TransactionsHome) {
+    const { shardSet, environment, replicas } = node;
     const { identities } = replicas;
-    this.#home = home;
+    this.#node = node;
     this.logs = new ShardLogs(shardSet, identities, environment.clock, (args) =>
-      home.router.operationLimit.refusalOfArgs(args),
+      node.router.operationLimit.refusalOfArgs(args),
     );
     const reads = {
-      hashSeed: home.identity.hashSeed,
+      hashSeed: node.identity.hashSeed,
       random: environment.random,
       clock: environment.clock,
       get workMax() {
         return replicas.workMax;
       },
       get reading() {
-        return home.shards.get(FIRST_SHARD)!.replica.applier.reading;
+        return node.shards.get(FIRST_SHARD)!.replica.applier.reading;
       },
     };
     const own = identities.take("coordinator");
-    this.coordinator = new TransactionCoordinator(this.logs, own, reads);
-    this.#settler = new LoanSettler(this.logs);
+    this.#returns = new Returns(this.logs);
+    this.coordinator = new TransactionCoordinator(this.logs, this.#returns, own, reads);
+    this.#settler = new LoanSettler(this.#returns);
+  }
+
+  /** A shard as the home of loans; null: it is not served here. */
+  homeOf(replica: Replica): Home | null {
+    if (!replica.serving || !replica.isLeader) return null;
+    const { raft, options, applier } = replica;
+    // The core may have gone on since the last turn.
+    if (applier.appliedTerm !== raft.term) return null;
+    const known = this.#homes.get(replica);
+    if (known?.term === raft.term) return known;
+    invariant((known?.term ?? 0) < raft.term, "terms only rise");
+    const home = new Home(options.shard, raft.term, replica, this.logs, this.#returns);
+    this.#homes.set(replica, home);
+    return home;
+  }
+
+  /** Takes a request to the leader of a shard. */
+  takeRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void {
+    // Not within a turn, which may have taken it out of a batch.
+    Promise.resolve()
+      .then(() => this.#serve(replica, bytes, target, sequence))
+      .catch(this.#node.environment.onFatal);
+  }
+
+  async #serve(
+    replica: Replica,
+    bytes: Uint8Array,
+    target: ReplyTarget,
+    sequence: number,
+  ): Promise<void> {
+    const [view, args] = [viewOf(bytes), new Args(8)];
+    const home = this.homeOf(replica);
+    const id = operationCommandId(view, 0);
+    decodeOperation(bytes, view, 0, args);
+    if (home === null) {
+      // It goes where all operations go that a leader has left.
+      replica.submitEncoded(replica.operations.epoch, true, bytes, view, target, sequence);
+      return;
+    }
+    if (id === CommandId.askHome) {
+      const { loan, lender } = readQuestion(args);
+      answer(target, sequence, home.answer(loan, lender));
+    } else if (id === CommandId.giveSlots) {
+      answer(target, sequence, await this.#node.sharding.give(replica, readSlotsWanted(args)));
+    } else {
+      const decided = await home.transact(readTransaction(args));
+      if (decided.outcome === "done") {
+        answer(target, sequence, decided.reply);
+        target.ran?.(transactCommand, decided.usec, args, 0);
+      } else if (decided.outcome === "unknown") target.failReply(sequence, decided);
+      else {
+        // Another leader would meet the same; and of other nodes' sendings these know.
+        const wasSent = hasOrigin(bytes, 0) && target.isFar !== true;
+        target.failReply(sequence, wasSent ? REFUSED_LATER : refused(decided.error));
+      }
+    }
+    replica.onAnswered();
   }
 
   /** Nothing is lent from a shard, and it keeps nothing for others. */
@@ -66,18 +147,26 @@ export class Transactions {
 
   /** With the node's tick. */
   tick(): void {
-    const { shards, shardSet, environment, replicas } = this.#home;
+    const { shards, shardSet, environment, replicas } = this.#node;
     // Also while there is one shard: a change of the plan waits for a leader here.
     this.logs.tick();
     if (!shardSet.isDivided) return;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
-    void this.coordinator.forget();
-    for (const [id, { replica }] of shards) {
-      if (!replica.serving || !replicas.isTicked(replica)) continue;
-      const { keyspace } = replica.applier;
-      this.#settler.look({ id, keyspace, nowMs: replica.clock.readMs() });
-    }
+    void this.#returns.forget();
+    void this.coordinator.earlier.tellAgain();
+    const led = [...shards].filter(
+      ([, { replica }]) => replica.serving && replicas.isTicked(replica),
+    );
+    const states = led.map(([id, { replica }]) => ({ id, keyspace: replica.applier.keyspace }));
+    this.#settler.look(states, nowMs);
   }
+}
+
+function answer(target: ReplyTarget, sequence: number, bytes: Uint8Array | null): void {
+  const reply = target.openReply(sequence);
+  if (bytes === null) reply.nil();
+  else reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
+  target.closeReply(sequence);
 }

@@ -18,6 +18,7 @@ import { execCommand } from "./transaction.ts";
 import { recordCommand } from "../keys/kv-record.ts";
 import { countKeysCommand } from "./count-keys.ts";
 import { watchVersionsCommand } from "./watch-versions.ts";
+import { leaderRequests } from "./leader-requests.ts";
 
 /** The commands that a replica can apply: those of clients, and the internal ones. */
 export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
@@ -41,4 +42,5 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   recallCommand,
   endSessionsCommand,
   endShardCommand,
+  ...leaderRequests,
 ]);

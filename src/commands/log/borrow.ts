@@ -17,6 +17,14 @@ import { hasEnded } from "./end-shard.ts";
 import { keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
   behindLoan,
+  behindLock,
+  isStatus,
+  LOAN_ID_BYTES,
+  type LoanId,
+  loanIdAt,
+  LOCK_NUMBER_BYTES,
+  putLoanId,
+  type StepPlaces,
   BEHIND_LOAN,
   BORROWED_COUNT_AT,
   BORROWED_KEYS,
@@ -35,7 +43,7 @@ import {
   packNames,
   readLoan,
 } from "./loan-format.ts";
-import { answer, readLentKeys, slotsOfKeys, statusOf } from "./loans.ts";
+import { answer, packLent, readLentKeys, slotsOfKeys, statusOf } from "./loans.ts";
 import { stampedOnceCommand } from "./once.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { packStrays, withAllNames } from "./strays.ts";
@@ -44,10 +52,12 @@ import { execCommand } from "./transaction.ts";
 
 const PART_HEAD_BYTES = 8;
 const REPLY_HEAD_BYTES = 13;
-/** Replies to clients begin with a byte above this; below are those of `LoanStatus`. */
-const STATUS_MAX = 0x1f;
+/** Behind the loan: flags and protocol. */
+const HEAD_BYTES = 2;
 
 const NOTHING = new Uint8Array(0);
+const FORGOTTEN = Uint8Array.of(LoanStatus.forgotten);
+const AGAIN = Uint8Array.of(LoanStatus.locked);
 const capture = new RespWriter(4096);
 const innerArgs = new Args();
 
@@ -72,7 +82,10 @@ export const borrowCommand: DataCommand = {
 
 /** What the home does, but for the operation. */
 export interface Borrowing {
+  /** As the node of its client calls it: its reply is remembered by that. */
   readonly loan: Loan;
+  /** As its lenders know it; null: by the same name, as below level 8. */
+  readonly led: LoanId | null;
   readonly flags: LoanFlags;
   /** Of the reply to the client. */
   readonly protocol: number;
@@ -83,6 +96,7 @@ export interface Borrowing {
 /** The same, read from the arguments: good as long as they are. */
 export interface Borrowed {
   readonly loan: Loan;
+  readonly led: LoanId | null;
   readonly flags: LoanFlags;
   readonly protocol: number;
   readonly own: LentNames;
@@ -93,6 +107,8 @@ export interface Borrowed {
 export interface BorrowedPart extends LentKeys {
   readonly shard: number;
   readonly names: LentNames;
+  /** Null below level 8. */
+  readonly lockNumber: number | null;
 }
 
 /** What the coordinator hears from the home. */
@@ -101,27 +117,22 @@ export interface BorrowReply {
   readonly status: number;
   readonly timeMs: number;
   readonly outcomes: readonly LoanOutcome[];
-  /** For the client. */
+  /** For the client, unless it begins with a status. */
   readonly reply: Uint8Array;
 }
 
 /** Arguments of {@link borrowCommand}. */
 export function borrowArguments(borrowed: Borrowing, operation: Uint8Array): Args {
-  const { loan, flags, protocol, own, parts } = borrowed;
-  const head = loanHead(loan, 2);
+  const { loan, led, flags, protocol, own, parts } = borrowed;
+  const head = loanHead(loan, HEAD_BYTES + (led === null ? 0 : LOAN_ID_BYTES));
+  if (led !== null) putLoanId(head, BEHIND_LOAN + HEAD_BYTES, led);
   head.setUint8(BEHIND_LOAN, flagBits(flags));
   head.setUint8(BEHIND_LOAN + 1, protocol);
   const lent = parts.flatMap(({ shard, names, timeMs, slots, content }) => {
-    const system = packNames(names.system);
-    const partHead = new DataView(new ArrayBuffer(PART_HEAD_BYTES));
-    partHead.setUint32(0, shard, true);
-    partHead.setUint32(4, system.length, true);
-    const given = new DataView(new ArrayBuffer(REPLY_HEAD_BYTES));
-    given.setUint8(0, LoanStatus.done);
-    given.setFloat64(1, timeMs, true);
-    given.setUint32(9, slots, true);
-    const named = [new Uint8Array(partHead.buffer), system, packNames(names.keys)];
-    return [Buffer.concat(named), Buffer.concat([new Uint8Array(given.buffer), content])];
+    const named = packNames([...names.system, ...names.keys], PART_HEAD_BYTES);
+    named.writeUInt32LE(shard);
+    named.writeUInt32LE(packNames(names.system).length, 4);
+    return [named, packLent({ timeMs, slots, content })];
   });
   const count = Buffer.from(`${own.keys.length}`);
   return argsOfParts([head, packNames(own.system), count, ...own.keys, ...lent, operation]);
@@ -129,7 +140,8 @@ export function borrowArguments(borrowed: Borrowing, operation: Uint8Array): Arg
 
 /** Reads them; the operation is the last argument. */
 export function readBorrowed(args: Args): Borrowed {
-  const loan = readLoan(args, 2);
+  const led = ledOf(args);
+  const loan = readLoan(args, HEAD_BYTES + (led === null ? 0 : LOAN_ID_BYTES));
   const count = integerArgument(args, BORROWED_COUNT_AT);
   const from = BORROWED_COUNT_AT + 1 + count;
   const last = args.count - 1;
@@ -140,13 +152,27 @@ export function readBorrowed(args: Args): Borrowed {
   }
   own.addPacked(args.offset(2), args.offset(2) + args.length(2), false);
   const parts: BorrowedPart[] = [];
-  for (let index = from; index < last; index += 2) parts.push(readPart(args, index));
+  for (let index = from; index < last; index += 2) parts.push(readPart(args, index, led));
   const at = behindLoan(args);
   const flags = flagsFrom(args.bytes[at]!);
-  return { loan, flags, protocol: args.bytes[at + 1]!, own, parts };
+  return { loan, led, flags, protocol: args.bytes[at + 1]!, own, parts };
 }
 
-function readPart(args: Args, index: number): BorrowedPart {
+function ledOf(args: Args): LoanId | null {
+  const hasOne = args.length(1) === BEHIND_LOAN + HEAD_BYTES + LOAN_ID_BYTES;
+  return hasOne ? loanIdAt(args.view, behindLoan(args) + HEAD_BYTES) : null;
+}
+
+/** See {@link StepPlaces}. */
+export function borrowPlaces(args: Args): StepPlaces {
+  const loan = ledOf(args);
+  const times: number[] = [];
+  const from = BORROWED_COUNT_AT + 1 + integerArgument(args, BORROWED_COUNT_AT);
+  for (let index = from + 1; index < args.count - 1; index += 2) times.push(args.offset(index) + 1);
+  return { times, decision: loan && { loan, flagsAt: behindLoan(args) } };
+}
+
+function readPart(args: Args, index: number, led: LoanId | null): BorrowedPart {
   const at = args.offset(index);
   const end = at + args.length(index);
   if (args.length(index) < PART_HEAD_BYTES) throw damaged("a part");
@@ -156,7 +182,12 @@ function readPart(args: Args, index: number): BorrowedPart {
   if (keysAt > end) throw damaged("a part");
   names.addPacked(keysAt, end, true);
   names.addPacked(systemAt, keysAt, false);
-  return { shard: args.view.getUint32(at, true), names, ...readLentKeys(args.look(index + 1)) };
+  const shard = args.view.getUint32(at, true);
+  const { timeMs, slots, content } = readLentKeys(args.look(index + 1));
+  if (led === null) return { shard, names, timeMs, slots, content, lockNumber: null };
+  if (content.length < LOCK_NUMBER_BYTES) throw damaged("a part");
+  const lockNumber = viewOf(content).getFloat64(0, true);
+  return { shard, names, timeMs, slots, content: content.subarray(LOCK_NUMBER_BYTES), lockNumber };
 }
 
 /** Reads the reply of {@link borrowCommand}. */
@@ -204,27 +235,38 @@ function borrow(context: CommandContext, args: Args, reply: Reply): void {
   const { companions = null } = context;
   const { sessions = null } = companions ?? {};
   const known = sessions?.replyTo(coordinator, number, below, context.nowMs) ?? null;
-  if (known !== null && !plantedBugs.borrowedTwice) {
-    const outcomes = keptOutcomes(context.keyspace, borrowed.loan);
-    answer(reply, replyOf(context, known, packOutcomes(outcomes)));
-    return;
-  }
+  const isKnown = known !== null && !plantedBugs.borrowedTwice;
+  const { reply: bytes, packed } = isKnown
+    ? { reply: known, packed: null }
+    : decide(context, args, borrowed);
+  // Of what has not happened a word is enough: "it has run" stands for what is too long to be kept.
+  const isShort = borrowed.led !== null && isStatus(bytes) && bytes.length > 1;
+  if (!isKnown) sessions?.remember(coordinator, number, isShort ? AGAIN : bytes);
+  // When this very step has come before, it may have changed something.
+  const due = packed ?? packOutcomes(keptOutcomes(context.keyspace, borrowed.led ?? borrowed.loan));
+  answer(reply, replyOf(context, borrowed, bytes, due));
+}
+
+function decide(
+  context: CommandContext,
+  args: Args,
+  borrowed: Borrowed,
+): Result | { readonly reply: Uint8Array; readonly packed: null } {
   const timeMs = timeOf(context, borrowed);
-  companions?.reachTime(timeMs);
+  context.companions?.reachTime(timeMs);
   const refusal = refusalOfBorrowed(context, borrowed);
-  const whole = refusal === null ? readBorrowedAt(context, args) : null;
+  const whole =
+    refusal === null && borrowed.flags.hasAllKeys ? readBorrowedAt(context, args) : borrowed;
   const result =
     refusal ?? (whole === null ? LoanStatus.tooLarge : run(context, args, whole, timeMs));
-  const isRefused = typeof result === "number";
-  const bytes = isRefused ? Uint8Array.of(result) : result.reply;
-  sessions?.remember(coordinator, number, bytes);
-  answer(reply, replyOf(context, bytes, isRefused ? NOTHING : result.packed));
+  return typeof result === "number" ? { reply: Uint8Array.of(result), packed: null } : result;
 }
 
 /** Why the operation must not run here: the coordinator did not know where all slots are. */
 export function refusalOfBorrowed({ keyspace }: CommandContext, borrowed: Borrowed): number | null {
   const { flags, own, parts } = borrowed;
   const { ownership } = keyspace;
+  if (flags.isRefused === true) return LoanStatus.over;
   if (hasEnded(keyspace)) return LoanStatus.elsewhere;
   if (flags.isWhole) {
     if (ownership.hasLocks) return LoanStatus.locked;
@@ -262,15 +304,19 @@ function run(
     if (bench.isAstray) return { reply: packStrays(bench.strays), packed: NOTHING };
     if (bench.hasWholeChanges && !borrowed.flags.isWhole) return LoanStatus.needsAll;
     const outcomes: LoanOutcome[] = [];
-    for (const { shard, names } of borrowed.parts) {
-      const changes = bench.changesOf(names);
-      if (changes.length > 0) outcomes.push({ shard, changes });
+    for (const { shard, names, lockNumber } of borrowed.parts) {
+      const changed = bench.changesOf(names);
+      if (changed.length === 0) continue;
+      outcomes.push({
+        shard,
+        changes: lockNumber === null ? changed : behindLock(lockNumber, changed),
+      });
     }
     const packed = packOutcomes(outcomes);
     if (packed.length > 2 * limits.loanBytesMax) return LoanStatus.tooLarge;
     keyspace.loans.take(bench.changesOf(borrowed.own));
     const isKept = packed.length > 0 && !plantedBugs.outcomesNotKept;
-    if (isKept) keepOutcomes(keyspace, borrowed.loan, timeMs, packed);
+    if (isKept) keepOutcomes(keyspace, borrowed.led ?? borrowed.loan, timeMs, packed);
     return { reply, packed };
   } finally {
     bench.clear();
@@ -295,12 +341,18 @@ function runInner(context: CommandContext, args: Args, reply: Reply): void {
 }
 
 /**
- * @param known The reply to the client, or a status in one byte; empty: forgotten.
+ * @param remembered The reply to the client, or a status in one byte; empty: forgotten.
  * @param packed What lenders get.
  */
-function replyOf({ nowMs }: CommandContext, known: Uint8Array, packed: Uint8Array): Uint8Array {
-  if (known.length === 0) return Uint8Array.of(LoanStatus.over);
-  if (known[0]! <= STATUS_MAX) return known;
+function replyOf(
+  { nowMs }: CommandContext,
+  { led }: Borrowed,
+  remembered: Uint8Array,
+  packed: Uint8Array,
+): Uint8Array {
+  if (led === null && remembered.length === 0) return Uint8Array.of(LoanStatus.over);
+  if (led === null && isStatus(remembered)) return remembered;
+  const known = remembered.length === 0 ? FORGOTTEN : remembered;
   const bytes = Buffer.allocUnsafe(REPLY_HEAD_BYTES + packed.length + known.length);
   bytes[0] = LoanStatus.done;
   bytes.writeDoubleLE(nowMs, 1);

@@ -7,6 +7,7 @@ import { integerArgument, NO_KEYS } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { CommandId } from "../ids.ts";
 import { keptLoans } from "./loan-book.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 
 /** In the system's own database, so that it is part of snapshots. Its value is empty. */
 const ENDED: Uint8Array = Buffer.from("{shard-ended}");
@@ -50,7 +51,7 @@ export function isEmptyShard(keyspace: Keyspace): boolean {
 
 /** Whether a shard has ended: it takes no slots, and no transaction happens in it. */
 export function hasEnded(keyspace: Keyspace): boolean {
-  if (keyspace.ownership.count > 0) return false;
+  if (keyspace.ownership.count > 0 || plantedBugs.endedShardTakes) return false;
   return keyspace.peek(SYSTEM_DATABASE, VIEW, 0, ENDED.length) !== 0;
 }
 

@@ -4,13 +4,20 @@
 import { viewOf } from "../../base/bytes.ts";
 import { slotOf } from "../../base/slot.ts";
 import { type Keyspace, NO_EXPIRY, type Ref, SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
-import type { LoanId, LoanOutcome } from "./loan-format.ts";
+import {
+  isLed,
+  LOAN_ID_BYTES,
+  type LoanId,
+  loanIdAt,
+  type LoanOutcome,
+  putLoanId,
+} from "./loan-format.ts";
 
-const ID_BYTES = 16;
 const OUTCOME_HEAD_BYTES = 8;
 const TIME_BYTES = 8;
-/** Lock, time and home. */
+/** Lock, time and home; of a loan that its home leads also the lock's own number. */
 const GIVEN_BYTES = 20;
+const LED_GIVEN_BYTES = 28;
 
 /** Notes of one kind: all of them are in one slot, where they are found. */
 class Notes {
@@ -20,7 +27,7 @@ class Notes {
   readonly #slot: number;
 
   constructor(tag: string) {
-    this.#key = Buffer.concat([Buffer.from(tag), new Uint8Array(ID_BYTES)]);
+    this.#key = Buffer.concat([Buffer.from(tag), new Uint8Array(LOAN_ID_BYTES)]);
     this.#view = viewOf(this.#key);
     this.#idAt = tag.length;
     this.#slot = slotOf(this.#view, 0, this.#key.length);
@@ -50,7 +57,7 @@ class Notes {
       const isNote =
         keyspace.keyLengthOf(ref) === this.#key.length &&
         this.#key.compare(keyspace.bytesOf(ref), at, at + this.#idAt, 0, this.#idAt) === 0;
-      if (isNote) found.push(read(keyspace, ref, idAt(keyspace.viewOf(ref), at + this.#idAt)));
+      if (isNote) found.push(read(keyspace, ref, loanIdAt(keyspace.viewOf(ref), at + this.#idAt)));
       return true;
     });
     return found;
@@ -62,21 +69,22 @@ class Notes {
     return Math.max(keyspace.lastRemovalIndex(this.#slot), ...notes);
   }
 
-  #setId({ coordinator, number }: LoanId): void {
-    this.#view.setFloat64(this.#idAt, coordinator, true);
-    this.#view.setFloat64(this.#idAt + 8, number, true);
+  #setId(id: LoanId): void {
+    putLoanId(this.#view, this.#idAt, id);
   }
 }
 
 const given: Notes = new Notes("{loans-given}");
 const kept: Notes = new Notes("{loans-kept}");
-const givenValue: Uint8Array = new Uint8Array(GIVEN_BYTES);
+const givenValue: Uint8Array = new Uint8Array(LED_GIVEN_BYTES);
 const givenView: DataView = viewOf(givenValue);
 
 /** A loan that a lender waits to get back. */
 export interface GivenLoan extends LoanId {
   /** Number of the lock in `SlotOwnership`. */
   readonly lock: number;
+  /** No other lock of this shard has had it: what comes back counts for this one alone. */
+  readonly lockNumber: number;
   /** The shard that works with the keys. */
   readonly home: number;
   /** Shard time at which it was given. */
@@ -110,7 +118,9 @@ export function noteGiven(keyspace: Keyspace, loan: GivenLoan): void {
   givenView.setFloat64(0, loan.lock, true);
   givenView.setFloat64(8, loan.sinceMs, true);
   givenView.setUint32(16, loan.home, true);
-  given.put(keyspace, loan, givenValue, givenView);
+  givenView.setFloat64(GIVEN_BYTES, loan.lockNumber, true);
+  const value = isLed(loan) ? givenValue : givenValue.subarray(0, GIVEN_BYTES);
+  given.put(keyspace, loan, value, givenView);
 }
 
 /** They are back. */
@@ -179,7 +189,8 @@ export function unpackOutcomes(bytes: Uint8Array): LoanOutcome[] {
 function readGiven(keyspace: Keyspace, ref: Ref, { coordinator, number }: LoanId): GivenLoan {
   const [view, at] = [keyspace.viewOf(ref), keyspace.valueOffsetOf(ref)];
   const [lock, sinceMs] = [view.getFloat64(at, true), view.getFloat64(at + 8, true)];
-  return { coordinator, number, lock, sinceMs, home: view.getUint32(at + 16, true) };
+  const lockNumber = isLed({ coordinator, number }) ? view.getFloat64(at + GIVEN_BYTES, true) : 0;
+  return { coordinator, number, lock, lockNumber, sinceMs, home: view.getUint32(at + 16, true) };
 }
 
 function readKept(keyspace: Keyspace, ref: Ref, { coordinator, number }: LoanId): KeptLoan {
@@ -189,8 +200,4 @@ function readKept(keyspace: Keyspace, ref: Ref, { coordinator, number }: LoanId)
   const packed = Uint8Array.from(keyspace.bytesOf(ref).subarray(at + TIME_BYTES, end));
   const sinceMs = keyspace.viewOf(ref).getFloat64(at, true);
   return { coordinator, number, sinceMs, outcomes: unpackOutcomes(packed) };
-}
-
-function idAt(view: DataView, at: number): LoanId {
-  return { coordinator: view.getFloat64(at, true), number: view.getFloat64(at + 8, true) };
 }

@@ -4,19 +4,82 @@ import { DbError } from "../../base/errors.ts";
 import type { LentNames } from "../../keyspace/loans.ts";
 import { Args } from "../../resp/args.ts";
 import type { KeySpecification } from "../command.ts";
+import { invariant } from "../../base/invariant.ts";
 
-/** One transaction over shards. */
+/** One transaction over shards, or one move. */
 export interface LoanId {
-  /** Identity of the coordinator, unlike that of any other writer: see `writer-identities.ts`. */
+  /**
+   * Below 0: its home, and the term of the leader that began it; see {@link ledLoan}. Else the
+   * identity of a client's node (`writer-identities.ts`), which leads it below level 8.
+   */
   readonly coordinator: number;
   /** Rises from loan to loan of a coordinator. */
   readonly number: number;
 }
 
-/** The same, with what the coordinator says of its earlier ones. */
+/** The same as it stands in steps. */
 export interface Loan extends LoanId {
-  /** All of its loans below this number are over, everywhere. */
+  /**
+   * A client's node: all of its loans below this number are over. A home that has keys lent: the
+   * latest time that it takes from the lender.
+   */
   readonly below: number;
+}
+
+const TERMS = 2 ** 32;
+
+/** A loan that the leader of its home has begun: no other leader ever uses these numbers. */
+export function ledLoan(home: number, term: number, number: number): LoanId {
+  const coordinator = -(home * TERMS + term);
+  invariant(term < TERMS && Number.isSafeInteger(coordinator), "homes and terms fit one number");
+  return { coordinator, number };
+}
+
+/** Whether a loan is such a one. */
+export function isLed({ coordinator }: LoanId): boolean {
+  return coordinator < 0;
+}
+
+/** Of such a one. */
+export function homeOf({ coordinator }: LoanId): number {
+  return Math.floor(-coordinator / TERMS);
+}
+
+/** Of such a one. */
+export function termOf({ coordinator }: LoanId): number {
+  return -coordinator % TERMS;
+}
+
+/** Bytes of a {@link LoanId}. */
+export const LOAN_ID_BYTES = 16;
+/** Bytes of the number of a lock, before what a lender gives and what it gets back. */
+export const LOCK_NUMBER_BYTES = 8;
+
+/** Writes one. */
+export function putLoanId(view: DataView, at: number, { coordinator, number }: LoanId): void {
+  view.setFloat64(at, coordinator, true);
+  view.setFloat64(at + 8, number, true);
+}
+
+/** Reads one. */
+export function loanIdAt(view: DataView, at: number): LoanId {
+  return { coordinator: view.getFloat64(at, true), number: view.getFloat64(at + 8, true) };
+}
+
+/** Bytes behind the number of the lock to which they belong. */
+export function behindLock(lockNumber: number, bytes: Uint8Array): Uint8Array {
+  const both = Buffer.allocUnsafe(LOCK_NUMBER_BYTES + bytes.length);
+  both.writeDoubleLE(lockNumber);
+  both.set(bytes, LOCK_NUMBER_BYTES);
+  return both;
+}
+
+/** Where a leader looks into a step before it proposes it: places in the memory of its arguments. */
+export interface StepPlaces {
+  /** Of times that other shards have told. */
+  readonly times: readonly number[];
+  /** It decides a loan that a home's leader has begun. */
+  readonly decision: { readonly loan: LoanId; readonly flagsAt: number } | null;
 }
 
 /** First byte of a reply; numbers below 32, so that none begins a reply to a client. */
@@ -37,10 +100,20 @@ export const LoanStatus = {
   changed: 8,
   /** It empties or swaps databases: all shards have to lend all they have. */
   needsAll: 7,
+  /** It has happened or has been refused, and nobody knows which any more. */
+  forgotten: 9,
 } as const;
+
+const STATUS_MAX = 0x1f;
+
+/** Whether bytes begin with one of these, in the place of a reply to a client. */
+export function isStatus(reply: Uint8Array): boolean {
+  return reply[0]! <= STATUS_MAX;
+}
 
 const HEAD_BYTES = 24;
 const NAME_HEAD_BYTES = 4;
+const NO_BYTES = Buffer.alloc(0);
 
 /** What holds for a loan in all shards. */
 export interface LoanFlags {
@@ -52,6 +125,8 @@ export interface LoanFlags {
   readonly hasAllKeys: boolean;
   /** It waits for no lock: other shards are asked at the same time. */
   readonly isHasty: boolean;
+  /** It is not to happen: said before the log. */
+  readonly isRefused?: boolean;
 }
 
 export const NO_FLAGS: LoanFlags = {
@@ -60,12 +135,13 @@ export const NO_FLAGS: LoanFlags = {
   hasAllKeys: false,
   isHasty: false,
 };
-/** Set before the log: a hasty loan that would have to wait. */
+/** Set before the log: a hasty loan that would have to wait, or the decision of another leader. */
 export const REFUSED_BIT = 16;
 
 /** The flags in one byte. */
-export function flagBits({ isWhole, isBrief, hasAllKeys, isHasty }: LoanFlags): number {
-  return (isWhole ? 1 : 0) | (isBrief ? 2 : 0) | (hasAllKeys ? 4 : 0) | (isHasty ? 8 : 0);
+export function flagBits({ isWhole, isBrief, hasAllKeys, isHasty, isRefused }: LoanFlags): number {
+  const what = (isWhole ? 1 : 0) | (isBrief ? 2 : 0) | (hasAllKeys ? 4 : 0);
+  return what | (isHasty ? 8 : 0) | (isRefused === true ? REFUSED_BIT : 0);
 }
 
 /** Reads what {@link flagBits} gave. */
@@ -75,6 +151,7 @@ export function flagsFrom(bits: number): LoanFlags {
     isBrief: (bits & 2) !== 0,
     hasAllKeys: (bits & 4) !== 0,
     isHasty: (bits & 8) !== 0,
+    isRefused: (bits & REFUSED_BIT) !== 0,
   };
 }
 
@@ -116,9 +193,10 @@ export const BORROWED_KEYS: KeySpecification = {
   countAt: BORROWED_COUNT_AT,
 };
 
-/** Begins an argument that names a loan, with room for more. */
+/** Begins an argument that names a loan, with room for more, all of which is to be written. */
 export function loanHead({ coordinator, number, below }: Loan, moreBytes: number): DataView {
-  const head = new DataView(new ArrayBuffer(HEAD_BYTES + moreBytes));
+  // From Node's pool: memory of its own would cost more than all else here.
+  const head = viewOf(Buffer.allocUnsafe(HEAD_BYTES + moreBytes));
   head.setFloat64(0, coordinator, true);
   head.setFloat64(8, number, true);
   head.setFloat64(16, below, true);
@@ -144,14 +222,14 @@ export function behindLoan(args: Args): number {
   return args.offset(1) + HEAD_BYTES;
 }
 
-/** Names, each behind its length. */
-export function packNames(names: readonly Uint8Array[]): Uint8Array {
-  const size = names.reduce((sum, { length }) => sum + NAME_HEAD_BYTES + length, 0);
-  const bytes = new Uint8Array(size);
-  const view = viewOf(bytes);
-  let at = 0;
+/** Names, each behind its length. @param from Bytes before them that are left free. */
+export function packNames(names: readonly Uint8Array[], from = 0): Buffer {
+  const size = names.reduce((sum, { length }) => sum + NAME_HEAD_BYTES + length, from);
+  if (size === 0) return NO_BYTES;
+  const bytes = Buffer.allocUnsafe(size);
+  let at = from;
   for (const name of names) {
-    view.setUint32(at, name.length, true);
+    bytes.writeUInt32LE(name.length, at);
     bytes.set(name, at + NAME_HEAD_BYTES);
     at += NAME_HEAD_BYTES + name.length;
   }
@@ -160,6 +238,7 @@ export function packNames(names: readonly Uint8Array[]): Uint8Array {
 
 /** Reads what {@link packNames} wrote. */
 export function unpackNames(bytes: Uint8Array): Uint8Array[] {
+  if (bytes.length === 0) return [];
   const view = viewOf(bytes);
   const names: Uint8Array[] = [];
   for (let at = 0; at < bytes.length;) {

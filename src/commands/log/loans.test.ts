@@ -49,7 +49,14 @@ test("steps of a loan have these bytes", () => {
   expect(hexOf(declineArguments(loan, 1))).toEqual([`${asked}01000000`]);
   expect(hexOf(forgetArguments([loan]))).toEqual([id.slice(0, 32)]);
   const part = { shard: 1, names, timeMs: 1, slots: 1, content: changes };
-  const borrowed = { loan, flags: NO_FLAGS, protocol: 3, own: namesOf("b"), parts: [part] };
+  const borrowed = {
+    loan,
+    led: null,
+    flags: NO_FLAGS,
+    protocol: 3,
+    own: namesOf("b"),
+    parts: [part],
+  };
   expect(hexOf(borrowArguments(borrowed, Uint8Array.of(9)))).toEqual([
     `${id}0003`,
     "",
@@ -77,7 +84,7 @@ describe("a loan", () => {
     const keys = readLent(lent);
     if (typeof keys === "number") throw new Error(`status ${keys}`);
     const parts = [{ shard: 1, names: namesOf("a"), ...keys }];
-    const borrowed = { loan, flags: NO_FLAGS, protocol: 2, own: namesOf("b"), parts };
+    const borrowed = { loan, led: null, flags: NO_FLAGS, protocol: 2, own: namesOf("b"), parts };
     const args = borrowArguments(borrowed, encodeStep(words));
     return readBorrowReply(bulk(home.apply(borrowCommand, args)));
   };
@@ -148,7 +155,7 @@ describe("a loan", () => {
     lender.timeMs += 1_000;
     const keys = readLent(lend("a")) as LentKeys;
     const parts = [{ shard: 1, names: namesOf("a"), ...keys }];
-    const borrowed = { loan, flags: NO_FLAGS, protocol: 2, own: namesOf(), parts };
+    const borrowed = { loan, led: null, flags: NO_FLAGS, protocol: 2, own: namesOf(), parts };
     const script = "if redis.call('exists', KEYS[1]) == 1 then redis.call('incr', KEYS[1]) end";
     const before = {
       command: borrowCommand,

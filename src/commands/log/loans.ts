@@ -8,15 +8,25 @@ import { plantedBugs } from "../../base/planted-bugs.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import type { LentNames } from "../../keyspace/loans.ts";
-import { loanLockOf, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
+import { isLoan, loanLockOf, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
 import { CommandId } from "../ids.ts";
-import { forgetGiven, forgetKept, givenLoan, keptOutcomes, noteGiven } from "./loan-book.ts";
+import {
+  forgetGiven,
+  forgetKept,
+  type GivenLoan,
+  givenLoan,
+  keptOutcomes,
+  noteGiven,
+} from "./loan-book.ts";
 import {
   behindLoan,
+  behindLock,
+  isLed,
+  LOCK_NUMBER_BYTES,
   BEHIND_LOAN,
   damaged,
   flagBits,
@@ -35,12 +45,15 @@ import {
   REFUSED_BIT,
 } from "./loan-format.ts";
 import { behindNames, withAllNames } from "./strays.ts";
+import { Semantics } from "../semantics.ts";
 
 /** Argument of {@link lendKeysCommand} that is the first key. */
 const FIRST_KEY = 3;
 const LENT_HEAD_BYTES = 13;
 /** Behind the loan: home, and whether the whole shard is lent. */
 const LEND_BYTES = 5;
+/** Operations that an entry may have. */
+const POSITIONS = 2 ** 16;
 const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
 /** What is remembered of a loan that came to an end. */
 const OVER: Uint8Array = Uint8Array.of(LoanStatus.over);
@@ -75,7 +88,7 @@ export const returnKeysCommand: DataCommand = {
   apply: inShard(takeBack),
 };
 
-/** Home: a lender asks what became of a loan. If it has not happened, it never will. */
+/** Home, below level 8: a lender asks what became of a loan. If it has not happened, it never will. */
 export const declineLoanCommand: DataCommand = {
   ...common,
   id: CommandId.declineLoan,
@@ -151,6 +164,16 @@ export function forgetArguments(loans: readonly LoanId[]): Args {
   return argsOfParts([list]);
 }
 
+/** The reply of a lender that has lent. */
+export function packLent({ timeMs, slots, content }: LentKeys): Uint8Array {
+  const lent = Buffer.allocUnsafe(LENT_HEAD_BYTES + content.length);
+  lent[0] = LoanStatus.done;
+  lent.writeDoubleLE(timeMs, 1);
+  lent.writeUInt32LE(slots, 9);
+  lent.set(content, LENT_HEAD_BYTES);
+  return lent;
+}
+
 /** What a lender has replied: its keys, or why there are none. */
 export function readLent(reply: Uint8Array): LentKeys | number {
   if (reply[0] !== LoanStatus.done) return reply[0]!;
@@ -165,7 +188,20 @@ export function readLentKeys(reply: Uint8Array): LentKeys {
   return { timeMs: view.getFloat64(1, true), slots: view.getUint32(9, true), content };
 }
 
-/** What a home has replied to a lender who asked. */
+/** Reads what {@link declineArguments} wrote. */
+export function readQuestion(args: Args): { readonly loan: LoanId; readonly lender: number } {
+  return { loan: readLoan(args, 4), lender: args.view.getUint32(behindLoan(args), true) };
+}
+
+/** What a home replies to a lender who asks. */
+export function packDeclined(timeMs: number, changes: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(8 + changes.length);
+  viewOf(bytes).setFloat64(0, timeMs, true);
+  bytes.set(changes, 8);
+  return bytes;
+}
+
+/** Reads it. */
 export function readDeclined(reply: Uint8Array): { timeMs: number; changes: Uint8Array } {
   return { timeMs: viewOf(reply).getFloat64(0, true), changes: reply.subarray(8) };
 }
@@ -240,53 +276,52 @@ function inShard(step: Step): DataCommand["apply"] {
   };
 }
 
-function lend(
-  { keyspace, nowMs }: CommandContext,
-  companions: SlotCompanions,
-  args: Args,
-  reply: Reply,
-): void {
+function lend(context: CommandContext, companions: SlotCompanions, args: Args, reply: Reply): void {
   const loan = readLoan(args, LEND_BYTES);
-  const { coordinator, number } = loan;
-  const isOver = companions.sessions.replyTo(coordinator, number, loan.below, nowMs) !== null;
-  if (isOver && !plantedBugs.loanAfterItsEnd) {
-    answer(reply, OVER);
+  if (isLed(loan)) {
+    answer(reply, lendTo(loan, context, args));
     return;
   }
-  const bits = args.bytes[behindLoan(args) + 4]!;
-  const { isWhole, isBrief, hasAllKeys, isHasty } = flagsFrom(bits);
+  // A client's node never asks again for what it has given up: steps are remembered, as replies are.
+  const { coordinator, number, below } = loan;
+  const isOver = companions.sessions.replyTo(coordinator, number, below, context.nowMs) !== null;
+  const lent = isOver && !plantedBugs.loanAfterItsEnd ? OVER : lendTo(loan, context, args);
+  const { isHasty } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
+  const goesOnWithout = isHasty && lent !== OVER && lent[0] !== LoanStatus.done;
+  if (goesOnWithout && !plantedBugs.refusedLendsLater) {
+    companions.sessions.remember(coordinator, number, OVER);
+  }
+  answer(reply, lent);
+}
+
+/** Locks the slots of the keys, and gives their records; or a status alone. */
+function lendTo(loan: Loan, context: CommandContext, args: Args): Uint8Array {
+  const { keyspace, nowMs, index, position } = context;
+  const { isWhole, isBrief, hasAllKeys, isRefused } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
   const named = namesIn(args);
   if (named.keys === 0 && !isWhole) throw damaged("no keys");
   const { ownership, loans } = keyspace;
   const slots = isWhole ? ALL_SLOTS.filter((slot) => ownership.has(slot)) : slotsOfKeys(named);
-  const lock = isWhole ? WHOLE_LOAN : loanLockOf(slots[0]!);
-  const isAgain = ownership.hasLocks && givenLoan(keyspace, loan) !== null;
-  const isRefused = (bits & REFUSED_BIT) !== 0;
+  const given = ownership.hasLocks ? givenLoan(keyspace, loan) : null;
   const present = isRefused ? LoanStatus.locked : openStatus(ownership, slots, named, isWhole);
-  const status = isAgain ? LoanStatus.done : present;
-  const isOpen = status === LoanStatus.done;
-  const names = isOpen && hasAllKeys ? withAllNames(keyspace, named) : named;
-  const records = isOpen && names !== null ? loans.read(names, limits.loanBytesMax, isBrief) : null;
-  if (records === null || names === null) {
-    // Its coordinator goes on without it: it must not lend when it comes again.
-    if (isHasty && !plantedBugs.refusedLendsLater)
-      companions.sessions.remember(coordinator, number, OVER);
-    answer(reply, Uint8Array.of(status === LoanStatus.done ? LoanStatus.tooLarge : status));
-    return;
-  }
+  if (given === null && present !== LoanStatus.done) return Uint8Array.of(present);
+  const names = hasAllKeys ? withAllNames(keyspace, named) : named;
+  // A home that does not go so far in time would take for alive what has been seen expired here.
+  const knownMs = isLed(loan) ? loan.below : Infinity;
+  const records = names && loans.read(names, limits.loanBytesMax, isBrief, knownMs);
+  if (records === null || names === null) return Uint8Array.of(LoanStatus.tooLarge);
   if (!isBrief && !hasAllKeys) loans.noteUse(names);
-  if (!isAgain) {
+  const lockNumber = given?.lockNumber ?? index * POSITIONS + position;
+  if (given === null) {
+    const { coordinator, number } = loan;
+    const lock = isWhole ? WHOLE_LOAN : loanLockOf(slots[0]!);
     const home = args.view.getUint32(behindLoan(args), true);
     loans.lock({ move: lock, to: home, slots });
-    noteGiven(keyspace, { lock, coordinator, number, home, sinceMs: nowMs });
+    noteGiven(keyspace, { lock, lockNumber, coordinator, number, home, sinceMs: nowMs });
   }
-  const content = hasAllKeys ? behindNames(names, records) : records;
-  const lent = Buffer.allocUnsafe(LENT_HEAD_BYTES + content.length);
-  lent[0] = LoanStatus.done;
-  lent.writeDoubleLE(nowMs, 1);
-  lent.writeUInt32LE(slots.length, 9);
-  lent.set(content, LENT_HEAD_BYTES);
-  answer(reply, lent);
+  const held = isLed(loan) ? behindLock(lockNumber, records) : records;
+  const content = hasAllKeys ? behindNames(names, held) : held;
+  return packLent({ timeMs: nowMs, slots: slots.length, content });
 }
 
 function openStatus(
@@ -308,44 +343,54 @@ function takeBack(
   reply: Reply,
 ): void {
   const loan = readLoan(args, 8);
-  const { coordinator, number } = loan;
-  const isOver = companions.sessions.replyTo(coordinator, number, loan.below, nowMs) !== null;
-  const isHeld = !isOver && release(keyspace, loan);
-  if (isHeld) {
+  const { coordinator, number, below } = loan;
+  const isRemembered = !isLed(loan);
+  const isOver =
+    isRemembered && companions.sessions.replyTo(coordinator, number, below, nowMs) !== null;
+  const given = !isOver && keyspace.ownership.hasLocks ? givenLoan(keyspace, loan) : null;
+  const changes = given && changesFor(given, args.look(2));
+  if (given !== null && changes !== null) {
     companions.reachTime(args.view.getFloat64(behindLoan(args), true));
-    if (!plantedBugs.changesDropped) keyspace.loans.take(args.look(2));
+    release(keyspace, given, changes);
   }
   // Who lends late, or again, is told so.
-  if (!isOver) companions.sessions.remember(coordinator, number, OVER);
-  reply.integer(isHeld ? 1 : 0);
+  if (isRemembered && !isOver) companions.sessions.remember(coordinator, number, OVER);
+  reply.integer(changes === null ? 0 : 1);
 }
 
-function release(keyspace: Keyspace, loan: LoanId): boolean {
-  const given = keyspace.ownership.hasLocks ? givenLoan(keyspace, loan) : null;
-  if (given === null) return false;
-  const lock = keyspace.ownership.lockOf(given.lock);
+/** Null: they are for an earlier lock of this loan; a step that came late has locked once more. */
+function changesFor(given: GivenLoan, back: Uint8Array): Uint8Array | null {
+  if (!isLed(given) || back.length === 0) return back;
+  if (back.length < LOCK_NUMBER_BYTES) throw damaged("what comes back");
+  const isOwn = viewOf(back).getFloat64(0, true) === given.lockNumber;
+  return isOwn || plantedBugs.locksHaveNoNumbers ? back.subarray(LOCK_NUMBER_BYTES) : null;
+}
+
+/** @param changes Of keys; of a move that has happened, the version that its slots have now. */
+function release(keyspace: Keyspace, given: GivenLoan, changes: Uint8Array): void {
+  const { ownership, loans, slotMoves } = keyspace;
+  const lock = ownership.lockOf(given.lock);
   invariant(lock !== undefined, "slots stand still as long as a loan of theirs is noted");
-  keyspace.loans.unlock(lock);
-  forgetGiven(keyspace, loan);
-  return true;
+  if (isLoan(lock.move)) loans.unlock(lock);
+  else if (changes.length === 0) slotMoves.unlock(lock);
+  else slotMoves.leave(lock, viewOf(changes).getUint32(0, true));
+  forgetGiven(keyspace, given);
+  if (isLoan(lock.move) && !plantedBugs.changesDropped) loans.take(changes);
 }
 
 function decline(
-  { keyspace, nowMs }: CommandContext,
+  { keyspace, nowMs, semantics }: CommandContext,
   companions: SlotCompanions,
   args: Args,
   reply: Reply,
 ): void {
-  const loan = readLoan(args, 4);
+  const { loan, lender } = readQuestion(args);
   const { coordinator, number } = loan;
   const isKnown = companions.sessions.replyTo(coordinator, number, 0, nowMs) !== null;
   if (!isKnown && !plantedBugs.declineForgotten)
     companions.sessions.remember(coordinator, number, OVER);
-  const lender = args.view.getUint32(behindLoan(args), true);
-  const outcomes = isKnown ? keptOutcomes(keyspace, loan) : [];
+  // Replies are forgotten after a while, what is kept is not; earlier releases missed that.
+  const outcomes = isKnown || semantics >= Semantics.oneTruth ? keptOutcomes(keyspace, loan) : [];
   const changes = outcomes.find(({ shard }) => shard === lender)?.changes ?? new Uint8Array(0);
-  const bytes = new Uint8Array(8 + changes.length);
-  viewOf(bytes).setFloat64(0, nowMs, true);
-  bytes.set(changes, 8);
-  answer(reply, bytes);
+  answer(reply, packDeclined(nowMs, changes));
 }

@@ -165,6 +165,16 @@ export function encodeOperation(
   buffer.length = at;
 }
 
+const scratch: OperationBuffer = new OperationBuffer();
+
+/** An operation in memory of its own, or of Node's pool. */
+export function encodedOperation(commandId: number, database: number, args: Args): Buffer {
+  encodeOperation(scratch, commandId, database, 0, args);
+  const bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
+  scratch.recycle();
+  return bytes;
+}
+
 /** Appends an operation that is encoded already, with an origin put into it; null: as it is. */
 export function encodeWithOrigin(
   buffer: OperationBuffer,

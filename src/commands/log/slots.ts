@@ -13,8 +13,21 @@ import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
 import { CommandId } from "../ids.ts";
 import { hasEnded } from "./end-shard.ts";
-import { slotsLentBy } from "./loans.ts";
+import { givenLoan, keepOutcomes, keptOutcomes, noteGiven, packOutcomes } from "./loan-book.ts";
+import {
+  behindLock,
+  LOAN_ID_BYTES,
+  type LoanId,
+  loanIdAt,
+  packNames,
+  putLoanId,
+  type StepPlaces,
+  unpackNames,
+} from "./loan-format.ts";
+import { answer, slotsLentBy } from "./loans.ts";
 import { takeTokens } from "./slot-tokens.ts";
+import type { Keyspace } from "../../keyspace/keyspace.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 
 /** Reply of a step that has happened, perhaps long ago. */
 export const MOVE_DONE = 1;
@@ -35,7 +48,24 @@ export interface SlotDelivery {
   readonly replies: Uint8Array;
 }
 
+/** A move that the taker's leader has begun. */
+export interface LedMove {
+  readonly loan: LoanId;
+  readonly giver: number;
+  /** Number of the giver's lock. */
+  readonly lock: number;
+}
+
 const ARRIVAL_BYTES = 6;
+/** Move and taker; behind them the loan, from level 8 on. */
+const LOCK_BYTES = 12;
+/** Version and time; behind them, from level 8 on, loan, giver, lock and flags. */
+const TAKE_BYTES = 16;
+const GIVER_AT = TAKE_BYTES + LOAN_ID_BYTES;
+const FLAGS_AT = GIVER_AT + 12;
+const LED_TAKE_BYTES = FLAGS_AT + 1;
+/** Lock, version and time. */
+const GIVEN_BYTES = 24;
 
 const common = {
   flags: ["write"],
@@ -47,17 +77,13 @@ const common = {
 } as const;
 
 /** What a step does, where it happens for good. */
-type Step = (
-  context: CommandContext,
-  args: Args,
-  companions: SlotCompanions,
-) => boolean | typeof MOVE_LATER;
+type Step = (context: CommandContext, args: Args) => boolean;
 
 /** In a working set, which is taken back, slots stay as they are: nothing there looks at them. */
 function applying(step: Step): DataCommand["apply"] {
   return (context: CommandContext, args: Args, reply: Reply): void => {
     const { companions = null } = context;
-    const result = companions !== null && step(context, args, companions);
+    const result = companions !== null && step(context, args);
     reply.integer(Number(result));
   };
 }
@@ -69,52 +95,115 @@ export const lockSlotsCommand: DataCommand = {
   name: "kvorum.lock-slots",
   arity: 3,
   summary: "Internal: holds slots that are to move to another shard.",
-  apply: applying(({ keyspace: { ownership, slotMoves } }, args) => {
-    const head = fieldsOf(args, 1, 12);
+  apply: applying(({ keyspace, nowMs }, args) => {
+    const { ownership, slotMoves } = keyspace;
+    const isLed = args.length(1) > LOCK_BYTES;
+    const head = fieldsOf(args, 1, LOCK_BYTES + (isLed ? LOAN_ID_BYTES : 0));
+    const loan = isLed ? loanIdAt(head, LOCK_BYTES) : null;
     const [move, to] = [head.getFloat64(0, true), head.getUint32(8, true)];
-    const slots = slotList(args);
+    const slots = unpackSlots(args.look(2));
     if (ownership.lockOf(move) !== undefined) return true;
     const isOpen = (slot: number, place: number): boolean =>
       ownership.has(slot) && !ownership.isLocked(slot) && slot > (slots[place - 1] ?? -1);
     const isNew = move > ownership.lastMove && to !== ownership.shard && slots.length > 0;
     if (!isNew || !slots.every(isOpen)) return false;
+    if (loan !== null) {
+      if (givenLoan(keyspace, loan) !== null) return false;
+      noteGiven(keyspace, { ...loan, lock: move, lockNumber: move, home: to, sinceMs: nowMs });
+    }
     slotMoves.lock({ move, to, slots });
     return true;
   }),
 };
 
-/** Taker: the slots are its own. Refused when it has declined them. */
+/**
+ * Taker: the slots are its own. Replies with what the giver gets back, as long as that is kept; no
+ * bytes: nothing. Below level 8 with a number: refused when it has declined them.
+ */
 export const takeSlotsCommand: DataCommand = {
   ...common,
   id: CommandId.takeSlots,
   name: "kvorum.take-slots",
   arity: 6,
   summary: "Internal: takes slots over from another shard.",
-  apply: applying(({ keyspace }, args, companions) => {
-    const { ownership, slotMoves } = keyspace;
-    const head = fieldsOf(args, 1, 16);
-    const arrivals = readArrivals(args);
-    const known = arrivals.filter(({ slot, moves }) => ownership.movesOf(slot) >= moves);
-    if (known.length > 0) {
-      invariant(known.length === arrivals.length, "slots that move together come together");
-      return !known.some((arrival) => isDeclined(keyspace, arrival));
-    }
-    if (hasEnded(keyspace)) return MOVE_LATER;
-    // What empties databases here has not happened to these slots, or has already.
-    if (ownership.lockOf(WHOLE_LOAN) !== undefined) return MOVE_LATER;
-    // They are back before it was noted here that they had left.
-    for (const lock of [...ownership.locks]) {
-      if (arrivals.some(({ slot }) => lock.slots.includes(slot))) slotMoves.leave(lock);
-    }
-    companions.reachTime(head.getFloat64(8, true));
-    slotMoves.take(arrivals, head.getFloat64(0, true), args.look(3));
-    takeTokens(keyspace, args.look(4));
-    companions.sessions.merge(args.look(5));
-    return true;
-  }),
+  apply(context, args, reply) {
+    const { companions = null } = context;
+    if (companions === null) reply.nil();
+    else if (args.length(1) === LED_TAKE_BYTES) answer(reply, take(context, args, companions));
+    else reply.integer(Number(takeUnasked(context, args, companions)));
+  },
 };
 
-/** Giver, last: the taker has the slots. Refused when no such move is under way. */
+function take(context: CommandContext, args: Args, companions: SlotCompanions): Uint8Array {
+  const { keyspace } = context;
+  const { ownership } = keyspace;
+  const head = fieldsOf(args, 1, LED_TAKE_BYTES);
+  const loan = loanIdAt(head, TAKE_BYTES);
+  const arrivals = readArrivals(args);
+  const isNew = ({ slot, moves }: SlotArrival): boolean =>
+    !ownership.has(slot) && (ownership.movesOf(slot) < moves || plantedBugs.oldPlanMoves);
+  if (head.getUint8(FLAGS_AT) === 0 && takesSlots(keyspace) && arrivals.every(isNew)) {
+    arrive(context, args, companions, arrivals);
+    const version = Buffer.alloc(4);
+    version.writeUInt32LE(arrivals[0]!.moves);
+    const changes = behindLock(head.getFloat64(GIVER_AT + 4, true), version);
+    const packed = packOutcomes([{ shard: head.getUint32(GIVER_AT, true), changes }]);
+    if (plantedBugs.moveNotKept) return changes;
+    keepOutcomes(keyspace, loan, context.nowMs, packed);
+  }
+  return keptOutcomes(keyspace, loan)[0]?.changes ?? new Uint8Array(0);
+}
+
+/** Below level 8 the giver sends them. */
+function takeUnasked(
+  context: CommandContext,
+  args: Args,
+  companions: SlotCompanions,
+): boolean | typeof MOVE_LATER {
+  const { keyspace } = context;
+  const { ownership, slotMoves } = keyspace;
+  fieldsOf(args, 1, TAKE_BYTES);
+  const arrivals = readArrivals(args);
+  const known = arrivals.filter(({ slot, moves }) => ownership.movesOf(slot) >= moves);
+  if (known.length > 0) {
+    invariant(known.length === arrivals.length, "slots that move together come together");
+    return !known.some((arrival) => isDeclined(keyspace, arrival));
+  }
+  if (!takesSlots(keyspace)) return MOVE_LATER;
+  // They are back before it was noted here that they had left.
+  for (const lock of [...ownership.locks]) {
+    if (arrivals.some(({ slot }) => lock.slots.includes(slot))) slotMoves.leave(lock);
+  }
+  arrive(context, args, companions, arrivals);
+  return true;
+}
+
+function takesSlots(keyspace: Keyspace): boolean {
+  // What empties databases here has not happened to these slots, or has already.
+  return !hasEnded(keyspace) && keyspace.ownership.lockOf(WHOLE_LOAN) === undefined;
+}
+
+function arrive(
+  { keyspace }: CommandContext,
+  args: Args,
+  companions: SlotCompanions,
+  arrivals: readonly SlotArrival[],
+): void {
+  const head = viewOf(args.look(1));
+  companions.reachTime(head.getFloat64(8, true));
+  keyspace.slotMoves.take(arrivals, head.getFloat64(0, true), args.look(3));
+  takeTokens(keyspace, args.look(4));
+  companions.sessions.merge(args.look(5));
+}
+
+/** See {@link StepPlaces}. */
+export function takePlaces(args: Args): StepPlaces {
+  const at = args.offset(1);
+  const loan = args.length(1) === LED_TAKE_BYTES ? loanIdAt(args.view, at + TAKE_BYTES) : null;
+  return { times: [at + 8], decision: loan && { loan, flagsAt: at + FLAGS_AT } };
+}
+
+/** Giver, below level 8: the taker has the slots. Refused when no such move is under way. */
 export const leaveSlotsCommand: DataCommand = {
   ...common,
   id: CommandId.leaveSlots,
@@ -129,7 +218,7 @@ export const leaveSlotsCommand: DataCommand = {
   }),
 };
 
-/** Taker: it will never take these slots by this move. Refused when it already has. */
+/** Taker, below level 8: it will never take these slots by this move. Refused when it already has. */
 export const declineSlotsCommand: DataCommand = {
   ...common,
   id: CommandId.declineSlots,
@@ -146,7 +235,7 @@ export const declineSlotsCommand: DataCommand = {
   }),
 };
 
-/** Giver, when the taker has declined: the slots go on here. Refused when no such move runs. */
+/** Giver, below level 8, when the taker has declined: the slots go on here. */
 export const unlockSlotsCommand: DataCommand = {
   ...common,
   id: CommandId.unlockSlots,
@@ -156,8 +245,12 @@ export const unlockSlotsCommand: DataCommand = {
   apply: applying(({ keyspace: { ownership, slotMoves } }, args) => {
     const move = fieldsOf(args, 1, 8).getFloat64(0, true);
     const lock = ownership.lockOf(move);
-    if (lock !== undefined) slotMoves.unlock(lock);
-    return lock !== undefined;
+    if (lock === undefined) return false;
+    slotMoves.unlock(lock);
+    // What was on its way to the taker is older than this.
+    const arrivals = lock.slots.map((slot) => ({ slot, moves: ownership.movesOf(slot) + 1 }));
+    slotMoves.decline(arrivals, ownership.shard);
+    return true;
   }),
 };
 
@@ -181,7 +274,7 @@ export function isSlotStep(commandId: number): boolean {
 /** The slots that such a step locks. */
 export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
   if (commandId === CommandId.lendKeys) return slotsLentBy(args);
-  return commandId === CommandId.lockSlots ? slotList(args) : [];
+  return commandId === CommandId.lockSlots ? unpackSlots(args.look(2)) : [];
 }
 
 /**
@@ -190,21 +283,69 @@ export function slotsLockedBy(commandId: number, args: Args): readonly number[] 
  * @param move Higher than `ownership.lastMove` and every number that is under way.
  * @param slots Ascending.
  */
-export function lockArguments(move: number, to: number, slots: readonly number[]): Args {
-  const head = new DataView(new ArrayBuffer(12));
+export function lockArguments(
+  move: number,
+  to: number,
+  slots: readonly number[],
+  loan: LoanId | null = null,
+): Args {
+  const head = new DataView(new ArrayBuffer(LOCK_BYTES + (loan === null ? 0 : LOAN_ID_BYTES)));
   head.setFloat64(0, move, true);
   head.setUint32(8, to, true);
-  const list = new DataView(new ArrayBuffer(slots.length * 2));
-  for (const [place, slot] of slots.entries()) list.setUint16(place * 2, slot, true);
-  return argsOfParts([head, list]);
+  if (loan !== null) putLoanId(head, LOCK_BYTES, loan);
+  return argsOfParts([head, packSlots(slots)]);
+}
+
+/** Slots as bytes. */
+export function packSlots(slots: readonly number[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(slots.length * 2);
+  for (const [place, slot] of slots.entries()) bytes.writeUInt16LE(slot, place * 2);
+  return bytes;
+}
+
+/** Reads them. */
+export function unpackSlots(bytes: Uint8Array): number[] {
+  const view = viewOf(bytes);
+  return Array.from({ length: bytes.length / 2 }, (_, at) => view.getUint16(at * 2, true));
+}
+
+/** What a giver's leader answers: the number of its lock, and what the taker gets. */
+export function packGiven(lock: number, delivery: SlotDelivery): Uint8Array {
+  const { version, timeMs, arrivals, keys, tokens, replies } = delivery;
+  const slots = packSlots(arrivals.map(({ slot }) => slot));
+  const bytes = packNames([slots, keys, tokens, replies], GIVEN_BYTES);
+  const view = viewOf(bytes);
+  for (const [place, number] of [lock, version, timeMs].entries()) {
+    view.setFloat64(place * 8, number, true);
+  }
+  return bytes;
+}
+
+/** Reads it. @param moves The version that the slots get. */
+export function unpackGiven(
+  bytes: Uint8Array,
+  moves: number,
+): { readonly lock: number; readonly delivery: SlotDelivery } {
+  const view = viewOf(bytes);
+  const [slots, keys, tokens, replies] = unpackNames(bytes.subarray(GIVEN_BYTES));
+  invariant(replies !== undefined, "a giver answers with four parts");
+  const arrivals = unpackSlots(slots!).map((slot) => ({ slot, moves }));
+  const [version, timeMs] = [view.getFloat64(8, true), view.getFloat64(16, true)];
+  const delivery = { version, timeMs, arrivals, keys: keys!, tokens: tokens!, replies };
+  return { lock: view.getFloat64(0, true), delivery };
 }
 
 /** Arguments of {@link takeSlotsCommand}. */
-export function takeArguments(delivery: SlotDelivery): Args {
+export function takeArguments(delivery: SlotDelivery, led: LedMove | null = null): Args {
   const { version, timeMs, arrivals, keys, tokens, replies } = delivery;
-  const head = new DataView(new ArrayBuffer(16));
+  const head = new DataView(new ArrayBuffer(led === null ? TAKE_BYTES : LED_TAKE_BYTES));
   head.setFloat64(0, version, true);
   head.setFloat64(8, timeMs, true);
+  if (led !== null) {
+    putLoanId(head, TAKE_BYTES, led.loan);
+    head.setUint32(GIVER_AT, led.giver, true);
+    head.setFloat64(GIVER_AT + 4, led.lock, true);
+  }
   return argsOfParts([head, arrivalBytes(arrivals), keys, tokens, replies]);
 }
 
@@ -222,17 +363,8 @@ export function moveArguments(move: number): Args {
   return argsOfParts([head]);
 }
 
-function slotList(args: Args): number[] {
-  const view = viewOf(args.look(2));
-  const { byteLength } = view;
-  return Array.from({ length: byteLength / 2 }, (_, at) => view.getUint16(at * 2, true));
-}
-
 /** Whether the shard knows that a slot did not come by this move. */
-function isDeclined(
-  { ownership }: CommandContext["keyspace"],
-  { slot, moves }: SlotArrival,
-): boolean {
+function isDeclined({ ownership }: Keyspace, { slot, moves }: SlotArrival): boolean {
   return ownership.movesOf(slot) === moves && !ownership.has(slot);
 }
 

@@ -141,6 +141,7 @@ export class Applier implements SlotCompanions {
     this.reading.seed(header.seed2, header.seed1);
     context.workMax = this.reading.workMax = header.workMax;
     context.semantics = header.semantics;
+    this.sessions.isCareful = header.semantics >= Semantics.oneTruth;
     context.index = index;
     context.position = 0;
     context.asker = null;

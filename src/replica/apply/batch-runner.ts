@@ -9,11 +9,10 @@ import { ENTRY_HEADER_BYTES } from "./entry-header.ts";
 import { expectKey } from "./expected-key.ts";
 import type { OperationRunner } from "./operation-runner.ts";
 import { NOT_TIMED, type OperationTimer, TIMED_BYTES } from "./operation-timer.ts";
+import { refused, unknown } from "../outcome.ts";
 
 /** For writes that ran into damaged data here: whether they happened, the other copies know. */
-const STATE_LOST =
-  "UNCERTAIN data of this node are damaged, and another one takes over; the write may or may not " +
-  "take effect";
+const STATE_LOST = unknown("data of this node are damaged, and another one takes over");
 
 /** See above. */
 export class BatchRunner {
@@ -171,7 +170,7 @@ export class BatchRunner {
     } catch (error) {
       if (!isValueDamage(error)) throw error;
       target.dropReply?.(sequence);
-      target.failReply(sequence, DAMAGED_VALUE_ERROR);
+      target.failReply(sequence, refused(DAMAGED_VALUE_ERROR));
       return;
     }
     target.closeReply(sequence, true);

@@ -9,7 +9,7 @@ export const ENTRY_HEADER_BYTES = 32;
 /** Layout of entries that this release writes. */
 export const ENTRY_FORMAT = 1;
 /** The latest meaning of commands that this release knows: see `commands/semantics.ts`. */
-const KNOWN_SEMANTICS: number = Semantics.payloadsOfToday;
+const KNOWN_SEMANTICS: number = Semantics.oneTruth;
 /** The limit is written in units of so many elements. */
 const WORK_UNIT_ELEMENTS = 65_536;
 const WORK_UNITS_MAX = 65_535;

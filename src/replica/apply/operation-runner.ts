@@ -21,7 +21,7 @@ import type { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ApplyContext } from "./apply-context.ts";
-import { FORGOTTEN_ERROR, type SessionTable } from "./session-table.ts";
+import { REPLY_FORGOTTEN, type SessionTable } from "./session-table.ts";
 
 /** See above. What an entry is, and who asked for what, is for its callers to know. */
 export class OperationRunner {
@@ -149,7 +149,7 @@ export class OperationRunner {
     const { session, sequence, acknowledged } = origin;
     const delivery = this.#sessions.arrive(session, sequence, acknowledged, context.nowMs);
     if (delivery.kind === "forgotten") {
-      reply.error(FORGOTTEN_ERROR);
+      reply.error(REPLY_FORGOTTEN.error);
       return;
     }
     if (delivery.kind === "duplicate") {

@@ -18,9 +18,12 @@ import {
   type SessionReader,
   type SessionRecord,
 } from "./session-format.ts";
+import { type Failure, unknown } from "../outcome.ts";
 
 /** To a retried write that has run, or will never. */
-export const FORGOTTEN_ERROR = "UNCERTAIN the reply of this retried write is no longer known";
+export const REPLY_FORGOTTEN: Failure = unknown(
+  "the reply of this retried write is no longer known",
+);
 /** Such replies are remembered however many bytes the table has. */
 const SHORT_REPLY_BYTES_MAX = 256;
 
@@ -45,6 +48,8 @@ export class SessionTable {
   #replies = 0;
   /** Until then no session is idle for too long: not replicated. */
   #quietUntilMs = 0;
+  /** From `Semantics.oneTruth` on: nothing is forgotten so that a retried write would run again. */
+  isCareful = false;
 
   get size(): number {
     return this.#sessions.size;
@@ -179,10 +184,12 @@ export class SessionTable {
     if (record.replies.size > limits.repliesOfSessionMax) this.#forgetOldest(record);
   }
 
-  #forgetOldest({ replies }: SessionRecord): void {
-    for (const [sequence, kept] of replies) {
-      replies.delete(sequence);
+  #forgetOldest(record: SessionRecord): void {
+    for (const [sequence, kept] of record.replies) {
+      record.replies.delete(sequence);
       this.#count(kept, -1);
+      if (!this.isCareful || plantedBugs.forgottenIsNew) return;
+      record.acknowledged = Math.max(record.acknowledged, sequence + 1);
       return;
     }
   }
@@ -191,11 +198,13 @@ export class SessionTable {
   sweep(nowMs: number): void {
     if (nowMs - this.#sweptAtMs < limits.sessionSweepMs) return;
     failpoints.reached?.("sessions.swept");
+    // Time leaps with a wrong clock, and while nothing runs: who waits then has until the next sweep.
+    const oldestMs = (this.isCareful ? this.#sweptAtMs : nowMs) - limits.sessionIdleMsMax;
     this.#sweptAtMs = nowMs;
     for (const [session, { lastUseMs }] of this.#sessions) {
-      if (nowMs - lastUseMs > limits.sessionIdleMsMax) this.#end(session);
+      if (lastUseMs < oldestMs) this.#end(session);
     }
-    this.#ended.dropBefore(nowMs - limits.sessionIdleMsMax);
+    this.#ended.dropBefore(oldestMs);
   }
 
   /** Whether {@link SessionTable.sweep} would forget something. */

@@ -5,7 +5,6 @@ import { changeLimits } from "../../base/limits/limits.ts";
 import { slotOf } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { encodeOperation, OperationBuffer } from "../../commands/log/operation.ts";
-import { WRONG_SHARD_ERROR } from "../../commands/log/wrong-shard.ts";
 import { argsOf } from "../../commands/testing/command-tester.ts";
 import { Ownership } from "../../keyspace/ownership.ts";
 import type { ForwardAnswer } from "./leaders.ts";
@@ -146,7 +145,7 @@ test("a write that names keys of another shard is refused before the log", () =>
     nodes.receiver.onOperation(leader, 7, { ...operation, request: place, bytes: set(key) }, null);
   }
   expect([ownership.has(far), ownership.has(near)]).toEqual([false, true]);
-  expect(nodes.sent).toEqual([`7:0 done -${WRONG_SHARD_ERROR}\r\n`, "7:1 done"]);
+  expect(nodes.sent).toEqual(["7:0 refused", "7:1 done"]);
 });
 
 describe("a long answer", () => {

@@ -12,6 +12,8 @@ import { RespWriter } from "../../resp/writer.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { type AskingNodes, lengthOf, type ReplyPieces, WaitingAnswers } from "./waiting-answers.ts";
+import { type Failure, refused } from "../outcome.ts";
+import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
 
 /**
  * For so many ticks an answer is kept for a node that this one has no connection to. A node that is
@@ -75,16 +77,11 @@ class PeerSession implements ReplyTarget {
     this.rawReply(request, this.#owner.writer.take(), isRead);
   }
 
-  failReply(request: number, error: string): void {
-    // Whether it ran is not known, or it will not run: the asker decides by asking again.
-    const uncertain = error.startsWith("UNCERTAIN");
-    if (uncertain) this.#owner.answer(this, request, { kind: "uncertain" });
-    else if (error.startsWith("CLUSTERDOWN")) {
-      this.#owner.answer(this, request, { kind: "notLeader" });
-    } else {
-      this.openReply(request).error(error);
-      this.closeReply(request);
-    }
+  failReply(request: number, { outcome, lacksLeader, error }: Failure): void {
+    // In the first two cases the asker finds out by asking again.
+    if (outcome === "unknown") this.#owner.answer(this, request, { kind: "uncertain" });
+    else if (lacksLeader) this.#owner.answer(this, request, { kind: "notLeader" });
+    else this.#owner.answer(this, request, { kind: "refused", error });
   }
 
   /** It goes again, perhaps to another shard. */
@@ -164,11 +161,11 @@ export class ForwardReceiver {
     const session = this.#session(from, operation);
     session.open++;
     if (isWrite && refusal !== null) {
-      session.failReply(request, refusal);
+      session.failReply(request, refused(refusal));
       return;
     }
     if (isWrite && this.#isLost(replica, operation)) {
-      session.failReply(request, WRONG_SHARD_ERROR);
+      session.failReply(request, refused(WRONG_SHARD_ERROR));
       return;
     }
     session.acknowledged = operation.acknowledged;
@@ -176,7 +173,9 @@ export class ForwardReceiver {
     const mayPass = !isWrite && session.open === 1 && epoch === replica.operations.epoch;
     if (mayPass && this.#runsLong(bytes, session, request)) return;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    replica.submitEncoded(epoch, isWrite, bytes, view, session, request);
+    if (replica.serving && isLeaderRequest(operationCommandId(view, 0))) {
+      replica.takeRequest(Buffer.from(bytes), session, request);
+    } else replica.submitEncoded(epoch, isWrite, bytes, view, session, request);
   }
 
   /** Whether a write was sent to the wrong shard, and not only before slots left. */

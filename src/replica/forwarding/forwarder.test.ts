@@ -8,6 +8,7 @@ import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { Forwarder } from "./forwarder.ts";
 import { type ForwardAnswer, RequestNumbers } from "./leaders.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import type { Failure } from "../outcome.ts";
 
 const FIRST_REQUEST = 1_000;
 const RETRY_MS = 50;
@@ -51,7 +52,7 @@ class TestTarget implements ReplyTarget {
     this.replies.push(`${sequence}${Buffer.from(bytes).toString().trim()}`);
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.replies.push(`${sequence}-${error.split(" ")[0]}`);
   }
 }
@@ -92,6 +93,7 @@ describe("Forwarder", () => {
         forward: send,
         leave: (to, given) => left.push(`${to}:${given.join()}`),
         tellsStraysInText: () => false,
+        refusesInText: () => true,
       },
       () => nowMs,
       numbers,
@@ -189,7 +191,7 @@ describe("Forwarder", () => {
 
   test("a write that came back, and that nobody leads to, is uncertain", () => {
     forward(2, "1.0", "1.1r");
-    for (const batch of forwarder.comeBack()) batch.fail("CLUSTERDOWN", "UNCERTAIN");
+    for (const batch of forwarder.comeBack()) batch.giveUp("leader");
     expect(target(1).replies).toEqual(["0-UNCERTAIN", "1-CLUSTERDOWN"]);
   });
 

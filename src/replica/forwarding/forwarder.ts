@@ -1,6 +1,5 @@
 // Operations that another node must run: sent to the leader, kept until answered, sent again after
 // failover.
-import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/log/operation.ts";
@@ -10,6 +9,8 @@ import type { ForwardAnswer, Leaders, RequestNumbers } from "./leaders.ts";
 import { Outstanding, type ReplyPart, Waits } from "./outstanding.ts";
 import { isRefusal } from "./refusals.ts";
 import { Writers } from "./writers.ts";
+import { type Failure, gaveUp, isTooOld, patienceMs, refused, REFUSED_LATER } from "../outcome.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 
 /** When to send again what has lost its client: the next leader is not to run it, too. */
 const NEVER = Infinity;
@@ -22,13 +23,6 @@ const GONE_MS_MIN = 500;
 const REPLY_SHARE = 1 / 32;
 /** Before there is any: a long pipeline may ask for much, and the leader would have all of it. */
 const REPLY_BYTES_FIRST = 256 * 1024;
-
-const UNCERTAIN =
-  "UNCERTAIN the leader did not answer in time; the write may or may not take effect";
-const UNCERTAIN_REFUSED =
-  "UNCERTAIN the leader takes no writes now, and an earlier leader may have run this write; " +
-  "it may or may not take effect";
-const NO_ANSWER = "CLUSTERDOWN the leader did not answer in time; the command was not executed";
 
 /**
  * The operations of this node's clients that wait for an answer of another node.
@@ -117,15 +111,23 @@ export class Forwarder {
     const ends: number[] = [];
     scratch.clear();
     batch.forEach((kind, buffer, at, length, target, sequence) => {
+      // The node that has sent it knows where else it was, and how old it is.
+      if (target.isFar === true) {
+        target.failReply(sequence, gaveUp("leader", false));
+        return;
+      }
       const isWrite = kind === LOGGED;
       const waits = this.#waitsOf(target.sessionId);
       const key = this.#numbers.take();
       const request = this.#numbers.first + key;
       const { epoch } = batch;
       const operation = new Outstanding(request, target, sequence, isWrite, epoch, waits, nowMs);
-      const origin = isWrite ? operation : null;
+      const origin = isWrite && target.isRepeatable !== true ? operation : null;
       // It went out before, and came back when this node was about to lead.
-      if (hasOrigin(buffer.bytes, at)) operation.sends = 1;
+      if (hasOrigin(buffer.bytes, at)) {
+        operation.sends = 1;
+        operation.bornMs = batch.sinceMs;
+      }
       encodeWithOrigin(scratch, buffer.bytes, buffer.view, at, length, origin);
       this.#outstanding.set(key, operation);
       operations.push(operation);
@@ -160,6 +162,10 @@ export class Forwarder {
       this.#takePart(from, operation, answer);
       return true;
     }
+    if (answer.kind === "refused") {
+      this.#endRefused(from, operation, refused(answer.error));
+      return true;
+    }
     if (answer.kind !== "done") {
       failpoints.reached?.("forward.answer.refused");
       if (from === this.#leader) this.#confirmed = false;
@@ -171,12 +177,22 @@ export class Forwarder {
     const { target, sequence, isWrite, bytes } = operation;
     const isOld = isWrite && this.#leaders.tellsStraysInText(from);
     const reply = isOld ? withoutStraysText(bytes, answer.reply) : answer.reply;
+    if (operation.sends > 1 && isWrite && this.#leaders.refusesInText(from) && isRefusal(reply)) {
+      this.#endRefused(from, operation, REFUSED_LATER);
+      return true;
+    }
     this.#endAnswered(operation, answer.reply.length);
-    if (operation.sends > 1 && isWrite && isRefusal(reply)) {
-      target.failReply(sequence, UNCERTAIN_REFUSED);
-    } else target.rawReply(sequence, reply, !isWrite);
+    target.rawReply(sequence, reply, !isWrite);
     this.#goOn(from, operation);
     return true;
+  }
+
+  #endRefused(from: number, operation: Outstanding, failure: Failure): void {
+    const { target, sequence, isWrite, sends } = operation;
+    const mayHaveRun = isWrite && sends > 1 && !plantedBugs.refusalForAllSendings;
+    this.#endAnswered(operation, 0);
+    target.failReply(sequence, mayHaveRun ? REFUSED_LATER : failure);
+    this.#goOn(from, operation);
   }
 
   #endAnswered(operation: Outstanding, replyBytes: number): void {
@@ -200,9 +216,7 @@ export class Forwarder {
     const refusal = isWrite || part.at > 0 ? null : (target.refusalOfLong?.(part.length) ?? null);
     if (refusal !== null) {
       this.#leaders.leave(from, [request]);
-      this.#endAnswered(operation, 0);
-      target.failReply(sequence, refusal);
-      this.#goOn(from, operation);
+      this.#endRefused(from, operation, refused(refusal));
       return;
     }
     const before = operation.gatheredBytes;
@@ -259,7 +273,7 @@ export class Forwarder {
       let batch = batches.at(-1);
       if (batch === undefined || batch.isFull || batch.epoch !== operation.epoch) {
         batch = new Batch();
-        batch.sinceMs = operation.sinceMs;
+        batch.sinceMs = operation.bornMs;
         batch.epoch = operation.epoch;
         batches.push(batch);
       }
@@ -274,24 +288,24 @@ export class Forwarder {
    * @param isLed A leader is there: it may have a script that takes very long.
    * @param unsentMsMax How long that may wait which no leader can have run.
    */
-  tick(nowMs: number, isLed = false, unsentMsMax: number = limits.forwardAnswerMsMax): boolean {
+  tick(nowMs: number, isLed = false, unsentMsMax: number = patienceMs("answer")): boolean {
+    const answerMs = patienceMs("answer");
     let answered = false;
     if (isLed) this.#ledMs = nowMs;
     this.#leaveGone(nowMs);
     for (const operation of this.#outstanding.values()) {
       const waitedMs = nowMs - operation.sinceMs;
-      if (waitedMs <= Math.min(unsentMsMax, limits.forwardAnswerMsMax) && !this.#isAnyLeft) break;
-      const isBehindScript =
-        nowMs - this.#ledMs <= limits.forwardAnswerMsMax && operation.isBehindScript;
-      const isHeld = nowMs - operation.waits.heldMs <= limits.forwardAnswerMsMax;
+      if (waitedMs <= Math.min(unsentMsMax, answerMs) && !this.#isAnyLeft) break;
+      const isBehindScript = nowMs - this.#ledMs <= answerMs && operation.isBehindScript;
+      const isHeld = nowMs - operation.waits.heldMs <= answerMs;
       const isPatient = isHeld || isBehindScript;
-      const waitMs = operation.sends === 0 ? unsentMsMax : limits.forwardAnswerMsMax;
+      const waitMs = operation.sends === 0 ? unsentMsMax : answerMs;
       const isLate = waitedMs > waitMs && !isPatient;
       if (!isLate && operation.notBeforeMs !== NEVER) continue;
       this.#forget(operation);
       failpoints.reached?.("forward.givenUp");
-      const certain = operation.sends === 0 || !operation.isWrite;
-      operation.target.failReply(operation.sequence, certain ? NO_ANSWER : UNCERTAIN);
+      const { target, sequence, sends, isWrite } = operation;
+      target.failReply(sequence, gaveUp("answer", isWrite && sends > 0));
       answered = true;
     }
     this.#isAnyLeft = false;
@@ -348,6 +362,12 @@ export class Forwarder {
   }
 
   #sendOne(operation: Outstanding): boolean {
+    const { isWrite, sends, bornMs } = operation;
+    if (isWrite && sends > 0 && isTooOld(bornMs, this.#now())) {
+      operation.notBeforeMs = NEVER;
+      this.#isAnyLeft = true;
+      return false;
+    }
     if (this.#leader === 0 || !this.#leaders.forward(this.#leader, operation)) return false;
     operation.sends++;
     operation.waiting = false;
@@ -385,9 +405,9 @@ export class Forwarder {
   }
 }
 
-function batchOf({ isWrite, bytes, target, sequence, sinceMs, epoch }: Outstanding): Batch {
+function batchOf({ isWrite, bytes, target, sequence, bornMs, epoch }: Outstanding): Batch {
   const batch = new Batch();
-  batch.sinceMs = sinceMs;
+  batch.sinceMs = bornMs;
   batch.epoch = epoch;
   const kind = isWrite ? LOGGED : LOCAL;
   batch.addEncoded(kind, bytes, viewOf(bytes), 0, bytes.length, target, sequence);

@@ -22,6 +22,8 @@ export type ForwardAnswer =
   | { readonly kind: "done"; readonly reply: Uint8Array }
   /** The same, in parts: more of them follow until its length is there. */
   | ({ readonly kind: "part" } & ReplyPart)
+  /** Not run by this sending, for a reason that the client is told. */
+  | { readonly kind: "refused"; readonly error: string }
   /** Certainly not run, and never will be. */
   | { readonly kind: "notLeader" }
   /** The same: slots have left the shard since it was routed there. */
@@ -34,6 +36,8 @@ export interface Leaders {
   forward(to: number, operation: ForwardedOperation): boolean;
   /** Whether a node is of a release that tells in a text which keys a script needs as well. */
   tellsStraysInText(node: number): boolean;
+  /** The same for refusals, which look like replies there. */
+  refusesInText(node: number): boolean;
   /** Says that nobody waits any more for the replies of reads. */
   leave(to: number, requests: readonly number[]): void;
 }

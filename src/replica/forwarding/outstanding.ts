@@ -46,6 +46,8 @@ export class Outstanding implements ForwardedOperation {
   readonly epoch: number;
   readonly target: ReplyTarget;
   readonly sinceMs: number;
+  /** When it came to this node, if it has been on its way before; else the same. */
+  bornMs: number;
   readonly waits: Waits;
   bytes: Uint8Array = NO_BYTES;
   /** How often it was sent to a node that may have run it, or may yet. */
@@ -77,7 +79,7 @@ export class Outstanding implements ForwardedOperation {
     this.isWrite = isWrite;
     this.epoch = epoch;
     this.target = target;
-    this.sinceMs = sinceMs;
+    this.sinceMs = this.bornMs = sinceMs;
     this.waits = waits;
   }
 

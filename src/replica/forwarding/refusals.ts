@@ -1,4 +1,4 @@
-// Replies of leaders that are none of the operation itself: it was refused before the log.
+// Leaders of releases before level 8 send what they refuse before the log as if it were a reply.
 
 /** How such errors begin. */
 const REFUSALS = ["-BUSY ", "-EXECABORT ", "-MISCONF ", "-OOM ", "-TRYAGAIN "].map((start) =>

@@ -19,6 +19,8 @@ export type OwnWriter =
   | "expirer"
   | "coordinator"
   | "transactions"
+  | "borrower"
+  | "settler"
   | "allKeys"
   | "evictor"
   | "embeddedProgram"
@@ -29,6 +31,8 @@ export type OwnWriter =
 /** Each at its place, which is never used for another writer. */
 const PLACES: Readonly<Record<OwnWriter, number>> = {
   expirer: 0,
+  settler: IDENTITIES - 10,
+  borrower: IDENTITIES - 9,
   allKeys: IDENTITIES - 8,
   coordinator: IDENTITIES - 7,
   transactions: IDENTITIES - 6,

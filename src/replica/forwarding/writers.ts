@@ -26,8 +26,7 @@ export class Writers {
 
   /** A session waits for nothing more: this was its last operation on its way. */
   note({ target, waits }: Outstanding): void {
-    // Of clients of other nodes these tell.
-    if (!waits.hasWritten || target.isFar === true) return;
+    if (!waits.hasWritten || target.isRepeatable === true) return;
     const before = this.#bySession.get(target.sessionId)?.replyBytes ?? 0;
     this.#replyBytes += waits.keptBytes;
     this.#bySession.set(target.sessionId, { target, replyBytes: before + waits.keptBytes });

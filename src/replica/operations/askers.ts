@@ -42,6 +42,11 @@ export class Askers {
     return this.sequences[last]! + this.counts[last]! - 1 === sequence;
   }
 
+  /** Who has asked for the first operation. */
+  get first(): readonly [target: ReplyTarget | null, sequence: number] {
+    return [this.targets[0] ?? null, this.sequences[0] ?? 0];
+  }
+
   /** Whether all operations are of this session. */
   areOf(sessionId: number | undefined): boolean {
     return this.targets.every((target) => target === null || target.sessionId === sessionId);

@@ -6,6 +6,8 @@ import type { Operations } from "./operations.ts";
 
 /** So long after the last entry the next one follows whatever it has: others may be far away. */
 const HOLD_MS_MAX = 2;
+/** Steps between shards come one by one, from three directions: their entries would stay small. */
+const STEPS_HOLD_MS_MAX = 10;
 
 /**
  * For how many milliseconds the open batch should wait; 0: it goes now. While it has fewer
@@ -14,7 +16,9 @@ const HOLD_MS_MAX = 2;
  */
 export function holdMsOf({ open, proposed }: Operations, conf: ConfState, nowMs: number): number {
   const { last } = proposed;
-  if (last === null || open.count >= proposed.operations || hasOneVoter(conf)) return 0;
+  if (last === null || hasOneVoter(conf)) return 0;
   if (open.loggedCount === 0 || open.isLong || open.isJoint) return 0;
-  return Math.max(0, last.proposedMs + HOLD_MS_MAX - nowMs);
+  const isOfSteps = open.steps + open.locks >= open.count;
+  if (!isOfSteps && open.count >= proposed.operations) return 0;
+  return Math.max(0, last.proposedMs + (isOfSteps ? STEPS_HOLD_MS_MAX : HOLD_MS_MAX) - nowMs);
 }

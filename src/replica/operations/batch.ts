@@ -19,6 +19,10 @@ import type { ReplyTarget } from "../reply-target.ts";
 import type { ScriptMessage } from "../scripts/script-services.ts";
 import { Askers } from "./askers.ts";
 import type { BatchObserver } from "./stage-times.ts";
+import { type Failure, gaveUp, refused, REFUSED_LATER, type Wait } from "../outcome.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { comesFromOtherShard } from "../../commands/log/before-log.ts";
+import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
 
 /** Operation is in the entry, and runs on every replica. */
 export const LOGGED = 0;
@@ -52,6 +56,9 @@ export class Batch {
   isJoint = false;
   /** Operations that lock slots, or let go of some. */
   locks = 0;
+  /** Operations that bring something from other shards, and those that are for the leader itself. */
+  steps = 0;
+  requests = 0;
   /** What scripts have said, to be published when the batch has been applied. */
   messages: readonly ScriptMessage[] = [];
   /** Who gets the reply of each operation. */
@@ -128,6 +135,8 @@ export class Batch {
   #noteRare(commandId: number): void {
     if (isScripted(commandId)) this.scripts++;
     else if (isSlotStep(commandId)) this.locks++;
+    else if (isLeaderRequest(commandId)) this.requests++;
+    if (comesFromOtherShard(commandId)) this.steps++;
   }
 
   /** Where operations of a kind go; logged ones stand behind room for the entry's header. */
@@ -195,21 +204,31 @@ export class Batch {
     });
   }
 
-  /**
-   * Gives every operation an error.
-   *
-   * @param wentOut The error of writes that went to another node before: that one may have run
-   * them.
-   * @param isRefusal This leader takes none of them: nodes that sent some know where else they
-   *   were.
-   * @param ofExec The error of transactions.
-   */
-  fail(error: string, wentOut: string = error, isRefusal = false, ofExec: string = error): void {
-    this.forEach((kind, buffer, at, _length, target, sequence) => {
-      const isOut =
-        kind === LOGGED && hasOrigin(buffer.bytes, at) && !(isRefusal && target.isFar === true);
-      const isExec = isTransaction(operationCommandId(buffer.view, at));
-      target.failReply(sequence, isOut ? wentOut : isExec ? ofExec : error);
+  /** Its operations, which are not in the log, wait no longer. */
+  giveUp(wait: Wait): void {
+    const failure = gaveUp(wait, false);
+    this.#fail(failure, gaveUp(wait, true), failure);
+  }
+
+  /** The same with an error of their own, as a reply begins: `BUSY ...`. */
+  refuse(error: string): void {
+    const ofExec = refused(`EXECABORT Transaction discarded because of: ${error}`);
+    this.#fail(refused(error), REFUSED_LATER, ofExec);
+  }
+
+  /** It is in the log, and its fate will not be known here. */
+  loseSight(): void {
+    const failure = gaveUp("majority", !plantedBugs.uncertainAsRetry);
+    this.#fail(failure, failure, failure);
+  }
+
+  /** @param ofSent For writes that went to another node before: that one may have run them. */
+  #fail(failure: Failure, ofSent: Failure, ofExec: Failure): void {
+    this.forEach((kind, { bytes, view }, at, _length, target, sequence) => {
+      // A leader answers for this sending alone: the node that asks knows of the others.
+      const wasSent = kind === LOGGED && hasOrigin(bytes, at) && target.isFar !== true;
+      const isExec = isTransaction(operationCommandId(view, at));
+      target.failReply(sequence, wasSent ? ofSent : isExec ? ofExec : failure);
     });
   }
 
@@ -231,6 +250,8 @@ export class Batch {
     this.loggedCount = 0;
     this.scripts = 0;
     this.locks = 0;
+    this.steps = 0;
+    this.requests = 0;
     this.isLong = false;
     this.isJoint = false;
     this.messages = [];

@@ -5,6 +5,7 @@ import type { Batch } from "./batch.ts";
 import type { Forwarder } from "../forwarding/forwarder.ts";
 import type { Operations } from "./operations.ts";
 import type { SlotGate } from "./slot-gate.ts";
+import { patienceMs } from "../outcome.ts";
 
 /** The replica at which they wait. */
 export interface WaitingReplica {
@@ -26,7 +27,7 @@ export function dropStale(
   forwarder: Forwarder,
 ): boolean {
   const isLeader = raft.role === Role.leader;
-  const patienceMs = raft.isAlone ? limits.aloneMsMax : limits.leaderlessMsMax;
+  const leaderlessMs = raft.isAlone ? limits.aloneMsMax : patienceMs("leader");
   let failed = forwarder.tick(
     nowMs,
     raft.leader !== 0,
@@ -34,10 +35,10 @@ export function dropStale(
   );
   failed = slots.dropStale(nowMs) || failed;
   if (raft.leader === 0 || (isLeader && !serving)) {
-    failed = operations.failOpen(nowMs - patienceMs) || failed;
+    failed = operations.failOpen(nowMs - leaderlessMs) || failed;
   }
   if (!isLeader) {
-    const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > limits.commitMsMax;
+    const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > patienceMs("majority");
     failed = operations.failProposed(isLost) || failed;
   }
   return failed;

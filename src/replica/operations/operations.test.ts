@@ -7,6 +7,7 @@ import type { Batch } from "./batch.ts";
 import { holdMsOf } from "./batch-hold.ts";
 import { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import type { Failure } from "../outcome.ts";
 
 /** A position in an entry has 16 bits. */
 const POSITIONS_MAX = 65_535;
@@ -34,7 +35,7 @@ class Target implements ReplyTarget {
   }
   closeReply(): void {}
   rawReply(): void {}
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.failed.push([sequence, error.split(" ")[0]!]);
   }
 }

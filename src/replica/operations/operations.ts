@@ -12,13 +12,6 @@ import { type BatchObserver, StageTimes } from "./stage-times.ts";
 
 const SPARE_BATCHES = 8;
 
-const UNCERTAIN =
-  "UNCERTAIN leadership was lost before this write was confirmed; it may or may not take effect";
-const NO_LEADER =
-  "CLUSTERDOWN there is no leader: too few nodes reach each other, or they are electing one; " +
-  "the command was not executed";
-const LEFT = "CLUSTERDOWN the client sent no more while this command waited; it was not executed";
-
 /**
  * Three places, in the order that operations pass them: `open` (not in the log), `proposed` (in the
  * log, not applied; each with the reads behind it) and `reads` (behind nothing, waiting for a
@@ -206,13 +199,12 @@ export class Operations {
    */
   failWaiting(error: string): boolean {
     const own = this.open.askers.targets[0]?.sessionId;
-    const ofExec = `EXECABORT Transaction discarded because of: ${error}`;
     let failed = false;
     for (const [place, batch] of this.#later.entries()) {
       if (batch.askers.areOf(own)) continue;
       const [lost, kept] = this.#divide(batch, (target) => target.sessionId !== own);
       this.#later[place] = kept;
-      lost.fail(error, UNCERTAIN, true, ofExec);
+      lost.refuse(error);
       this.recycle(batch);
       this.recycle(lost);
       failed = true;
@@ -319,8 +311,8 @@ export class Operations {
     this.proposed.dropWhile(isLost, (batch) => {
       this.#releaseAhead();
       failpoints.reached?.("batch.uncertain");
-      batch.fail(plantedBugs.uncertainAsRetry ? NO_LEADER : UNCERTAIN);
-      batch.behind?.fail(NO_LEADER);
+      batch.loseSight();
+      batch.behind?.giveUp("leader");
       this.recycle(batch);
       failed = true;
     });
@@ -357,7 +349,7 @@ export class Operations {
       target.hasLeft?.(sequence) === true;
     const [left, kept] = this.#divide(batch, hasLeft);
     if (kept.count > 0) this.putFirst([kept]);
-    left.fail(LEFT, UNCERTAIN);
+    left.giveUp("client");
     this.recycle(batch);
     this.recycle(left);
   }
@@ -378,7 +370,7 @@ export class Operations {
     while (this.open.count > 0 && this.open.sinceMs < sinceMs) {
       const batch = this.takeOpen();
       failpoints.reached?.("batch.leaderless");
-      batch.fail(NO_LEADER, UNCERTAIN);
+      batch.giveUp("leader");
       this.recycle(batch);
       failed = true;
     }

@@ -1,7 +1,6 @@
 // Lets into the log, and read, only what is this shard's to do: operations go back whose routes are
 // older than the last slots that left, and those on slots that are locked, by a move or a
 // transaction over shards, wait here. What their sessions send behind them waits, too.
-import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -21,12 +20,9 @@ import { type Batch, LOGGED } from "./batch.ts";
 import { divide } from "./batch-parts.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
-
-const STILL_LOCKED =
-  "TRYAGAIN a transaction or a move holds these keys for too long; the command was not executed";
-const MAY_HAVE_RUN =
-  "UNCERTAIN a transaction or a move holds these keys for too long, and an earlier leader may " +
-  "have run this write; it may or may not take effect";
+import { patienceMs } from "../outcome.ts";
+import { checkBeforeLog, comesFromOtherShard } from "../../commands/log/before-log.ts";
+import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
 
 /** A lock that is in the log and not applied. */
 interface ProposedLock {
@@ -40,6 +36,10 @@ export interface GatedReplica {
   readonly applier: Applier;
   /** These operations were routed here before slots left. */
   giveBack(batch: Batch): void;
+  /** An operation is for the leader itself; its bytes are kept. */
+  takeRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
+  readonly raft: { readonly term: number };
+  readonly clock: { readonly latestMs: number };
 }
 
 /** Of one replica, in its times as leader. */
@@ -58,6 +58,8 @@ export class SlotGate {
   readonly #args = new Args();
   /** Of the ownership, when operations were last let go. */
   #releases = 0;
+  /** Who was first in line at the last tick, and since when. */
+  #first: { target: ReplyTarget | null; sequence: number; sinceMs: number } | null = null;
 
   constructor(replica: GatedReplica) {
     this.#replica = replica;
@@ -76,8 +78,26 @@ export class SlotGate {
 
   /** Sees to it that the open batch may become an entry now; false: there is none that may. */
   admitOpen(): boolean {
+    const isAdmitted = this.#admitOpen();
+    const { operations, raft, clock } = this.#replica;
+    if (!isAdmitted || operations.open.steps === 0) return isAdmitted;
+    const leader = { term: raft.term, latestMs: clock.latestMs };
+    operations.open.forEach((_kind, { bytes, view }, at) => {
+      const id = operationCommandId(view, at);
+      if (!comesFromOtherShard(id)) return;
+      decodeOperation(bytes, view, at, this.#args);
+      checkBeforeLog(id, this.#args, leader);
+    });
+    return true;
+  }
+
+  #admitOpen(): boolean {
     const { operations } = this.#replica;
     for (let { open } = operations; open.count > 0; open = operations.open) {
+      if (open.requests > 0) {
+        this.#takeRequests();
+        continue;
+      }
       // Slots left by an entry that this node has not applied: soon it will know.
       if (open.epoch > this.#ownership.epoch) return false;
       // Scripts may write keys that they do not name: the state must tell what is locked.
@@ -91,6 +111,20 @@ export class SlotGate {
       return true;
     }
     return false;
+  }
+
+  /** Those that came before this leader served. */
+  #takeRequests(): void {
+    const { operations } = this.#replica;
+    const batch = operations.takeOpen();
+    const [requests, rest] = [operations.fresh(), operations.fresh()];
+    divide(batch, requests, rest, (_target, _sequence, { view }, at) =>
+      isLeaderRequest(operationCommandId(view, at)),
+    );
+    requests.forEach((_kind, { bytes }, at, length, target, sequence) => {
+      this.#replica.takeRequest(Buffer.from(bytes.subarray(at, at + length)), target, sequence);
+    });
+    if (rest.count > 0) operations.putFirst([rest]);
   }
 
   /** What may be read now of these reads; null: nothing. */
@@ -164,8 +198,7 @@ export class SlotGate {
       for (const slot of slots) this.#passing.add(slot);
       return false;
     }
-    // Transactions over shards have one session for all that a node leads.
-    const isOrdered = id !== CommandId.borrow && id !== CommandId.scriptedBorrow;
+    const isOrdered = keepsOrder(id);
     if (isOrdered && this.#sessions.has(sessionId)) return true;
     if (isScripted(id) && this.#passing.size > 0) return true;
     if (this.#ownership.hasLocks && (readsAllKeys(id) || (isOrdered && this.#mayStray(id)))) {
@@ -216,12 +249,36 @@ export class SlotGate {
     this.#replica.operations.putFirst(this.#takeHeld());
   }
 
-  /** Refuses what has waited for too long; true when replies were written. */
+  /**
+   * Refuses what has waited for too long, when the line stands still: in a long one that moves
+   * everybody has his turn. True when replies were written.
+   */
   dropStale(nowMs: number): boolean {
     const oldest = this.#held[0];
-    if (oldest === undefined || nowMs - oldest.sinceMs < limits.lockedMsMax) return false;
-    // Behind it waits what came later, of the same sessions among others: none may pass it.
-    for (const batch of this.#takeHeld()) batch.fail(STILL_LOCKED, MAY_HAVE_RUN, true);
+    if (oldest === undefined) {
+      this.#first = null;
+      return false;
+    }
+    const [target, sequence] = oldest.askers.first;
+    if (this.#first?.target !== target || this.#first.sequence !== sequence) {
+      this.#first = { target, sequence, sinceMs: nowMs };
+    }
+    const staleMs = nowMs - patienceMs("lock");
+    if (this.#first.sinceMs > staleMs) return false;
+    const { operations } = this.#replica;
+    const failed = new Set<number>();
+    const kept = this.#takeHeld().map((batch) => {
+      const [stale, rest] = [operations.fresh(), operations.fresh()];
+      divide(batch, stale, rest, ({ sessionId }, _sequence, { view }, at) => {
+        // What a session has sent behind it must not pass it.
+        if (batch.sinceMs > staleMs && !failed.has(sessionId)) return false;
+        if (keepsOrder(operationCommandId(view, at))) failed.add(sessionId);
+        return true;
+      });
+      stale.giveUp("lock");
+      return rest;
+    });
+    operations.putFirst(kept.filter(({ count }) => count > 0));
     return true;
   }
 
@@ -244,4 +301,9 @@ export class SlotGate {
     decodeOperation(bytes, view, at, this.#args);
     return slotsLockedBy(operationCommandId(view, at), this.#args);
   }
+}
+
+/** Steps between shards have one session for all that a node leads. */
+function keepsOrder(id: number): boolean {
+  return id !== CommandId.borrow && id !== CommandId.scriptedBorrow && !isSlotStep(id);
 }

@@ -17,6 +17,7 @@ import { DAMAGED_VALUE_ERROR, isValueDamage } from "../../keyspace/memory/value-
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import { refused } from "../outcome.ts";
 
 /** Reads under way at once of those that cannot wait: they begin at once, or run in one piece. */
 const BEGUN_MAX = 16;
@@ -206,7 +207,7 @@ export class LongReads {
       if (!isValueDamage(error)) throw error;
       this.#writer.length = 0;
       this.#end(running);
-      running.target.failReply(running.sequence, DAMAGED_VALUE_ERROR);
+      running.target.failReply(running.sequence, refused(DAMAGED_VALUE_ERROR));
       this.#host.onAnswered();
     }
   }

@@ -103,7 +103,7 @@ export class Evictor implements ReplyTarget {
     this.#open--;
   }
 
-  failReply(_sequence: number, _error: string): void {
+  failReply(_sequence: number): void {
     this.#open--;
   }
 

@@ -143,7 +143,7 @@ export class Expirer implements ReplyTarget {
     this.#scheduler.soon(() => this.run());
   }
 
-  failReply(_sequence: number, _error: string): void {
+  failReply(_sequence: number): void {
     this.#open--;
   }
 

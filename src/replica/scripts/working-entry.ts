@@ -33,6 +33,7 @@ import { type Effects, tooMuch } from "./effects.ts";
 import { type EndedScript, replyEnd, type ScriptEnd, ScriptRun } from "./script-run.ts";
 import type { WorkingContexts, ScriptRunner } from "./script-runner.ts";
 import type { ScriptMessage } from "./script-services.ts";
+import { LoanStatus } from "../../commands/log/loan-format.ts";
 
 /** An operation of the batch. */
 export interface WorkingOperation {
@@ -242,8 +243,11 @@ export class WorkingEntry {
   #runBorrowed(borrowed: Args, effects: Effects, done: OperationBuffer): void {
     // Slots that are on their way here may have come when this is applied: it must not look now.
     this.#ended ??= refusalOfBorrowed(this.#contexts.writing, readBorrowed(borrowed));
+    // One that has come before only answers.
+    if (this.#isNew(originOfBorrowed(borrowed))) {
+      this.#reachTime(timeBroughtBy(CommandId.borrow, borrowed));
+    } else this.#ended ??= LoanStatus.over;
     const refusal = this.#ended;
-    this.#reachTime(timeBroughtBy(CommandId.borrow, borrowed));
     const outer = this.#contexts;
     const strays = runBorrowed(outer, borrowed, effects, done, (inner, into) => {
       const { id, args, database, protocol, contexts } = inner;

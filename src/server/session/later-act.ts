@@ -27,7 +27,7 @@ export function actLater(
     } catch (error) {
       // A bug is one for the whole process.
       if (!(error instanceof DbError)) throw error;
-      const outcome = error.message.startsWith("UNCERTAIN") ? "uncertain" : "refused";
+      const outcome = error.code === "UNCERTAIN" ? "uncertain" : "refused";
       reportAct(session, { command, subject, user, outcome });
       answer((late) => late.error(error.message));
     }

@@ -22,6 +22,7 @@ import { SessionOutput } from "./session-output.ts";
 import { SessionState } from "./session-state.ts";
 import { noteTime, runQuickSession, runTimedSession } from "./timing.ts";
 import { queueInTransaction } from "../transactions/transaction.ts";
+import { type Failure, refused } from "../../replica/outcome.ts";
 
 /** A client session; also the target of the replies of its own operations. */
 export class Session implements ConnectionHandler, ReplyTarget {
@@ -227,7 +228,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   /** Answers the present command with an error, in its turn. */
   replyError(error: string): void {
-    this.failReply(this.#order.issued++, error);
+    this.failReply(this.#order.issued++, refused(error));
   }
 
   /** Answers the present command with text such as `+QUEUED`, in its turn. */
@@ -292,7 +293,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
       this.server.replies.resumeSoon(this);
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.openReply(sequence).error(error);
     this.closeReply(sequence);
   }
@@ -303,7 +304,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   longReply(sequence: number, pieces: readonly Buffer[]): void {
     const refusal = this.output.refusalOf(pieces.reduce((sum, { length }) => sum + length, 0));
-    if (refusal !== null) return this.failReply(sequence, refusal);
+    if (refusal !== null) return this.failReply(sequence, refused(refusal));
     this.openReply(sequence);
     if (this.#order.isPlainNext(sequence)) this.server.replies.sendApart(this, pieces);
     else for (const piece of pieces) this.server.writer.raw(piece);

@@ -13,6 +13,7 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { Backend } from "../backend.ts";
+import { refused } from "../../replica/outcome.ts";
 
 /** An operation that waits for its answer. */
 export interface OpenOperation {
@@ -165,7 +166,7 @@ export class FakeBackend implements Backend {
         applyObserved(command, context, argsOf(words), reply);
         target.closeReply(sequence, !isWrite);
       },
-      fail: (error) => target.failReply(sequence, error),
+      fail: (error) => target.failReply(sequence, refused(error)),
     });
   }
 
@@ -206,7 +207,7 @@ export class FakeBackend implements Backend {
         const element = Buffer.from(`$${words[1]!.length}\r\n${words[1]!}\r\n`);
         target.longReply?.(sequence, [Buffer.from("*3\r\n"), element, element, element]);
       },
-      fail: (error) => target.failReply(sequence, error),
+      fail: (error) => target.failReply(sequence, refused(error)),
     });
   }
 

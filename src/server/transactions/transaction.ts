@@ -23,6 +23,7 @@ import { refuseToken, runsOnce } from "./once.ts";
 import { execArguments, type OpenTransaction, withReplies } from "./queued-commands.ts";
 import type { Session } from "../session/session.ts";
 import { WatchRequest } from "./watch-request.ts";
+import type { Failure } from "../../replica/outcome.ts";
 
 function tooBig(): string {
   const { transactionBytesMax, transactionCommandsMax } = limits;
@@ -300,7 +301,7 @@ class WaitingExec implements ReplyTarget {
     this.rawReply(sequence, this.#writer.take());
   }
 
-  failReply(_sequence: number, error: string): void {
+  failReply(_sequence: number, { error }: Failure): void {
     this.#session.state.database = this.#databaseBefore;
     this.#finish((reply) => reply.error(error));
   }

@@ -8,6 +8,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import { deferReply } from "../session/deferred-reply.ts";
 import type { Session } from "../session/session.ts";
 import { WatchedKeys } from "./watched-keys.ts";
+import type { Failure } from "../../replica/outcome.ts";
 
 function tooMany(): string {
   const most = `one connection watches at most ${limits.watchedBytesMax} bytes of keys`;
@@ -52,7 +53,7 @@ export class WatchRequest implements ReplyTarget {
     this.rawReply(sequence, this.#writer.take());
   }
 
-  failReply(_sequence: number, error: string): void {
+  failReply(_sequence: number, { error }: Failure): void {
     this.#finish((reply) => reply.error(error));
   }
 

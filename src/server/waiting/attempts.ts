@@ -3,6 +3,7 @@ import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { Waiter } from "./waiter.ts";
+import type { Failure } from "../../replica/outcome.ts";
 
 /** What becomes of an attempt: its waiter and the reply, RESP in the waiter's protocol. */
 export type Settle = (waiter: Waiter, reply: Uint8Array) => void;
@@ -44,7 +45,7 @@ export class Attempts implements ReplyTarget {
     this.#end(sequence, this.#writer.take());
   }
 
-  failReply(sequence: number, error: string): void {
+  failReply(sequence: number, { error }: Failure): void {
     this.#writer.error(error);
     this.#end(sequence, this.#writer.take());
   }

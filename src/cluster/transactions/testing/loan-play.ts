@@ -1,14 +1,15 @@
 // Several shards without their groups, with transactions over them, and one shard that does the
-// same alone: answers are lost, steps come twice and late, coordinators vanish, slots move.
+// same alone: answers are lost, steps come twice and late, leaders change, coordinators vanish, slots
+// move.
 import { invariant } from "../../../base/invariant.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/log/applied-commands.ts";
-import { borrowCommand, readBorrowReply } from "../../../commands/log/borrow.ts";
+import { borrowCommand, readBorrowed, readBorrowReply } from "../../../commands/log/borrow.ts";
 import { givenLoans, keptLoans } from "../../../commands/log/loan-book.ts";
-import { flagsFrom, LoanStatus, readLoan } from "../../../commands/log/loan-format.ts";
-import { lendKeysCommand } from "../../../commands/log/loans.ts";
+import { flagsFrom, isLed, isStatus, readLoan } from "../../../commands/log/loan-format.ts";
+import { lendKeysCommand, readQuestion } from "../../../commands/log/loans.ts";
 import { type NamedKeys, namedKeys } from "../../../commands/log/named-keys.ts";
 import { decodeOperation, operationCommandId } from "../../../commands/log/operation.ts";
 import {
@@ -19,7 +20,6 @@ import {
 } from "../../../commands/testing/command-tester.ts";
 import type { Keyspace } from "../../../keyspace/keyspace.ts";
 import { scriptedBorrowCommand } from "../../../commands/log/script.ts";
-import { readStrays } from "../../../commands/log/strays.ts";
 import { same } from "../../../keyspace/testing/same.ts";
 
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
@@ -28,6 +28,15 @@ import { Args } from "../../../resp/args.ts";
 import { bulkOf, type LogPort } from "../log-port.ts";
 import { LoanSettler } from "../settler.ts";
 import { type SharedOutcome, type SlotMap, TransactionCoordinator } from "../coordinator.ts";
+import { checkBeforeLog, comesFromOtherShard } from "../../../commands/log/before-log.ts";
+import {
+  askHomeCommand,
+  readTransaction,
+  transactCommand,
+} from "../../../commands/log/leader-requests.ts";
+import { type Outcome, unknown } from "../../../replica/outcome.ts";
+import { Home } from "../home.ts";
+import { Returns } from "../returns.ts";
 
 const LOOKS_MAX = 100;
 const MOVED = Buffer.from("-MOVED\r\n");
@@ -39,7 +48,7 @@ interface Sent {
   readonly args: Args;
   readonly database: number;
   /** Null: a repetition that nobody waits for. */
-  onReply: ((reply: Uint8Array) => void) | null;
+  onReply: ((outcome: Outcome) => void) | null;
 }
 
 /** See above. */
@@ -56,8 +65,14 @@ export class LoanPlay implements LogPort {
   readonly #aloneWatched = new Map<string, Uint8Array>();
   #random: number;
   #sent: Sent[] = [];
+  readonly #isEarlier: boolean;
+  /** By shard all its leaders, the present one last. */
+  readonly #homes = new Map<number, Home[]>();
+  #returns = new Returns(this);
 
-  constructor(seed: number, count = 3) {
+  /** @param isEarlier By the steps of releases before level 8. */
+  constructor(seed: number, isEarlier = false, count = 3) {
+    this.#isEarlier = isEarlier;
     this.#random = seed;
     this.shards = Array.from({ length: count }, (_, at) => new ShardTester(at + 1, at * 300));
     // Slots begin in the first shard, and are dealt out by blocks.
@@ -66,6 +81,29 @@ export class LoanPlay implements LogPort {
         (slot) => (slot >> 6) % count === shard,
       );
       moveSlots(this.shards[0]!, this.shards[shard]!, slots);
+    }
+    for (const { shard } of this.shards) this.elect(shard);
+  }
+
+  /** A shard gets another leader; the last one goes on with what it has begun. */
+  elect(shard: number): void {
+    const homes = this.#homes.get(shard) ?? [];
+    const one = this.shards[shard - 1]!;
+    const replica = {
+      get applier() {
+        return one.leader;
+      },
+      clock: { latestMs: Infinity },
+    };
+    this.#homes.set(shard, [
+      ...homes,
+      new Home(shard, homes.length + 1, replica, this, this.#returns),
+    ]);
+    // It does not hear what becomes of all that it has proposed.
+    for (const sent of this.#isEarlier ? [] : this.#sent) {
+      if (sent.shard !== shard || !isBorrow(sent.command) || this.below(2) === 0) continue;
+      sent.onReply?.(unknown("leadership was lost"));
+      sent.onReply = null;
     }
   }
 
@@ -89,14 +127,23 @@ export class LoanPlay implements LogPort {
     const reading = { hits: 0, misses: 0, observer: null };
     const clock = { monotonicMs: () => 0, wallMs: () => 0 };
     const reads = { hashSeed: [1, 2] as const, random, clock, workMax: Infinity, reading };
-    return new TransactionCoordinator(this, identity, reads);
+    const coordinator = new TransactionCoordinator(this, this.#returns, identity, reads);
+    coordinator.hasEarlierNodes = this.#isEarlier;
+    return coordinator;
   }
 
-  read(shard: number, command: DataCommand, args: Args, database: number): Promise<Uint8Array> {
-    return this.run(shard, command, args, database);
+  async read(
+    shard: number,
+    command: DataCommand,
+    args: Args,
+    database: number,
+  ): Promise<Uint8Array> {
+    const answer = await this.run(shard, command, args, database);
+    invariant(answer.outcome === "done", "reads are answered");
+    return answer.reply;
   }
 
-  run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Uint8Array> {
+  run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Outcome> {
     return new Promise((onReply) => {
       this.#sent.push({ shard, command, args: args.copy(), database, onReply });
     });
@@ -125,8 +172,7 @@ export class LoanPlay implements LogPort {
     // It comes again, before its answer is heard or long after.
     if (isRepeated) this.#sent.push({ ...next, onReply: null });
     this.#sent.splice(this.#sent.indexOf(next), 1);
-    const reply = this.#apply(next);
-    onReply?.(reply);
+    void this.#serve(next).then((outcome) => onReply?.(outcome));
     await new Promise(setImmediate);
     return true;
   }
@@ -140,20 +186,28 @@ export class LoanPlay implements LogPort {
   vanish(): void {
     this.#sent = this.#sent.filter(() => this.below(2) === 0);
     for (const sent of this.#sent) sent.onReply = null;
+    this.#returns = new Returns(this);
+    for (const { shard } of this.shards) this.elect(shard);
+  }
+
+  /** Leaders find all their records overdue. */
+  look(): void {
+    const settler = new LoanSettler(this.#returns);
+    const led = this.shards.map(({ shard, leader }) => ({ id: shard, keyspace: leader.keyspace }));
+    for (const nowMs of [0, 10_000]) settler.look(led, nowMs);
   }
 
   /** What leaders do about loans that nobody ends. */
   async settle(): Promise<void> {
     await this.drain();
-    const settler = new LoanSettler(this);
     let looks = 0;
     while (this.#sent.length > 0 || this.#hasLoans) {
       const count = this.#sent.length;
       invariant(looks++ < LOOKS_MAX, "every loan ends");
-      for (const { shard, leader } of this.shards) {
-        settler.look({ id: shard, keyspace: leader.keyspace, nowMs: leader.timeMs + 10_000 });
-      }
+      this.look();
       invariant(this.#sent.length > count, "no step waits for ever");
+      await this.drain();
+      void this.#returns.forget();
       await this.drain();
     }
   }
@@ -171,8 +225,9 @@ export class LoanPlay implements LogPort {
     const { keyspace, sessions } = this.shards[shard - 1]!.leader;
     const { ownership } = keyspace;
     if (!isOfClients(command)) {
-      const { coordinator, number } = readLoan(args, isBorrow(command) ? 2 : 5);
-      if (!sessions.isNew(coordinator, number)) return false;
+      const loan = isBorrow(command) ? readBorrowed(args).loan : readLoan(args, 5);
+      const { coordinator, number } = loan;
+      if (!isLed(loan) && !sessions.isNew(coordinator, number)) return false;
       const isOut = givenLoans(keyspace).some(
         (given) => given.coordinator === coordinator && given.number === number,
       );
@@ -186,6 +241,24 @@ export class LoanPlay implements LogPort {
     );
   }
 
+  #serve(sent: Sent): Promise<Outcome> {
+    const { shard, command, args } = sent;
+    const homes = this.#homes.get(shard)!;
+    // Now and then it reaches a leader that does not know of its successor.
+    const home = (this.below(8) === 0 ? homes.at(-2) : undefined) ?? homes.at(-1)!;
+    if (command === transactCommand) {
+      const deciding = home.transact(readTransaction(args));
+      return deciding.then((end) => (end.outcome === "done" ? asBulk(end.reply) : end));
+    }
+    if (command === askHomeCommand) {
+      const { loan, lender } = readQuestion(args);
+      return Promise.resolve(asBulk(home.answer(loan, lender)));
+    }
+    const leader = { term: homes.length, latestMs: Infinity };
+    if (comesFromOtherShard(command.id)) checkBeforeLog(command.id, args, leader);
+    return Promise.resolve({ outcome: "done", reply: this.#apply(sent) });
+  }
+
   #apply({ shard, command, args, database }: Sent): Uint8Array {
     const one = this.shards[shard - 1]!;
     const { ownership } = one.leader.keyspace;
@@ -195,7 +268,7 @@ export class LoanPlay implements LogPort {
     this.alone.timeMs += this.below(this.pace);
     one.timeMs = this.alone.timeMs;
     one.seed = this.alone.seed;
-    const loan = isBorrow(command) ? readLoan(args, 2) : null;
+    const loan = isBorrow(command) ? readBorrowed(args).loan : null;
     const isNew = loan === null || one.leader.sessions.isNew(loan.coordinator, loan.number);
     const reply = one.apply(command, args, database);
     if (isOfClients(command)) {
@@ -210,8 +283,7 @@ export class LoanPlay implements LogPort {
   #compare(args: Args, reply: Uint8Array): void {
     const result = readBorrowReply(bulkOf(reply)!);
     const text = Buffer.from(result.reply).toString("latin1");
-    // It runs again with more keys.
-    if (result.status !== LoanStatus.done || readStrays(result.reply) !== null) return;
+    if (isStatus(result.reply)) return;
     const at = args.offset(args.count - 1);
     const inner = new Args();
     decodeOperation(args.bytes, args.view, at, inner);
@@ -282,6 +354,14 @@ export class LoanPlay implements LogPort {
     });
     same(together.join(" "), alone.join(" "), "what all shards have together");
   }
+}
+
+function asBulk(bytes: Uint8Array | null): Outcome {
+  const parts = bytes === null ? ["$-1"] : [`$${bytes.length}\r\n`, bytes];
+  return {
+    outcome: "done",
+    reply: Buffer.concat([...parts, "\r\n"].map((part) => Buffer.from(part))),
+  };
 }
 
 function watchedIn(keyspace: Keyspace, key: Uint8Array): WatchedKey {

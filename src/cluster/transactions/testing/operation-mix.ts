@@ -44,7 +44,9 @@ export class OperationMix {
       else if (choice < 53) play.move();
       else if (choice < 55) play.shards[play.below(3)]!.restart();
       else if (choice < 57) play.shards[play.below(3)]!.pinOrLoad();
-      else if (choice < 58) {
+      else if (choice < 59) play.elect(1 + play.below(3));
+      else if (choice < 60) play.look();
+      else if (choice < 61) {
         play.vanish();
         this.#start();
         await play.settle();
@@ -65,7 +67,7 @@ export class OperationMix {
   }
 
   async #send(sent: Promise<SharedOutcome>): Promise<void> {
-    if ("again" in (await sent)) this.again++;
+    if ((await sent).outcome === "again") this.again++;
   }
 
   #sendOne(): void {

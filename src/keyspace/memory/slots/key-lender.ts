@@ -65,10 +65,15 @@ export class KeyLender implements KeyLoans {
     this.#store.ownership.unlock(lock);
   }
 
-  read(names: LentNames, limitBytes: number, isBrief = false): Uint8Array | null {
+  read(
+    names: LentNames,
+    limitBytes: number,
+    isBrief = false,
+    knownMs: number = Infinity,
+  ): Uint8Array | null {
     const store = this.#store;
     const writer = (this.#writer ??= new RecordWriter(store));
-    const records = new RecordList(store, writer, isBrief);
+    const records = new RecordList(store, writer, isBrief, knownMs);
     const removals: number[] = [];
     for (let place = 0; place < names.offsets.length; place++) {
       const isSystem = place >= names.keys;
@@ -153,9 +158,11 @@ export class RecordList {
   readonly #refs: Ref[] = [];
   readonly #numbers: number[] = [];
   readonly #isBrief: boolean;
+  readonly #knownMs: number;
 
-  /** @param isBrief Without values: see `KeyLoans.read`. */
-  constructor(store: Store, writer: RecordWriter, isBrief = false) {
+  /** For the last two see `KeyLoans.read`. */
+  constructor(store: Store, writer: RecordWriter, isBrief = false, knownMs: number = Infinity) {
+    this.#knownMs = knownMs;
     this.#store = store;
     this.#writer = writer;
     this.#isBrief = isBrief;
@@ -177,6 +184,8 @@ export class RecordList {
     const ref = table.find(root, keyHash, view, offsets[place]!, lengths[place]!);
     if (ref === 0) return false;
     if (version !== -1 && arena.versionIndex(ref) !== version) return true;
+    const isAhead = this.#store.nowMs > this.#knownMs;
+    if (isAhead && this.#store.isExpired(ref) && arena.expireAt(ref) >= this.#knownMs) return true;
     this.#refs.push(ref);
     this.#numbers.push(number);
     const isShort = this.#isShort(ref);

@@ -43,10 +43,6 @@ export class SlotMover implements SlotMoves {
     const store = this.#store;
     const { arena, expiry, ownership } = store;
     ownership.unlock(lock);
-    // What was on its way to the taker is older than this.
-    for (const slot of lock.slots) {
-      ownership.note(slot, ownership.shard, ownership.movesOf(slot) + 1);
-    }
     eachRecord(store, lock.slots, (ref) => {
       const expires =
         arena.isTimed(ref) && (arena.expireAt(ref) !== 0 || arena.hasTimedFields(ref));
@@ -108,7 +104,7 @@ export class SlotMover implements SlotMoves {
     if (signals.watched > 0) for (const { slot } of arrivals) signals.signal(slot);
   }
 
-  leave(lock: SlotLock): void {
+  leave(lock: SlotLock, moves?: number): void {
     const store = this.#store;
     const { ownership, signals } = store;
     invariant(!store.isSetOpen, "no slots leave within a working set");
@@ -120,7 +116,7 @@ export class SlotMover implements SlotMoves {
         emptySlot(store, store.databases[number]!, slot);
       }
       store.removals[slot] = 0;
-      ownership.note(slot, lock.to, ownership.movesOf(slot) + 1);
+      ownership.note(slot, lock.to, moves ?? ownership.movesOf(slot) + 1);
       if (signals.watched > 0) signals.signal(slot);
     }
     store.stamps++;

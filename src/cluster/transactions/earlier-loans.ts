@@ -1,0 +1,100 @@
+// Transactions as releases before level 8 run them, for as long as such nodes are in the cluster:
+// the node of the client takes all steps, and shards remember them among the replies.
+import { Fifo } from "../../base/fifo.ts";
+import { borrowArguments, borrowCommand, readBorrowReply } from "../../commands/log/borrow.ts";
+import type { Transaction } from "../../commands/log/leader-requests.ts";
+import { type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
+import { scriptedBorrowCommand } from "../../commands/log/script.ts";
+import { borrowAll } from "./borrowing.ts";
+import type { Decided } from "./home.ts";
+import { bytesOf, GONE, type LogPort } from "./log-port.ts";
+import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
+
+/** Numbers of a node's transactions. */
+export interface LoanNumbers {
+  open(): Loan;
+  /** No shard waits for it any more. */
+  close(loan: Loan): void;
+}
+
+/** See above. */
+export class EarlierLoans {
+  readonly #port: LogPort;
+  readonly #returns: Returns;
+  readonly #numbers: LoanNumbers;
+  /** Each tries to tell the lenders of a loan that have not answered; true: it has. */
+  readonly #untold = new Fifo<() => Promise<boolean>>();
+  #isTelling = false;
+
+  constructor(port: LogPort, returns: Returns, numbers: LoanNumbers) {
+    this.#port = port;
+    this.#returns = returns;
+    this.#numbers = numbers;
+  }
+
+  /** @param isHasty All lenders are asked at once; who meets a lock asks them in their order. */
+  async run(
+    transaction: Omit<Transaction, "asker">,
+    isHasty: boolean = !transaction.flags.isWhole && transaction.shards.length > 2,
+  ): Promise<Decided> {
+    const { protocol, isScript, shards, operation } = transaction;
+    const { shard: home, names: own } = shards.at(-1)!;
+    const flags = { ...transaction.flags, isHasty };
+    const loan = this.#numbers.open();
+    const { parts, lenders } = await borrowAll(this.#port, loan, home, shards.slice(0, -1), flags);
+    if (!Array.isArray(parts)) {
+      void this.#end(loan, home, lenders, UNCHANGED);
+      if (isHasty && parts === LoanStatus.locked) return this.run(transaction, false);
+      return typeof parts === "number" ? statusOf(parts) : parts;
+    }
+    const command = isScript ? scriptedBorrowCommand : borrowCommand;
+    const args = borrowArguments({ loan, led: null, flags, protocol, own, parts }, operation);
+    let usec = 0;
+    const answer = await this.#port.run(home, command, args, 0, (spent) => {
+      usec = spent;
+    });
+    if (answer.outcome !== "done") {
+      void this.#end(loan, home, lenders, null);
+      return answer === GONE ? statusOf(LoanStatus.elsewhere) : answer;
+    }
+    const result = readBorrowReply(bytesOf(answer)!);
+    void this.#end(loan, home, lenders, result);
+    return { outcome: "done", reply: result.reply, usec };
+  }
+
+  /**
+   * The loan stays open until all lenders know: they take nothing back of one that is closed.
+   *
+   * @param end Null: the home has not said what became of it.
+   */
+  async #end(
+    loan: Loan,
+    home: number,
+    lenders: readonly number[],
+    end: LoanEnd | null,
+  ): Promise<void> {
+    const returns = this.#returns;
+    const tell = async (): Promise<boolean> => {
+      const areTold =
+        end === null
+          ? await Promise.all(lenders.map((lender) => returns.settle(loan, home, lender)))
+          : [await returns.giveBack(loan, home, lenders, end)];
+      if (areTold.includes(false)) return false;
+      this.#numbers.close(loan);
+      return true;
+    };
+    if (!(await tell())) this.#untold.push(tell);
+  }
+
+  /** Now and then: one loan after the other, until a lender does not answer. */
+  async tellAgain(): Promise<void> {
+    if (this.#isTelling) return;
+    this.#isTelling = true;
+    while (await this.#untold.first?.()) this.#untold.shift();
+    this.#isTelling = false;
+  }
+}
+
+function statusOf(status: number): Decided {
+  return { outcome: "done", reply: Uint8Array.of(status), usec: 0 };
+}

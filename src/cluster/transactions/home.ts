@@ -1,0 +1,165 @@
+// The leader of a shard as the home of loans, for one term: it alone can decide those that it has
+// begun. So it alone knows, without any record, which of them may still happen.
+// See docs/internals/loans.md.
+import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { borrowArguments, borrowCommand, readBorrowReply } from "../../commands/log/borrow.ts";
+import type { ShardNames, Transaction } from "../../commands/log/leader-requests.ts";
+import { keptOutcomes } from "../../commands/log/loan-book.ts";
+import {
+  homeOf,
+  ledLoan,
+  type Loan,
+  type LoanId,
+  type LoanPart,
+  LoanStatus,
+  NO_FLAGS,
+  termOf,
+} from "../../commands/log/loan-format.ts";
+import { packDeclined } from "../../commands/log/loans.ts";
+import { scriptedBorrowCommand } from "../../commands/log/script.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
+import type { Failure } from "../../replica/outcome.ts";
+import { borrowAll, tooLarge } from "./borrowing.ts";
+import { bytesOf, type LogPort } from "./log-port.ts";
+import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
+
+const NOTHING = new Uint8Array(0);
+const NO_NAMES = { keys: [], system: [] };
+
+/** The copy of the shard at this node. */
+export interface HomeReplica {
+  readonly applier: Applier;
+  readonly clock: {
+    /** The latest time that is taken from other shards now. */
+    readonly latestMs: number;
+  };
+}
+
+/** What became of a transaction: `reply` is for the client, or begins with a `LoanStatus`. */
+export type Decided =
+  | { readonly outcome: "done"; readonly reply: Uint8Array; readonly usec: number }
+  | Failure;
+
+/** See above. */
+export class Home {
+  readonly shard: number;
+  readonly term: number;
+  readonly #replica: HomeReplica;
+  readonly #port: LogPort;
+  readonly #returns: Returns;
+  #begun = 0;
+  /** Numbers of the loans that may still be decided. */
+  readonly #running = new Set<number>();
+
+  /** Made when the leader has applied an entry of its own term. */
+  constructor(shard: number, term: number, replica: HomeReplica, port: LogPort, returns: Returns) {
+    this.shard = shard;
+    this.term = term;
+    this.#replica = replica;
+    this.#port = port;
+    this.#returns = returns;
+  }
+
+  /** Begins a loan; {@link end} follows. */
+  begin(): LoanId {
+    this.#running.add(++this.#begun);
+    return ledLoan(this.shard, this.term, this.#begun);
+  }
+
+  /**
+   * Lets the lenders know, whom nobody has to wait for.
+   *
+   * @param end Null: it was proposed, and its fate is for the next leader to say.
+   */
+  end(id: LoanId, lenders: readonly number[], end: LoanEnd | null): Promise<unknown> {
+    invariant(this.#running.has(id.number), "a loan ends once");
+    if (end === null) {
+      failpoints.reached?.("loan.undecided");
+      return Promise.all(lenders.map((lender) => this.#returns.settle(id, this.shard, lender)));
+    }
+    invariant(
+      end.outcomes.every(({ shard }) => lenders.includes(shard)),
+      "changes are for those who have lent",
+    );
+    this.#running.delete(id.number);
+    return this.#returns.giveBack({ ...id, below: 0 }, this.shard, lenders, end);
+  }
+
+  /**
+   * What a lender is told who asks; null: it has to wait. That needs no lease: what is over for a
+   * leader is over for all later ones. To be asked while this one serves.
+   */
+  answer(loan: LoanId, lender: number): Uint8Array | null {
+    invariant(homeOf(loan) === this.shard, "lenders ask the home");
+    const term = termOf(loan);
+    const isRunning = term === this.term && this.#running.has(loan.number);
+    if (isRunning && !plantedBugs.runningIsOver) return null;
+    if (term > this.term && !plantedBugs.oldLeaderAnswers) return null;
+    failpoints.reached?.("loan.asked");
+    const { keyspace, timeMs } = this.#replica.applier;
+    const due = keptOutcomes(keyspace, loan).find(({ shard }) => shard === lender);
+    return packDeclined(timeMs, due?.changes ?? NOTHING);
+  }
+
+  /** Runs an operation of a client, unless it is known here. */
+  transact(transaction: Transaction): Promise<Decided> {
+    const { asker, shards, flags } = transaction;
+    invariant(shards.at(-1)?.shard === this.shard, "an operation is sent to its home");
+    const isKnown = !this.#replica.applier.sessions.isNew(asker.coordinator, asker.number);
+    if (isKnown) return this.#refuse(transaction);
+    return this.#attempt(transaction, !flags.isWhole && shards.length > 2);
+  }
+
+  async #attempt(transaction: Transaction, isHasty: boolean): Promise<Decided> {
+    const id = this.begin();
+    const asked: readonly ShardNames[] = transaction.shards.slice(0, -1);
+    const loan: Loan = { ...id, below: this.#replica.clock.latestMs };
+    const flags = { ...transaction.flags, isHasty };
+    const { parts, lenders } = await borrowAll(this.#port, loan, this.shard, asked, flags);
+    if (Array.isArray(parts)) {
+      failpoints.reached?.("loan.lent");
+      return this.#decide(transaction, id, parts);
+    }
+    void this.end(id, lenders, UNCHANGED);
+    if (typeof parts !== "number") return parts;
+    if (parts === LoanStatus.tooLarge) return tooLarge();
+    const isMet = isHasty && parts === LoanStatus.locked;
+    return isMet ? this.#attempt(transaction, false) : this.#refuse(transaction);
+  }
+
+  /**
+   * The asker may go again only when no other sending of this request can happen: the log says so,
+   * or tells the reply that it has.
+   */
+  #refuse({ asker, protocol }: Transaction): Promise<Decided> {
+    const shards = [{ shard: this.shard, names: NO_NAMES }];
+    const flags = { ...NO_FLAGS, isRefused: true };
+    const empty = { asker, protocol, flags, isScript: false, shards, operation: NOTHING };
+    return this.#decide(empty, this.begin(), []);
+  }
+
+  async #decide(transaction: Transaction, id: LoanId, parts: LoanPart[]): Promise<Decided> {
+    const { asker, flags, protocol, isScript, shards, operation } = transaction;
+    const borrowing = { loan: asker, led: id, flags, protocol, own: shards.at(-1)!.names, parts };
+    const command = isScript ? scriptedBorrowCommand : borrowCommand;
+    let usec = 0;
+    const args = borrowArguments(borrowing, operation);
+    const answer = await this.#port.run(this.shard, command, args, 0, (spent) => {
+      usec = spent;
+    });
+    const lenders = parts.map(({ shard }) => shard);
+    if (answer.outcome !== "done") {
+      const isOver = answer.outcome === "notDone" || plantedBugs.proposedGivenUp;
+      void this.end(id, lenders, isOver ? UNCHANGED : null);
+      return answer;
+    }
+    failpoints.reached?.("loan.decided");
+    const bytes = bytesOf(answer);
+    invariant(bytes !== null, "a step that has run replies with bytes");
+    const result = readBorrowReply(bytes);
+    void this.end(id, lenders, result);
+    return { outcome: "done", reply: result.reply, usec };
+  }
+}

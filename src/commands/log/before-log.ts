@@ -1,0 +1,45 @@
+// What a leader writes into steps between shards as it proposes them: what they do must follow from
+// the entry alone, and only the leader knows its term and its own clock.
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import type { Args } from "../../resp/args.ts";
+import { CommandId } from "../ids.ts";
+import { borrowPlaces } from "./borrow.ts";
+import { behindLoan, type LoanId, REFUSED_BIT, type StepPlaces, termOf } from "./loan-format.ts";
+import { takePlaces } from "./slots.ts";
+
+/** The leader that proposes. */
+export interface ProposingLeader {
+  readonly term: number;
+  /** The latest time that it takes from other shards. */
+  readonly latestMs: number;
+}
+
+/** Whether an operation is one for {@link checkBeforeLog}. */
+export function comesFromOtherShard(commandId: number): boolean {
+  const isBorrow = commandId === CommandId.borrow || commandId === CommandId.scriptedBorrow;
+  return isBorrow || commandId === CommandId.returnKeys || commandId === CommandId.takeSlots;
+}
+
+/**
+ * Refuses a decision that another leader has begun, and cuts times that are too far ahead.
+ *
+ * @param args In the memory of the batch that becomes the entry.
+ */
+export function checkBeforeLog(commandId: number, args: Args, leader: ProposingLeader): void {
+  const { times, decision } = placesOf(commandId, args);
+  const { bytes, view } = args;
+  for (const at of plantedBugs.anyTimeTaken ? [] : times) {
+    if (view.getFloat64(at, true) > leader.latestMs) view.setFloat64(at, leader.latestMs, true);
+  }
+  if (decision !== null && isOfOther(decision.loan, leader))
+    bytes[decision.flagsAt]! |= REFUSED_BIT;
+}
+
+function isOfOther(loan: LoanId, { term }: ProposingLeader): boolean {
+  return termOf(loan) !== term && !plantedBugs.anyLeaderDecides;
+}
+
+function placesOf(commandId: number, args: Args): StepPlaces {
+  if (commandId === CommandId.returnKeys) return { times: [behindLoan(args)], decision: null };
+  return commandId === CommandId.takeSlots ? takePlaces(args) : borrowPlaces(args);
+}
