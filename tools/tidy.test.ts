@@ -232,7 +232,7 @@ describe("lengths", () => {
     `function ${name}() {\n${"  act();\n".repeat(lines - 2)}}\n`;
 
   test.each([
-    { name: "a file", text: "act();\n".repeat(400), says: "a file of 401 lines" },
+    { name: "a file", text: "act();\n".repeat(600), says: "a file of 601 lines" },
     { name: "a function", text: long("run", 71), says: "function run: 71 lines" },
     { name: "a line", text: `// ${"x".repeat(98)}\n`, says: "a line of 101 characters" },
   ])("refuses $name that is too long", ({ text, says }) => {

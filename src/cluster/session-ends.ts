@@ -11,6 +11,7 @@ import type { WriterIdentities } from "../replica/forwarding/writer-identities.t
 import type { Writer } from "../replica/forwarding/writers.ts";
 import type { Replica } from "../replica/replica.ts";
 import { type LogPort, numberOf } from "./transactions/log-port.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** So often shards are told. */
 const LOOK_MS = 1_000;
@@ -90,6 +91,7 @@ export class SessionEnds {
   }
 
   #run(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): void {
+    invariant(!this.#told.has(shard), "a shard is told one thing after the other");
     this.#told.add(shard);
     this.#ask(shard, ended, acknowledged, onDone).catch(this.#home.environment.onFatal);
   }

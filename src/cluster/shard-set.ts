@@ -22,6 +22,7 @@ import {
   type ShardPlan,
   UNDIVIDED,
 } from "./sharding/shard-plan.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** The node around them. */
 export interface ShardSetHome extends ShardHome {
@@ -261,6 +262,7 @@ export class ShardSet {
   /** Its slots, if it has any, are at other nodes. */
   async #drop(id: number): Promise<void> {
     const { replicas, wal, environment, farShards } = this.#home;
+    invariant(id !== FIRST_SHARD, "the first shard is everywhere");
     const shard = this.byId.get(id)!;
     farShards.take(shard);
     replicas.remove(id);
@@ -301,6 +303,7 @@ export class ShardSet {
 
   async #make(born: BornShard, found: RecoveredShard | undefined): Promise<Shard> {
     const { id } = born;
+    invariant(!this.byId.has(id), "a node has one copy of a shard");
     const store = this.storeOf(id);
     await store.open();
     // Of an earlier copy, when the node ended before they were removed.

@@ -62,6 +62,13 @@ export class Problem extends Error {
     return new Problem(code, text.slice(space + 1));
   }
 
+  /** From the error of a script that has run: no gateway must take it for one to try again. */
+  static ofScript(text: string): Problem {
+    const problem = Problem.ofReply(text);
+    // A command in it was refused for want of memory, before the script had written.
+    return problem.status < 500 || problem.code === "OOM" ? problem : new Problem("ERR", text);
+  }
+
   /** From whatever was thrown; null for what only a fault of ours explains. */
   static of(error: unknown): Problem | null {
     if (error instanceof Problem) return error;

@@ -98,6 +98,16 @@ class LocalConnection implements Connection {
   }
 }
 
+const ownErrors = new WeakSet<ReplyValue>();
+
+/**
+ * Whether a local client's reply is an error that its command has written. The node's own failures
+ * may have the same words: a script can say anything.
+ */
+export function isOwnError(reply: ReplyValue): boolean {
+  return ownErrors.has(reply);
+}
+
 interface Waiter {
   /** Messages that confirm it instead of a reply; 0: it has a reply. */
   confirmations: number;
@@ -128,6 +138,8 @@ export class LocalClient {
   readonly #reader = new ReplyReader();
   readonly #waiters = new Fifo<Waiter>();
   readonly #state: SessionState;
+  /** Sequence of the next reply. */
+  #answered = 0;
   /** Gets what the server sends unasked. */
   onPush: (message: ReplyValue) => void = () => {};
   /** How much of what it got waits for somebody else to read it: the limits of clients hold. */
@@ -152,6 +164,7 @@ export class LocalClient {
     this.#connection.handler = session;
     this.#state = session.state;
     session.state.freshness = who.freshness ?? LATEST;
+    session.state.failed = new Set();
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
     const user = typeof who.user === "string" ? server.access.find(who.user) : who.user;
@@ -241,8 +254,11 @@ export class LocalClient {
     this.receivedBytes += bytes.length;
     this.#reader.push(bytes);
     for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
-      if (reply.kind !== "push") this.#waiters.shift()?.resolve(reply);
-      else {
+      if (reply.kind !== "push") {
+        const hasFailed = this.#state.failed!.delete(this.#answered++);
+        if (reply.kind === "error" && !hasFailed) ownErrors.add(reply);
+        this.#waiters.shift()?.resolve(reply);
+      } else {
         if (isConfirmation(reply.items[0])) this.#confirm(reply);
         this.onPush(reply);
       }
@@ -253,6 +269,7 @@ export class LocalClient {
     const waiter = this.#waiters.first;
     if (waiter === undefined || --waiter.confirmations > 0) return;
     this.#waiters.shift();
+    this.#answered++;
     waiter.resolve(reply);
   }
 

@@ -165,7 +165,7 @@ export class SystemData implements ReplyTarget {
   rawReply(sequence: number, bytes: Uint8Array): void {
     const text = Buffer.from(bytes).toString("latin1").trimEnd();
     if (text.startsWith(":")) this.#take(sequence)?.resolve(Number(text.slice(1)));
-    // That of a write whose reply is forgotten, or a refusal by a leader of an earlier release.
+    // A leader of an earlier release tells no more than this text.
     else this.#take(sequence)?.reject(new DbError("UNCERTAIN", text.slice(1)));
   }
 

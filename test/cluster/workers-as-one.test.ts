@@ -246,3 +246,12 @@ test("a worker that starts again is paused and watched like the others", async (
   await admin.call("CLIENT", "UNPAUSE");
   expect((await far.read()).text).toMatch(/^(OK|MOVED)/);
 });
+
+test("a password holds at all workers", async () => {
+  await expect.poll(async () => (await at(1)).ask("PING"), PATIENT).toBe("+PONG");
+  const [first, second] = [await at(0), await at(1)];
+  expect(await first.ask("CONFIG", "SET", "requirepass", "for all")).toBe("+OK");
+  expect(await second.ask("AUTH", "for all")).toBe("+OK");
+  await first.call("AUTH", "for all");
+  expect(await first.ask("CONFIG", "SET", "requirepass", "")).toBe("+OK");
+});

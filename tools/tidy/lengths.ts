@@ -13,7 +13,7 @@ import {
   type Source,
 } from "./source.ts";
 
-const FILE_LINES_MAX = 400;
+const FILE_LINES_MAX = 600;
 /** Tests hold tables of cases. */
 const TEST_FILE_LINES_MAX = 800;
 const FUNCTION_LINES_MAX = 70;

@@ -1,7 +1,6 @@
 // What operators ask of the cluster, at whichever node: the one that leads does it.
 import { DbError } from "../../base/errors.ts";
 import { Act, ActOutcome } from "../../transport/generated/messages.ts";
-import { NOT_BUSY } from "../../replica/operations/proposer.ts";
 import type { ActReply, ActRequest } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { LeaderDuties } from "./membership-leader.ts";
@@ -18,6 +17,8 @@ const PASSING_MS = 1_500;
 const LEADER_MS_MAX = 3_000;
 /** Who was just elected serves when its first entry is applied: it is asked again. */
 const ASK_AGAIN_MS = 50;
+
+const NOT_BUSY = "NOTBUSY No scripts in execution right now.";
 
 /** The membership around these acts. */
 export interface ActOwner {
@@ -91,7 +92,7 @@ export class OperatorActs {
     if (answers.some(({ status }) => status === "fulfilled")) return;
     const failures = answers.flatMap((each) => (each.status === "rejected" ? [each.reason] : []));
     // That a node has none says little beside what another one says.
-    throw failures.find((error) => !String(error).includes(NOT_BUSY)) ?? failures[0];
+    throw failures.find((error) => !saysNotBusy(error)) ?? failures[0];
   }
 
   /** For each shard, who leads it now. */
@@ -131,15 +132,16 @@ export class OperatorActs {
     if (reason !== null) return refused(`ERR ${reason}`);
     const isGone = (): boolean => memberOf(this.#owner.applied, nodeId) === undefined;
     if (dryRun || (await this.#owner.until(isGone, ACT_MS_MAX))) return reply(ActOutcome.actDone);
-    return refused(`UNCERTAIN node ${nodeId} leaves as soon as a majority has agreed`);
+    return uncertain(`node ${nodeId} leaves as soon as a majority has agreed`);
   }
 
   #killHere(isFunction: boolean): ActReply {
     const led = [...this.#node.shards.values()].filter(({ replica }) => replica.serving);
     if (led.length === 0) return reply(ActOutcome.actElsewhere);
-    const refusals = led.map(({ replica }) => replica.proposer.killLong(isFunction));
+    const refusals = led.map(({ replica }) => replica.proposer.long?.kill(isFunction));
     if (refusals.includes(null)) return reply(ActOutcome.actDone);
-    return refused(refusals.find((refusal) => refusal !== NOT_BUSY) ?? NOT_BUSY);
+    const refusal = refusals.find((each) => each !== undefined);
+    return typeof refusal === "string" ? refused(refusal) : reply(ActOutcome.actNotBusy, NOT_BUSY);
   }
 
   async #moveFromHere(to: number): Promise<ActReply> {
@@ -166,7 +168,8 @@ export class OperatorActs {
       const { outcome, detail } = await this.#ask(asked, request);
       if (outcome === ActOutcome.actDone) return;
       if (outcome !== ActOutcome.actElsewhere) {
-        throw new DbError(detail.startsWith("UNCERTAIN") ? "UNCERTAIN" : "REFUSED", detail);
+        const code = outcome === ActOutcome.actUncertain ? "UNCERTAIN" : "REFUSED";
+        throw new DbError(code, detail, { outcome });
       }
       endMs = Math.min(endMs, clock.monotonicMs() + LEADER_MS_MAX);
       await this.#owner.until(() => leaderOf() !== asked, ASK_AGAIN_MS);
@@ -182,10 +185,10 @@ export class OperatorActs {
       const { host, peerPort } = member;
       const answer = await this.#transport.call(host, peerPort, request, ANSWER_MS_MAX);
       if (answer.kind === "actReply") return answer;
-      return refused(`UNCERTAIN node ${leader} gave a strange answer`);
+      return uncertain(`node ${leader} gave a strange answer`);
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
-      return refused(`UNCERTAIN node ${leader}, which leads, did not answer: ${error.message}`);
+      return uncertain(`node ${leader}, which leads, did not answer: ${error.message}`);
     }
   }
 }
@@ -197,4 +200,12 @@ function reply(outcome: ActReply["outcome"], detail = ""): ActReply {
 /** An act that was not done. */
 export function refused(detail: string): ActReply {
   return reply(ActOutcome.actRefused, detail);
+}
+
+function uncertain(why: string): ActReply {
+  return reply(ActOutcome.actUncertain, `UNCERTAIN ${why}`);
+}
+
+function saysNotBusy(error: unknown): boolean {
+  return error instanceof DbError && error.facts["outcome"] === ActOutcome.actNotBusy;
 }

@@ -5,7 +5,7 @@ import { readsAllKeys } from "../../commands/log/operation-slots.ts";
 import { operationCommandId, operationFlags } from "../../commands/log/operation.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { Route } from "./routes.ts";
-import type { WaitingOperation } from "./session-lanes.ts";
+import type { WaitingOperation } from "./lane.ts";
 
 const COUNT_MAX = 100;
 /** Longer values are not sent from shard to shard without need. */

@@ -7,94 +7,25 @@ import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { encodedOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { readsAllKeys } from "../../commands/log/operation-slots.ts";
-import { isScripted } from "../../commands/log/script.ts";
 import { type Batch, LOGGED } from "../../replica/operations/batch.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
-import { burstAt } from "./bursts.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import type { JointTurn } from "./joint-turn.ts";
 import type { Route } from "./routes.ts";
 import { ScriptRequest } from "./script-request.ts";
-import { gaveUp, isTooOld, patienceMs } from "../../replica/outcome.ts";
+import { gaveUp, patienceMs } from "../../replica/outcome.ts";
+import { Lane, type WaitingOperation } from "./lane.ts";
+import { nextPlace, type Place } from "./next-place.ts";
+import { invariant } from "../../base/invariant.ts";
 
-/** Shards that answer within this do: a long pipeline to and fro may take its time. */
-const ANSWER_MS_MAX = 1_000;
 /** So many scripts go to their shard together. */
 const SCRIPTS_MAX = 64;
 const SCRIPTS_BYTES_MAX = 1024 * 1024;
 
-/** An operation that waits, encoded. */
-export interface WaitingOperation {
-  readonly isWrite: boolean;
-  readonly bytes: Uint8Array;
-  readonly target: ReplyTarget;
-  readonly sequence: number;
-  readonly sinceMs: number;
-}
-
-/** What is known of a session that has something open. */
-class Lane {
-  /** Where its open operations are, null for several shards, and the newest of them. */
-  shard: ShardEntrance | null = null;
-  /** At which the newest went there: one of an older epoch may come back, and others pass it. */
-  epoch = 0;
-  last: number;
-  /** All of them go into the log in the same turn, or have done so in order. */
-  isJoint = false;
-  target: ReplyTarget;
-  /** The newest that was ever sent, and what that was when one came back: more may follow it. */
-  sent = -1;
-  back = -1;
-  /** By sequence. */
-  readonly waiting: WaitingOperation[] = [];
-  /** Those could not happen together: each goes by itself. */
-  isApart = false;
-  /** When the last one went, or the first one came. */
-  movedMs = 0;
-  /** For how long shards have not answered, in all, since somebody waits. */
-  stillMs = 0;
-  /** What is open reads all keys: it takes as long as there are many, and gives up by itself. */
-  isReadingAll = false;
-
-  /** What came before the operation with this sequence may be open anywhere. */
-  constructor(target: ReplyTarget, sequence: number) {
-    this.target = target;
-    this.last = sequence - 1;
-  }
-
-  /** Nothing is open. */
-  get isIdle(): boolean {
-    return this.waiting.length === 0 && this.target.acknowledged > this.last;
-  }
-
-  /** For how long shards have not answered, in all, until now. */
-  stillAt(nowMs: number): number {
-    const gapMs = this.isReadingAll ? 0 : nowMs - this.movedMs;
-    return gapMs > ANSWER_MS_MAX ? this.stillMs + gapMs : this.stillMs;
-  }
-
-  /** Whether an operation would overtake others that are on their way back. */
-  overtakes(sequence: number, { acknowledged }: ReplyTarget): boolean {
-    return sequence > this.back && acknowledged <= this.back;
-  }
-
-  /** Whether nothing is open in another shard, or went to this one before slots left it. */
-  mayGoTo(shard: ShardEntrance | null, { acknowledged }: ReplyTarget): boolean {
-    const isSame = shard !== null && this.shard === shard && this.epoch === shard.epoch;
-    return isSame || acknowledged > this.last;
-  }
-
-  /** The newest operation goes to a shard, or (null) to several. */
-  goTo(shard: ShardEntrance | null): void {
-    this.shard = shard;
-    this.epoch = shard?.epoch ?? 0;
-  }
-}
-
 /** What the lanes lead to. */
 export interface LaneEnds {
-  route(operation: Uint8Array): Route;
+  readonly route: (operation: Uint8Array) => Route;
   /**
    * Runs an operation on keys of several shards, or scripts with keys of one; returns those that
    * have not happened and go again.
@@ -189,9 +120,9 @@ export class SessionLanes {
   /** With the node's tick: forgets idle sessions and gives up what waited too long. */
   tick(): void {
     const nowMs = this.#now();
-    const sinceMs = nowMs - patienceMs("turn");
     for (const lane of this.#waiting) {
-      if (lane.stillAt(nowMs) < patienceMs("turn")) continue;
+      const sinceMs = nowMs - patienceMs(lane.wait);
+      if (lane.stillAt(nowMs) < patienceMs(lane.wait)) continue;
       while (lane.waiting.length > 0 && lane.waiting[0]!.sinceMs < sinceMs) this.#giveUp(lane);
     }
     if (this.#lanes.size > this.#sizeKept * 2 + 1024) {
@@ -202,39 +133,34 @@ export class SessionLanes {
   }
 
   #proceed(lane: Lane): void {
-    for (;;) {
-      const next = lane.waiting[0];
-      if (next === undefined) break;
-      const { bytes, isWrite, target, sequence } = next;
-      if (lane.overtakes(sequence, target)) return;
-      if (hasOrigin(bytes, 0) && isTooOld(next.sinceMs, this.#now())) {
-        this.#giveUp(lane);
-        continue;
+    const nowMs = this.#now();
+    while (lane.waiting.length > 0) {
+      const place = nextPlace(lane, this.#ends.route, nowMs);
+      if (place.kind === "waits") {
+        lane.wait = place.wait;
+        return;
       }
-      if (this.#goTogether(lane, target)) continue;
-      const route = this.#ends.route(bytes);
-      // A script may turn out to use keys of other shards.
-      const isScript = isScripted(operationCommandId(viewOf(bytes), 0));
-      const shard = typeof route === "string" || isScript ? null : route;
-      if (route === "unknown" || !lane.mayGoTo(shard, target)) return;
-      const together = isScript ? this.#takeScripts(lane, route) : [this.#drop(lane)];
-      this.#noteGone(lane, shard, together.at(-1)!);
-      if (shard === null) void this.#runShared(together);
-      else shard.submitEncoded(isWrite, bytes, target, sequence);
+      this.#go(lane, place);
     }
     lane.isApart = false;
     this.#waiting.delete(lane);
   }
 
-  /** Lets the first operations happen as one, if that is shorter and nothing else is open. */
-  #goTogether(lane: Lane, { acknowledged }: ReplyTarget): boolean {
-    if (lane.isApart || acknowledged <= Math.max(lane.last, lane.back)) return false;
-    const count = burstAt(lane.waiting, (operation) => this.#ends.route(operation));
-    if (count === 0) return false;
-    const burst = Array.from({ length: count }, () => this.#drop(lane));
-    this.#noteGone(lane, null, burst.at(-1)!);
-    void this.#runBurst(burst);
-    return true;
+  #go(lane: Lane, place: Exclude<Place, { readonly kind: "waits" }>): void {
+    if (place.kind === "nowhere") {
+      this.#giveUp(lane);
+      return;
+    }
+    const count = place.kind === "burst" ? place.count : 1;
+    const operations =
+      place.kind === "scripts"
+        ? this.#takeScripts(lane, place.route)
+        : Array.from({ length: count }, () => this.#drop(lane));
+    this.#noteGone(lane, place.kind === "shard" ? place.shard : null, operations.at(-1)!);
+    const { isWrite, bytes, target, sequence } = operations[0]!;
+    if (place.kind === "shard") place.shard.submitEncoded(isWrite, bytes, target, sequence);
+    else if (place.kind === "burst") void this.#runBurst(operations);
+    else void this.#runShared(operations);
   }
 
   async #runBurst(burst: readonly WaitingOperation[]): Promise<void> {
@@ -298,12 +224,14 @@ export class SessionLanes {
   #giveUp(lane: Lane): void {
     const { bytes, isWrite, target, sequence } = this.#drop(lane);
     const wentOut = isWrite && hasOrigin(bytes, 0);
-    target.failReply(sequence, gaveUp("turn", wentOut));
+    target.failReply(sequence, gaveUp(lane.wait, wentOut));
   }
 
   #drop(lane: Lane): WaitingOperation {
-    const first = lane.waiting.shift()!;
+    const first = lane.waiting.shift();
+    invariant(first !== undefined, "what goes has waited");
     this.pendingBytes -= first.bytes.length;
+    invariant(this.pendingBytes >= 0, "what has waited was counted");
     return first;
   }
 
@@ -314,8 +242,8 @@ export class SessionLanes {
       lane.movedMs = this.#now();
       lane.stillMs = 0;
     }
-    const behind = lane.waiting.findIndex((other) => other.sequence > sequence);
-    lane.waiting.splice(behind === -1 ? lane.waiting.length : behind, 0, operation);
+    const before = lane.waiting.findLastIndex((other) => other.sequence <= sequence);
+    lane.waiting.splice(before + 1, 0, operation);
     this.pendingBytes += bytes.length;
     this.#waiting.add(lane);
     return lane;

@@ -21,7 +21,7 @@ import { itemsOf } from "../transactions/reply-parts.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import type { Route } from "./routes.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
-import type { WaitingOperation } from "./session-lanes.ts";
+import type { WaitingOperation } from "./lane.ts";
 import type { SlotMap } from "./slot-map.ts";
 import { gaveUp } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";

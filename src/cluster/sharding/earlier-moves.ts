@@ -17,6 +17,7 @@ import type { Keyspace } from "../../keyspace/keyspace.ts";
 import { isLoan, type SlotLock } from "../../keyspace/ownership.ts";
 import { GONE, type LogPort, numberOf } from "../transactions/log-port.ts";
 import type { GivingReplica } from "./slot-giver.ts";
+import { invariant } from "../../base/invariant.ts";
 
 /** The lock of such a move, if a shard has one. */
 export function earlierMoveOf(keyspace: Keyspace): SlotLock | undefined {
@@ -38,6 +39,7 @@ export async function endEarlierMove(
   ownerOf: (slot: number) => number,
 ): Promise<void> {
   const { shard } = applier.keyspace.ownership;
+  invariant(applier.keyspace.ownership.lockOf(lock.move) === lock, "it goes on with a lock of now");
   const delivery = applier.deliver(lock, clock.nowMs());
   const { keys, tokens, replies, arrivals } = delivery;
   const isTooLong = keys.length + tokens.length + replies.length > limits.deliveryBytesMax;

@@ -4,6 +4,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
 import { type LogPort, numberOf } from "../transactions/log-port.ts";
 import type { ShardPlan } from "./shard-plan.ts";
+import { invariant } from "../../base/invariant.ts";
 
 /**
  * Ends a shard, and waits for those that may have given it slots: until one of them has heard what
@@ -16,6 +17,10 @@ export async function endShard(
   id: number,
   { shards, lastId }: ShardPlan,
 ): Promise<((present: ShardPlan) => ShardPlan) | null> {
+  invariant(
+    shards.some((shard) => shard.id === id && shard.leaves === true),
+    "only a shard that shall go is ended",
+  );
   const agrees = async (shard: number): Promise<boolean> =>
     numberOf(await logs.run(shard, endShardCommand, endShardArguments(id))) === 1;
   if (!(await agrees(id))) return null;

@@ -2,6 +2,7 @@
 // among the data that all nodes share; the leaders of the shards follow it.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
+import { invariant } from "../../base/invariant.ts";
 
 /** Name of the plan among the data that all nodes share. */
 export const PLAN_NAME = "shards";
@@ -75,6 +76,20 @@ const FIRST_SLOT_VERSION = 2 ** 24;
 /** What slots are marked with that move by a plan: they move again only by a newer one. */
 export function slotVersionOf({ version = 0 }: ShardPlan): number {
   return FIRST_SLOT_VERSION + version;
+}
+
+/** What holds from one plan to the next, whoever has made it. */
+export function checkChange(before: ShardPlan, { lastId, shards }: ShardPlan): void {
+  invariant(lastId >= before.lastId, "no number of a shard is given twice");
+  invariant(shards[0]?.id === FIRST_SHARD && shards[0].leaves !== true, "the first shard stays");
+  const slots = shards.reduce((sum, shard) => sum + slotsPlanned(shard), 0);
+  invariant(slots === SLOT_COUNT, "each slot shall be in one shard");
+  for (const shard of shards) {
+    const wasLeaving = before.shards.some(({ id, leaves }) => id === shard.id && leaves === true);
+    // It may have ended by now.
+    invariant(shard.leaves === true || !wasLeaving, "a shard that shall go never stays after all");
+    invariant(shard.leaves !== true || shard.slots.length === 0, "who shall go gets no slots");
+  }
 }
 
 /** Whether a node shall have a copy of a shard. */

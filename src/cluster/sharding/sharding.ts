@@ -20,6 +20,7 @@ import type { ShardSet } from "../shard-set.ts";
 import { numberOf } from "../transactions/log-port.ts";
 import type { Transactions } from "../transactions/transactions.ts";
 import {
+  checkChange,
   decodePlan,
   encodePlan,
   isPlannedAt,
@@ -178,6 +179,7 @@ export class Sharding {
       const { version = 0 } = present;
       const placed = this.#place(plan, present);
       if (encodePlan({ ...placed, version }) === encodePlan({ ...present, version })) return null;
+      checkChange(present, placed);
       const text = encodePlan({ ...placed, version: version + 1 });
       const args = argsOf(["", PLAN_NAME, text, before]);
       const { logs } = this.#home.transactions;

@@ -98,7 +98,7 @@ test("a slot moves only by a newer plan than the one by which it came", async ()
   expect(shards[0]!.run(0, "get", "a")).toBe(ONE);
 });
 
-test("what a leader has asked for is not taken by its successor, and can move by the same plan", async () => {
+test("what a leader has asked for, its successor does not take; it can ask again", async () => {
   term = 2;
   expect(await move(2, VERSION)).toEqual([1]);
   term = 1;

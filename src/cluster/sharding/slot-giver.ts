@@ -98,6 +98,7 @@ export class SlotGiver {
   }
 
   async #give({ loan, version, slots }: SlotsWanted): Promise<Uint8Array | null> {
+    invariant(homeOf(loan) !== this.#shard, "no shard asks itself for slots");
     if (!this.#replica.serving) return null;
     const { keyspace } = this.#replica.applier;
     if (givenLoan(keyspace, loan) === null) {

@@ -1,5 +1,5 @@
-// Fetches the slots that the plan gives to a shard, while its leader is here: a move is a loan whose
-// slots do not come back. See docs/internals/slot-moves.md.
+// Fetches the slots that the plan gives to a shard, while its leader is here: a move is a loan
+// whose slots do not come back. See docs/internals/slot-moves.md.
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
@@ -96,6 +96,7 @@ export class SlotTaker {
   }
 
   async #takeAll(giver: number): Promise<void> {
+    invariant(this.#freeFrom.get(giver) !== Infinity, "one group at a time comes from a giver");
     this.#freeFrom.set(giver, Infinity);
     let pause = 0;
     for (let home = this.#places.home(); home !== null; home = this.#places.home()) {
@@ -121,6 +122,11 @@ export class SlotTaker {
     failpoints.reached?.("slots.locked");
     const { lock, delivery } = unpackGiven(bytes, version);
     invariant(delivery.arrivals.length > 0, "who gives nothing says so");
+    const asked = new Set(slots);
+    invariant(
+      delivery.arrivals.every(({ slot }) => asked.has(slot)),
+      "a shard gets no slots but those that it has asked for",
+    );
     const args = takeArguments(delivery, { loan, giver, lock });
     const taken = await this.#logs.run(this.#shard, takeSlotsCommand, args);
     const changes = bytesOf(taken);

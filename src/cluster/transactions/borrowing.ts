@@ -14,6 +14,7 @@ import { lendArguments, lendKeysCommand, readLent } from "../../commands/log/loa
 import { namesBefore } from "../../commands/log/strays.ts";
 import { type Failure, gaveUp, refused } from "../../replica/outcome.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
+import { invariant } from "../../base/invariant.ts";
 
 /** What the lenders have said. */
 export interface Borrowed {
@@ -41,6 +42,10 @@ export async function borrowAll(
   asked: readonly ShardNames[],
   flags: LoanFlags,
 ): Promise<Borrowed> {
+  invariant(
+    asked.every(({ shard }, at) => shard < (asked[at + 1]?.shard ?? home)),
+    "who waits holds locks only in shards with lower numbers",
+  );
   const parts: LoanPart[] = [];
   const lenders: number[] = [];
   let failure: number | Failure | null = null;

@@ -108,6 +108,7 @@ export class TransactionCoordinator implements LoanNumbers {
   open(): Loan {
     const number = ++this.#last;
     const [below = number] = this.#open;
+    invariant(below <= number, "what is open is not called over");
     this.#open.add(number);
     return { coordinator: this.#identity, number, below };
   }

@@ -142,6 +142,7 @@ export class Home {
 
   async #decide(transaction: Transaction, id: LoanId, parts: LoanPart[]): Promise<Decided> {
     const { asker, flags, protocol, isScript, shards, operation } = transaction;
+    invariant(parts.length === shards.length - 1, "all lenders have lent before it is decided");
     const borrowing = { loan: asker, led: id, flags, protocol, own: shards.at(-1)!.names, parts };
     const command = isScript ? scriptedBorrowCommand : borrowCommand;
     let usec = 0;

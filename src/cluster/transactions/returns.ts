@@ -13,6 +13,7 @@ import {
   returnKeysCommand,
 } from "../../commands/log/loans.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
+import { invariant } from "../../base/invariant.ts";
 
 const NOTHING = new Uint8Array(0);
 /** Loans that are over everywhere and that a home has yet to forget. */
@@ -47,6 +48,7 @@ export class Returns {
     lenders: readonly number[],
     { timeMs, outcomes }: LoanEnd,
   ): Promise<boolean> {
+    invariant(!lenders.includes(home), "a home lends itself nothing");
     const answers = lenders.map((lender) => {
       const changes = outcomes.find(({ shard }) => shard === lender)?.changes ?? NOTHING;
       return this.#port.run(lender, returnKeysCommand, returnArguments(loan, timeMs, changes));

@@ -92,8 +92,11 @@ export class ShardLogs implements LogPort {
 
   /** Steps that are on their way. */
   get openCount(): number {
-    const writers = Object.values(this.#writers).flatMap((way) => [...way.values()]);
-    return writers.reduce((sum, { openCount }) => sum + openCount, 0);
+    let count = 0;
+    for (const writers of Object.values(this.#writers)) {
+      for (const { openCount } of writers.values()) count += openCount;
+    }
+    return count;
   }
 
   run(
@@ -184,6 +187,7 @@ class ShardWriter implements ReplyTarget {
 
   submit(asked: Asked): void {
     const { command, args, database } = asked;
+    invariant(!asked.mayHaveRun || command.flags.includes("write"), "only writes leave a doubt");
     const entrance = this.#places.entranceOf(this.#shard);
     if (entrance === undefined) {
       if (this.#places.isGone(this.#shard)) this.#endGone(asked);

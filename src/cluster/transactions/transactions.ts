@@ -125,6 +125,7 @@ export class Transactions {
     } else if (id === CommandId.giveSlots) {
       answer(target, sequence, await this.#node.sharding.give(replica, readSlotsWanted(args)));
     } else {
+      invariant(id === CommandId.transact, "there are three requests to leaders");
       const decided = await home.transact(readTransaction(args));
       if (decided.outcome === "done") {
         answer(target, sequence, decided.reply);

@@ -2,60 +2,22 @@
 // that they have not happened.
 import { expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
-import { viewOf } from "../../base/bytes.ts";
-import { slotOf } from "../../base/slot.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
 import { lendArguments, lendKeysCommand } from "../../commands/log/loans.ts";
-import type { Replica } from "../../replica/replica.ts";
-import { spreadPlan } from "../sharding/shard-plan.ts";
-import { SimCluster } from "../testing/sim-cluster.ts";
+import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
 
-const VOTERS = [1, 2, 3];
 /** Stands for a home without a majority: nobody answers there. */
 const NOWHERE = 99;
 
-async function divided(seed: number): Promise<SimCluster> {
-  const cluster = new SimCluster(seed);
-  await cluster.form(3, 3);
-  for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMove = true;
-  const { sharding } = cluster.machine(cluster.leader()).node!.node;
-  await cluster.world.settle(sharding.change((plan) => spreadPlan(plan, 3, VOTERS)));
-  await cluster.until("all shards have slots", () =>
-    [1, 2, 3].every((shard) => VOTERS.every((number) => countAt(cluster, number, shard) > 5_000)),
-  );
-  return cluster;
-}
-
-function replicaAt(cluster: SimCluster, number: number, shard: number): Replica {
-  return cluster.machine(number).node!.node.shards.get(shard)!.replica;
-}
-
-function countAt(cluster: SimCluster, number: number, shard: number): number {
-  const { shards } = cluster.machine(number).node!.node;
-  return shards.get(shard)?.replica.applier.keyspace.ownership.count ?? 0;
-}
-
-function leaderOf(cluster: SimCluster, shard: number): number {
-  return VOTERS.find((number) => replicaAt(cluster, number, shard).serving)!;
-}
-
-function keyIn(cluster: SimCluster, shard: number): string {
-  const { map } = cluster.machine(cluster.leader()).node!.node.router;
-  for (let count = 0; ; count++) {
-    const key = `k${count}`;
-    if (map.ownerOf(slotOf(viewOf(Buffer.from(key)), 0, key.length)) === shard) return key;
-  }
-}
-
 /** Has a write run at the leader of a shard, which can not answer; returns where to read on. */
 async function runUnanswered(
-  cluster: SimCluster,
+  cluster: DividedCluster,
   shard: number,
   ...words: string[]
 ): Promise<{ readonly old: number; readonly me: number; readonly reply: Promise<string> }> {
-  const old = leaderOf(cluster, shard);
-  const me = VOTERS.find((number) => number !== old)!;
-  const replica = replicaAt(cluster, old, shard);
+  const old = cluster.leaderOf(shard);
+  const me = MACHINES.find((number) => number !== old)!;
+  const replica = cluster.replicaAt(old, shard);
   const last = replica.raft.lastIndex;
   const reply = cluster.client(me).run(...words);
   await cluster.world.runUntil(() => replica.raft.lastIndex > last, 5_000);
@@ -65,15 +27,15 @@ async function runUnanswered(
 }
 
 test("the next leader finds the key lent for too long", async () => {
-  const cluster = await divided(1);
-  const key = keyIn(cluster, 2);
+  const cluster = await DividedCluster.of(1);
+  const key = cluster.keyIn(2);
   const { old, reply } = await runUnanswered(cluster, 2, "incr", key);
   const loan = { coordinator: 12_345, number: 1, below: 1 };
   const names = { keys: [Buffer.from(key)], system: [] };
   const flags = { isWhole: false, isBrief: false, hasAllKeys: false, isHasty: false };
   const { logs } = cluster.machine(old).node!.node.transactions;
   void logs.run(2, lendKeysCommand, lendArguments(loan, NOWHERE, names, flags));
-  const { ownership } = replicaAt(cluster, old, 2).applier.keyspace;
+  const { ownership } = cluster.replicaAt(old, 2).applier.keyspace;
   await cluster.world.runUntil(() => ownership.hasLocks, 5_000);
   cluster.kill(old);
   cluster.world.fabric.healAll();
@@ -81,15 +43,15 @@ test("the next leader finds the key lent for too long", async () => {
 });
 
 test("the next leader of a transaction's home has a full disk", async () => {
-  const cluster = await divided(2);
-  const [first, second] = [keyIn(cluster, 2), keyIn(cluster, 3)];
+  const cluster = await DividedCluster.of(2);
+  const [first, second] = [cluster.keyIn(2), cluster.keyIn(3)];
   const { old, me, reply } = await runUnanswered(cluster, 3, "mset", first, "new", second, "new");
-  const next = VOTERS.find((number) => number !== old && number !== me)!;
+  const next = MACHINES.find((number) => number !== old && number !== me)!;
   cluster.kill(old);
   cluster.world.fabric.healAll();
   const { node } = cluster.machine(next).node!;
   node.router.refusals.isLogFull = true;
-  replicaAt(cluster, next, 3).raft.campaign();
+  cluster.replicaAt(next, 3).raft.campaign();
   node.wantTurn();
   expect(await cluster.world.settle(reply, 60_000)).toMatch(/^-UNCERTAIN /);
   node.router.refusals.isLogFull = false;
@@ -99,12 +61,12 @@ test("the next leader of a transaction's home has a full disk", async () => {
 });
 
 test("a pipeline whose reply the home had no room to keep does not run again", async () => {
-  const cluster = await divided(1);
+  const cluster = await DividedCluster.of(1);
   const { world } = cluster;
-  const home = leaderOf(cluster, 3);
-  const me = VOTERS.find((number) => number !== home)!;
-  const keys = [keyIn(cluster, 1), keyIn(cluster, 3)];
-  const replica = replicaAt(cluster, home, 3);
+  const home = cluster.leaderOf(3);
+  const me = MACHINES.find((number) => number !== home)!;
+  const keys = [cluster.keyIn(1), cluster.keyIn(3)];
+  const replica = cluster.replicaAt(home, 3);
   // What each of these clients was answered last stays in the table.
   for (let room = limits.longRepliesBytesMax; room > 300;) {
     await cluster.run(me, "set", keys[1]!, "x".repeat(Math.min(room - 20, 1_000_000)));
@@ -113,7 +75,7 @@ test("a pipeline whose reply the home had no room to keep does not run again", a
   }
   const client = cluster.client(me);
   const replies = Array.from({ length: 90 }, (_, at) => client.run("incr", keys[at % 2]!));
-  const { ownership } = replicaAt(cluster, leaderOf(cluster, 1), 1).applier.keyspace;
+  const { ownership } = cluster.replicaAt(cluster.leaderOf(1), 1).applier.keyspace;
   const last = replica.raft.lastIndex;
   await cluster.until("keys are lent", () => ownership.hasLocks);
   await cluster.until("the home has them", () => replica.raft.lastIndex > last);

@@ -74,7 +74,7 @@ export function behindLock(lockNumber: number, bytes: Uint8Array): Uint8Array {
   return both;
 }
 
-/** Where a leader looks into a step before it proposes it: places in the memory of its arguments. */
+/** Where a leader looks into a step that it proposes: places in the memory of its arguments. */
 export interface StepPlaces {
   /** Of times that other shards have told. */
   readonly times: readonly number[];

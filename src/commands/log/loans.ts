@@ -88,7 +88,7 @@ export const returnKeysCommand: DataCommand = {
   apply: inShard(takeBack),
 };
 
-/** Home, below level 8: a lender asks what became of a loan. If it has not happened, it never will. */
+/** Home, below level 8: a lender asks about a loan. If it has not happened, it never will. */
 export const declineLoanCommand: DataCommand = {
   ...common,
   id: CommandId.declineLoan,
@@ -282,7 +282,7 @@ function lend(context: CommandContext, companions: SlotCompanions, args: Args, r
     answer(reply, lendTo(loan, context, args));
     return;
   }
-  // A client's node never asks again for what it has given up: steps are remembered, as replies are.
+  // Below level 8 steps are remembered, as replies are.
   const { coordinator, number, below } = loan;
   const isOver = companions.sessions.replyTo(coordinator, number, below, context.nowMs) !== null;
   const lent = isOver && !plantedBugs.loanAfterItsEnd ? OVER : lendTo(loan, context, args);

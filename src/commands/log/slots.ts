@@ -218,7 +218,7 @@ export const leaveSlotsCommand: DataCommand = {
   }),
 };
 
-/** Taker, below level 8: it will never take these slots by this move. Refused when it already has. */
+/** Taker, below level 8: it will never take these slots by this move. Refused when it has. */
 export const declineSlotsCommand: DataCommand = {
   ...common,
   id: CommandId.declineSlots,

@@ -9,6 +9,9 @@ import { kindOf, runCommand, type Words } from "../run-command.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { changed, versionIn } from "./entity-tags.ts";
 import { databaseSchema, type KeyRecord, onceOf, runIf, tokenOf } from "./key-request.ts";
+import { isOwnError } from "../../server/local-client.ts";
+
+const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"]);
 
 const query = z.object({ db: databaseSchema });
 const readingQuery = query.extend({ consistency: consistencySchema });
@@ -35,6 +38,8 @@ const command = route({
     const consistency = consistencyOf(call, call.query.consistency);
     const reply = await runCommand(call, db, withToken(call, words), consistency);
     if (kindOf(call, words) === "read") call.context.unsent.noteRead(call.request);
+    const isScript = SCRIPTS.has(words[0]!.toString().toLowerCase());
+    if (isScript && reply.kind === "error" && isOwnError(reply)) throw Problem.ofScript(reply.text);
     return jsonReply(accepted(reply));
   },
 });

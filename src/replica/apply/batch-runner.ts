@@ -10,6 +10,7 @@ import { expectKey } from "./expected-key.ts";
 import type { OperationRunner } from "./operation-runner.ts";
 import { NOT_TIMED, type OperationTimer, TIMED_BYTES } from "./operation-timer.ts";
 import { refused, unknown } from "../outcome.ts";
+import { REPLY_FORGOTTEN } from "./session-table.ts";
 
 /** For writes that ran into damaged data here: whether they happened, the other copies know. */
 const STATE_LOST = unknown("data of this node are damaged, and another one takes over");
@@ -154,7 +155,12 @@ export class BatchRunner {
     context.askedFor = sequence;
     const startMs = this.#timer.startOf(view, at);
     this.#loggedAt = this.#runner.run(data, view, at, target.openReply(sequence));
-    target.closeReply(sequence);
+    if (this.#runner.isForgotten) {
+      target.dropReply?.(sequence);
+      // This sending has not run; of others the node knows that has sent it.
+      const isFar = target.isFar === true;
+      target.failReply(sequence, isFar ? refused(REPLY_FORGOTTEN.error) : REPLY_FORGOTTEN);
+    } else target.closeReply(sequence);
     if (startMs === NOT_TIMED) this.#timer.pass(view, at, 1);
     else this.#timer.tell(view, at, target, startMs, args);
   }

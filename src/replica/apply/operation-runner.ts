@@ -21,7 +21,7 @@ import type { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ApplyContext } from "./apply-context.ts";
-import { REPLY_FORGOTTEN, type SessionTable } from "./session-table.ts";
+import type { SessionTable } from "./session-table.ts";
 
 /** See above. What an entry is, and who asked for what, is for its callers to know. */
 export class OperationRunner {
@@ -34,6 +34,8 @@ export class OperationRunner {
   readonly capture: RespWriter = new RespWriter(4096);
   /** Operations that `runAlike` has run. */
   ran = 0;
+  /** The write that `run` had last has no reply: nobody knows whether it has run before. */
+  isForgotten = false;
   readonly #commands: CommandTable<DataCommand>;
   readonly #sessions: SessionTable;
   readonly #origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
@@ -64,6 +66,7 @@ export class OperationRunner {
     const next = decodeOperation(data, view, at, args);
     const command = this.#commandAt(view, at, args);
     context.beginWrite(operationDatabase(data, at));
+    this.isForgotten = false;
     if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
     else this.#runOnce(command, data, view, at, args, reply);
     context.position++;
@@ -149,7 +152,7 @@ export class OperationRunner {
     const { session, sequence, acknowledged } = origin;
     const delivery = this.#sessions.arrive(session, sequence, acknowledged, context.nowMs);
     if (delivery.kind === "forgotten") {
-      reply.error(REPLY_FORGOTTEN.error);
+      this.isForgotten = true;
       return;
     }
     if (delivery.kind === "duplicate") {

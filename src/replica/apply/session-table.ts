@@ -198,7 +198,7 @@ export class SessionTable {
   sweep(nowMs: number): void {
     if (nowMs - this.#sweptAtMs < limits.sessionSweepMs) return;
     failpoints.reached?.("sessions.swept");
-    // Time leaps with a wrong clock, and while nothing runs: who waits then has until the next sweep.
+    // Time leaps with a wrong clock, and while nothing runs: who waits has until the next sweep.
     const oldestMs = (this.isCareful ? this.#sweptAtMs : nowMs) - limits.sessionIdleMsMax;
     this.#sweptAtMs = nowMs;
     for (const [session, { lastUseMs }] of this.#sessions) {

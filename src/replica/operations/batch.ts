@@ -56,7 +56,7 @@ export class Batch {
   isJoint = false;
   /** Operations that lock slots, or let go of some. */
   locks = 0;
-  /** Operations that bring something from other shards, and those that are for the leader itself. */
+  /** Operations that bring something from other shards, and those for the leader itself. */
   steps = 0;
   requests = 0;
   /** What scripts have said, to be published when the batch has been applied. */

@@ -19,8 +19,6 @@ import type { ShardClock } from "../shard-clock.ts";
 const SCRIPT_MS_MAX = 50;
 /** One that calls commands all the time is much quicker there, if nobody misses the leader. */
 const CALLS_MS_MAX = 1000;
-/** To who would end a script where none takes long. */
-export const NOT_BUSY = "NOTBUSY No scripts in execution right now.";
 /** Where others vote they take a leader that is silent for much longer for gone. */
 const SILENT_MS_MAX = 300;
 /** The same for repeating what a long script has written: it goes on for as long again. */
@@ -167,11 +165,6 @@ export class Proposer {
   close(): void {
     this.dropLong();
     this.scripts.spare.drop(Infinity);
-  }
-
-  /** Ends the script that runs beside the loop. Returns null, or why not as an error reply. */
-  killLong(isFunction: boolean): string | null {
-    return this.long === null ? NOT_BUSY : this.long.kill(isFunction);
   }
 
   /** Refuses what waits for a script that has taken very long; true when replies were written. */

@@ -19,6 +19,7 @@ import type { ReplyTarget } from "../reply-target.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
 import { SnapshotInstaller } from "../snapshots/snapshots.ts";
 import { SnapshotStream } from "../snapshots/snapshot-stream.ts";
+import type { Failure } from "../outcome.ts";
 
 class Target implements ReplyTarget {
   readonly protocol = 2;
@@ -29,7 +30,9 @@ class Target implements ReplyTarget {
     return this.writer;
   }
   closeReply(): void {}
-  failReply(): void {}
+  failReply(_sequence: number, { error }: Failure): void {
+    this.writer.error(error);
+  }
   rawReply(): void {}
 }
 

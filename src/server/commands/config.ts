@@ -1,5 +1,4 @@
 // CONFIG GET, SET, RESETSTAT, REWRITE over the table of parameters.
-import { invariant } from "../../base/invariant.ts";
 import { globMatches } from "../../commands/glob.ts";
 import { wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
@@ -142,7 +141,9 @@ export function setForWorker(server: RespServer, args: Args): void {
     text: args.text(2 * at + 1),
   }));
   const failure = setParameters(server, given);
-  invariant(failure === null, "the worker that asks has taken the same values");
+  // The default user may have got a password of its own meanwhile.
+  if (failure !== null)
+    server.reportFailure("CONFIG SET of another worker", new Error(errorOf(failure)));
 }
 
 function errorOf(failure: Failure | null): string {

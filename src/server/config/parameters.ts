@@ -276,9 +276,9 @@ const watchParameters: readonly Parameter[] = [
   }),
 ];
 
-/** Whether all workers take a change of it: those of the logs that they show as one. */
+/** Whether all workers take a change of it: the password, and those of their logs. */
 export function isOfAllWorkers(parameter: Parameter): boolean {
-  return watchParameters.includes(parameter);
+  return parameter.name === "requirepass" || watchParameters.includes(parameter);
 }
 
 const notificationParameter = shared(

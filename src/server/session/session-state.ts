@@ -35,6 +35,8 @@ export class SessionState {
   isUnlimited = false;
   /** It is the program's in which the node runs: the limits of clients are not for its input. */
   isOwn = false;
+  /** Of a client in this process: sequences that have a failure in the place of their reply. */
+  failed: Set<number> | null = null;
   /** Null: it listens to no channel. */
   subscriber: Subscriber | null = null;
   /** Null: it keeps no copies of values. */

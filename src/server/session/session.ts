@@ -294,6 +294,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   failReply(sequence: number, { error }: Failure): void {
+    this.state.failed?.add(sequence);
     this.openReply(sequence).error(error);
     this.closeReply(sequence);
   }

@@ -88,6 +88,8 @@ export const ActOutcome = {
   actDone: 0,
   actRefused: 1,
   actElsewhere: 2,
+  actUncertain: 3,
+  actNotBusy: 4,
 } as const;
 
 /** `RaftMessage` of the schema. */

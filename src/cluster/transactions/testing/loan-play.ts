@@ -1,6 +1,6 @@
 // Several shards without their groups, with transactions over them, and one shard that does the
-// same alone: answers are lost, steps come twice and late, leaders change, coordinators vanish, slots
-// move.
+// same alone: answers are lost, steps come twice and late, leaders change, coordinators vanish,
+// slots move.
 import { invariant } from "../../../base/invariant.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";

@@ -1,0 +1,82 @@
+// Transactions over shards where much time passes, many want the same key, or a shard cannot go on.
+import { expect, test } from "vitest";
+import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
+
+const OK = "+OK\r\n";
+const KEYS = Array.from({ length: 10 }, (_, at) => `${at}`);
+
+test.each([2, 3, 5])(
+  "one that is answered is whole after a long power cut, seed %i",
+  async (seed) => {
+    const cluster = await DividedCluster.of(seed);
+    // Keys that expire make a new leader propose its time first.
+    for (const key of KEYS) await cluster.run(1, "set", `ttl${key}`, "x", "ex", "864000");
+    expect(await cluster.run(1 + (seed % 3), "mset", ...KEYS.flatMap((key) => [key, "1"]))).toBe(
+      OK,
+    );
+    for (const number of MACHINES) cluster.powerCut(number);
+    await cluster.world.advance(20 * 60_000);
+    for (const number of MACHINES) {
+      cluster.boot(number);
+      await cluster.world.advance((seed * 97 * number) % 450);
+    }
+    await cluster.until("all are led", () => [1, 2, 3].every((id) => cluster.leaderOf(id) !== 0));
+    await cluster.until("it is up", () => cluster.machine(2).node !== null);
+    expect(await cluster.run(2, "exists", ...KEYS)).toBe(`:${KEYS.length}\r\n`);
+  },
+);
+
+test("200 clients with a common key all have their turn", async () => {
+  const cluster = await DividedCluster.of(1);
+  const { world } = cluster;
+  world.fabric.delayMs = { min: 4, max: 6 };
+  const common = cluster.keyIn(2);
+  const waitsMs: number[] = [];
+  const replies = new Set<string>();
+  const startMs = world.nowMs;
+  // For half of them the common key is in the home, for the others it is lent.
+  const work = async (place: number): Promise<void> => {
+    const own = cluster.keyIn(place % 2 === 0 ? 1 : 3, place * 20);
+    const client = cluster.client(1 + (place % 3));
+    for (let round = 0; round < 3; round++) {
+      const sinceMs = world.nowMs;
+      replies.add(await client.run("mset", own, "1", common, "2"));
+      waitsMs.push(world.nowMs - sinceMs);
+    }
+  };
+  await world.settle(Promise.all(Array.from({ length: 200 }, (_, place) => work(place))), 60_000);
+  expect([...replies]).toEqual([OK]);
+  waitsMs.sort((left, right) => left - right);
+  expect(waitsMs.at(-1)!).toBeLessThan(5 * waitsMs[waitsMs.length / 2]!);
+  // Each that borrows it holds it for three commits and two ways between leaders: 40 ms.
+  expect(world.nowMs - startMs).toBeLessThan(300 * 50);
+});
+
+test("those that are refused while no shard has a majority leave nothing behind", async () => {
+  const cluster = await DividedCluster.of(1);
+  cluster.kill(2);
+  cluster.kill(3);
+  for (let round = 0; round < 3; round++) {
+    const sent = Array.from({ length: 20 }, () =>
+      cluster.client(1).run("mset", "a", "1", "b", "2"),
+    );
+    for (const reply of await cluster.world.settle(Promise.all(sent), 60_000)) {
+      expect(reply).toMatch(/^-(CLUSTERDOWN|UNCERTAIN) /u);
+    }
+  }
+  await cluster.world.advance(20_000);
+  expect(cluster.nodeOf(1).transactions.logs.openCount).toBe(0);
+});
+
+test("a lender whose disk is full takes its keys back", async () => {
+  const cluster = await DividedCluster.of(1);
+  const lender = cluster.leaderOf(2);
+  const other = MACHINES.find((number) => number !== lender)!;
+  await cluster.handOver(3, other);
+  const key = cluster.keyIn(2);
+  void cluster.client(other).run("mset", key, "1", cluster.keyIn(3), "2");
+  const { ownership } = cluster.replicaAt(lender, 2).applier.keyspace;
+  await cluster.until("it is lent", () => ownership.hasLocks);
+  cluster.nodeOf(lender).router.refusals.isLogFull = true;
+  expect(await cluster.run(other, "get", key)).toBe("$1\r\n1\r\n");
+});
