@@ -4,6 +4,7 @@ import { performance } from "node:perf_hooks";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { kvorumPath } from "../../test/support/kvorum-server.ts";
 import { findFaketime } from "./clocks.ts";
+import { playLong } from "./long/run.ts";
 import { HELP, type Mode, type NemesisOptions, parseOptions } from "./options.ts";
 import { isBad, printRound, printSummary, type RoundReport } from "./report.ts";
 import { playRound } from "./round.ts";
@@ -66,6 +67,7 @@ async function main(): Promise<number> {
   }
   const { status, stderr } = spawnSync(kvorumPath, ["--version"], { encoding: "utf8" });
   if (status !== 0) throw new Error(stderr.trim());
+  if (options.isLong) return (await playLong(options, print)) ? 0 : 1;
   const reports = await playAll(options);
   print(printSummary(reports));
   return reports.some(isBad) ? 1 : 0;

@@ -22,6 +22,8 @@ export interface NemesisOptions {
   /** How long the faults of each round go on; null: drawn for each. */
   readonly seconds: number | null;
   readonly modes: readonly Mode[];
+  /** One cluster for the whole time instead of rounds. */
+  readonly isLong: boolean;
   /** Of the first round; each round after it has the next one. */
   readonly seed: number;
   /** Into how many shards the cluster is divided before the load begins; 1: nobody divides it. */
@@ -39,6 +41,8 @@ export const HELP: string = `npm run nemesis -- [OPTIONS]: three real nodes unde
   --minutes M  goes through the modes until the time is over, once at least  (${MINUTES})
   --seconds S  how long the faults of a round go on  (drawn)
   --mode MODE  only this one: ${MODES.join(", ")}
+  --mode long  no rounds: one divided cluster for all the minutes, under a thin load, with kills,
+               pauses, cuts, moves, and two nodes that are each away for a third of the time
   --seed N     of the first round: decides on faults and load, not on when they meet  (drawn)
   --shards N   divides the cluster before the load, and changes the division under it  (1)
   --workers N  each place is a service of N nodes, for none, kill and growth alone  (1)
@@ -66,12 +70,20 @@ export function parseOptions(args: readonly string[]): NemesisOptions {
   const workers = Math.max(1, numberOf("--workers", values.workers) ?? 1);
   const possible = workers === 1 ? MODES : WORKERS_MODES;
   const modes = possible.filter((each) => mode === undefined || each === mode);
-  if (modes.length === 0)
-    throw new Error(`--mode takes one of ${possible.join(", ")}, not "${mode}"`);
+  const isLong = mode === "long" && workers === 1;
+  if (modes.length === 0 && !isLong) {
+    const names = workers === 1 ? [...possible, "long"] : possible;
+    throw new Error(`--mode takes one of ${names.join(", ")}, not "${mode}"`);
+  }
+  const minutes = numberOf("--minutes", values.minutes) ?? MINUTES;
+  if (isLong && (minutes === 0 || values.seconds !== undefined)) {
+    throw new Error("--mode long takes --minutes above 0, and no --seconds");
+  }
   return {
-    minutes: numberOf("--minutes", values.minutes) ?? MINUTES,
+    minutes,
     seconds: numberOf("--seconds", values.seconds),
     modes,
+    isLong,
     seed: numberOf("--seed", values.seed) ?? randomInt(SEED_MAX),
     shards: Math.max(1, numberOf("--shards", values.shards) ?? 1),
     workers,

@@ -1,0 +1,225 @@
+// The thin load of a long run. It goes on in pieces with keys and histories of their own, each of
+// which is read and judged while the next one runs. Accounts and marks last for the whole time.
+import { setTimeout as pause } from "node:timers/promises";
+import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
+import { NodeNetwork } from "../../../src/platform/system/node-network.ts";
+import { nodeScheduler } from "../../../src/platform/system/node-scheduler.ts";
+import type { Outcome } from "../../judges/history.ts";
+import { BankLoad } from "../../load/bank.ts";
+import { type Asked, type ClientSetting, LoadClient, outcomeOf } from "../../load/client.ts";
+import { CounterLoad } from "../../load/counters.ts";
+import { ListLoad } from "../../load/lists.ts";
+import { SessionLoad } from "../../load/sessions.ts";
+import { TokenLoad } from "../../load/tokens.ts";
+import type { Workload } from "../../load/workload.ts";
+import { nowMs } from "../clients.ts";
+import type { Division } from "./division.ts";
+import { Marks } from "./marks.ts";
+
+const CLIENTS = 5;
+const THINK_MS = [100, 800] as const;
+const REPLY_MS = 5_000;
+const ACCOUNTS = 8;
+const MARKS_PART = 0.3;
+/** Older marks that are read again with each piece, in turn. */
+const OLD_MARKS = 300;
+/** Clients that send at once just before a fault, and how long before it, ms. */
+const BURST = 4;
+const BURST_MS = [1, 15] as const;
+/** Keys and tokens that each piece has for itself. */
+const OF_A_PIECE = /^(?:counter:|list:|session:|token \d|counted once$)/;
+const KEY = /^(?:bank|mark|counter|list|session):/;
+
+/** What the load needs of its run. */
+export interface LoadSetting {
+  /** By place. */
+  readonly ports: readonly number[];
+  readonly division: Division;
+  readonly random: SimRandom;
+  readonly found: (text: string) => void;
+  readonly undecided: (text: string) => void;
+}
+
+interface Piece {
+  readonly prefix: string;
+  readonly workloads: readonly Workload[];
+  readonly steps: Set<Promise<unknown>>;
+  readonly firstMark: number;
+}
+
+/** The clients of a long run. */
+export class LongLoad {
+  readonly outcomes: Record<Outcome, number> = { ok: 0, failed: 0, unknown: 0 };
+  readonly marks: Marks;
+  /** Operations that judges have looked at, by workload. */
+  readonly judged: Map<string, number> = new Map();
+  /** Acknowledged transactions and scripts with keys in several shards. */
+  overShards = 0;
+  /** The place that gets no new connections. */
+  away: number | null = null;
+  readonly #setting: LoadSetting;
+  readonly #network = new NodeNetwork();
+  #piece: Piece;
+  #pieces = 0;
+  #numbers = 0;
+  #nextOldMark = 0;
+  #isStopped = false;
+
+  constructor(setting: LoadSetting) {
+    this.#setting = setting;
+    this.marks = new Marks(setting.found);
+    this.#piece = this.#newPiece();
+  }
+
+  /** Opens the accounts; before any fault. */
+  async prepare(): Promise<void> {
+    const client = this.#newClient(false);
+    const accounts = Array.from({ length: ACCOUNTS }, (_, at) => [`bank:${at}`, "100"]);
+    await client.askUntilAnswered(["MSET", ...accounts.flat()]);
+    client.leave();
+  }
+
+  /** Resolves when it was stopped, and the last steps have ended. */
+  async run(): Promise<void> {
+    await Promise.all(Array.from({ length: CLIENTS }, () => this.#work(this.#newClient(true))));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /**
+   * Resolves when transactions are under way at a node: a thin load would seldom meet a fault.
+   *
+   * @param patienceMs How much longer than others their clients wait for the replies.
+   */
+  async stir(place: number, patienceMs: number): Promise<void> {
+    const clients = Array.from({ length: BURST }, () => this.#newClient(true, place, patienceMs));
+    const areReady = await Promise.all(clients.map((client) => client.ready()));
+    for (const client of clients.filter((_, at) => areReady[at])) {
+      void this.marks.step(client).finally(() => client.leave());
+    }
+    await pause(this.#setting.random.between(...BURST_MS));
+  }
+
+  /** Begins the next piece; reads and judges the last one, and some older marks. */
+  async turn(): Promise<void> {
+    const { prefix, workloads, steps, firstMark } = this.#piece;
+    this.#piece = this.#newPiece();
+    const marksEnd = this.#piece.firstMark;
+    await Promise.all(steps);
+    const client = this.#newClient(false);
+    client.prefix = prefix;
+    for (const workload of workloads) {
+      while (!(await client.ready()));
+      await workload.readAll(client);
+      this.#judge(prefix, workload);
+    }
+    await this.marks.audit(client, firstMark, marksEnd);
+    const from = this.#nextOldMark;
+    const to = Math.min(firstMark, from + OLD_MARKS);
+    this.#nextOldMark = to === firstMark ? 0 : to;
+    await this.marks.audit(client, from, to);
+    client.leave();
+  }
+
+  /** Reads and judges all marks since the start. */
+  async auditAll(): Promise<void> {
+    const client = this.#newClient(false);
+    await this.marks.audit(client, 0, this.marks.count);
+    client.leave();
+  }
+
+  #judge(prefix: string, workload: Workload): void {
+    const { name, rule } = workload;
+    for (const { findings, undecided, checkedCount } of workload.judge()) {
+      this.judged.set(name, (this.judged.get(name) ?? 0) + checkedCount);
+      for (const each of findings) {
+        this.#setting.found(`${prefix} ${rule}: ${each.rule}: ${each.text}`);
+      }
+      for (const text of undecided) this.#setting.undecided(`${prefix} ${rule}: ${text}`);
+    }
+  }
+
+  async #work(client: PieceClient): Promise<void> {
+    const { random } = client;
+    while (!this.#isStopped) {
+      if (!(await client.ready())) continue;
+      const { prefix, workloads, steps } = this.#piece;
+      client.prefix = prefix;
+      const workload = workloads[random.between(0, workloads.length - 1)]!;
+      const step = random.chance(MARKS_PART) ? this.marks.step(client) : workload.step(client);
+      steps.add(step);
+      await step;
+      steps.delete(step);
+      if (random.chance(0.02)) client.leave();
+      await pause(random.between(...THINK_MS));
+    }
+    client.leave();
+  }
+
+  #newPiece(): Piece {
+    const workloads = [
+      new BankLoad(ACCOUNTS, true),
+      new ListLoad(4),
+      new CounterLoad(3),
+      new SessionLoad(4),
+      new TokenLoad(),
+    ];
+    const prefix = `piece-${this.#pieces++}/`;
+    return { prefix, workloads, steps: new Set(), firstMark: this.marks.count };
+  }
+
+  #newClient(isCounted: boolean, firstPlace: number | null = null, patienceMs = 0): PieceClient {
+    const { ports, random } = this.#setting;
+    let only = firstPlace;
+    const servers: ClientSetting["servers"] = () => {
+      const open = ports.filter((_, at) => (only === null ? at !== this.away : at === only));
+      only = null;
+      return open.map((port) => ({ host: "127.0.0.1", port }));
+    };
+    const setting = {
+      process: { network: this.#network, scheduler: nodeScheduler },
+      random: random.fork(),
+      servers,
+      nowMs,
+      nextClientNumber: () => ++this.#numbers,
+      replyTimeoutMs: REPLY_MS + patienceMs,
+      calm: () => null,
+    };
+    return new PieceClient(setting, (commands, asked) => {
+      if (isCounted) this.#count(commands, asked);
+    });
+  }
+
+  #count(commands: Commands, { replies }: Asked): void {
+    for (const at of commands.keys()) this.outcomes[outcomeOf(replies?.[at])]++;
+    const last = replies?.at(-1);
+    const isAtomic = commands.length === 1 || commands[0]![0] === "MULTI";
+    if (!isAtomic || outcomeOf(last) !== "ok" || last?.kind === "nil") return;
+    const keys = commands.flat().filter((word) => KEY.test(word.slice(word.indexOf("/") + 1)));
+    if (this.#setting.division.spans(keys)) this.overShards++;
+  }
+}
+
+type Commands = readonly (readonly string[])[];
+
+/** Gives the keys of workloads the prefix of their piece. */
+class PieceClient extends LoadClient {
+  prefix = "";
+  readonly #onAsked: (commands: Commands, asked: Asked) => void;
+
+  constructor(setting: ClientSetting, onAsked: (commands: Commands, asked: Asked) => void) {
+    super(setting);
+    this.#onAsked = onAsked;
+  }
+
+  override async ask(...commands: Commands): Promise<Asked> {
+    const own = commands.map((words) =>
+      words.map((word) => (OF_A_PIECE.test(word) ? this.prefix + word : word)),
+    );
+    const asked = await super.ask(...own);
+    this.#onAsked(own, asked);
+    return asked;
+  }
+}

@@ -1,0 +1,116 @@
+// Transactions that each count on fresh keys in several slots. However much later these are read,
+// they tell whether it was lost, torn, or ran twice.
+import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
+import type { Outcome } from "../../judges/history.ts";
+import { type LoadClient, outcomeOf, plainReply } from "../../load/client.ts";
+
+const KEYS = 3;
+const PIPELINE_MAX = 3;
+const COUNT = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1";
+const FORMS = ["script", "MULTI", "token"] as const;
+/** Marks in one read. */
+const READ_MAX = 200;
+/** A token is known for 15 minutes: a try that lay in a stopped node's socket may run after it. */
+const TOKEN_MS = 14 * 60_000;
+
+interface Mark {
+  readonly number: number;
+  readonly form: (typeof FORMS)[number];
+  readonly sentAt: number;
+  /** Of each try; unknown until its reply is there. */
+  readonly tries: Outcome[];
+  /** The highest count that was read. */
+  seen: number;
+  isReported: boolean;
+}
+
+/** All marks of a run. */
+export class Marks {
+  readonly #marks: Mark[] = [];
+  readonly #found: (text: string) => void;
+
+  constructor(found: (text: string) => void) {
+    this.#found = found;
+  }
+
+  get count(): number {
+    return this.#marks.length;
+  }
+
+  /** Sends one, or a pipeline of them; those with a token once more, to any node. */
+  async step(client: LoadClient): Promise<void> {
+    const { random } = client;
+    const length = random.chance(0.3) ? random.between(2, PIPELINE_MAX) : 1;
+    const marks = Array.from({ length }, () => this.#draw(random, client.nowMs()));
+    await Promise.all(marks.map((mark) => send(client, mark)));
+    for (const mark of marks.filter(({ form }) => form === "token")) {
+      client.leave();
+      if (await client.ready()) await send(client, mark);
+    }
+  }
+
+  /** Reads and judges the marks from a number up to, not including, another. */
+  async audit(client: LoadClient, from: number, to: number): Promise<void> {
+    for (let at = from; at < to; at += READ_MAX) {
+      const marks = this.#marks.slice(at, Math.min(to, at + READ_MAX));
+      // What becomes known while the read is under way does not bind it.
+      const least = marks.map(({ tries, seen }) => Math.max(seen, tries.includes("ok") ? 1 : 0));
+      const { replies } = await client.askUntilAnswered(["MGET", ...marks.flatMap(keysOf)]);
+      const reply = replies![0]!;
+      if (reply.kind !== "array") throw new Error(`MGET was answered with: ${reply.kind}`);
+      const counts = reply.items.map((item) => Number(plainReply(item)));
+      for (const [place, mark] of marks.entries()) {
+        const own = counts.slice(place * KEYS, (place + 1) * KEYS);
+        this.#judge(mark, own, least[place]!, client.nowMs());
+      }
+    }
+  }
+
+  #judge(mark: Mark, counts: readonly number[], least: number, nowMs: number): void {
+    const rule = brokenRule(counts, least, mostOf(mark, nowMs));
+    mark.seen = Math.max(mark.seen, ...counts);
+    if (rule === null || mark.isReported) return;
+    mark.isReported = true;
+    const what = `${mark.form} sent at ${mark.sentAt.toFixed(0)} (${mark.tries.join(", ")})`;
+    this.#found(`${rule}: ${what}: ${keysOf(mark).join(" ")} hold ${counts.join(" ")}`);
+  }
+
+  #draw(random: SimRandom, sentAt: number): Mark {
+    const form = FORMS[random.between(0, FORMS.length - 1)]!;
+    const mark: Mark = { number: this.count, form, sentAt, tries: [], seen: 0, isReported: false };
+    this.#marks.push(mark);
+    return mark;
+  }
+}
+
+function brokenRule(counts: readonly number[], least: number, most: number): string | null {
+  const [count = 0] = counts;
+  if (counts.some((other) => other !== count)) return "torn";
+  if (count < least) return "lost";
+  if (count > most) return most === 0 ? "ran though refused" : "ran twice";
+  return null;
+}
+
+/** How often it may have run. */
+function mostOf({ tries, sentAt }: Mark, nowMs: number): number {
+  const possible = tries.filter((outcome) => outcome !== "failed").length;
+  const mayBeLate = tries.includes("unknown") && nowMs - sentAt > TOKEN_MS;
+  return mayBeLate ? possible : Math.min(1, possible);
+}
+
+async function send(client: LoadClient, mark: Mark): Promise<void> {
+  const place = mark.tries.push("unknown") - 1;
+  const { replies } = await client.ask(...commandsOf(mark));
+  mark.tries[place] = outcomeOf(replies?.at(-1));
+}
+
+function commandsOf(mark: Mark): string[][] {
+  const keys = keysOf(mark);
+  if (mark.form === "script") return [["EVAL", COUNT, `${KEYS}`, ...keys]];
+  const end = mark.form === "token" ? ["KV.ONCE", `mark ${mark.number}`, "EXEC"] : ["EXEC"];
+  return [["MULTI"], ...keys.map((key) => ["INCR", key]), end];
+}
+
+function keysOf({ number }: Mark): string[] {
+  return Array.from({ length: KEYS }, (_, at) => `mark:${number}:${at}`);
+}
