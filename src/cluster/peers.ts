@@ -53,6 +53,7 @@ const LOAN_ENDS: ReadonlySet<number> = new Set([
   CommandId.askHome,
   CommandId.declineLoan,
   CommandId.forgetLoans,
+  CommandId.giveSlots,
 ]);
 const TOO_MANY_REPLIES =
   "BUSY too many replies to writes through other nodes are kept, for nodes that may ask again; " +
@@ -356,7 +357,7 @@ function growsMemory(operation: Uint8Array): boolean {
   return command.flags.includes("denyoom");
 }
 
-/** Whether an encoded operation lets locked keys go on, or frees what is kept for that. */
+/** Whether an encoded operation lets locked keys go on, or makes room. */
 function endsLoan(operation: Uint8Array): boolean {
   if (operation.length < OPERATION_HEADER_BYTES || plantedBugs.fullLenderRefuses) return false;
   return LOAN_ENDS.has(operationCommandId(viewOf(operation), 0));

@@ -48,6 +48,8 @@ export interface ReplyTarget {
   ran?(command: DataCommand, usec: number, args: Args, quickRuns: number): void;
   /** Its operations come from many callers: those for one shard wait for none of another. */
   readonly isUnordered?: boolean;
+  /** Not even within a shard: each goes to the leader as soon as it can. */
+  readonly keepsNoOrder?: boolean;
   /** Its writes may run twice: no shard has to remember their replies. */
   readonly isRepeatable?: boolean;
   /** Nobody waits for this reply any more: a long read may be given up, without a reply. */

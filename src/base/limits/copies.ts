@@ -16,6 +16,7 @@ export type CopyLimit =
   | "slotBytesMax"
   | "slotGroupBytesMax"
   | "slotGroupSlotsMax"
+  | "slotGroupsOutMax"
   | "deliveryBytesMax";
 
 /** What each of them says of itself. */
@@ -108,6 +109,13 @@ export const copies: Record<CopyLimit, Limit> = {
     unit: "number",
     protects: "the same writes, where slots without keys move together",
     beyond: "the next slots move later",
+  },
+  slotGroupsOutMax: {
+    value: 4,
+    unit: "number",
+    protects: "the same writes, and memory, where many shards take slots from one",
+    beyond: "the next taker asks again later",
+    drawn: [1, 2],
   },
   deliveryBytesMax: {
     // The operation also names each slot, in six bytes, and has heads.

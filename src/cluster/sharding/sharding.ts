@@ -47,7 +47,7 @@ export interface ShardingHome {
   readonly heartbeats: Pick<Heartbeats, "silentMs">;
   /** For how long a member is not there; -1: never heard from. */
   awayMs(id: number): number;
-  readonly router: { readonly map: SlotMap };
+  readonly router: { readonly map: SlotMap; writeRefusal(growsMemory: boolean): string | null };
   readonly replicas: Pick<ReplicaSet, "isTicked" | "tickAll">;
   readonly environment: { readonly clock: Clock; readonly onFatal: (error: Error) => void };
   readonly siteOf: SiteOf;
@@ -112,7 +112,7 @@ export class Sharding {
       answers: (id: number) => this.#leaderOf(id) !== 0 || shardSet.isGone(id),
       ownerOf: (slot: number) => router.map.ownerOf(slot),
       plan: () => this.#told,
-      home: () => transactions.homeOf(replica),
+      home: () => (router.writeRefusal(false) === null ? transactions.homeOf(replica) : null),
     };
     const { shard } = replica.options;
     const giver = new SlotGiver(shard, replica, transactions.logs, places);

@@ -9,7 +9,7 @@ import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
 import { givenLoan } from "../../commands/log/loan-book.ts";
 import { homeOf } from "../../commands/log/loan-format.ts";
 import { lockArguments, lockSlotsCommand, packGiven } from "../../commands/log/slots.ts";
-import type { SlotOwnership } from "../../keyspace/ownership.ts";
+import { isLoan, type SlotOwnership } from "../../keyspace/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { deliveryBytesOf } from "../../replica/apply/slot-delivery.ts";
 import type { LogPort } from "../transactions/log-port.ts";
@@ -103,6 +103,8 @@ export class SlotGiver {
     const { keyspace } = this.#replica.applier;
     if (givenLoan(keyspace, loan) === null) {
       const { ownership } = keyspace;
+      const out = [...ownership.locks].filter(({ move }) => !isLoan(move));
+      if (out.length >= limits.slotGroupsOutMax) return new Uint8Array(0);
       const here = slots.filter((slot) => ownership.has(slot));
       const open = this.#choose(
         here.filter((slot) => !ownership.isLocked(slot)),

@@ -12,8 +12,8 @@ import type { Home } from "../transactions/home.ts";
 import { bytesOf, type LogPort } from "../transactions/log-port.ts";
 import { UNCHANGED } from "../transactions/returns.ts";
 
-/** A shard that has given nothing is asked again after so many ticks. */
-const PAUSE_TICKS = 5;
+/** A shard that gives nothing is asked again less and less often, up to so many ticks apart. */
+const PAUSE_TICKS_MAX = 10;
 
 /** Where slots shall be. */
 export interface SlotPlan {
@@ -27,7 +27,7 @@ export interface SlotPlan {
 export interface TakerPlaces {
   /** Null: nothing may move now. */
   plan(): SlotPlan | null;
-  /** Null: the shard is not served here. */
+  /** Null: the shard is not served here, or its log has no room. */
   home(): Home | null;
   /** The shard that has a slot, as far as this node knows. */
   ownerOf(slot: number): number;
@@ -42,6 +42,7 @@ export class SlotTaker {
   /** By giver: the tick from which on it may be asked. */
   readonly #freeFrom = new Map<number, number>();
   #ticks = 0;
+  #pauseTicks = 0;
   /** Nothing was missing by this plan, when the shard had noted so many changes. */
   #whole: { readonly plan: SlotPlan; readonly of: SlotOwnership; readonly changes: number } | null =
     null;
@@ -98,15 +99,14 @@ export class SlotTaker {
   async #takeAll(giver: number): Promise<void> {
     invariant(this.#freeFrom.get(giver) !== Infinity, "one group at a time comes from a giver");
     this.#freeFrom.set(giver, Infinity);
-    let pause = 0;
     for (let home = this.#places.home(); home !== null; home = this.#places.home()) {
       const slots = this.#missing().get(giver);
       if (slots === undefined) break;
-      if (await this.#take(home, giver, slots, this.#places.plan()!.version)) continue;
-      pause = PAUSE_TICKS;
-      break;
+      const haveCome = await this.#take(home, giver, slots, this.#places.plan()!.version);
+      this.#pauseTicks = haveCome ? 0 : Math.min(this.#pauseTicks + 1, PAUSE_TICKS_MAX);
+      if (!haveCome) break;
     }
-    this.#freeFrom.set(giver, this.#ticks + pause);
+    this.#freeFrom.set(giver, this.#ticks + this.#pauseTicks);
   }
 
   /** Some of the slots; false: none have come. */

@@ -1,6 +1,9 @@
 // Transactions over shards where much time passes, many want the same key, or a shard cannot go on.
 import { expect, test } from "vitest";
 import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
+import { ledLoan } from "../../commands/log/loan-format.ts";
+import { lendArguments, lendKeysCommand } from "../../commands/log/loans.ts";
+import { withSlotsAt } from "../sharding/shard-plan.ts";
 
 const OK = "+OK\r\n";
 const KEYS = Array.from({ length: 10 }, (_, at) => `${at}`);
@@ -79,4 +82,29 @@ test("a lender whose disk is full takes its keys back", async () => {
   await cluster.until("it is lent", () => ownership.hasLocks);
   cluster.nodeOf(lender).router.refusals.isLogFull = true;
   expect(await cluster.run(other, "get", key)).toBe("$1\r\n1\r\n");
+});
+
+test("keys go on that a backup has as lent in a term which its home has not reached", async () => {
+  const cluster = await DividedCluster.of(1);
+  const key = cluster.keyIn(2);
+  const loan = { ...ledLoan(3, 1_000, 1), below: Infinity };
+  const args = lendArguments(loan, 3, { keys: [Buffer.from(key)], system: [] });
+  await cluster.world.settle(cluster.nodeOf(1).transactions.logs.run(2, lendKeysCommand, args));
+  expect(await cluster.run(1, "incr", key)).toBe(":1\r\n");
+});
+
+test("slots leave a shard whose leader has a full disk, and do not come to one", async () => {
+  const cluster = await DividedCluster.of(1);
+  const full = MACHINES.find((number) => number !== cluster.leader())!;
+  await cluster.handOver(2, full);
+  await cluster.handOver(3, cluster.leader());
+  const before = cluster.slotsAt(full, 2);
+  cluster.nodeOf(full).router.refusals.isLogFull = true;
+  // It would leave the lead to a node with room.
+  cluster.replicaAt(full, 2).raft.transferLeadership = () => false;
+  await cluster.change((plan) =>
+    withSlotsAt(withSlotsAt(plan, 2, [[0, 9]])!, 3, [[6_000, 6_099]])!,
+  );
+  await cluster.world.advance(3_000);
+  expect([cluster.leaderOf(2), cluster.slotsAt(full, 2)]).toEqual([full, before - 100]);
 });

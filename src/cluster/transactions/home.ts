@@ -90,13 +90,16 @@ export class Home {
   /**
    * What a lender is told who asks; null: it has to wait. That needs no lease: what is over for a
    * leader is over for all later ones. To be asked while this one serves.
+   *
+   * @param isLatest It has committed an entry since it was asked: there was no later leader. A loan
+   *   of one is then from the copy of a backup that is newer than this shard's.
    */
-  answer(loan: LoanId, lender: number): Uint8Array | null {
+  answer(loan: LoanId, lender: number, isLatest = false): Uint8Array | null {
     invariant(homeOf(loan) === this.shard, "lenders ask the home");
     const term = termOf(loan);
     const isRunning = term === this.term && this.#running.has(loan.number);
     if (isRunning && !plantedBugs.runningIsOver) return null;
-    if (term > this.term && !plantedBugs.oldLeaderAnswers) return null;
+    if (term > this.term && !isLatest && !plantedBugs.oldLeaderAnswers) return null;
     failpoints.reached?.("loan.asked");
     const { keyspace, timeMs } = this.#replica.applier;
     const due = keptOutcomes(keyspace, loan).find(({ shard }) => shard === lender);

@@ -51,8 +51,8 @@ export interface ShardPlaces {
 }
 
 /**
- * What goes to a shard in one session keeps its order on the way. So what ends a lock has another
- * one than what waits for that; and a leader reads all keys in steps only in one of their own.
+ * The sessions of a node with a shard: for what runs once; for what may run twice, and may wait for
+ * a lock; for what ends locks; and for reads of all keys, which run in steps only in their own.
  */
 type Way = Extract<OwnWriter, "transactions" | "borrower" | "settler" | "allKeys">;
 
@@ -157,6 +157,7 @@ class ShardWriter implements ReplyTarget {
   readonly protocol = 2;
   readonly sessionId: number;
   readonly isRepeatable: boolean;
+  readonly keepsNoOrder = true;
   readonly #shard: number;
   readonly #places: ShardPlaces;
   readonly #clock: Clock;

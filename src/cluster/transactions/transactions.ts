@@ -10,7 +10,7 @@ import {
   transactCommand,
 } from "../../commands/log/leader-requests.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
-import { readQuestion } from "../../commands/log/loans.ts";
+import { forgetArguments, forgetLoansCommand, readQuestion } from "../../commands/log/loans.ts";
 import { decodeOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -26,6 +26,7 @@ import { Home } from "./home.ts";
 import { Returns } from "./returns.ts";
 import { LoanSettler } from "./settler.ts";
 import { ShardLogs, type ShardPlaces } from "./shard-logs.ts";
+import { termOf } from "../../commands/log/loan-format.ts";
 
 const LOOK_MS = 250;
 
@@ -120,8 +121,7 @@ export class Transactions {
       return;
     }
     if (id === CommandId.askHome) {
-      const { loan, lender } = readQuestion(args);
-      answer(target, sequence, home.answer(loan, lender));
+      answer(target, sequence, await this.#answerLender(replica, home, args));
     } else if (id === CommandId.giveSlots) {
       answer(target, sequence, await this.#node.sharding.give(replica, readSlotsWanted(args)));
     } else {
@@ -138,6 +138,13 @@ export class Transactions {
       }
     }
     replica.onAnswered();
+  }
+
+  async #answerLender(replica: Replica, home: Home, args: Args): Promise<Uint8Array | null> {
+    const { loan, lender } = readQuestion(args);
+    if (termOf(loan) <= home.term) return home.answer(loan, lender);
+    const { outcome } = await this.logs.run(home.shard, forgetLoansCommand, forgetArguments([]));
+    return this.homeOf(replica) === home ? home.answer(loan, lender, outcome === "done") : null;
   }
 
   /** Nothing is lent from a shard, and it keeps nothing for others. */

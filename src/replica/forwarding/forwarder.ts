@@ -330,7 +330,7 @@ export class Forwarder {
     const { waits } = operation;
     const isOnly = waits.oldest === operation;
     const follows = this.#confirmed && waits.waiting === 1 && waits.large === 0;
-    if (isOnly || follows) this.#sendOne(operation);
+    if (isOnly || follows || operation.isUnordered) this.#sendOne(operation);
   }
 
   #sendWaiting(): void {
@@ -352,7 +352,7 @@ export class Forwarder {
       if (operation.waiting) {
         if (operation.notBeforeMs > nowMs) return;
         const mayFollow = this.#confirmed && !isLarge && !afterLarge;
-        if (!isFirst && !mayFollow) return;
+        if (!isFirst && !mayFollow && !operation.isUnordered) return;
         if (!this.#sendOne(operation)) return;
         if (waits.waiting === 0) return;
       }

@@ -104,6 +104,11 @@ export class Outstanding implements ForwardedOperation {
     this.gatheredBytes = 0;
   }
 
+  /** Others of its session may pass it, and it them. */
+  get isUnordered(): boolean {
+    return this.target.keepsNoOrder === true;
+  }
+
   get isLarge(): boolean {
     return this.bytes.length >= ALONE_BYTES_MIN;
   }
