@@ -1,6 +1,6 @@
 // Seeds that find the planted bugs. When the plan of a seed changes, these do too: look for them
-// anew with `npm run sim -- --planted`, and with `--fault` for those that need a rare schedule.
-import type { LOG_BUGS, PlantedBug, SHARD_BUGS } from "../src/base/planted-bugs.ts";
+// anew with `npm run sim -- --planted`, and with `--fault` or `--trial` for rare schedules.
+import type { LOG_BUGS, PlantedBug, ScriptedBug, SHARD_BUGS } from "../src/base/planted-bugs.ts";
 import type { InvariantName } from "./invariants/names.ts";
 import type { Play } from "./run/play.ts";
 
@@ -13,9 +13,19 @@ const ENDS: InvariantName = "a server ends for a reason";
 const STATES: InvariantName = "equal logs make equal states";
 const LEASE: InvariantName = "one lease at a time";
 const SERVING: InvariantName = "an accepted act leaves all shards serving";
+const TORN: InvariantName = "transactions are strictly serializable";
+const ONCE: InvariantName = "counters count exactly once";
 
-/** Others are found by plays of a part. */
-type SimulatedBug = Exclude<PlantedBug, (typeof SHARD_BUGS | typeof LOG_BUGS)[number]>;
+/** A trial, with no load before it. */
+function byTrial(trial: string, seed: number, rule: InvariantName): FoundBy {
+  return { seed, commands: 0, load: "counter", trial, rule };
+}
+
+/** Others are found by plays of a part, or by tests of their own. */
+type SimulatedBug = Exclude<
+  PlantedBug,
+  (typeof SHARD_BUGS | typeof LOG_BUGS)[number] | ScriptedBug
+>;
 
 /** By bug the seed that found it first. */
 export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
@@ -75,4 +85,16 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     fault: "clocks apart",
     rule: "expiring strings are linearizable",
   },
+  runningIsOver: byTrial("slow decision", 3, TORN),
+  anyLeaderDecides: byTrial("late decision", 1, TORN),
+  proposedGivenUp: byTrial("unknown decision", 1, TORN),
+  lastFailureCounts: byTrial("unknown decision", 1, TORN),
+  unknownBurstGoesAgain: byTrial("unknown decision", 2, ONCE),
+  forgottenGoesAgain: {
+    ...byTrial("unheard decisions", 2, ONCE),
+    limits: { repliesOfSessionMax: 4 },
+  },
+  moveNotKept: byTrial("fallen taker", 1, "each slot has one owner"),
+  forgottenIsNew: byTrial("full tables", 1, ONCE),
+  anyTimeTaken: byTrial("wrong clock", 3, "a wrong clock stays in its shards"),
 };

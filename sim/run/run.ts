@@ -221,6 +221,7 @@ export class Run {
   #trial(): Promise<void> {
     return playTrial(this.#plan.trial, {
       stage: this.#stage,
+      meter: this.#meter,
       until: (isDone, limitMs) => this.#until(isDone, limitMs),
       settle: () => this.#divider?.settle(),
       act: (text) => this.#transcript.fault(text),

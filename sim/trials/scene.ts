@@ -1,5 +1,6 @@
 // What a trial works with: a divided cluster at rest, clients of its own, and time.
 import { viewOf } from "../../src/base/bytes.ts";
+import type { Failpoint } from "../../src/base/failpoints.ts";
 import { slotOf } from "../../src/base/slot.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
@@ -8,6 +9,7 @@ import type { Fleet } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { CLIENT_PORT } from "../cluster/server.ts";
 import { setClocks } from "../faults/clocks.ts";
+import type { FailpointMeter } from "../faults/failpoints.ts";
 import type { Stage } from "../faults/stage.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { whatIsLeft } from "../invariants/rest.ts";
@@ -18,6 +20,8 @@ const EVEN_MS = 180_000;
 const LOOK_EVERY_MS = 500;
 /** What a healed cluster is asked is answered within this time, ms. */
 const ANSWERED_MS = 60_000;
+/** What a trial aims at happens within this time, ms. */
+const REACHED_MS = 10_000;
 /** Clients wait for longer than any machine is away, ms. */
 const PATIENT_MS = 3_600_000;
 /** Keys that are tried to find one of a shard. */
@@ -26,6 +30,7 @@ const KEYS_TRIED_MAX = 1_000;
 /** What a trial needs of its run. */
 export interface TrialRun {
   readonly stage: Stage;
+  readonly meter: FailpointMeter;
   /** Runs the world until then; false: not in time. */
   until(isDone: () => boolean, limitMs: number): Promise<boolean>;
   /** Tells servers that have started that slots may move. */
@@ -140,6 +145,26 @@ export class Scene {
       look?.();
       return isOver;
     }, ms + 1);
+  }
+
+  /**
+   * Runs the world until a machine reaches a place of the product; null: none does.
+   *
+   * @param strike Is called at that very place.
+   */
+  async untilReached(name: Failpoint, strike?: (at: Machine) => void): Promise<Machine | null> {
+    let reached: Machine | null = null;
+    const disarm = this.run.meter.arm({
+      name,
+      left: 1,
+      strike: (process) => {
+        reached = this.fleet.machines.find(({ host }) => host === process.host) ?? null;
+        if (reached !== null) strike?.(reached);
+      },
+    });
+    await this.run.until(() => reached !== null, REACHED_MS);
+    disarm();
+    return reached;
   }
 
   /** Runs the world until a promise has settled; false: not in time. */

@@ -1,6 +1,13 @@
 // Trials: what needs a divided cluster for itself, when all other loads have been read. Their
 // judges would be blind beside other faults, and those of other loads beside an hour's jump.
 import type { LimitName } from "../../src/base/limits/limits.ts";
+import {
+  fallenTaker,
+  lateDecision,
+  slowDecision,
+  unheardDecisions,
+  unknownDecision,
+} from "./deciding.ts";
 import { allAway, fullTables, oneAway, wrongClock } from "./forgetting.ts";
 import { Scene, type TrialRun } from "./scene.ts";
 import { fullDisks, hotKey, noMajority } from "./waiting.ts";
@@ -22,6 +29,11 @@ export const TRIALS: readonly Trial[] = [
   { name: "hot key", small: [], play: hotKey },
   { name: "no majority", small: [], play: noMajority },
   { name: "full disks", small: [], play: fullDisks },
+  { name: "slow decision", small: [], play: slowDecision },
+  { name: "late decision", small: [], play: lateDecision },
+  { name: "unknown decision", small: ["commitMsMax"], play: unknownDecision },
+  { name: "unheard decisions", small: ["repliesOfSessionMax"], play: unheardDecisions },
+  { name: "fallen taker", small: [], play: fallenTaker },
 ];
 
 /** Plays one by name; nothing for an empty one. */

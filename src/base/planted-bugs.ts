@@ -114,16 +114,26 @@ export const plantedBugs = {
 /** Those of transactions over shards: random plays of their steps find them. */
 export const SHARD_BUGS = [
   "loanAfterItsEnd",
-  "refusedLendsLater",
   "locksNotSeen",
   "declineForgotten",
   "borrowedTwice",
   "outcomesNotKept",
   "forgottenEarly",
   "changesDropped",
-  "tokensStay",
+  "oldLeaderAnswers",
+  "locksHaveNoNumbers",
   "versionsStartAnew",
 ] as const;
+
+/** Those whose schedule chance hardly gives: each has a test that plays it. */
+export type ScriptedBug =
+  | "refusedLendsLater"
+  | "tokensStay"
+  | "refusalForAllSendings"
+  | "oldWriteGoesAgain"
+  | "oldPlanMoves"
+  | "endedShardTakes"
+  | "fullLenderRefuses";
 
 /** Those of the log: random crashes of a log alone find them. */
 export const LOG_BUGS = ["tornTailAccepted"] as const;

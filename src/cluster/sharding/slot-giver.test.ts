@@ -2,7 +2,9 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { plant } from "../../base/testing/plant.ts";
 import { checkBeforeLog, comesFromOtherShard } from "../../commands/log/before-log.ts";
+import { endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
 import { giveSlotsCommand, readSlotsWanted } from "../../commands/log/leader-requests.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
 import {
@@ -96,6 +98,22 @@ test("a slot moves only by a newer plan than the one by which it came", async ()
   expect(await move(1, VERSION + 4)).toEqual([2]);
   expect(await move(1, VERSION + 6)).toEqual([1]);
   expect(shards[0]!.run(0, "get", "a")).toBe(ONE);
+});
+
+test("the planted bug oldPlanMoves takes it back by an older one", async () => {
+  plant("oldPlanMoves");
+  await move(2, VERSION + 5);
+  expect(await move(1, VERSION + 4)).toEqual([1]);
+});
+
+test.each([false, true])("an ended shard takes only by endedShardTakes: %s", async (is) => {
+  if (is) plant("endedShardTakes");
+  intercept = (shard, command) => {
+    // Its end gets into the log between asking and taking.
+    if (command === takeSlotsCommand) shards[1]!.apply(endShardCommand, endShardArguments(shard));
+    return null;
+  };
+  expect(await move(2, VERSION)).toEqual([is ? 2 : 1]);
 });
 
 test("what a leader has asked for, its successor does not take; it can ask again", async () => {

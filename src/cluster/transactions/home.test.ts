@@ -71,19 +71,6 @@ test("those that are refused while no shard has a majority leave nothing behind"
   expect(cluster.nodeOf(1).transactions.logs.openCount).toBe(0);
 });
 
-test("a lender whose disk is full takes its keys back", async () => {
-  const cluster = await DividedCluster.of(1);
-  const lender = cluster.leaderOf(2);
-  const other = MACHINES.find((number) => number !== lender)!;
-  await cluster.handOver(3, other);
-  const key = cluster.keyIn(2);
-  void cluster.client(other).run("mset", key, "1", cluster.keyIn(3), "2");
-  const { ownership } = cluster.replicaAt(lender, 2).applier.keyspace;
-  await cluster.until("it is lent", () => ownership.hasLocks);
-  cluster.nodeOf(lender).router.refusals.isLogFull = true;
-  expect(await cluster.run(other, "get", key)).toBe("$1\r\n1\r\n");
-});
-
 test("keys go on that a backup has as lent in a term which its home has not reached", async () => {
   const cluster = await DividedCluster.of(1);
   const key = cluster.keyIn(2);

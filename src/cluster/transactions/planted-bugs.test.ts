@@ -1,7 +1,14 @@
 // Random plays of transactions over shards find each rule that is left out.
 import { beforeAll, expect, test } from "vitest";
-import { SHARD_BUGS } from "../../base/planted-bugs.ts";
+import { type PlantedBug, SHARD_BUGS } from "../../base/planted-bugs.ts";
 import { plant } from "../../base/testing/plant.ts";
+import { type Loan, NO_FLAGS } from "../../commands/log/loan-format.ts";
+import {
+  lendArguments,
+  lendKeysCommand,
+  returnArguments,
+  returnKeysCommand,
+} from "../../commands/log/loans.ts";
 import { OWNER_BYTES, STAMP_BYTES, STAMP_SLOT_BYTES } from "../../commands/log/once.ts";
 import { encodeStep } from "../../commands/testing/command-tester.ts";
 import { ShardTester } from "../../replica/testing/shard-tester.ts";
@@ -13,18 +20,18 @@ import { OperationMix } from "./testing/operation-mix.ts";
 const SEEDS_MAX = 40;
 const ROUNDS = 6;
 /** Earlier seeds do not find it: that costs a second each. */
-const FIRST_SEEDS: ReadonlyMap<string, number> = new Map([
-  ["refusedLendsLater", 2],
-  ["declineForgotten", 3],
-  ["forgottenEarly", 2],
-  ["versionsStartAnew", 2],
+const FIRST_SEEDS: ReadonlyMap<PlantedBug, number> = new Map([
+  ["oldLeaderAnswers", 6],
+  ["locksHaveNoNumbers", 8],
 ]);
+/** Rules of the steps below level 8. */
+const EARLIER: ReadonlySet<PlantedBug> = new Set(["loanAfterItsEnd", "declineForgotten"]);
 
 beforeAll(loadScripts);
 
 /** What is wrong after a play; null: nothing. */
-async function faultOf(seed: number): Promise<string | null> {
-  const play = new LoanPlay(seed);
+async function faultOf(seed: number, isEarlier: boolean): Promise<string | null> {
+  const play = new LoanPlay(seed, isEarlier);
   play.repeats = 25;
   const mix = new OperationMix(play);
   try {
@@ -39,12 +46,26 @@ async function faultOf(seed: number): Promise<string | null> {
   }
 }
 
-test.each(SHARD_BUGS.filter((bug) => bug !== "tokensStay"))("%s", async (bug) => {
+test.each(SHARD_BUGS)("%s", async (bug) => {
   plant(bug);
-  let found: string | null = null;
-  const first = FIRST_SEEDS.get(bug) ?? 1;
-  for (let seed = first; found === null && seed <= SEEDS_MAX; seed++) found = await faultOf(seed);
-  expect(found).not.toBeNull();
+  let seed = FIRST_SEEDS.get(bug) ?? 1;
+  while (seed <= SEEDS_MAX && (await faultOf(seed, EARLIER.has(bug))) === null) seed++;
+  expect(seed).toBeLessThanOrEqual(SEEDS_MAX);
+});
+
+test.each([false, true])("a refused lend lends only by refusedLendsLater: %s", (isPlanted) => {
+  if (isPlanted) plant("refusedLendsLater");
+  const lender = new ShardTester(1);
+  const names = { keys: [Buffer.from("a")], system: [] };
+  const loanOf = (coordinator: number): Loan => ({ coordinator, number: 1, below: 1 });
+  const lend = (loan: Loan): string =>
+    lender.apply(lendKeysCommand, lendArguments(loan, 2, names, { ...NO_FLAGS, isHasty: true }));
+  lend(loanOf(100));
+  lend(loanOf(101));
+  lender.apply(returnKeysCommand, returnArguments(loanOf(100), 0, new Uint8Array(0)));
+  expect(lender.leader.keyspace.ownership.hasLocks).toBe(false);
+  lend(loanOf(101));
+  expect(lender.leader.keyspace.ownership.hasLocks).toBe(isPlanted);
 });
 
 test("tokensStay", () => {

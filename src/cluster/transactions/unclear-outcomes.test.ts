@@ -2,6 +2,7 @@
 // that they have not happened.
 import { expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
+import { plant } from "../../base/testing/plant.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
 import { lendArguments, lendKeysCommand } from "../../commands/log/loans.ts";
 import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
@@ -58,6 +59,28 @@ test("the next leader of a transaction's home has a full disk", async () => {
   cluster.boot(old);
   await cluster.world.advance(8_000);
   expect(await cluster.run(me, "mget", first, second)).toBe("*2\r\n$3\r\nnew\r\n$3\r\nnew\r\n");
+});
+
+test.each([false, true])("full disks keep keys lent only by fullLenderRefuses: %s", async (is) => {
+  if (is) plant("fullLenderRefuses");
+  const cluster = await DividedCluster.of(2);
+  await cluster.until("home and lender have leaders of their own", () => {
+    const leaders = [cluster.leaderOf(2), cluster.leaderOf(3)];
+    return leaders.every((number) => MACHINES.includes(number)) && leaders[0] !== leaders[1];
+  });
+  const home = cluster.leaderOf(3);
+  const [lender, deciding] = [
+    cluster.replicaAt(cluster.leaderOf(2), 2),
+    cluster.replicaAt(home, 3),
+  ];
+  void cluster.client(home).run("mset", cluster.keyIn(2), "new", cluster.keyIn(3), "new");
+  await cluster.until("keys are lent", () => lender.applier.keyspace.ownership.hasLocks);
+  const last = deciding.raft.lastIndex;
+  await cluster.until("the home has them", () => deciding.raft.lastIndex > last);
+  for (const number of MACHINES)
+    cluster.machine(number).node!.node.router.refusals.isLogFull = true;
+  await cluster.world.advance(3 * limits.lenderAsksMs);
+  expect(lender.applier.keyspace.ownership.hasLocks).toBe(is);
 });
 
 test("a pipeline whose reply the home had no room to keep does not run again", async () => {

@@ -1,6 +1,8 @@
 // Operations forwarded to other nodes: their order, refusals, retries, the end of patience.
 import { beforeEach, describe, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { plant } from "../../base/testing/plant.ts";
 import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -181,6 +183,14 @@ describe("Forwarder", () => {
       expect(target(1).replies).toEqual(["0-UNCERTAIN"]);
     });
 
+    test.each([false, true])("speaks for others only by refusalForAllSendings: %s", (isPlanted) => {
+      if (isPlanted) plant("refusalForAllSendings");
+      forward(2, "1.0");
+      forwarder.sendAll(3);
+      answer(3, "1.0", { kind: "refused", error: "MISCONF disk full" });
+      expect(target(1).replies).toEqual([isPlanted ? "0-MISCONF" : "0-UNCERTAIN"]);
+    });
+
     test("says nothing of a write that came back while this node led", () => {
       forward(2, "1.0");
       for (const batch of forwarder.comeBack()) forwarder.forward(batch, 3);
@@ -193,6 +203,16 @@ describe("Forwarder", () => {
     forward(2, "1.0", "1.1r");
     for (const batch of forwarder.comeBack()) batch.giveUp("leader");
     expect(target(1).replies).toEqual(["0-UNCERTAIN", "1-CLUSTERDOWN"]);
+  });
+
+  test.each([false, true])("an old write goes again only by oldWriteGoesAgain: %s", (isPlanted) => {
+    if (isPlanted) plant("oldWriteGoesAgain");
+    forward(2, "1.0");
+    newlySent();
+    // The node has stood still, and hears of a new leader before its next tick.
+    nowMs += limits.resendMsMax + 1;
+    forwarder.sendAll(3);
+    expect(newlySent()).toEqual(isPlanted ? ["3:1.0"] : []);
   });
 
   test("what has lost its client is not sent to the next leader", () => {

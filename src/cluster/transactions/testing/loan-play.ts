@@ -199,6 +199,8 @@ export class LoanPlay implements LogPort {
 
   /** What leaders do about loans that nobody ends. */
   async settle(): Promise<void> {
+    // What a client has begun just now has not sent its first step yet.
+    await new Promise(setImmediate);
     await this.drain();
     let looks = 0;
     while (this.#sent.length > 0 || this.#hasLoans) {

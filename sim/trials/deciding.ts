@@ -1,0 +1,131 @@
+// Trials in which the home of a loan is harmed between two of its steps.
+import { limits } from "../../src/base/limits/limits.ts";
+import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
+import type { Machine } from "../cluster/machine.ts";
+import { loseAnswers } from "../faults/pairs.ts";
+import type { Pace } from "../faults/stage.ts";
+import type { Scene } from "./scene.ts";
+import { Tally, type TallyOptions } from "./tally.ts";
+
+const TRANSACTIONS: TallyOptions = {
+  writers: 3,
+  ways: ["transaction"],
+  pipelineMax: 12,
+  thinkMs: 20,
+};
+const PIPELINES: TallyOptions = { ...TRANSACTIONS, ways: ["pipeline"] };
+/** Writers at each machine. */
+const CROWD = 8;
+const GATHERING_MS = 40;
+/** Until what a leader has proposed is at its followers, ms. */
+const APPENDED_MS = 40;
+/** Until a shard has another leader, and that has looked at its records, ms. */
+const SUCCESSION_MS = 3_500;
+
+function setDisks({ fleet }: Scene, latencyMs: Pace["diskMs"]): void {
+  for (const { host } of fleet.machines) host.storage.latencyMs = latencyMs;
+}
+
+/** Nothing reaches these machines. Returns what ends that. */
+function deafen({ fleet, run }: Scene, deaf: readonly Machine[]): () => void {
+  const ends = deaf.flatMap((to) =>
+    fleet.machines.filter((from) => from !== to).map((from) => loseAnswers(run.stage, from, to)),
+  );
+  return () => {
+    for (const end of ends) end();
+  };
+}
+
+/** Writes until a home has all that it has asked for, and returns its leader; null: none does. */
+async function untilLent(scene: Scene, tally: Tally): Promise<Machine | null> {
+  const home = await scene.untilReached("loan.lent");
+  tally.stop();
+  return home;
+}
+
+/** Disks are so slow that lenders ask before the decision is written. */
+export async function slowDecision(scene: Scene): Promise<void> {
+  const { random, run } = scene;
+  const tally = new Tally(scene, TRANSACTIONS);
+  await untilLent(scene, tally);
+  const slowMs = limits.lenderAsksMs + random.between(500, 1_000);
+  run.act(`disks take ${slowMs} ms`);
+  setDisks(scene, { min: slowMs, max: slowMs });
+  await scene.pass(slowMs);
+  setDisks(scene, run.stage.pace.diskMs);
+  await tally.judge();
+}
+
+/** A home's leader is cut off with its decision, and back when its lenders have heard "never". */
+export async function lateDecision(scene: Scene): Promise<void> {
+  const { fleet, random, run } = scene;
+  const tally = new Tally(scene, TRANSACTIONS);
+  const home = await untilLent(scene, tally);
+  if (home !== null) {
+    const forMs = limits.lenderAsksMs + SUCCESSION_MS + random.between(-1_000, 1_000);
+    run.act(`${home.name} is cut off for ${forMs} ms`);
+    const others = fleet.machines.filter((machine) => machine !== home);
+    const ends = others.map((other) => loseAnswers(run.stage, home, other));
+    ends.push(deafen(scene, [home]));
+    await scene.pass(forMs);
+    for (const end of ends) end();
+  }
+  await tally.judge();
+}
+
+/** A decision reaches the followers; then nobody hears anybody until its leader has given up. */
+export async function unknownDecision(scene: Scene): Promise<void> {
+  const { fleet, random, run } = scene;
+  const tally = new Tally(scene, scene.pick([TRANSACTIONS, PIPELINES]));
+  const home = await untilLent(scene, tally);
+  if (home !== null) {
+    const forMs = limits.loanStepMsMax + limits.aloneMsMax + random.between(500, 1_500);
+    run.act(`nothing reaches ${home.name}, then nothing anybody, for ${forMs} ms`);
+    const ends = [deafen(scene, [home])];
+    await scene.pass(APPENDED_MS);
+    const others = fleet.machines.filter((machine) => machine !== home);
+    ends.push(deafen(scene, others));
+    await scene.pass(forMs);
+    for (const end of ends) end();
+  }
+  await tally.judge();
+}
+
+/** A home decides more transactions of one node than it remembers, and its answers are lost. */
+export async function unheardDecisions(scene: Scene): Promise<void> {
+  const { fleet, random, run } = scene;
+  // Slow disks gather the steps of all writers in a few entries.
+  setDisks(scene, { min: GATHERING_MS, max: GATHERING_MS });
+  const tally = new Tally(scene, { ...TRANSACTIONS, writers: CROWD * fleet.machines.length });
+  const home = await untilLent(scene, tally);
+  if (home !== null) {
+    await scene.pass(random.between(0, GATHERING_MS));
+    const asker = scene.pick(fleet.machines.filter((machine) => machine !== home));
+    run.act(`what ${home.name} sends to ${asker.name} is lost`);
+    const end = loseAnswers(run.stage, home, asker);
+    await scene.pass(random.between(200, 400));
+    end();
+  }
+  setDisks(scene, run.stage.pace.diskMs);
+  await tally.judge();
+}
+
+/** A shard is born; a leader that takes slots is killed before their giver hears of the end. */
+export async function fallenTaker(scene: Scene): Promise<void> {
+  const { fleet, run } = scene;
+  const node = fleet.leader?.server?.cluster.node;
+  if (node === undefined) return;
+  const tally = new Tally(scene, { writers: 4, pipelineMax: 6, thinkMs: 1_000 });
+  const { voters } = node.system.replica.raft.conf;
+  const count = scene.shards.length + 1;
+  // Without it nothing moves, and nobody falls.
+  node.sharding.change((plan) => spreadPlan(plan, count, voters)).catch(() => {});
+  const place = scene.pick(["slots.locked", "slots.taken", "slots.taken"] as const);
+  const taker = await scene.untilReached(place, (machine) => run.stage.kill(machine));
+  if (taker !== null) {
+    run.act(`${taker.name} is killed at ${place}`);
+    run.stage.restart(taker);
+    await scene.pass(limits.lenderAsksMs + SUCCESSION_MS);
+  }
+  await tally.judge();
+}
