@@ -357,6 +357,8 @@ export class KvorumNode implements PeersOwner, ShardHome {
   // ---- what replicas tell
 
   #onApplied(replica: Replica): void {
+    // A copy may be dropped while its leader is at work on a request.
+    if (this.shards.get(replica.options.shard)?.replica !== replica) return;
     const shard = this.#shardOf(replica);
     shard.upkeep.afterApply();
     if (this.router.onApplied(shard)) this.newsTeller.look(shard);

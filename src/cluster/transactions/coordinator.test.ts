@@ -109,6 +109,20 @@ describe("operations over shards", () => {
     for (const shard of play.shards) shard.check();
   });
 
+  test("with a token and a script that names no key happen once", async () => {
+    const play = new LoanPlay(3);
+    const coordinator = play.coordinator(7);
+    const key = ["a", "b", "c", "d"].find((name) => play.map.shardOf(slot(name)) > 1)!;
+    const stamp = Buffer.alloc(STAMP_BYTES, "ann");
+    stamp[STAMP_BYTES - 1] = 2;
+    const script = encodeStep(["kvorum.script", "", "", `return redis.call('incr', '${key}')`, 0]);
+    for (let time = 0; time < 2; time++) {
+      const outcome = play.client(coordinator, "kvorum.scripted-once", ["once:1", stamp, script]);
+      await play.settle();
+      expect(textOf(await outcome)).toBe(":1\r\n");
+    }
+  });
+
   test.each([1, 2, 3, 4, 5, 7])("at random, with all that can go wrong, seed %i", async (seed) => {
     // The last two by the steps of earlier releases.
     const play = new LoanPlay(seed, seed > 4);

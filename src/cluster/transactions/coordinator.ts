@@ -247,6 +247,10 @@ function groupByShard({ named, map }: Encoded, isWhole: boolean): Group[] {
 
 function transactionOf(operation: Encoded, isWhole: boolean): Omit<Transaction, "asker"> {
   const { bytes, isScript, isBrief, protocol, named } = operation;
+  const shards = groupByShard(operation, isWhole);
+  // A token without a slot would be lent alone, and only slots can be locked.
+  const lendsNoKey = shards.slice(0, -1).some(({ names }) => names.keys.length === 0);
+  if (lendsNoKey && !isWhole) return transactionOf(operation, true);
   const flags = { isWhole, isBrief, hasAllKeys: named.readsAll, isHasty: false };
-  return { flags, isScript, protocol, shards: groupByShard(operation, isWhole), operation: bytes };
+  return { flags, isScript, protocol, shards, operation: bytes };
 }

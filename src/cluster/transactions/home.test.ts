@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
 import { ledLoan } from "../../commands/log/loan-format.ts";
 import { lendArguments, lendKeysCommand } from "../../commands/log/loans.ts";
-import { withSlotsAt } from "../sharding/shard-plan.ts";
+import { withoutShard, withSlotsAt } from "../sharding/shard-plan.ts";
 
 const OK = "+OK\r\n";
 const KEYS = Array.from({ length: 10 }, (_, at) => `${at}`);
@@ -94,4 +94,30 @@ test("slots leave a shard whose leader has a full disk, and do not come to one",
   );
   await cluster.world.advance(3_000);
   expect([cluster.leaderOf(2), cluster.slotsAt(full, 2)]).toEqual([full, before - 100]);
+});
+
+test("a lock that a late step has left in the only remaining shard ends", async () => {
+  const cluster = await DividedCluster.of(1, 2);
+  await cluster.change((plan) => withoutShard(plan, 2)!);
+  const isOne = (number: number): boolean => !cluster.nodeOf(number).shardSet.isDivided;
+  await cluster.until("one is left", () => MACHINES.every(isOne));
+  const loan = { ...ledLoan(2, 1, 1_000), below: Infinity };
+  const args = lendArguments(loan, 2, { keys: [Buffer.from("key")], system: [] });
+  await cluster.world.settle(cluster.nodeOf(1).transactions.logs.run(1, lendKeysCommand, args));
+  expect(await cluster.run(1, "incr", "key")).toBe(":1\r\n");
+});
+
+test("a home may end while its leader waits for a lender", async () => {
+  const cluster = await DividedCluster.of(1);
+  const [key, own] = [cluster.keyIn(2), cluster.keyIn(3)];
+  // To a home that never answers.
+  const loan = { ...ledLoan(99, 1, 1), below: Infinity };
+  const args = lendArguments(loan, 99, { keys: [Buffer.from(key)], system: [] });
+  await cluster.world.settle(cluster.nodeOf(1).transactions.logs.run(2, lendKeysCommand, args));
+  const reply = cluster.client(1).run("mset", key, "1", own, "1");
+  await cluster.change((plan) => withoutShard(plan, 3)!);
+  await cluster.until("it is gone", () => !cluster.nodeOf(1).shards.has(3), 4_500);
+  expect(await cluster.world.settle(reply, 60_000)).toMatch(/^-(UNCERTAIN|TRYAGAIN) /u);
+  await cluster.world.advance(5_000);
+  expect(MACHINES.map((number) => cluster.machine(number).fatal)).toEqual([null, null, null]);
 });

@@ -158,10 +158,11 @@ export class Transactions {
     const { shards, shardSet, environment, replicas } = this.#node;
     // Also while there is one shard: a change of the plan waits for a leader here.
     this.logs.tick();
-    if (!shardSet.isDivided) return;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
+    // A step that came late may have left a lock in the only shard that remains.
+    if (!shardSet.isDivided && this.isIdle(shards.get(FIRST_SHARD)!)) return;
     void this.#returns.forget();
     void this.coordinator.earlier.tellAgain();
     const led = [...shards].filter(

@@ -76,6 +76,8 @@ export class WorkingEntry {
   readonly #applier: Applier;
   /** Retried operations that this entry has already. */
   readonly #seen = new Set<string>();
+  /** By session: what these have said to be answered; it runs no more. */
+  readonly #acknowledged = new Map<number, number>();
   readonly #args: Args;
   readonly #reply: RespWriter;
   readonly #effects: Effects;
@@ -397,7 +399,9 @@ export class WorkingEntry {
   #isNew(origin: OperationOrigin | null): boolean {
     if (origin === null) return true;
     const name = `${origin.session}/${origin.sequence}`;
-    if (this.#seen.has(name)) return false;
+    const below = Math.max(origin.acknowledged, this.#acknowledged.get(origin.session) ?? 0);
+    this.#acknowledged.set(origin.session, below);
+    if (this.#seen.has(name) || origin.sequence < below) return false;
     this.#seen.add(name);
     return this.#applier.sessions.isNew(origin.session, origin.sequence);
   }
