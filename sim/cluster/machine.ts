@@ -3,7 +3,15 @@ import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
 import type { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { InvariantError } from "../../src/base/invariant.ts";
-import { closeServer, openServer, type RunningServer, type ServerKnobs } from "./server.ts";
+import {
+  closeServer,
+  openServer,
+  PRESENT_CODE,
+  type RunningServer,
+  type ServerCode,
+  type ServerEvents,
+  type ServerKnobs,
+} from "./server.ts";
 
 /** Why a server ended by itself, or did not come up. */
 export interface Ending {
@@ -49,6 +57,8 @@ export class Machine {
   /** Machines that are asked for membership. */
   join: readonly string[] = [];
   bootstrapExpect = 0;
+  /** What its next start runs. */
+  code: ServerCode = PRESENT_CODE;
   /** Its files were damaged or lost, and it has not caught up since. */
   damaged = false;
   /** Its files were damaged at some time since it began with none: that may show much later. */
@@ -91,13 +101,15 @@ export class Machine {
     process.onUncaught = (error) => onFatal(errorOf(error));
     const { knobs, messages } = this.#setting;
     const { join, bootstrapExpect, zone } = this;
-    openServer(this.host, process, { join, bootstrapExpect, zone }, knobs, messages, {
+    const events: ServerEvents = {
       onLine: (level, message, facts) => {
         if (isCurrent()) this.#events.onLine(this, level, message, facts);
       },
       onLink: () => this.linkChanges++,
       onFatal,
-    }).then(
+    };
+    const entry = { join, bootstrapExpect, zone };
+    openServer(this.host, process, entry, knobs, messages, events, this.code).then(
       (server) => this.#serve(server, process),
       (error: unknown) => {
         if (isCurrent()) this.#end(errorOf(error), false);

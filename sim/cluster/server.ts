@@ -57,6 +57,17 @@ export interface ServerEvents {
   onFatal(error: Error): void;
 }
 
+/** What a server is put together from: each release has its own. */
+export interface ServerCode {
+  readonly ClusterNode: typeof ClusterNode;
+  readonly serveNode: typeof serveNode;
+  readonly defaultServerOptions: typeof defaultServerOptions;
+  readonly drain: typeof drain;
+}
+
+/** That of this release. */
+export const PRESENT_CODE: ServerCode = { ClusterNode, serveNode, defaultServerOptions, drain };
+
 /** How a server becomes a member. */
 export interface Entry {
   readonly join: readonly string[];
@@ -69,6 +80,7 @@ export interface Entry {
 export interface RunningServer {
   readonly cluster: ClusterNode;
   readonly resp: RespServer;
+  readonly code: ServerCode;
 }
 
 /**
@@ -84,11 +96,12 @@ export async function openServer(
   knobs: ServerKnobs,
   messages: MessageFaults,
   events: ServerEvents,
+  code: ServerCode = PRESENT_CODE,
 ): Promise<RunningServer> {
   const environment = environmentOf(host, process, knobs, messages, events);
   const isOnDisk =
     knobs.onDisk === "all" || (knobs.onDisk === "half" && /[13579]$/.test(host.name));
-  const cluster = await ClusterNode.open(environment, {
+  const cluster = await code.ClusterNode.open(environment, {
     node: {
       directory: DATA,
       sync: knobs.sync,
@@ -117,17 +130,17 @@ export async function openServer(
     downAfterMs: knobs.downAfterMs,
     release: RELEASE,
   });
-  const resp = respServerOf(host, process, cluster, environment, knobs);
+  const resp = respServerOf(host, process, cluster, environment, knobs, code);
   cluster.start();
   await resp.listen(host.name, CLIENT_PORT);
-  return { cluster, resp };
+  return { cluster, resp, code };
 }
 
 /** Ends a server in good order, as SIGTERM does. */
-export async function closeServer({ cluster, resp }: RunningServer): Promise<void> {
+export async function closeServer({ cluster, resp, code }: RunningServer): Promise<void> {
   cluster.node.isEnding = true;
   await cluster.handOver(HAND_OVER_MS);
-  await drain(resp, DRAIN_MS);
+  await code.drain(resp, DRAIN_MS);
   await resp.close();
   await cluster.close();
 }
@@ -181,10 +194,11 @@ function respServerOf(
   cluster: ClusterNode,
   environment: ClusterEnvironment,
   { maxMemoryBytes, maxMemoryPolicy }: ServerKnobs,
+  code: ServerCode,
 ): RespServer {
   const report: ServerReport = (level, message, facts) => environment.report(level, message, facts);
   const { clock, network } = process;
-  return serveNode(
+  return code.serveNode(
     cluster,
     { clock, network, scheduler: environment.scheduler, random: environment.random, report },
     {
@@ -205,7 +219,7 @@ function respServerOf(
       sleep() {},
       setLogLevel() {},
     },
-    defaultServerOptions,
+    code.defaultServerOptions,
   );
 }
 

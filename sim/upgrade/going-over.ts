@@ -1,0 +1,354 @@
+// One run: three machines of the last release go over to this one, one by one, under load, moves of
+// slots and faults. See docs/internals/simulation.md.
+import { SLOT_COUNT } from "../../src/base/slot.ts";
+import { earlierMoveOf } from "../../src/cluster/sharding/earlier-moves.ts";
+import { givenLoans, keptLoans } from "../../src/commands/log/loan-book.ts";
+import { isLoan } from "../../src/keyspace/ownership.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import { loadScripts } from "../../src/scripts/loaded-engine.ts";
+import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
+import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { Fleet } from "../cluster/fleet.ts";
+import type { Ending, Machine } from "../cluster/machine.ts";
+import { CLIENT_PORT, PRESENT_CODE, type ServerCode, type ServerKnobs } from "../cluster/server.ts";
+import { Nemesis } from "../faults/nemesis.ts";
+import { Stage } from "../faults/stage.ts";
+import { whatIsLeft } from "../invariants/rest.ts";
+import { BankLoad } from "../load/bank.ts";
+import { allDone, type ClientSetting, type LoadClient } from "../load/client.ts";
+import { CounterLoad } from "../load/counters.ts";
+import { TokenLoad } from "../load/tokens.ts";
+import type { Workload } from "../load/workload.ts";
+import type { Transcript } from "../run/transcript.ts";
+import { DoubtingClient, JointCounterLoad } from "./load.ts";
+
+const SHARDS = 4;
+const CLIENTS = 4;
+/** A storm of load, moves and faults lasts so long, ms. */
+const STORM_MS = 5_000;
+const THINK_MS_MAX = 200;
+/** Of what clients do in a storm they do this part between storms. */
+const CALM_PART = 0.005;
+const MOVED_SLOTS_MAX = 4_000;
+const DOWN_MS_MAX = 3_000;
+/** A healed cluster does what it is asked within this time, ms. */
+const HEALED_MS = 180_000;
+const LOOK_MS = 500;
+const PACE = { delayMs: { min: 0.2, max: 3 }, diskMs: { min: 0.1, max: 3 } };
+const FAULTS = {
+  classes: ["network", "process"],
+  names: [
+    "kill",
+    "stop",
+    "power cut",
+    "all gone",
+    "pause",
+    "isolate",
+    "isolate one way",
+    "partition",
+    "bridge",
+    "one link",
+    "resets",
+  ],
+  everyMs: [1_000, 4_000],
+  without: new Set<number>(),
+} as const;
+const KNOBS: ServerKnobs = {
+  sync: "always",
+  segmentBytes: 256 * 1024,
+  snapshotLogBytes: 64 * 1024,
+  electionTicks: 10,
+  entryBytesPerMessageMax: 1 << 20,
+  inflightMessagesMax: 256,
+  cachedLogBytes: 16 * 1024,
+  onDisk: "none",
+  downAfterMs: 60_000,
+  maxMemoryBytes: 0,
+  maxMemoryPolicy: "noeviction",
+  turnMs: 0.05,
+};
+
+/** What is played. */
+export interface UpgradePlan {
+  readonly seed: number;
+  /** Simulated time from when the first machine goes over until the last one does. */
+  readonly minutes: number;
+  /** Between two storms. */
+  readonly calmSeconds: number;
+}
+
+/** What came of it. */
+export interface UpgradeReport {
+  readonly findings: string[];
+  /** Commands that were sent together count as one. */
+  answered: number;
+  faults: number;
+  /** Changes of the plan that old nodes have accepted. */
+  moves: number;
+  /** Moves that an old leader began, and a new one found. */
+  readonly inherited: Set<string>;
+}
+
+/** See above. */
+export class GoingOver {
+  readonly #plan: UpgradePlan;
+  readonly #earlier: ServerCode;
+  readonly #transcript: Transcript;
+  readonly #world: SimWorld;
+  readonly #random: SimRandom;
+  readonly #fleet: Fleet;
+  readonly #stage: Stage;
+  readonly #operator: LoadClient;
+  readonly #workloads: readonly Workload[] = [
+    new BankLoad(8, true),
+    new JointCounterLoad(),
+    new CounterLoad(4),
+    new TokenLoad(),
+  ];
+  readonly #report: UpgradeReport = {
+    findings: [],
+    answered: 0,
+    faults: 0,
+    moves: 0,
+    inherited: new Set(),
+  };
+  #clients = 0;
+  #isStormy = false;
+  #isLoading = true;
+
+  constructor(plan: UpgradePlan, earlier: ServerCode, transcript: Transcript) {
+    this.#plan = plan;
+    this.#earlier = earlier;
+    this.#transcript = transcript;
+    this.#world = new SimWorld(plan.seed);
+    this.#world.fabric.delayMs = PACE.delayMs;
+    this.#random = new SimRandom(plan.seed ^ 0x6f766572);
+    const messages = new MessageFaults(this.#random.fork());
+    this.#fleet = new Fleet(
+      this.#world,
+      { knobs: KNOBS, messages },
+      {
+        onLine: ({ name }, level, message, facts) => transcript.line(name, level, message, facts),
+        onEnding: (machine, ending) => this.#onEnding(machine, ending),
+        onGoing: () => {},
+      },
+    );
+    this.#stage = new Stage(this.#fleet, messages, PACE, () => {});
+    this.#operator = this.#newClient();
+    transcript.nowMs = () => this.#world.nowMs;
+  }
+
+  /** Plays; what goes wrong is in the report. */
+  async play(): Promise<UpgradeReport> {
+    await this.#form();
+    const work = Array.from({ length: CLIENTS }, () => this.#work(this.#newClient()));
+    const [first, second, last] = this.#fleet.machines;
+    await this.#storm(first);
+    const mixedMs = this.#plan.minutes * 60_000;
+    const sinceMs = this.#world.nowMs;
+    await this.#stormsUntil(sinceMs + mixedMs / 2);
+    await this.#storm(second);
+    await this.#stormsUntil(sinceMs + mixedMs);
+    await this.#storm(last);
+    // The level rises in one of these, or behind them.
+    await this.#storm();
+    await this.#storm();
+    await this.#rest("after the last one");
+    await this.#must("a shard is removed", this.#command("KV.SHARD", "REMOVE", `${SHARDS}`));
+    this.#isLoading = false;
+    await this.#must("clients are answered", Promise.all(work));
+    await this.#rest("without a shard");
+    await this.#must("everything is read", this.#judge());
+    return this.#report;
+  }
+
+  async #form(): Promise<void> {
+    await loadScripts();
+    for (let at = 0; at < 3; at++) {
+      const machine = this.#fleet.add();
+      machine.code = this.#earlier;
+      machine.host.storage.latencyMs = PACE.diskMs;
+    }
+    await this.#fleet.form(3, true);
+    await this.#must("it is divided", this.#command("KV.SHARD", "SPREAD", `${SHARDS}`));
+    await this.#pass(STORM_MS);
+    const prepared = this.#workloads.map(async (load) => load.prepare?.(this.#operator));
+    await this.#must("it is prepared", Promise.all(prepared));
+  }
+
+  async #stormsUntil(endMs: number): Promise<void> {
+    while (this.#world.nowMs < endMs && this.#report.findings.length === 0) {
+      await this.#pass(Math.min(this.#plan.calmSeconds * 1_000, endMs - this.#world.nowMs));
+      if (this.#world.nowMs < endMs) await this.#storm();
+    }
+  }
+
+  /** An old leader ends in the middle of a move, if there is one; or the machine that goes over. */
+  async #storm(going?: Machine): Promise<void> {
+    const random = this.#random;
+    const nemesis = new Nemesis(this.#stage, FAULTS, [], random.between(0, 2 ** 30), (text) =>
+      this.#transcript.fault(text),
+    );
+    this.#isStormy = true;
+    await this.#pass(THINK_MS_MAX);
+    await this.#must("a move is asked for", this.#move());
+    nemesis.start();
+    const among = going === undefined ? this.#fleet.machines : [going];
+    const giver = (): Machine | undefined => among.find((one) => this.#givesAsOld(one));
+    await this.#pass(STORM_MS / 5, () => giver() !== undefined);
+    const ending = going ?? giver();
+    await this.#pass(random.between(0, 8));
+    if (going !== undefined) {
+      this.#transcript.fault(`${going.name} goes over`);
+      going.code = PRESENT_CODE;
+    }
+    if (ending !== undefined) this.#end(ending);
+    await this.#pass(STORM_MS);
+    nemesis.stop();
+    this.#report.faults += nemesis.happened.length;
+    this.#isStormy = false;
+  }
+
+  #end(machine: Machine): void {
+    if (machine.down) return;
+    const ways = ["kill", "powerCut", "stop"] as const;
+    const way = machine.server === null ? "kill" : ways[this.#random.between(0, ways.length - 1)]!;
+    this.#transcript.fault(`${machine.name}: ${way}`);
+    this.#report.faults++;
+    this.#stage[way](machine);
+    this.#world.schedule(this.#random.between(1, DOWN_MS_MAX), () => this.#stage.restart(machine));
+  }
+
+  /** Only old nodes take it below level 8. No shard is removed: they could lose slots by that. */
+  async #move(): Promise<void> {
+    const client = this.#operator;
+    const first = this.#random.between(0, SLOT_COUNT - 1);
+    const last = Math.min(SLOT_COUNT - 1, first + this.#random.between(0, MOVED_SLOTS_MAX));
+    const words = ["KV.SHARD", "MOVE", `${this.#random.between(1, SHARDS)}`, `${first}-${last}`];
+    for (let tries = 0; tries < 10; tries++) {
+      client.leave();
+      if (!(await client.ready()) || !allDone(await client.ask(words))) continue;
+      this.#transcript.fault(words.join(" "));
+      if (this.#hasOldNodes()) this.#report.moves++;
+      return;
+    }
+  }
+
+  #givesAsOld({ server }: Machine): boolean {
+    if (server?.code !== this.#earlier) return false;
+    return [...server.cluster.node.shards.values()].some(({ replica }) => {
+      const { locks } = replica.applier.keyspace.ownership;
+      return replica.serving && [...locks].some(({ move }) => !isLoan(move));
+    });
+  }
+
+  #hasOldNodes(): boolean {
+    return this.#fleet.machines.some(({ code, server }) => (server?.code ?? code) !== PRESENT_CODE);
+  }
+
+  #noteInherited(): void {
+    for (const { server } of this.#fleet.machines) {
+      if (server?.code !== PRESENT_CODE) continue;
+      for (const { id, replica } of server.cluster.node.shards.values()) {
+        const { keyspace } = replica.applier;
+        if (!replica.serving || !keyspace.ownership.hasLocks) continue;
+        const lock = earlierMoveOf(keyspace);
+        if (lock !== undefined) this.#report.inherited.add(`${id}/${lock.move}`);
+      }
+    }
+  }
+
+  async #work(client: LoadClient): Promise<void> {
+    const { random } = client;
+    while (this.#isLoading) {
+      await client.sleep(random.between(0, THINK_MS_MAX));
+      if (!(this.#isStormy || random.chance(CALM_PART)) || !(await client.ready())) continue;
+      await this.#workloads[random.between(0, this.#workloads.length - 1)]!.step(client);
+      if (random.chance(0.05)) client.leave();
+    }
+  }
+
+  async #command(...words: string[]): Promise<void> {
+    await this.#operator.askUntilAnswered(words);
+  }
+
+  async #judge(): Promise<void> {
+    for (const workload of this.#workloads) {
+      await this.#command("PING");
+      await workload.readAll(this.#operator);
+      const findings = workload.judge().flatMap((judgement) => judgement.findings);
+      for (const { rule, text } of findings) this.#found(`${workload.name}: ${rule}: ${text}`);
+    }
+  }
+
+  async #rest(when: string): Promise<void> {
+    const endMs = this.#world.nowMs + HEALED_MS;
+    do await this.#pass(LOOK_MS);
+    while (this.#left() !== null && this.#world.nowMs < endMs);
+    const left = this.#left();
+    if (left !== null) this.#found(`no rest ${when}: ${left}: ${this.#fleet.describe()}`);
+  }
+
+  /** Null: the level has risen, all is where the plan wants it, and no loan is noted. */
+  #left(): string | null {
+    for (const { name, server } of this.#fleet.machines) {
+      if (server?.resp.level.present !== PROTOCOL_VERSION) return `${name} is not at the level`;
+      for (const { id, replica } of server.cluster.node.shards.values()) {
+        const { keyspace } = replica.applier;
+        const count = givenLoans(keyspace).length + keptLoans(keyspace).length;
+        if (count > 0) return `shard ${id} has ${count} records of loans at ${name}`;
+      }
+    }
+    return whatIsLeft(this.#fleet);
+  }
+
+  #newClient(): LoadClient {
+    const setting: ClientSetting = {
+      process: this.#world.host(`client${++this.#clients}`).start(),
+      random: this.#random.fork(),
+      servers: () => this.#fleet.names.map((host) => ({ host, port: CLIENT_PORT })),
+      nowMs: () => this.#world.clock.wallMs(),
+      nextClientNumber: () => ++this.#clients,
+      replyTimeoutMs: 3_000,
+      calm: () => null,
+      onAsked: (asked) => {
+        if (allDone(asked)) this.#report.answered++;
+      },
+    };
+    return new DoubtingClient(setting, () => this.#hasOldNodes());
+  }
+
+  #onEnding(machine: Machine, { error }: Ending): void {
+    // The paths in the stack tell whose code it was.
+    this.#found(`${machine.name} ended by itself: ${error.stack ?? error.message}`);
+  }
+
+  /** Lets time pass, or less of it. */
+  async #pass(ms: number, isDone: () => boolean = () => false): Promise<void> {
+    let isOver = false;
+    this.#world.schedule(ms, () => {
+      isOver = true;
+    });
+    await this.#world.runUntil(() => {
+      this.#noteInherited();
+      return isOver || isDone();
+    }, ms + 1);
+  }
+
+  async #must(what: string, promise: Promise<unknown>): Promise<void> {
+    let isSettled = false;
+    const mark = (): void => {
+      isSettled = true;
+    };
+    promise.then(mark, mark);
+    await this.#pass(HEALED_MS, () => isSettled);
+    if (isSettled) await promise;
+    else this.#found(`not in time: ${what}: ${this.#fleet.describe()}`);
+  }
+
+  #found(text: string): void {
+    this.#transcript.fault(`BROKEN: ${text}`);
+    this.#report.findings.push(text);
+  }
+}
