@@ -7,7 +7,7 @@ import type { Args } from "../../resp/args.ts";
 import { argsOf, encodeStep } from "../testing/command-tester.ts";
 import { borrowArguments, borrowCommand, readBorrowReply } from "./borrow.ts";
 import { givenLoans, keptLoans } from "./loan-book.ts";
-import { type LentKeys, LoanStatus, NO_FLAGS } from "./loan-format.ts";
+import { type LentKeys, ledLoan, LoanStatus, NO_FLAGS } from "./loan-format.ts";
 import {
   declineArguments,
   declineLoanCommand,
@@ -21,6 +21,8 @@ import {
   returnKeysCommand,
 } from "./loans.ts";
 import { scriptCommand } from "./script.ts";
+import { transactArguments } from "./leader-requests.ts";
+import { lockArguments, takeArguments } from "./slots.ts";
 
 const loan = { coordinator: 5, number: 2, below: 1 };
 const namesOf = (...keys: string[]): { keys: Uint8Array[]; system: Uint8Array[] } => {
@@ -65,6 +67,28 @@ test("steps of a loan have these bytes", () => {
     "010000000500000001000000740100000061",
     "01000000000000f03f010000000102",
     "09",
+  ]);
+});
+
+test("those that a home's leader leads have these", () => {
+  const led = ledLoan(3, 2, 1);
+  const id = "00001000000008c2000000000000f03f";
+  const asker = "00000000000014400000000000000040000000000000f03f";
+  const borrowed = { loan, led, flags: NO_FLAGS, protocol: 2, own: namesOf("b"), parts: [] };
+  expect(hexOf(borrowArguments(borrowed, Uint8Array.of(9)))[0]).toBe(`${asker}0002${id}`);
+  expect(hexOf(lockArguments(1, 3, [258], led))).toEqual([`000000000000f03f03000000${id}`, "0201"]);
+  const none = new Uint8Array(0);
+  const delivery = { version: 0, timeMs: 0, arrivals: [], keys: none, tokens: none, replies: none };
+  expect(hexOf(takeArguments(delivery, { loan: led, giver: 1, lock: 1 }))[0]).toBe(
+    `${"00".repeat(16)}${id}01000000000000000000f03f00`,
+  );
+  const shards = [{ shard: 3, names: namesOf("b") }];
+  const rest = { flags: NO_FLAGS, isScript: true, protocol: 3, operation: Uint8Array.of(9) };
+  expect(hexOf(transactArguments({ asker: loan, shards, ...rest }))).toEqual([
+    `${asker}000301`,
+    "09",
+    "030000000100000062",
+    "",
   ]);
 });
 
