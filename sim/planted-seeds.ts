@@ -51,7 +51,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   voteInsideLease: { seed: 1, commands: 600, fault: "forgotten lease", rule: LEASE },
   snapshotWithoutTerm: { seed: 3, commands: 600, rule: ENDS },
   jointChangeSkipped: { seed: 2, commands: 600, fault: "split growth", rule: LEASE },
-  retriesLostInSnapshot: { seed: 12, commands: 600, rule: STATES },
+  retriesLostInSnapshot: { seed: 29, commands: 600, rule: STATES },
   readBeforeNoop: {
     seed: 35,
     commands: 600,
@@ -79,12 +79,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   },
   deadVotersCounted: { seed: 2, commands: 600, fault: "beside the dead", rule: SERVING },
   leaverCounted: { seed: 1, commands: 600, fault: "beside the dead", rule: SERVING },
-  expiryBySlowClock: {
-    seed: 551,
-    commands: 600,
-    fault: "clocks apart",
-    rule: "expiring strings are linearizable",
-  },
+  expiryBySlowClock: byTrial("clock behind", 2, "expiring strings are linearizable"),
   runningIsOver: byTrial("slow decision", 3, TORN),
   anyLeaderDecides: byTrial("late decision", 1, TORN),
   proposedGivenUp: byTrial("unknown decision", 1, TORN),
@@ -95,6 +90,6 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     limits: { repliesOfSessionMax: 4 },
   },
   moveNotKept: byTrial("fallen taker", 1, "each slot has one owner"),
-  forgottenIsNew: byTrial("full tables", 1, ONCE),
-  anyTimeTaken: byTrial("wrong clock", 3, "a wrong clock stays in its shards"),
+  forgottenIsNew: byTrial("full tables", 2, ONCE),
+  anyTimeTaken: byTrial("wrong clock", 4, "a wrong clock stays in its shards"),
 };

@@ -4,6 +4,7 @@ import type { Machine } from "../cluster/machine.ts";
 import { LOST_ANSWERS, loseAnswers } from "../faults/pairs.ts";
 import type { Scene } from "./scene.ts";
 import { Tally, type TallyOptions } from "./tally.ts";
+import { FIRST_SHARD } from "../../src/keyspace/ownership.ts";
 
 const BUSY = { writers: 8, pipelineMax: 6, thinkMs: 10 };
 const SLOW = { writers: 8, pipelineMax: 6, thinkMs: 600 };
@@ -18,6 +19,8 @@ const DAY_SECONDS = 86_400;
 /** Longer than a trial takes, shorter than a clock is off. */
 const LIFE_SECONDS = 1_800;
 const LOSSES = 5;
+/** Each way: with clocks that are more than a second apart a leader hands over. */
+const APART_MS = 450;
 
 /** Until all that was remembered is forgotten, ms. */
 function forgottenMs({ random }: Scene): number {
@@ -148,4 +151,39 @@ async function lookForKeys(
     const text = `${key} has expired in shard ${shard}, which ${wrong.name} never led`;
     scene.run.found("a wrong clock stays in its shards", text);
   }
+}
+
+/** A key expires at a leader that is cut off, and the clock of its successor is behind. */
+export async function clockBehind(scene: Scene): Promise<void> {
+  const { fleet, run } = scene;
+  const early = scene.pick(fleet.machines);
+  run.act(`all restart; the clock of ${early.name} is ${2 * APART_MS} ms before the others`);
+  for (const machine of fleet.machines) {
+    run.stage.kill(machine);
+    machine.host.wallSkewMs = machine === early ? APART_MS : -APART_MS;
+    run.stage.restart(machine);
+  }
+  await scene.pass(3_000);
+  const replica = fleet.leader?.server?.cluster.node.system.replica;
+  const id = early.server?.cluster.node.identity.nodeId;
+  if (replica === undefined || id === undefined) return;
+  replica.raft.transferLeadership(id);
+  await scene.pass(500);
+  const key = scene.keys("behind").get(FIRST_SHARD);
+  const others = fleet.machines.filter((machine) => machine !== early);
+  if (fleet.leader !== early || key === undefined || others.length < 2) return;
+  const [near, far] = [scene.client(early), scene.client(scene.pick(others))];
+  const { fabric } = fleet.world;
+  const ask = async (): Promise<void> => {
+    await near.askUntilAnswered(["SET", key, "1", "PX", "100"]);
+    for (const { name } of others) fabric.cut(early.name, name);
+    await near.sleep(120);
+    const { replies } = await near.ask(["GET", key]);
+    if (replies?.[0]?.kind !== "nil") return;
+    const later = await far.askUntilAnswered(["GET", key]);
+    if (later.replies![0]!.kind === "nil") return;
+    run.found("expiring strings are linearizable", `${key} was seen to be gone, and is back`);
+  };
+  await scene.answered(ask());
+  fabric.healAll();
 }

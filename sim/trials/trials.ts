@@ -8,7 +8,7 @@ import {
   unheardDecisions,
   unknownDecision,
 } from "./deciding.ts";
-import { allAway, fullTables, oneAway, wrongClock } from "./forgetting.ts";
+import { allAway, clockBehind, fullTables, oneAway, wrongClock } from "./forgetting.ts";
 import { Scene, type TrialRun } from "./scene.ts";
 import { fullDisks, hotKey, noMajority } from "./waiting.ts";
 
@@ -34,6 +34,7 @@ export const TRIALS: readonly Trial[] = [
   { name: "unknown decision", small: ["commitMsMax"], play: unknownDecision },
   { name: "unheard decisions", small: ["repliesOfSessionMax"], play: unheardDecisions },
   { name: "fallen taker", small: [], play: fallenTaker },
+  { name: "clock behind", small: [], play: clockBehind },
 ];
 
 /** Plays one by name; nothing for an empty one. */

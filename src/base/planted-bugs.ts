@@ -53,8 +53,6 @@ export const plantedBugs = {
   changeToldEarly: false,
   /** An answer that was lost with a connection is waited for. */
   lostAnswerAwaited: false,
-  /** A write that one leader refuses counts as not done, whoever had it before. */
-  refusalForAllSendings: false,
   /** Voters that do not answer count for the majority that a change must leave. */
   deadVotersCounted: false,
   /** A node that is removed counts for the majority that must agree to the end of its vote. */
@@ -75,6 +73,10 @@ export const plantedBugs = {
   forgottenEarly: false,
   /** A lender goes on with its keys as they were. */
   changesDropped: false,
+  /** Tokens of writes that happen once do not move with their slots. */
+  tokensStay: false,
+  /** Keys that move get versions which others had before. */
+  versionsStartAnew: false,
   /** A lender is told that a loan is over which its home still leads. */
   runningIsOver: false,
   /** A leader says what became of a loan that a later one has begun. */
@@ -83,32 +85,30 @@ export const plantedBugs = {
   anyLeaderDecides: false,
   /** Lenders get their keys back as they were when a decision's fate is not known. */
   proposedGivenUp: false,
+  /** Of all sendings of a step the last one alone says what became of it. */
+  lastFailureCounts: false,
+  /** A pipeline over shards goes again when its fate is not known. */
+  unknownBurstGoesAgain: false,
+  /** A transaction of which the home knows no more goes again. */
+  forgottenGoesAgain: false,
+  /** A write whose reply had to make room counts as a new one. */
+  forgottenIsNew: false,
+  /** A write goes again whose reply may be forgotten by now. */
+  oldWriteGoesAgain: false,
+  /** A write that one leader refuses counts as not done, whoever had it before. */
+  refusalForAllSendings: false,
   /** What comes back counts for a later lock of the same loan, too. */
   locksHaveNoNumbers: false,
+  /** A shard follows the time of another one however far that is ahead. */
+  anyTimeTaken: false,
+  /** A lender whose disk is full does not take its keys back. */
+  fullLenderRefuses: false,
   /** A taker keeps no record for its giver. */
   moveNotKept: false,
   /** Slots move by a plan that is older than the one by which they came. */
   oldPlanMoves: false,
   /** A shard that has ended takes slots. */
   endedShardTakes: false,
-  /** A shard follows the time of another one however far that is ahead. */
-  anyTimeTaken: false,
-  /** A lender whose disk is full does not take its keys back. */
-  fullLenderRefuses: false,
-  /** A write whose reply had to make room counts as a new one. */
-  forgottenIsNew: false,
-  /** A transaction of which the home knows no more goes again. */
-  forgottenGoesAgain: false,
-  /** A write goes again whose reply may be forgotten by now. */
-  oldWriteGoesAgain: false,
-  /** A pipeline over shards goes again when its fate is not known. */
-  unknownBurstGoesAgain: false,
-  /** Of all sendings of a step the last one alone says what became of it. */
-  lastFailureCounts: false,
-  /** Tokens of writes that happen once do not move with their slots. */
-  tokensStay: false,
-  /** Keys that move get versions which others had before. */
-  versionsStartAnew: false,
 };
 
 /** Those of transactions over shards: random plays of their steps find them. */

@@ -140,6 +140,7 @@ export class LocalClient {
   readonly #state: SessionState;
   /** Sequence of the next reply. */
   #answered = 0;
+  readonly #failed = new Set<number>();
   /** Gets what the server sends unasked. */
   onPush: (message: ReplyValue) => void = () => {};
   /** How much of what it got waits for somebody else to read it: the limits of clients hold. */
@@ -164,7 +165,7 @@ export class LocalClient {
     this.#connection.handler = session;
     this.#state = session.state;
     session.state.freshness = who.freshness ?? LATEST;
-    session.state.failed = new Set();
+    session.state.failed = this.#failed;
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
     const user = typeof who.user === "string" ? server.access.find(who.user) : who.user;
@@ -255,7 +256,7 @@ export class LocalClient {
     this.#reader.push(bytes);
     for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
       if (reply.kind !== "push") {
-        const hasFailed = this.#state.failed!.delete(this.#answered++);
+        const hasFailed = this.#failed.delete(this.#answered++);
         if (reply.kind === "error" && !hasFailed) ownErrors.add(reply);
         this.#waiters.shift()?.resolve(reply);
       } else {

@@ -161,12 +161,18 @@ test("so are ACL LOG and the events of LATENCY", async () => {
   await first.call("ACL", "LOG", "RESET");
   expect((await second.call("ACL", "LOG")).items).toEqual([]);
 
-  await whileStopped(await pidOf(second), () => pause(1_200));
+  const pid = await pidOf(second);
   const longest = async (): Promise<number> => {
     const samples = (await first.call("LATENCY", "HISTORY", "event-loop")).items;
     return Math.max(...samples.map((sample) => Number(sample.items[1]!.text)));
   };
-  await expect.poll(longest, PATIENT).toBeGreaterThan(900);
+  // Node does not count a stall that begins right after its figures were taken.
+  const afterStall = async (): Promise<number> => {
+    await whileStopped(pid, () => pause(1_200));
+    await pause(1_200);
+    return longest();
+  };
+  await expect.poll(afterStall, PATIENT).toBeGreaterThan(900);
   expect(await first.ask("LATENCY", "LATEST")).toContain("event-loop");
   expect(await first.ask("LATENCY", "RESET", "event-loop")).toBe(":1");
   expect(await longest()).toBeLessThan(900);

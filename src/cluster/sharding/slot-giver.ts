@@ -3,12 +3,11 @@
 import { limits } from "../../base/limits/limits.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
-import { plantedBugs } from "../../base/planted-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
 import { givenLoan } from "../../commands/log/loan-book.ts";
 import { homeOf } from "../../commands/log/loan-format.ts";
-import { lockArguments, lockSlotsCommand, packGiven } from "../../commands/log/slots.ts";
+import { lockArguments, lockSlotsCommand, mayMove, packGiven } from "../../commands/log/slots.ts";
 import { isLoan, type SlotOwnership } from "../../keyspace/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { deliveryBytesOf } from "../../replica/apply/slot-delivery.ts";
@@ -136,8 +135,7 @@ export class SlotGiver {
     const slots: number[] = [];
     let bytes = 0;
     for (const slot of wanted) {
-      // It has come by a plan that the asker does not know yet.
-      if (ownership.movesOf(slot) >= version && !plantedBugs.oldPlanMoves) continue;
+      if (!mayMove(ownership, slot, version)) continue;
       if ((this.#large.get(slot) ?? 0) > this.#ticks) continue;
       const slotBytes = deliveryBytesOf(applier, slot);
       if (slotBytes > limits.slotBytesMax) {

@@ -5,7 +5,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { WHOLE_LOAN } from "../../keyspace/ownership.ts";
+import { type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { SlotArrival } from "../../keyspace/slot-moves.ts";
 import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
@@ -141,7 +141,7 @@ function take(context: CommandContext, args: Args, companions: SlotCompanions): 
   const loan = loanIdAt(head, TAKE_BYTES);
   const arrivals = readArrivals(args);
   const isNew = ({ slot, moves }: SlotArrival): boolean =>
-    !ownership.has(slot) && (ownership.movesOf(slot) < moves || plantedBugs.oldPlanMoves);
+    !ownership.has(slot) && mayMove(ownership, slot, moves);
   if (head.getUint8(FLAGS_AT) === 0 && takesSlots(keyspace) && arrivals.every(isNew)) {
     arrive(context, args, companions, arrivals);
     const version = Buffer.alloc(4);
@@ -176,6 +176,11 @@ function takeUnasked(
   }
   arrive(context, args, companions, arrivals);
   return true;
+}
+
+/** Whether a plan is newer than the one by which a slot has moved last, as far as a shard knows. */
+export function mayMove(ownership: SlotOwnership, slot: number, version: number): boolean {
+  return ownership.movesOf(slot) < version || plantedBugs.oldPlanMoves;
 }
 
 function takesSlots(keyspace: Keyspace): boolean {
