@@ -107,10 +107,10 @@ describe("three nodes with certificates", () => {
 
   test("a node whose certificate somebody else has signed does not get in", async () => {
     const stranger = start(3, "stranger");
-    await Promise.race([stranger.seen(READY).then(() => "ready"), pause(1_500)]);
-    expect(stranger.output).not.toMatch(READY);
+    await stranger.seen(/certificate is signed by another authority/);
+    await pause(500);
     await stranger.kill();
-    expect(stranger.output).toContain("certificate is signed by another authority");
+    expect(stranger.output).not.toMatch(READY);
     expect(nodes.map(({ output }) => output).join("")).toMatch(
       /"reason":"127.0.0.1: UNABLE_TO_VERIFY_LEAF_SIGNATURE","msg":"a connection was not accepted"/,
     );
