@@ -31,6 +31,12 @@ export function commandOf(release: string): string | null {
   execFileSync("tar", ["-x", "-C", making], { input: archive });
   symlinkSync(join(repository, "node_modules"), join(making, "node_modules"));
   execFileSync(process.execPath, [join(making, "tools", "build.mjs")], { stdio: "inherit" });
-  renameSync(making, folder);
+  try {
+    renameSync(making, folder);
+  } catch (error) {
+    // Tests that run side by side may both have built it.
+    if (!existsSync(command)) throw error;
+    rmSync(making, { recursive: true });
+  }
   return command;
 }
