@@ -37,6 +37,11 @@ export class BatchQueue {
     return false;
   }
 
+  /** From the oldest to the newest. */
+  [Symbol.iterator](): Iterator<Batch> {
+    return this.#batches.slice(this.#head).values();
+  }
+
   push(batch: Batch): void {
     const last = this.last;
     invariant(last === null || last.index < batch.index, "proposals have rising indexes");

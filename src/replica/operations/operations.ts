@@ -118,7 +118,7 @@ export class Operations {
     // Who has nothing open need not wait for a long script.
     const isPassing = open.isLong && !isWrite && canRead && target.openOperations === 1;
     if (!isPassing && (this.#later.length > 0 || open.isFull)) return this.#laterBatch();
-    if (isPassing || (!isWrite && canRead && open.loggedCount === 0)) {
+    if (isPassing || (!isWrite && canRead && open.count === 0)) {
       const reads = this.#readBatch();
       if (reads.count === 0) reads.epoch = epoch;
       if (reads.epoch === epoch) return reads;
@@ -255,6 +255,24 @@ export class Operations {
     const batch = this.#reads;
     this.#reads = null;
     return batch;
+  }
+
+  /** Takes, in their order, the reads of some sessions that wait for a turn or for an entry. */
+  takeReadsOf(sessions: ReadonlySet<number>): Batch[] {
+    const taken: Batch[] = [];
+    if (sessions.size === 0) return taken;
+    const leave = (reads: Batch | null): Batch | null => {
+      if (reads === null) return null;
+      const [chosen, others] = this.#divide(reads, ({ sessionId }) => sessions.has(sessionId));
+      this.recycle(reads);
+      // Batches of reads have no time of their own.
+      chosen.sinceMs = this.#clock.monotonicMs();
+      if (chosen.count > 0) taken.push(chosen);
+      return others.count > 0 ? others : null;
+    };
+    this.#reads = leave(this.#reads);
+    for (const batch of this.proposed) batch.behind = leave(batch.behind);
+    return taken;
   }
 
   /**

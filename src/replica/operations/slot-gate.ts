@@ -107,10 +107,31 @@ export class SlotGate {
       if (operations.hasEarlierReads) return false;
       const free = this.#sift(operations.takeOpen());
       if (free === null) continue;
-      operations.putFirst([free]);
+      operations.putFirst([free, ...this.#takeHeldBehind(free)]);
       return true;
     }
     return false;
+  }
+
+  /**
+   * A session begins to wait here when all that it sent before is on its way. What may pass can
+   * stay open for some turns and is looked at again: it must not find its own session waiting.
+   */
+  #takeHeldBehind(free: Batch): Batch[] {
+    const sessions = new Set<number>();
+    free.forEach((_kind, { view }, at, _length, { sessionId }) => {
+      if (!keepsOrder(operationCommandId(view, at))) return;
+      if (this.#sessions.delete(sessionId)) sessions.add(sessionId);
+    });
+    if (sessions.size === 0) return [];
+    const { operations } = this.#replica;
+    const [behind, held] = [operations.fresh(), operations.fresh()];
+    divide(this.#held.pop()!, behind, held, ({ sessionId }, _sequence, { view }, at) => {
+      return sessions.has(sessionId) && keepsOrder(operationCommandId(view, at));
+    });
+    if (held.count > 0) this.#held.push(held);
+    else if (this.#held.length === 0) this.#isAllWanted = false;
+    return [behind];
   }
 
   /** Those that came before this leader served. */
@@ -282,8 +303,9 @@ export class SlotGate {
     return true;
   }
 
+  /** All that waits, and behind it the reads that have not come this far and would pass it. */
   #takeHeld(): readonly Batch[] {
-    const held = this.#held;
+    const held = [...this.#held, ...this.#replica.operations.takeReadsOf(this.#sessions)];
     this.#held = [];
     this.#sessions.clear();
     this.#wanted.clear();

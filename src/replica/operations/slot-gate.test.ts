@@ -1,0 +1,149 @@
+// What one connection sends keeps its order, wherever a part of it has to wait for a lock.
+import { expect, test } from "vitest";
+import { slotOf } from "../../base/slot.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { FIRST_SHARD, Ownership, type SlotLock } from "../../keyspace/ownership.ts";
+import { argsOf } from "../../resp/argument-words.ts";
+import { NullReply } from "../../resp/null-reply.ts";
+import type { Applier } from "../apply/applier.ts";
+import type { ReplyTarget } from "../reply-target.ts";
+import type { Batch } from "./batch.ts";
+import { Operations } from "./operations.ts";
+import { SlotGate } from "./slot-gate.ts";
+
+const unexpected = (): never => expect.unreachable();
+
+/** A leader at which the key `locked` is locked, and one connection to it. */
+class Leader {
+  readonly operations = new Operations({ monotonicMs: () => 5, wallMs: () => 5 });
+  readonly gate: SlotGate;
+  /** The commands that have run, each by its place in what was sent. */
+  readonly ran: number[] = [];
+  readonly #ownership = new Ownership(FIRST_SHARD);
+  readonly #lock: SlotLock;
+  readonly #target: ReplyTarget = {
+    protocol: 2,
+    sessionId: 1,
+    acknowledged: 0,
+    openReply: () => new NullReply(),
+    closeReply: unexpected,
+    rawReply: unexpected,
+    failReply: unexpected,
+  };
+  #sent = 0;
+  #index = 0;
+
+  constructor() {
+    const key = argsOf(["locked"]);
+    this.#lock = { move: 1, to: 2, slots: [slotOf(key.view, key.offset(0), key.length(0))] };
+    this.#ownership.lock(this.#lock);
+    this.gate = new SlotGate({
+      operations: this.operations,
+      applier: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
+      giveBack: unexpected,
+      takeRequest: unexpected,
+      raft: { term: 1 },
+      clock: { latestMs: 5 },
+    });
+  }
+
+  send(name: "set" | "get", key: string): void {
+    const isWrite = name === "set";
+    const args = argsOf(isWrite ? [name, key, "v"] : [name, key]);
+    const command = appliedCommands.byId(CommandId[name])!;
+    this.operations.add(command, isWrite, true, 0, args, this.#target, this.#sent++);
+  }
+
+  unlock(): void {
+    this.#ownership.unlock(this.#lock);
+    this.gate.onApplied();
+  }
+
+  /** The open batch goes on its way, if it may. */
+  propose(): void {
+    const { operations, gate } = this;
+    if (!gate.admitOpen()) return;
+    const { last } = operations.proposed;
+    if (operations.open.loggedCount > 0) gate.proposed(operations.onProposed(1, ++this.#index));
+    else if (last === null) this.#read(operations.takeOpen());
+    else operations.putBehind(last);
+  }
+
+  /** All that a turn does while the log is being written. */
+  read(): void {
+    this.#read(this.operations.takeReads());
+  }
+
+  /** Turns, until nothing is left that could run. */
+  work(): void {
+    const { operations } = this;
+    while (operations.waiting > 0 || operations.proposed.first !== null) {
+      this.propose();
+      this.read();
+      if (operations.proposed.first === null) continue;
+      const batch = operations.takeProposed();
+      this.#run(batch);
+      this.#read(batch.behind);
+    }
+  }
+
+  #read(reads: Batch | null): void {
+    if (reads !== null) this.#run(this.gate.admitReads(reads));
+  }
+
+  #run(batch: Batch | null): void {
+    batch?.askers.forEach((_kind, _target, sequence) => this.ran.push(sequence));
+  }
+}
+
+test("a read that came in the turn in which a lock ends does not pass the write that waited", () => {
+  const leader = new Leader();
+  leader.send("set", "locked");
+  leader.work();
+  leader.send("get", "locked");
+  leader.unlock();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1]);
+});
+
+test("nor does one that waits behind an entry", () => {
+  const leader = new Leader();
+  leader.send("set", "free");
+  leader.propose();
+  leader.send("set", "locked");
+  leader.propose();
+  leader.send("get", "locked");
+  leader.unlock();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1, 2]);
+});
+
+test("a read does not pass a read that was let go a moment before", () => {
+  const leader = new Leader();
+  leader.send("get", "locked");
+  leader.work();
+  leader.unlock();
+  leader.send("get", "locked");
+  leader.read();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1]);
+});
+
+test.each(["lasts", "ends"])(
+  "a write that finds no room in the log stays first: lock %s",
+  (how) => {
+    const leader = new Leader();
+    leader.send("set", "free");
+    leader.send("set", "locked");
+    leader.send("set", "free");
+    expect(leader.gate.admitOpen()).toBe(true);
+    if (how === "lasts") {
+      leader.work();
+      expect(leader.ran).toEqual([0]);
+    }
+    leader.unlock();
+    leader.work();
+    expect(leader.ran).toEqual([0, 1, 2]);
+  },
+);
