@@ -35,7 +35,7 @@ export class FunctionLibraries {
     const { lua } = this.#state;
     const { module } = lua;
     const name = libraryName(source);
-    if (name.startsWith("ERR ")) return name;
+    if (typeof name !== "string") return name.error;
     module._lua_settop(state, 0);
     module._lua_pushcclosure(state, this.#errors.handler, 0);
     const body = source.subarray(source.indexOf(0x0a));
