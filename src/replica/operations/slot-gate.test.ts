@@ -97,7 +97,7 @@ class Leader {
   }
 }
 
-test("a read that came in the turn in which a lock ends does not pass the write that waited", () => {
+test("a read that comes as a lock ends does not pass the write that waited", () => {
   const leader = new Leader();
   leader.send("set", "locked");
   leader.work();
@@ -130,20 +130,26 @@ test("a read does not pass a read that was let go a moment before", () => {
   expect(leader.ran).toEqual([0, 1]);
 });
 
-test.each(["lasts", "ends"])(
-  "a write that finds no room in the log stays first: lock %s",
-  (how) => {
-    const leader = new Leader();
-    leader.send("set", "free");
-    leader.send("set", "locked");
-    leader.send("set", "free");
-    expect(leader.gate.admitOpen()).toBe(true);
-    if (how === "lasts") {
-      leader.work();
-      expect(leader.ran).toEqual([0]);
-    }
-    leader.unlock();
-    leader.work();
-    expect(leader.ran).toEqual([0, 1, 2]);
-  },
-);
+/** Three writes, the second of the locked key; the first may pass, and is not proposed yet. */
+function withoutRoomInLog(): Leader {
+  const leader = new Leader();
+  for (const key of ["free", "locked", "free"]) leader.send("set", key);
+  expect(leader.gate.admitOpen()).toBe(true);
+  return leader;
+}
+
+test("a write that finds no room in the log does not wait for the lock of a later one", () => {
+  const leader = withoutRoomInLog();
+  leader.work();
+  expect(leader.ran).toEqual([0]);
+  leader.unlock();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1, 2]);
+});
+
+test("it stays first when that lock ends meanwhile", () => {
+  const leader = withoutRoomInLog();
+  leader.unlock();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1, 2]);
+});
