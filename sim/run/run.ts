@@ -326,7 +326,9 @@ export class Run {
     if (machine.starts > STARTS_MAX) return;
     this.#world.schedule(RESTART_AFTER_MS, () => {
       if (!machine.down) return;
-      const isLost = error instanceof DbError && error.code === "LOG_LOST";
+      // These may show when the server has come up, and again at each start.
+      const isLost =
+        error instanceof DbError && (error.code === "LOG_LOST" || error.code === "SHARDS_CORRUPT");
       if (machine.damaged && (!served || isLost)) this.#stage.wipe(machine);
       machine.start();
     });

@@ -110,7 +110,12 @@ export async function noMajority(scene: Scene): Promise<void> {
   };
   for (const words of pairs) void ask(scene.client(left, IMPATIENT_MS), words);
   // Each wait that a command may meet, one after the other.
-  const waitsMs = 2 * limits.leaderlessMsMax + limits.commitMsMax + limits.lockedMsMax;
+  const waitsMs =
+    limits.forwardAnswerMsMax +
+    limits.loanStepMsMax +
+    2 * limits.leaderlessMsMax +
+    limits.commitMsMax +
+    limits.lockedMsMax;
   await scene.pass(ASKING_MS + waitsMs);
   const after = await mostOpenBytes(scene, left, 2_000);
   const text = `${left.name} has ${after} bytes open, ${waitsMs} ms after ${commands} commands`;
