@@ -169,7 +169,7 @@ export class Operations {
   cutOpen(count: number): void {
     const batch = this.takeOpen();
     let place = 0;
-    const [rest, first] = this.#divide(batch, () => place++ >= count);
+    const [rest, first] = this.divide(batch, () => place++ >= count);
     this.putFirst([first, rest]);
     this.recycle(batch);
   }
@@ -181,7 +181,7 @@ export class Operations {
       this.cutOpen(place + 1);
       // Reads that came while it had not begun, of those who have nothing else open.
       const rest = this.#later.shift()!;
-      const [reads, kept] = this.#divide(
+      const [reads, kept] = this.divide(
         rest,
         (target, _sequence, buffer) => buffer === rest.local && target.openOperations === 1,
       );
@@ -202,7 +202,7 @@ export class Operations {
     let failed = false;
     for (const [place, batch] of this.#later.entries()) {
       if (batch.askers.areOf(own)) continue;
-      const [lost, kept] = this.#divide(batch, (target) => target.sessionId !== own);
+      const [lost, kept] = this.divide(batch, (target) => target.sessionId !== own);
       this.#later[place] = kept;
       lost.refuse(error);
       this.recycle(batch);
@@ -263,7 +263,7 @@ export class Operations {
     if (sessions.size === 0) return taken;
     const leave = (reads: Batch | null): Batch | null => {
       if (reads === null) return null;
-      const [chosen, others] = this.#divide(reads, ({ sessionId }) => sessions.has(sessionId));
+      const [chosen, others] = this.divide(reads, ({ sessionId }) => sessions.has(sessionId));
       this.recycle(reads);
       // Batches of reads have no time of their own.
       chosen.sinceMs = this.#clock.monotonicMs();
@@ -365,7 +365,7 @@ export class Operations {
     const batch = this.takeOpen();
     const hasLeft = (target: ReplyTarget, sequence: number): boolean =>
       target.hasLeft?.(sequence) === true;
-    const [left, kept] = this.#divide(batch, hasLeft);
+    const [left, kept] = this.divide(batch, hasLeft);
     if (kept.count > 0) this.putFirst([kept]);
     left.giveUp("client");
     this.recycle(batch);
@@ -373,7 +373,7 @@ export class Operations {
   }
 
   /** Two batches: operations of which something is true, and the others. */
-  #divide(batch: Batch, isChosen: Choice): [Batch, Batch] {
+  divide(batch: Batch, isChosen: Choice): [Batch, Batch] {
     const parts: [Batch, Batch] = [this.fresh(), this.fresh()];
     divide(batch, ...parts, isChosen);
     return parts;

@@ -17,7 +17,6 @@ import { isLoan, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership
 import { Args } from "../../resp/args.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "./batch.ts";
-import { divide } from "./batch-parts.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { patienceMs } from "../outcome.ts";
@@ -118,6 +117,7 @@ export class SlotGate {
    * stay open for some turns and is looked at again: it must not find its own session waiting.
    */
   #takeHeldBehind(free: Batch): Batch[] {
+    if (this.#sessions.size === 0) return [];
     const sessions = new Set<number>();
     free.forEach((_kind, { view }, at, _length, { sessionId }) => {
       if (!keepsOrder(operationCommandId(view, at))) return;
@@ -125,10 +125,12 @@ export class SlotGate {
     });
     if (sessions.size === 0) return [];
     const { operations } = this.#replica;
-    const [behind, held] = [operations.fresh(), operations.fresh()];
-    divide(this.#held.pop()!, behind, held, ({ sessionId }, _sequence, { view }, at) => {
-      return sessions.has(sessionId) && keepsOrder(operationCommandId(view, at));
-    });
+    const [behind, held] = operations.divide(
+      this.#held.pop()!,
+      ({ sessionId }, _sequence, { view }, at) => {
+        return sessions.has(sessionId) && keepsOrder(operationCommandId(view, at));
+      },
+    );
     if (held.count > 0) this.#held.push(held);
     else if (this.#held.length === 0) this.#isAllWanted = false;
     return [behind];
@@ -138,8 +140,7 @@ export class SlotGate {
   #takeRequests(): void {
     const { operations } = this.#replica;
     const batch = operations.takeOpen();
-    const [requests, rest] = [operations.fresh(), operations.fresh()];
-    divide(batch, requests, rest, (_target, _sequence, { view }, at) =>
+    const [requests, rest] = operations.divide(batch, (_target, _sequence, { view }, at) =>
       isLeaderRequest(operationCommandId(view, at)),
     );
     requests.forEach((_kind, { bytes }, at, length, target, sequence) => {
@@ -190,9 +191,8 @@ export class SlotGate {
       return null;
     }
     const { operations } = this.#replica;
-    const [held, free] = [operations.fresh(), operations.fresh()];
     this.#passing.clear();
-    divide(batch, held, free, (target, _sequence, { bytes, view }, at) =>
+    const [held, free] = operations.divide(batch, (target, _sequence, { bytes, view }, at) =>
       this.#holds(bytes, view, at, target),
     );
     operations.recycle(batch);
@@ -289,8 +289,7 @@ export class SlotGate {
     const { operations } = this.#replica;
     const failed = new Set<number>();
     const kept = this.#takeHeld().map((batch) => {
-      const [stale, rest] = [operations.fresh(), operations.fresh()];
-      divide(batch, stale, rest, ({ sessionId }, _sequence, { view }, at) => {
+      const [stale, rest] = operations.divide(batch, ({ sessionId }, _sequence, { view }, at) => {
         // What a session has sent behind it must not pass it.
         if (batch.sinceMs > staleMs && !failed.has(sessionId)) return false;
         if (keepsOrder(operationCommandId(view, at))) failed.add(sessionId);
