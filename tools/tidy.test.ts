@@ -200,22 +200,32 @@ describe("documentation", () => {
     },
     { name: "a long header", text: "// 1\n// 2\n// 3\n// 4\n\n", says: "4 lines, limit 3" },
     {
-      name: "an undocumented function",
-      text: "// A.\nexport function f() {}\n",
-      says: "function `f`",
+      name: "a comment that points to the header",
+      text: "// A.\n/** See above. */\nexport class C {}\n",
+      says: "points to the header",
     },
-    { name: "an undocumented arrow", text: "// A.\nexport const f = () => 1;\n", says: "`f`" },
-    { name: "an undocumented class", text: "// A.\nexport class C {}\n", says: "class `C`" },
-    { name: "an undocumented interface", text: "// A.\nexport interface I {}\n", says: "`I`" },
-    { name: "a line comment", text: "// A.\n\n// Runs.\nexport function f() {}\n", says: "`f`" },
-    { name: "a default export", text: "// A.\nexport default function f() {}\n", says: "`f`" },
-    { name: "an export list", text: "// A.\nfunction f() {}\nexport { f };\n", says: "`f`" },
   ])("refuses $name", ({ text, says }) => {
     expect(findingsOf({ "src/base/a.ts": text })).toEqual([expect.stringContaining(says)]);
   });
 
   test.each([
+    { name: "an undocumented function", text: "export function f() {}", says: "function `f`" },
+    { name: "an undocumented arrow", text: "export const f = () => 1;", says: "`f`" },
+    { name: "an undocumented class", text: "export class C {}", says: "class `C`" },
+    { name: "an undocumented interface", text: "export interface I {}", says: "`I`" },
+    { name: "a line comment", text: "// Runs.\nexport function f() {}", says: "`f`" },
+    { name: "a default export", text: "export default function f() {}", says: "`f`" },
+    { name: "an export list", text: "function f() {}\nexport { f };", says: "`f`" },
+  ])("refuses $name beside the export that the header describes", ({ text, says }) => {
+    expect(findingsOf({ "src/base/a.ts": `// A.\nexport class Main {}\n${text}\n` })).toEqual([
+      expect.stringContaining("class `Main`"),
+      expect.stringContaining(says),
+    ]);
+  });
+
+  test.each([
     { name: "a documented function", text: "// A.\n/** Runs. */\nexport function f() {}\n" },
+    { name: "one export that the header describes", text: "// A.\nexport class C {}\n" },
     { name: "a header as a block", text: "/* A. */\nimport { b } from 'c';\nb;\n" },
     { name: "what is not exported", text: "// A.\nfunction f() {}\nf();\n" },
     {

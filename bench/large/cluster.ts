@@ -25,7 +25,6 @@ export interface LargeNode {
   isAway: boolean;
 }
 
-/** See above. */
 export class LargeCluster {
   readonly nodes: LargeNode[] = [];
   readonly #lab: Lab;

@@ -11,7 +11,6 @@ export interface EditedText {
   readonly bytesOf: (text: string) => Bytes;
 }
 
-/** See above. */
 export function editedText(value: unknown): EditedText {
   const text = shown(value);
   if (isBinary(value)) {

@@ -11,7 +11,6 @@ const EVERY_MS: readonly [number, number] = [200, 4_000];
 /** Errors of an act are no findings: whoever leads next does what is left. */
 function ignore(): void {}
 
-/** See above. */
 export class Divider {
   readonly #fleet: Fleet;
   readonly #random: SimRandom;

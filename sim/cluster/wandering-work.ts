@@ -29,7 +29,6 @@ interface Work {
   readonly hot: number | null;
 }
 
-/** See above. */
 export class WanderingWork {
   readonly #fleet: Fleet;
   readonly #random: SimRandom;

@@ -34,7 +34,7 @@ export function withBesideDead(plan: Plan): Plan {
   return { ...plan, besideDead: true, nodes, copies, divides: copies > 0, balances: false };
 }
 
-/** See above. Nothing is healed afterwards. */
+/** Nothing is healed afterwards. */
 export async function actBesideDead(stage: ReturnStage): Promise<void> {
   const { plan, fleet } = stage;
   if (!plan.besideDead || fleet.machines.length < 3 || !fleet.equal) return;

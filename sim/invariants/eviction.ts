@@ -8,7 +8,7 @@ import { CACHE_VALUE_BYTES_MAX } from "../load/cache.ts";
 /** Part of the memory limit that is in use around an eviction. */
 const FULL_PART = 0.75;
 
-/** See above; for one shard. */
+/** Watches one shard. */
 export class EvictionWatch {
   #appliedMax = 0;
   /** The most data since keys went last. */

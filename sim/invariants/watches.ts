@@ -9,7 +9,6 @@ import { type Broken, Watch } from "./watch.ts";
 
 const ONE_OWNER: InvariantName = "each slot has one owner";
 
-/** See above. */
 export class Watches {
   readonly #fleet: Fleet;
   readonly #broken: Broken;

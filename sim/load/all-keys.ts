@@ -11,7 +11,6 @@ const READS = [["DBSIZE"], ["KEYS", "all keys:*"]] as const;
 /** Where nothing is wrong, a look at these few keys takes no longer. */
 const LOOK_MS_MAX = 2_000;
 
-/** See above. */
 export class AllKeysLoad implements Workload {
   readonly name = "all keys";
   readonly rule: InvariantName = "a healed quorum serves";

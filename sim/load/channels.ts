@@ -24,7 +24,6 @@ const CALM_ROUNDS = 2;
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
-/** See above. */
 export class ChannelLoad implements Workload {
   readonly name = "channel";
   readonly rule: InvariantName = "messages reach who listens";

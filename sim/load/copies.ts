@@ -88,7 +88,6 @@ class Holder {
   }
 }
 
-/** See above. */
 export class CopyLoad implements Workload {
   readonly name = "copy";
   readonly rule: InvariantName = "copies that are void are dropped";

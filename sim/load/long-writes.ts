@@ -14,7 +14,6 @@ const OWN_MEMORY_BYTES = 270_000;
 /** Where few pieces of memory can be had, values take them one after the other. */
 const PIECES_MAX = 100;
 
-/** See above. */
 export class LongWriteLoad implements Workload {
   readonly name = "long write";
   readonly rule: InvariantName = "what is too long is refused";

@@ -58,7 +58,6 @@ class Listener {
   }
 }
 
-/** See above. */
 export class ManyChannelsLoad implements Workload {
   readonly name = "many channels";
   readonly rule: InvariantName = "messages reach who listens";

@@ -14,7 +14,6 @@ const TRIES = 10;
 const SHORT_KEY = "{many tokens}:short";
 const LONG_KEY = "{many tokens}:long";
 
-/** See above. */
 export class ManyTokensLoad implements Workload {
   readonly name = "many tokens";
   readonly rule: InvariantName = "counters count exactly once";

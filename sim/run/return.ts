@@ -32,7 +32,7 @@ export interface ReturnStage {
   found(text: string): void;
 }
 
-/** See above. `client` writes. */
+/** `client` writes. */
 export async function returnUnderLoad(stage: ReturnStage, client: LoadClient): Promise<void> {
   const { plan, fleet } = stage;
   const random = new SimRandom(plan.seed ^ 0x72657475);

@@ -39,7 +39,6 @@ export interface TrialRun {
   found(rule: InvariantName, text: string): void;
 }
 
-/** See above. */
 export class Scene {
   readonly run: TrialRun;
   readonly fleet: Fleet;

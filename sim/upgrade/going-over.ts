@@ -90,7 +90,6 @@ export interface UpgradeReport {
   readonly inherited: Set<string>;
 }
 
-/** See above. */
 export class GoingOver {
   readonly #plan: UpgradePlan;
   readonly #earlier: ServerCode;

@@ -3,7 +3,6 @@
 /** Places that have been left before the others move up. */
 const LEFT_MIN = 1024;
 
-/** See above. */
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
   /** Place of the oldest. */

@@ -2,7 +2,6 @@
 // has no date. Programs make names of such times, so that no two are equal.
 const MS = 1000;
 
-/** See above. */
 export class Microseconds {
   #offsetMs = 0;
   #last = 0;

@@ -7,7 +7,6 @@ import type { Value } from "./values.ts";
 
 const CONNECTIONS_MAX = 8;
 
-/** See above. */
 export class AtomicBatches {
   readonly #link: Link;
   readonly #open = new Set<Promise<unknown>>();

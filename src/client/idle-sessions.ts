@@ -7,7 +7,6 @@ interface Idle<T> {
   readonly sinceMs: number;
 }
 
-/** See above. */
 export class IdleSessions<T> {
   /** The one used last is the next: those in front have waited longest. */
   readonly #idle: Idle<T>[] = [];

@@ -58,7 +58,6 @@ export interface Listening {
   close(): void;
 }
 
-/** See above. */
 export interface Link {
   /** Timers, which do not keep the process alive. */
   readonly scheduler: Scheduler;

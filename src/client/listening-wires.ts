@@ -16,7 +16,6 @@ interface Line {
   readonly ends: Set<() => void>;
 }
 
-/** See above. */
 export class ListeningWires {
   readonly #open: () => Promise<Wire>;
   readonly #end: (wire: Wire) => void;

@@ -38,7 +38,6 @@ const STOPPING = "this node stops: ask another one";
 /** Errors that are given before a token is looked at: they say nothing of an earlier attempt. */
 const BEFORE_TOKENS: ReadonlySet<string> = new Set(["MISCONF", "NOAUTH", "NOPERM", "OOM"]);
 
-/** See above. */
 export class RemoteLink implements Link {
   readonly scheduler: Scheduler = nodeScheduler;
   readonly clock: Clock = nodeClock;

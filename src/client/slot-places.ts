@@ -38,7 +38,6 @@ interface Line {
   notBeforeMs: number;
 }
 
-/** See above. */
 export class SlotPlaces {
   /** By slot; null while one node leads all. */
   #places: Place[] | null = null;

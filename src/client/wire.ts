@@ -38,7 +38,6 @@ export class Broken extends Error {
   }
 }
 
-/** See above. */
 export class Wire {
   readonly place: Place;
   /** Resolves when it is gone. */

@@ -20,7 +20,6 @@ export interface TellerLink {
   nextVersion(): number;
 }
 
-/** See above. */
 export class ChannelTeller {
   /** Up to this version, messages to all that was listened to here come from that node. */
   known = -1;

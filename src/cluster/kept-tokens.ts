@@ -35,7 +35,6 @@ const SAMPLES = 64;
 /** What was found holds for so many questions. */
 const QUESTIONS = 100;
 
-/** See above. */
 export class KeptTokens {
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #args = new Args();

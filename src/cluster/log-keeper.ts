@@ -19,7 +19,6 @@ export interface LogKeeperOwner {
   dataBytes(): number;
 }
 
-/** See above. */
 export class LogKeeper {
   readonly #owner: LogKeeperOwner;
   #lookedMs = Number.NEGATIVE_INFINITY;

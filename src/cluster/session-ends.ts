@@ -31,7 +31,6 @@ export interface SessionEndsHome {
   readonly environment: { readonly clock: Clock; readonly onFatal: (error: Error) => void };
 }
 
-/** See above. */
 export class SessionEnds {
   /** All members know how. */
   mayTell = false;

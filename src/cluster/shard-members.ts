@@ -29,7 +29,6 @@ export interface ShardMembersOwner {
   wantTurn(replica: Shard["replica"]): void;
 }
 
-/** See above. */
 export class ShardMembers {
   readonly #owner: ShardMembersOwner;
   readonly #downAfterMs: number;

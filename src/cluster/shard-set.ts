@@ -41,7 +41,6 @@ interface Changes {
   readonly whole: readonly number[];
 }
 
-/** See above. */
 export class ShardSet {
   readonly byId: Map<number, Shard> = new Map();
   readonly tokens: KeptTokens = new KeptTokens(this.byId);

@@ -92,7 +92,6 @@ interface Found {
   readonly values: ValueFiles | null;
 }
 
-/** See above. */
 export class Shard implements ShardEntrance {
   readonly id: number;
   readonly replica: Replica;

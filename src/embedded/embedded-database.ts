@@ -38,7 +38,6 @@ export interface EmbeddedDatabase extends Database {
   advance(ms: number): Promise<void>;
 }
 
-/** See above. */
 export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
   readonly #node: NodeLink;

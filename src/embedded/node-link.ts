@@ -28,7 +28,7 @@ import type { Failure } from "../replica/outcome.ts";
 
 const DATABASE = 0;
 
-/** See above. All calls of a program come from one session, in the eyes of the cluster. */
+/** All calls of a program come from one session, in the eyes of the cluster. */
 export class NodeLink implements Link, ReplyTarget {
   readonly scheduler: Scheduler;
   readonly clock: Clock;

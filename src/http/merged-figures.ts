@@ -81,7 +81,6 @@ export interface CommandCounts {
   readonly histogram: Steps;
 }
 
-/** See above. */
 export const commandCountsSchema: z.ZodType<CommandCounts> = z.object({
   name: z.string(),
   calls: z.number(),
@@ -134,7 +133,6 @@ export interface HotKey {
   readonly perSecond: number;
 }
 
-/** See above. */
 export const hotKeySchema: z.ZodType<HotKey> = z.object({
   database: z.int(),
   key: bytesSchema,

@@ -30,7 +30,6 @@ export interface Totals extends Sums {
   readonly fullest: { readonly node: number; readonly ratio: number } | null;
 }
 
-/** See above. */
 export const totalsSchema: z.ZodType = z
   .object({
     nodes: z.array(z.number()).describe("Who is counted: not who is away, or of an older release"),

@@ -7,7 +7,6 @@ import { withoutShebang } from "./shebang.ts";
 
 const COMPILE_ERROR = "ERR Error compiling script (new function): ";
 
-/** See above. */
 export class CompiledScripts {
   readonly #lua: Lua;
   readonly #chunkName: Pointer;

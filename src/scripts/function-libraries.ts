@@ -9,7 +9,6 @@ import type { ScriptLibrary } from "./script-engine.ts";
 import type { ScriptErrors } from "./script-errors.ts";
 import type { ScriptState } from "./script-state.ts";
 
-/** See above. */
 export class FunctionLibraries {
   readonly #state: ScriptState;
   readonly #errors: ScriptErrors;

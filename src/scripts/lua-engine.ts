@@ -15,7 +15,6 @@ import { sha1Hex } from "./sha1.ts";
 /** Looks at the host that loading a library may take: some million steps. */
 const LOADING_LOOKS_MAX = 1000;
 
-/** See above. */
 export class LuaEngine implements FunctionEngine {
   readonly #state: ScriptState;
   readonly #errors: ScriptErrors;

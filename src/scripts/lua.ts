@@ -28,7 +28,7 @@ export const COMPILED_CHUNK = 27;
 /** What the allocator adds to each block. */
 const BLOCK_BYTES = 8;
 
-/** See above. Addresses into `module.HEAPU8` are good until the next call that may allocate. */
+/** Addresses into `module.HEAPU8` are good until the next call that may allocate. */
 export class Lua extends LuaMemory {
   readonly state: Pointer;
   /** Hears of all work that grows with what a script gives to a function. */

@@ -13,7 +13,6 @@ import type {
 /** A state begins with 16 MiB. */
 const KEPT_BYTES_MAX = 48 * 1024 * 1024;
 
-/** See above. */
 export class RenewedEngine implements FunctionEngine {
   #engine: LuaEngine;
   #isLoading = false;

@@ -32,7 +32,6 @@ const HOOK_BYTES = 64 * 1024 * 1024;
 /** `collectgarbage` by us: a script must not find the garbage of others in its way. */
 const COLLECT_BYTES = 16 * 1024 * 1024;
 
-/** See above. */
 export class ScriptState {
   readonly lua: Lua;
   readonly calls: CommandCalls;

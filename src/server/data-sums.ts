@@ -33,7 +33,6 @@ export interface DataHome {
   readonly farShards: { readonly byId: ReadonlyMap<number, FarShard> };
 }
 
-/** See above. */
 export class DataSums {
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #far: ReadonlyMap<number, FarShard>;

@@ -20,7 +20,6 @@ const NO_PROGRESS: ProgressView = {
   leaseMs: 0,
 };
 
-/** See above. */
 export class ShardViews {
   readonly #cluster: ClusterNode;
   readonly #clusterId: string;

@@ -43,7 +43,6 @@ const PARTS: { readonly [Kind in keyof WorkerAnswers]: Part<WorkerAnswers[Kind]>
   latencyReset: forgetEventsHere,
 };
 
-/** See above. */
 export function answerWorker(
   server: RespServer,
   { kind, words }: WorkerQuestion,

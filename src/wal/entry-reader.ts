@@ -42,7 +42,6 @@ export interface EntryReaderHost {
   onUnreadable(error: DbError, segment: Segment): void;
 }
 
-/** See above. */
 export class EntryReader {
   readonly #disk: Disk;
   readonly #gate: FileGate;

@@ -20,7 +20,6 @@ export interface KeptLimits {
   readonly reservedBytes: number;
 }
 
-/** See above. */
 export class KeptSegments {
   /** Oldest first, without gaps. */
   readonly all: Segment[];

@@ -8,7 +8,6 @@ import type { SegmentList } from "./segment-list.ts";
 import type { SegmentPool } from "./segment-pool.ts";
 import type { ShardTrack } from "./shard-track.ts";
 
-/** See above. */
 export class LogHistory {
   /** Told why entries could not be read back. */
   onUnreadable: (error: DbError) => void = () => {};

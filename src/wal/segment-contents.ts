@@ -61,7 +61,6 @@ export class ShardContents {
   }
 }
 
-/** See above. */
 export class SegmentContents {
   readonly shards: Map<number, ShardContents> = new Map();
   readonly places: Place[] = [];

@@ -20,10 +20,7 @@ import {
 const EDGES = /^src\/(platform\/system|server|http|cli|embedded|adapters)\//;
 
 /** Modules that give the same result in every run. */
-const ALLOWED: ReadonlyMap<string, string> = new Map([
-  ["src/base/checksum.ts", "node:zlib"],
-  ["src/base/free-memory.ts", "node:worker_threads"],
-]);
+const ALLOWED: ReadonlyMap<string, string> = new Map([["src/base/checksum.ts", "node:zlib"]]);
 
 const CLOCK = "take a Clock (src/platform/clock.ts) as an argument";
 const SCHEDULER = "take a Scheduler (src/platform/clock.ts) as an argument";

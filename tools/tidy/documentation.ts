@@ -1,5 +1,5 @@
 // Every file of src/ says what it is for, every exported function, class and interface what it
-// does.
+// does. The header speaks for the file's main export.
 import {
   child,
   children,
@@ -20,7 +20,11 @@ const HEADER_LINES_MAX = 3;
 export function checkDocumentation(sources: readonly Source[]): Finding[] {
   const written = sources.filter(({ path }) => path.startsWith("src/") && !isGenerated(path));
   const product = written.filter(({ path }) => isProduct(path));
-  return [...written.flatMap(checkHeader), ...product.flatMap(checkExports)];
+  return [
+    ...written.flatMap(checkHeader),
+    ...product.flatMap(checkExports),
+    ...sources.flatMap(checkPointers),
+  ];
 }
 
 function checkHeader(source: Source): Finding[] {
@@ -51,15 +55,26 @@ function wordLines(comment: Comment): number {
   return comment.value.split("\n").filter((line) => /[^\s*]/.test(line)).length;
 }
 
+/** One export may go without a comment: the one that the header describes. */
 function checkExports(source: Source): Finding[] {
   const documented = new Set<string>();
   const missing = new Map<string, Finding>();
   for (const { name, kind, at } of exportedDeclarations(source)) {
     if (hasDoc(source, at)) documented.add(name);
-    const message = `exported ${kind} \`${name}\` has no doc comment; say in /** */ what it does`;
+    const message =
+      `exported ${kind} \`${name}\` has no doc comment, and the header speaks for one export ` +
+      "alone; say in /** */ what it does";
     if (!missing.has(name)) missing.set(name, findingAt(source, at.start, message));
   }
-  return [...missing].filter(([name]) => !documented.has(name)).map(([, finding]) => finding);
+  const bare = [...missing].filter(([name]) => !documented.has(name));
+  return bare.length > 1 ? bare.map(([, finding]) => finding) : [];
+}
+
+function checkPointers(source: Source): Finding[] {
+  const message = "a comment that points to the header; the file's main export needs none";
+  return source.comments
+    .filter(({ value }) => /^[\s*]*See above\b/.test(value))
+    .map(({ start }) => findingAt(source, start, message));
 }
 
 interface Declared {

@@ -20,7 +20,6 @@ export class UnsentLines {
   }
 }
 
-/** See above. */
 export class MonitorRelay {
   readonly #serving: ReadonlySet<WorkerLink>;
   readonly #watching = new Map<WorkerLink, UnsentLines>();

@@ -14,7 +14,6 @@ interface Copy {
 /** What an entry takes besides key and value, roughly. */
 const COPY_BYTES = 160;
 
-/** See above. */
 export class Copies {
   readonly #bytesMax: number;
   readonly #maxAgeMs: number;

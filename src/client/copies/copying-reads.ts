@@ -43,7 +43,6 @@ const NAME_BYTES_MAX = 1024;
 /** After a failure reads go without copies for so long. */
 const AGAIN_MS = 500;
 
-/** See above. */
 export class CopyingReads implements CachedReads {
   readonly #link: Link;
   readonly #target: Target;

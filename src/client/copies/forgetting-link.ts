@@ -10,7 +10,6 @@ import { type CopyingReads, nameOf } from "./copying-reads.ts";
 /** They may change keys that they do not name. */
 const OF_ALL_KEYS = /^(?:FLUSHALL|FLUSHDB|SWAPDB|EVAL|EVALSHA|FCALL)$/i;
 
-/** See above. */
 export class ForgettingLink implements Link {
   readonly scheduler: Scheduler;
   readonly clock: Clock;

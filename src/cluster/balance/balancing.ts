@@ -55,7 +55,6 @@ export interface BalancingHome extends Sight {
   readonly environment: Pick<NodeEnvironment, "report" | "onFatal"> & { readonly clock: Clock };
 }
 
-/** See above. */
 export class Balancing {
   mode: BalanceMode = "on";
   /** How long it waits to be sure, against what is right for a real cluster. */

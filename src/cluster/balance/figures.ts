@@ -35,7 +35,6 @@ interface Heard {
   readonly rates: SlotRates;
 }
 
-/** See above. */
 export class Figures {
   /** Of this node's clients: whoever runs their commands counts here. */
   readonly loads: SlotLoads = new SlotLoads();

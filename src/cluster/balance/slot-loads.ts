@@ -17,7 +17,6 @@ export interface SlotRates {
   readonly slots: ReadonlyMap<number, number>;
 }
 
-/** See above. */
 export class SlotLoads {
   readonly #counts = new Float64Array(SLOT_COUNT);
   #commands = 0;

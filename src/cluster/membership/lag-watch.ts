@@ -5,7 +5,6 @@ import { lacksTooMuch, type MemberLag } from "./member-lags.ts";
 /** Who lacks no less after so long is told of, again and again. */
 const PATIENCE_MS = 5 * 60_000;
 
-/** See above. */
 export class LagWatch {
   /** By node: the least that it lacked, and when that was. */
   readonly #least = new Map<number, { readonly bytes: number; readonly atMs: number }>();

@@ -1,7 +1,6 @@
 // That this node is no member any more: said once in its log, and to all who bring commands.
 import type { KvorumNode } from "../node.ts";
 
-/** See above. */
 export class Removal {
   /** For probes; null: the node is a member. */
   text: string | null = null;

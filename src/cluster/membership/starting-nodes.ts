@@ -26,7 +26,6 @@ interface Start {
   readonly heardMs: number;
 }
 
-/** See above. */
 export class StartingNodes {
   readonly #home: StartingNodesHome;
   readonly #starts = new Map<number, Start>();

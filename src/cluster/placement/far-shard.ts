@@ -17,7 +17,6 @@ import { patienceMs } from "../../replica/outcome.ts";
 /** Leaders tell of themselves every second: one that is silent for so long leads no more. */
 const SILENT_MS_MAX = 5_000;
 
-/** See above. */
 export class FarShard implements ShardEntrance {
   readonly id: number;
   readonly replica = null;

@@ -38,7 +38,6 @@ export interface FarShardsHome {
   onNews(): void;
 }
 
-/** See above. */
 export class FarShards {
   readonly byId: Map<number, FarShard> = new Map();
   readonly #home: FarShardsHome;

@@ -40,7 +40,6 @@ interface Hearing {
   isBroken: boolean;
 }
 
-/** See above. */
 export class KeyRelay {
   readonly teller: KeyTeller;
   /** Who keeps copies of values here; null: nobody. */

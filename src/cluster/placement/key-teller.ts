@@ -64,7 +64,6 @@ class Watched implements ChangeListener {
   }
 }
 
-/** See above. */
 export class KeyTeller {
   readonly #home: KeyTellerHome;
   readonly #eventsOf: (shard: number) => ShardEvents | undefined;

@@ -63,7 +63,6 @@ export function chooseHandOver<S>(
   return best;
 }
 
-/** See above. */
 export class LeaderSpread {
   readonly #home: LeaderSpreadHome;
   #lookedMs = Number.NEGATIVE_INFINITY;

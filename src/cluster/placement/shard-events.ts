@@ -26,7 +26,6 @@ interface KeptEvent extends EventPlace {
   readonly event: KeyEvent;
 }
 
-/** See above. */
 export class ShardEvents implements CommandObserver, EventKeeper {
   /** Sees the same commands. */
   other: CommandObserver | null = null;

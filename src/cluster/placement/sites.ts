@@ -3,7 +3,7 @@
 import { invariant } from "../../base/invariant.ts";
 import type { Member } from "../membership/membership-types.ts";
 
-/** See above. Nodes of which nothing is said stand apart, all in the same zone. */
+/** Nodes of which nothing is said stand apart, all in the same zone. */
 export interface Site {
   readonly zone: string;
   readonly host: string;

@@ -22,7 +22,6 @@ export interface JointTurnHome {
   takeBack(batch: Batch): void;
 }
 
-/** See above. */
 export class JointTurn {
   /** This node is alone: all of what it takes is in its own log first. */
   isAlone = false;

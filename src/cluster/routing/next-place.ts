@@ -8,7 +8,6 @@ import type { ShardEntrance } from "./entrance.ts";
 import type { Lane } from "./lane.ts";
 import type { Route } from "./routes.ts";
 
-/** See above. */
 export type Place =
   | { readonly kind: "waits"; readonly wait: Wait }
   /** It may have run, and the shard may have forgotten that. */

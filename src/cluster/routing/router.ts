@@ -51,7 +51,6 @@ export interface RouterOwner extends RefusalsOwner {
   readonly figures: Pick<Figures, "loads">;
 }
 
-/** See above. */
 export class Router {
   readonly map: SlotMap;
   readonly operationLimit: OperationLimit = new OperationLimit();

@@ -16,7 +16,6 @@ import type { SlotMap } from "./slot-map.ts";
  */
 export type Route = ShardEntrance | "several" | "unknown";
 
-/** See above. */
 export class Routes {
   readonly map: SlotMap;
   readonly #args = new Args();

@@ -6,7 +6,6 @@ import type { FarShard } from "../placement/far-shard.ts";
 import type { Shard } from "../shard.ts";
 import type { ShardEntrance } from "./entrance.ts";
 
-/** See above. */
 export class SlotMap {
   /** The shard that has all slots; null: they are spread over several. */
   only: Shard | null;

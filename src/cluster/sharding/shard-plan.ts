@@ -25,7 +25,6 @@ export interface PlannedShard {
 /** Neighbouring slots, both ends included. */
 export type SlotRange = readonly [first: number, last: number];
 
-/** See above. */
 export interface ShardPlan {
   /** Rises with each change; absent: 0. */
   readonly version?: number;

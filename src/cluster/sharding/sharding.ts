@@ -56,7 +56,6 @@ export interface ShardingHome {
 /** Makes another plan out of the present one, or says why not. */
 export type PlanChange = (plan: ShardPlan) => ShardPlan | string;
 
-/** See above. */
 export class Sharding {
   /** Slots may go: all members know how, and all that must go with them is known. */
   mayMove = false;

@@ -34,7 +34,6 @@ export interface GivingReplica {
   readonly clock: { nowMs(): number };
 }
 
-/** See above. */
 export class SlotGiver {
   /** Slots that are too large to go, as they were found last. */
   stuck: readonly number[] = [];

@@ -33,7 +33,6 @@ export interface TakerPlaces {
   ownerOf(slot: number): number;
 }
 
-/** See above. */
 export class SlotTaker {
   readonly #shard: number;
   readonly #replica: { readonly applier: Applier };

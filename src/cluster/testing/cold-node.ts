@@ -25,7 +25,6 @@ const MACHINE = 1;
 const REST_MS = 1_000;
 const NODE: Partial<NodeOptions> = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 };
 
-/** See above. */
 export class ColdNode {
   readonly cluster: SimCluster = new SimCluster(SEED);
   /** Of the machine as it is when the node does not run. */

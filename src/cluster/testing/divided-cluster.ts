@@ -10,7 +10,6 @@ import { SimCluster } from "./sim-cluster.ts";
 /** Numbers of the machines. */
 export const MACHINES: readonly number[] = [1, 2, 3];
 
-/** See above. */
 export class DividedCluster extends SimCluster {
   /** @param count Shards, of one size. */
   static async of(seed: number, count = 3): Promise<DividedCluster> {

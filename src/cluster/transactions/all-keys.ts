@@ -40,7 +40,6 @@ const STILL_LOOKS_MAX = 3;
 /** There was always one under way: keys have to be locked. */
 export const BUSY: Uint8Array = Buffer.from("+BUSY\r\n");
 
-/** See above. */
 export class AllKeys {
   readonly #port: LogPort;
   readonly #random: Random;

@@ -83,7 +83,6 @@ export type SharedOutcome =
   | typeof AGAIN
   | Failure;
 
-/** See above. */
 export class TransactionCoordinator implements LoanNumbers {
   /** Some members are of a release whose homes lead nothing. */
   hasEarlierNodes = false;

@@ -17,7 +17,6 @@ export interface LoanNumbers {
   close(loan: Loan): void;
 }
 
-/** See above. */
 export class EarlierLoans {
   readonly #port: LogPort;
   readonly #returns: Returns;

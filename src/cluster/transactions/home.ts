@@ -42,7 +42,6 @@ export type Decided =
   | { readonly outcome: "done"; readonly reply: Uint8Array; readonly usec: number }
   | Failure;
 
-/** See above. */
 export class Home {
   readonly shard: number;
   readonly term: number;

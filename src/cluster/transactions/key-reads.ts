@@ -51,7 +51,6 @@ export interface ShardKeys {
   readonly keys: readonly Uint8Array[];
 }
 
-/** See above. */
 export class KeyReads {
   readonly #port: LogPort;
   readonly #home: ReadHome;

@@ -18,7 +18,6 @@ interface Seen {
   isEnding: boolean;
 }
 
-/** See above. */
 export class LoanSettler {
   readonly #returns: Returns;
   /** Records that the last look has found, by shard, coordinator and number. */

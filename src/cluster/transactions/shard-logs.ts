@@ -63,7 +63,6 @@ function wayOf({ id, flags }: DataCommand): Way {
   return isEnd ? "settler" : "transactions";
 }
 
-/** See above. */
 export class ShardLogs implements LogPort {
   readonly #places: ShardPlaces;
   readonly #identities: WriterIdentities;

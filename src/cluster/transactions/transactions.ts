@@ -49,7 +49,6 @@ export interface TransactionsHome {
   };
 }
 
-/** See above. */
 export class Transactions {
   readonly coordinator: TransactionCoordinator;
   readonly logs: ShardLogs;

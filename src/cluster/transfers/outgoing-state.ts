@@ -18,7 +18,6 @@ export interface StreamFacts {
   readonly totalBytes: number;
 }
 
-/** See above. */
 export class OutgoingState {
   readonly stream: SnapshotStream;
   readonly facts: StreamFacts;

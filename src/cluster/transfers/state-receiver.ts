@@ -84,7 +84,6 @@ interface Receiving {
   failed: boolean;
 }
 
-/** See above. */
 export class StateReceiver {
   readonly #owner: ReceiverOwner;
   #receiving: Receiving | null = null;

@@ -79,7 +79,6 @@ interface Past {
   why: string;
 }
 
-/** See above. */
 export class StateSender {
   readonly #owner: SenderOwner;
   readonly #followers = new Map<number, Follower>();

@@ -5,7 +5,6 @@ const KNOWN_MS = 1_000;
 /** Older marks than this do not count. */
 const LAST_MS = 10_000;
 
-/** See above. */
 export class TransferSpeed {
   /** The oldest first. */
   readonly #marks: { readonly atMs: number; readonly bytes: number }[] = [];

@@ -17,7 +17,6 @@ export interface ShardValuesHome {
   readonly upkeep: Upkeep;
 }
 
-/** See above. */
 export class ShardValues {
   readonly #files: ValueFiles;
   readonly #rewriting: ValueRewriting;

@@ -21,7 +21,6 @@ export interface StateRepairHome {
   readonly ask: (leader: number) => void;
 }
 
-/** See above. */
 export class StateRepair {
   readonly #home: StateRepairHome;
   #askedMs = Number.NEGATIVE_INFINITY;

@@ -26,7 +26,6 @@ export interface ValueCacheHome {
   readonly onWell: () => void;
 }
 
-/** See above. */
 export class ValueCache {
   /** What has to be in memory is more than the limit. */
   isStuck = false;

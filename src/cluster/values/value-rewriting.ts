@@ -26,7 +26,6 @@ export interface ValueRewritingHome {
   readonly onFailed: (error: unknown) => void;
 }
 
-/** See above. */
 export class ValueRewriting {
   readonly #home: ValueRewritingHome;
   #isRunning = false;

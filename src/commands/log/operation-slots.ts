@@ -32,7 +32,6 @@ const OF_ALL_KEYS: ReadonlySet<number> = new Set([
   CommandId.swapdb,
 ]);
 
-/** See above. */
 export function readsAllKeys(commandId: number): boolean {
   return READ_ALL_KEYS.has(commandId);
 }

@@ -54,7 +54,6 @@ export interface SlowEntry {
   readonly name: string;
 }
 
-/** See above. */
 export const slowEntrySchema: z.ZodType<SlowEntry> = z.object({
   id: z.number(),
   atSeconds: z.number().describe("Unix time"),

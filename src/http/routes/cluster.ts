@@ -19,7 +19,6 @@ export interface Acted {
   readonly effect: string;
 }
 
-/** See above. */
 export const acted: z.ZodType<Acted> = z.object({
   done: z.boolean().describe("false: a dry run, or there was nothing to do"),
   isPossible: z.boolean().describe("false: `effect` says why not"),

@@ -37,7 +37,6 @@ export interface NodeHotKeys {
   readonly seconds: number;
 }
 
-/** See above. */
 export const hotKeysSchema: z.ZodType<NodeHotKeys> = z.object({
   keys: z.array(hotKeySchema),
   accesses: z.int().describe("Commands on all keys in the same time"),

@@ -15,7 +15,6 @@ import { REPLY_FORGOTTEN } from "./session-table.ts";
 /** For writes that ran into damaged data here: whether they happened, the other copies know. */
 const STATE_LOST = unknown("data of this node are damaged, and another one takes over");
 
-/** See above. */
 export class BatchRunner {
   readonly #runner: OperationRunner;
   readonly #timer: OperationTimer;

@@ -23,7 +23,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import type { SessionTable } from "./session-table.ts";
 
-/** See above. What an entry is, and who asked for what, is for its callers to know. */
+/** What an entry is, and who asked for what, is for its callers to know. */
 export class OperationRunner {
   readonly context: ApplyContext;
   /** For reads, here alone: what they draw must not shift what the replicas share. */

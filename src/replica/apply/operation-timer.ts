@@ -17,7 +17,6 @@ export const TIMED_BYTES = 4096;
 /** In the place of a time. */
 export const NOT_TIMED = -1;
 
-/** See above. */
 export class OperationTimer {
   /** Null: nothing is timed. */
   clock: Clock | null = null;

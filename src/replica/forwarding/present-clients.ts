@@ -14,7 +14,6 @@ export type LeavingClient = Pick<ReplyTarget, "sessionId" | "openOperations">;
 /** Neighbouring identities, both ends included. */
 export type IdentityRun = readonly [first: number, last: number];
 
-/** See above. */
 export class PresentClients {
   /** In the order they came, which is that of their identities but for a new life. */
   readonly #present = new Set<number>();

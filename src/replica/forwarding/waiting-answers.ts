@@ -79,7 +79,6 @@ class LongAnswer {
   }
 }
 
-/** See above. */
 export class WaitingAnswers {
   awayTicks = 0;
   readonly #to: number;

@@ -10,7 +10,6 @@ export interface Writer {
   readonly replyBytes: number;
 }
 
-/** See above. */
 export class Writers {
   readonly #bySession = new Map<number, Writer>();
   #replyBytes = 0;

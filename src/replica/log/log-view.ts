@@ -6,7 +6,6 @@ import type { ReplicaLog } from "../replica-host.ts";
 /** Bytes that may wait for the disk before relaxed sync stops calling entries persisted early. */
 const BEHIND_BYTES = 16 * 1024 * 1024;
 
-/** See above. */
 export class LogView implements ReplicaLog {
   urgent = false;
   readonly #wal: Wal;

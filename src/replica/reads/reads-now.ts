@@ -4,7 +4,6 @@ import { hasOneVoter } from "../../raft/conf-change.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 
-/** See above. */
 export class ReadsNow {
   readonly #replica: Replica;
   readonly #host: ReplicaHost;

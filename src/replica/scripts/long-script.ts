@@ -36,7 +36,6 @@ class SameRandom implements Random {
   }
 }
 
-/** See above. */
 export class LongScript {
   /** With the one operation that it is of. */
   readonly batch: Batch;

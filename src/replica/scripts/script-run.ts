@@ -121,7 +121,6 @@ export interface ScriptSurroundings {
   readonly microseconds: Microseconds;
 }
 
-/** See above. */
 export class ScriptRun implements ScriptHost {
   /** Why the script must leave no trace; null: it ran, whatever it replied. */
   ended: ScriptEnd | null;

@@ -73,7 +73,6 @@ export interface RunnerHost {
   readonly threads: Threads | null;
 }
 
-/** See above. */
 export class ScriptRunner {
   services: ScriptServices = noServices;
   readonly clock: Clock;

@@ -21,7 +21,6 @@ export interface ThreadOwner {
   readonly spare: SpareThread;
 }
 
-/** See above. */
 export class SourceReader {
   readonly #owner: ThreadOwner;
   /** Each thread takes a lot of memory: there is one at a time. */

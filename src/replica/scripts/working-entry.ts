@@ -66,7 +66,6 @@ const STAMP_PROTOCOL_AT = 24;
 const KEYS_FROM = 5;
 const nothing = new NullReply();
 
-/** See above. */
 export class WorkingEntry {
   /** Published by scripts that will have happened. */
   readonly messages: ScriptMessage[] = [];

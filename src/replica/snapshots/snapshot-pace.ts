@@ -27,7 +27,6 @@ export interface SnapshotLoad {
   readonly expectedBytes: number;
 }
 
-/** See above. */
 export class SnapshotPace {
   /** Somebody waits for the snapshot. */
   isHurried = false;

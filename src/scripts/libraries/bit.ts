@@ -8,7 +8,6 @@ const ROUNDING = 2 ** 52 + 2 ** 51;
 const number = new Float64Array(1);
 const words = new Int32Array(number.buffer);
 
-/** See above. */
 export function bitFunctions(lua: Lua): Record<string, LuaFunction> {
   const word = (state: Pointer, index: number): number => toWord(numberArgument(lua, state, index));
   const give = (state: Pointer, result: number): number => {

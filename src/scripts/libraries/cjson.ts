@@ -26,7 +26,6 @@ export class JsonSettings {
 
 const atFirst = new JsonSettings();
 
-/** See above. */
 export function jsonFunctions(lua: Lua, settings: JsonSettings): Record<string, LuaFunction> {
   const encoder = new JsonEncoder(lua, settings);
   const decoder = new JsonDecoder(lua, settings);

@@ -10,7 +10,6 @@ import { MessageReader } from "./message-reader.ts";
 const DEPTH_MAX = 16;
 const NIL = 0xc0;
 
-/** See above. */
 export function messageFunctions(lua: Lua): Record<string, LuaFunction> {
   const packer = new MessagePacker(lua);
   const reader = new MessageReader(lua);

@@ -14,7 +14,7 @@ const PERCENT = 0x25;
 const PIECE_BYTES = 64 * 1024;
 const BEGINNING_BYTES = 32;
 
-/** See above; `gfind` is the old name of `gmatch`. */
+/** `gfind` is the old name of `gmatch`. */
 export function stringFunctions(lua: Lua): Record<string, LuaFunction> {
   const search = new PatternSearch(lua);
   const next = lua.code((state) => search.next(state));

@@ -21,7 +21,6 @@ const SIZES: Readonly<Record<string, number>> = {
   x: 1,
 };
 
-/** See above. */
 export function structFunctions(lua: Lua): Record<string, LuaFunction> {
   return {
     pack: (state) => pack(lua, state),

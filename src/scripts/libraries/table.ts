@@ -11,7 +11,6 @@ const SHORT = 10_000;
 /** Digits of a number that becomes text. */
 const DIGITS = 14;
 
-/** See above. */
 export function tableFunctions(lua: Lua, native: Native): Record<string, LuaFunction> {
   const { module, budget } = lua;
   const sort = native("table", "sort");

@@ -4,7 +4,6 @@ import { ChannelScope } from "../../cluster/channel-relay.ts";
 /** What a name takes here and in the list of its listeners, beside its own bytes. */
 const NAME_BYTES = 100;
 
-/** See above. */
 export class Subscriber {
   /** What its names take, about. */
   bytes = 0;

@@ -25,7 +25,6 @@ interface Order {
   readonly isAscending: boolean;
 }
 
-/** See above. */
 export function slotStats({ server }: Session, args: Args, reply: Reply): void {
   if (args.is(2, "SLOTSRANGE") && args.count === 5) slotsInRange(server.node, args, reply);
   else if (args.is(2, "ORDERBY")) slotsInOrder(server.node, args, reply);

@@ -38,7 +38,6 @@ function isBetterKnown({ node: { sharding } }: RespServer): boolean {
   return sharding.balance !== "off" && !["none", "join"].includes(sharding.advice().change);
 }
 
-/** See above. */
 export const balanceMetrics: readonly Metric<RespServer>[] = [
   ofCluster(
     "kvorum_shards_without_leader",

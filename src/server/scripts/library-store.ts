@@ -31,7 +31,6 @@ export interface FoundFunction {
   readonly function: ScriptFunction;
 }
 
-/** See above. */
 export class LibraryStore {
   readonly #server: RespServer;
   readonly #libraries = new Map<string, ScriptLibrary>();

@@ -22,7 +22,6 @@ export function digestOf(source: Uint8Array): string {
   return createHash("sha1").update(source).digest("hex");
 }
 
-/** See above. */
 export class ScriptStore {
   readonly #server: RespServer;
   /** The one used last stands last. */

@@ -29,7 +29,6 @@ const NO_CONNECTION: Connection = {
   destroy() {},
 };
 
-/** See above. */
 export class ServerScripts implements ScriptServices {
   readonly #server: RespServer;
 

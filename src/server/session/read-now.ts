@@ -7,7 +7,6 @@ import type { Session } from "./session.ts";
 import { BURST_REPLY_BYTES_MAX } from "./session-output.ts";
 import { runQuick, runTimed } from "./timing.ts";
 
-/** See above. */
 export function readNow(
   session: Session,
   entry: CommandEntry,

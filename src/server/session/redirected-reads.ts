@@ -3,7 +3,6 @@
 // redirection means to read here.
 import { SLOT_COUNT } from "../../base/slot.ts";
 
-/** See above. */
 export class RedirectedReads {
   /** A bit for each slot. */
   #slots: Uint8Array | null = null;

@@ -2,7 +2,6 @@
 import type { ClientIds } from "../client-ids.ts";
 import type { Session } from "./session.ts";
 
-/** See above. */
 export class SessionList extends Map<number, Session> {
   /** Of programs in this process, whose own clients are counted elsewhere. */
   readonly #shared = new Set<number>();

@@ -8,7 +8,6 @@ import type { Args } from "../../resp/args.ts";
 /** Who has written to more of them has written to all shards, most likely. */
 const SLOTS_MAX = 64;
 
-/** See above. */
 export class WrittenSlots {
   /** Null: they may be any. */
   #slots: Set<number> | null;

@@ -34,7 +34,6 @@ const NOT_SAID = -1;
 /** It holds for the next command, whichever that is. */
 const NEXT = Infinity;
 
-/** See above. */
 export class TrackedClient {
   readonly session: Session;
   options: TrackingOptions;

@@ -15,7 +15,6 @@ const SHORT_KEY_BYTES = 256;
 /** About what a name takes in a set, beside its characters. */
 const NAME_BYTES = 48;
 
-/** See above. */
 export class WatchedKeys {
   /** As EXEC wants them. */
   readonly list: OperationBuffer = new OperationBuffer(LIST_BYTES_FIRST);

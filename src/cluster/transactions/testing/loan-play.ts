@@ -51,7 +51,6 @@ interface Sent {
   onReply: ((outcome: Outcome) => void) | null;
 }
 
-/** See above. */
 export class LoanPlay implements LogPort {
   readonly shards: readonly ShardTester[];
   readonly alone: ShardTester = new ShardTester(1);

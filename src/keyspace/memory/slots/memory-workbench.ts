@@ -95,7 +95,6 @@ class LentLoader extends RecordLoader {
   }
 }
 
-/** See above. */
 export class MemoryWorkbench implements Workbench {
   readonly #like: MemoryKeyspace;
   #keyspace: LentKeyspace;

@@ -32,7 +32,6 @@ import type { EntryPlace } from "../value-log/value-log.ts";
 /** Words of a leaf that tell of its image. */
 const IMAGE_WORDS = 5;
 
-/** See above. */
 export class TablePages {
   /** Leaves that stand for records in the value log. */
   coldLeaves = 0;

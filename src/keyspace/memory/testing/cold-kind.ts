@@ -65,7 +65,6 @@ const COOL_EVERY = 13;
 
 const TURNS = 4;
 
-/** See above. */
 export class ColdKeyspace extends MemoryKeyspace {
   readonly log: MemoryValueLog;
   /** False: only {@link coolAll} lets anything leave. */

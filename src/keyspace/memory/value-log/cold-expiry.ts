@@ -12,7 +12,6 @@ const LEAVES_MIN = 1024;
 /** Leaves that come back at once. */
 const FETCHED_MAX = 64;
 
-/** See above. */
 export class ColdExpiry {
   readonly #store: Store;
   readonly #leaves: Leaves;

@@ -37,7 +37,6 @@ export interface Leaving {
   readonly freedBytes: number;
 }
 
-/** See above. */
 export class Cooler {
   /** Values alone may leave. */
   keepsKeys = false;

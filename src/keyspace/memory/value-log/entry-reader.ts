@@ -13,7 +13,6 @@ import {
 /** Whether an entry is the one that somebody means: the place could be an old one. */
 export type EntryCheck = (entry: Buffer) => boolean;
 
-/** See above. */
 export class EntryReader {
   readonly log: ValueLog;
   /** Told of each entry that the log cannot give back. */

@@ -25,7 +25,6 @@ interface Written {
 
 let batches = 0;
 
-/** See above. */
 export class LeafBatch implements LogBatch {
   readonly entries: Buffer;
   readonly #store: Store;

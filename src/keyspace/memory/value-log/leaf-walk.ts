@@ -26,7 +26,7 @@ export function leafAt({ arena, byId }: Store, { home, slot, hash }: LeafPlace):
   return leafOf(arena.words, root, hash | 0);
 }
 
-/** See above. What all nodes share is left out: it stays in memory. */
+/** What all nodes share is left out: it stays in memory. */
 export class LeafWalk {
   /** Times that it came to the end, and began anew. */
   turns = 0;

@@ -30,7 +30,6 @@ export interface ValueUses {
   awaited: number;
 }
 
-/** See above. */
 export class Leaves {
   /** Told when records have come back. */
   onWarm: () => void = () => {};

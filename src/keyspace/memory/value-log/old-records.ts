@@ -15,7 +15,6 @@ interface SlotRecords {
   fresh: HashedRecord[];
 }
 
-/** See above. */
 export class OldRecords {
   readonly #slots = new Map<number, SlotRecords>();
 

@@ -14,7 +14,6 @@ import type { EntryPlace } from "./value-log.ts";
 const RECORDS_MAX = 8192;
 const BYTES_MAX = 1024 * 1024;
 
-/** See above. */
 export class KeysAhead {
   readonly #store: Store;
   readonly #pin: Pin;

@@ -25,7 +25,6 @@ import {
   type ValueLog,
 } from "./value-log.ts";
 
-/** See above. */
 export class Residency {
   readonly uses: ValueUses = { hits: 0, fetched: 0, awaited: 0 };
   readonly reader: EntryReader;

@@ -25,7 +25,6 @@ interface Moving {
   readonly place: EntryPlace;
 }
 
-/** See above. */
 export class Rewriter {
   readonly #store: Store;
   readonly #walk: LeafWalk;

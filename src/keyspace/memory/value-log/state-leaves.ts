@@ -62,7 +62,6 @@ interface Expected {
   readonly image: EntryPlace | null;
 }
 
-/** See above. */
 export class StateLeaves {
   /** Old records that do not stand in an image of a leaf. */
   readonly loose: RefQueue = new RefQueue();

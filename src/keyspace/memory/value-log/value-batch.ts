@@ -38,7 +38,6 @@ interface Written {
 /** Told of a record whose value the log has now, and which is still the same. */
 export type OnPlace = (home: Database, ref: Ref, place: EntryPlace) => void;
 
-/** See above. */
 export class ValueBatch implements LogBatch {
   readonly entries: Buffer;
   readonly #store: Store;

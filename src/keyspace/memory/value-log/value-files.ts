@@ -39,7 +39,6 @@ interface LogFile {
   writing: number;
 }
 
-/** See above. */
 export class ValueFiles implements ValueLog {
   readonly directory: string;
   readonly #disk: Disk;

@@ -18,7 +18,6 @@ export function byPlace(left: EntryPlace, right: EntryPlace): number {
   return left.file - right.file || left.offset - right.offset;
 }
 
-/** See above. */
 export interface ValueLog {
   /**
    * Reads an entry at once, and makes sure that it is whole.

@@ -76,7 +76,6 @@ class Bridge implements ConnectionHandler {
   }
 }
 
-/** See above. */
 export class SocketThread implements ChannelListener {
   readonly channel: Channel;
   /** By connection: bytes that the system has taken, modulo 2^32, for the main thread to see. */

@@ -123,7 +123,6 @@ class SocketThread implements ChannelListener {
   }
 }
 
-/** See above. */
 export class SocketThreads {
   readonly #threads: readonly SocketThread[];
   readonly #networks: NodeNetworkOptions[] = [];

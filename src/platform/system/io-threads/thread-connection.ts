@@ -9,7 +9,7 @@ const HIGH_WATER_BYTES: number = 64 * 1024;
 
 const NO_HANDLER: ConnectionHandler = { onData() {}, onDrain() {}, onClose() {} };
 
-/** See above. Made by {@link SocketThreads}. */
+/** Made by {@link SocketThreads}. */
 export class ThreadConnection implements Connection {
   readonly remote: string;
   readonly local: string;
