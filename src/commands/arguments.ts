@@ -11,11 +11,7 @@ import { noteMiss } from "./observed.ts";
 
 export const NO_KEYS: KeySpecification = { first: 0, last: 0, step: 0 };
 export const FIRST_KEY: KeySpecification = { first: 1, last: 1, step: 1 };
-/** Of subcommands, whose own name is argument 1. */
-export const SECOND_KEY: KeySpecification = { first: 2, last: 2, step: 1 };
-export const TWO_KEYS: KeySpecification = { first: 1, last: 2, step: 1 };
 export const ALL_KEYS: KeySpecification = { first: 1, last: -1, step: 1 };
-export const KEY_VALUE_PAIRS: KeySpecification = { first: 1, last: -1, step: 2 };
 
 /** Whether an arity (negative: at least so many) allows so many arguments, the name counted. */
 export function takesCount(arity: number, count: number): boolean {

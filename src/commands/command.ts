@@ -173,23 +173,23 @@ export interface CommandDescription {
    * update`. One entry for all keys, or one for each when the command has a fixed number of keys;
    * the last one for keys that are counted, the last ones for words of `namedBy`.
    */
-  readonly keyAccess?: readonly string[];
+  readonly keyAccess?: readonly string[] | undefined;
   /**
    * The same for keys whose places the table does not tell: those that SORT derives from values.
    */
-  readonly derivedKeyAccess?: readonly string[];
+  readonly derivedKeyAccess?: readonly string[] | undefined;
   /** Hints of `COMMAND` for clients and proxies: `request_policy:multi_shard`. */
-  readonly tips?: readonly string[];
+  readonly tips?: readonly string[] | undefined;
   /** Group in the documentation: string, generic, transactions, connection, server, cluster. */
   readonly group: string;
   /** ACL categories beyond those that flags and group give, without `@`. */
-  readonly categories?: readonly string[];
+  readonly categories?: readonly string[] | undefined;
   readonly summary: string;
   /**
    * Arguments without the name, in the notation of `syntax.ts`: `key [NX|XX] [EX seconds:integer]`.
    * The source of `COMMAND DOCS` and of the reference pages.
    */
-  readonly syntax?: string;
+  readonly syntax?: string | undefined;
   /** Version of Redis that had it first. */
   readonly since: string;
   readonly complexity: string;
@@ -282,16 +282,16 @@ export interface DataCommand extends CommandDescription {
    * Its time depends on how long values are: it is measured, however short its arguments.
    * "counted": only with a count behind its key.
    */
-  readonly costsByValue?: boolean | "counted";
+  readonly costsByValue?: boolean | "counted" | undefined;
   /** Of a command whose value may take far more memory than its arguments: so many bytes. */
-  readonly bytesTaken?: (args: Args) => number;
+  readonly bytesTaken?: ((args: Args) => number) | undefined;
   /**
    * Of a read that tells how long ago something was: it goes through the log, whose times never go
    * back. So it is told the present time, and what it saw is what the next write finds.
    */
-  readonly tellsTime?: boolean;
+  readonly tellsTime?: boolean | undefined;
   /** Of a read whose work may be long: gives the same reply in steps. */
-  readonly long?: LongForm;
+  readonly long?: LongForm | undefined;
   /** Of a command that may wait until there is something to take. */
-  readonly waits?: WaitForm;
+  readonly waits?: WaitForm | undefined;
 }

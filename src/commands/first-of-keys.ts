@@ -73,8 +73,8 @@ export function multiPopForms(
   ends: readonly [string, string],
   take: MultiPopTake,
 ): {
-  readonly plain: Form<"arity" | "flags" | "keys" | "apply">;
-  readonly blocking: Form<"arity" | "flags" | "keys" | "apply" | "waits">;
+  readonly plain: Form<"flags" | "apply">;
+  readonly blocking: Form<"flags" | "apply" | "waits">;
 } {
   const request: MultiPopRequest = { firstKey: 0, lastKey: 0, isSecond: false, count: 1 };
   const parse = (args: Args, countAt: number): string | undefined =>
@@ -101,15 +101,11 @@ export function multiPopForms(
   };
   return {
     plain: {
-      arity: -4,
       flags: ["write", "movablekeys"],
-      keys: { first: 0, last: 0, step: 0, countAt: COUNT_AT },
       apply: (context, args, reply) => run(context, args, reply, parse(args, COUNT_AT)),
     },
     blocking: {
-      arity: -5,
       flags: ["write", "blocking", "movablekeys"],
-      keys: { first: 0, last: 0, step: 0, countAt: BLOCKING_COUNT_AT },
       apply: (context, args, reply) => run(context, args, reply, errorOfBlocking(context, args)),
       waits: {
         timeoutMs: (args) =>

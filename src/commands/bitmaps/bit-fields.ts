@@ -2,9 +2,9 @@
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, readKey, refuseWrongType } from "../arguments.ts";
+import { findKey, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { editString } from "../strings/string-room.ts";
 import { FieldInteger } from "./field-integer.ts";
 import { FieldOperations } from "./field-operations.ts";
@@ -15,15 +15,11 @@ const OPERATION =
   "[OVERFLOW WRAP|SAT|FAIL] INCRBY encoding offset:integer increment:integer)";
 
 /** Commands on integers within strings. */
-export const bitFieldCommands: readonly DataCommand[] = [
+export const bitFieldCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
-    id: CommandId.bitfield,
     name: "bitfield",
-    arity: -2,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update variable_flags"],
-    group: "bitmap",
     summary: "Reads, sets and adds to integers of 1 to 64 bits at any place in a string.",
     syntax: `key [${OPERATION} [${OPERATION} ...]]`,
     since: "3.2.0",
@@ -32,20 +28,15 @@ export const bitFieldCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => bitfield(context, args, reply, false),
   },
   {
-    id: CommandId.bitfieldRo,
     name: "bitfield_ro",
-    arity: -2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "bitmap",
     summary: "Reads integers of 1 to 64 bits at any place in a string.",
     syntax: "key [GET encoding offset:integer [GET encoding offset:integer ...]]",
     since: "6.0.0",
     complexity: "O(1) for each operation",
     apply: (context, args, reply) => bitfield(context, args, reply, true),
   },
-];
+]);
 
 const operations = new FieldOperations();
 const old = new FieldInteger();

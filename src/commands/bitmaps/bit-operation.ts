@@ -4,21 +4,17 @@ import type { Reply } from "../../resp/reply.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import { findKey, readKey, refuseWrongType, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ELEMENT_BYTES, refuseWork } from "../work.ts";
 import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
 /** Commands that combine bits of strings. */
-export const bitOperationCommands: readonly DataCommand[] = [
+export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
-    id: CommandId.bitop,
     name: "bitop",
-    arity: -4,
     flags: ["write", "denyoom"],
-    keys: { first: 2, last: -1, step: 1 },
     keyAccess: ["OW update", "RO access"],
-    group: "bitmap",
     summary: "Stores the bits of several strings, combined by an operation, in another key.",
     syntax: "AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destkey:key key [key ...]",
     since: "2.6.0",
@@ -26,7 +22,7 @@ export const bitOperationCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: bitop,
   },
-];
+]);
 
 const DESTINATION = 2;
 const FIRST_SOURCE = 3;

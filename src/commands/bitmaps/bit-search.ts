@@ -1,25 +1,20 @@
 // BITCOUNT and BITPOS: how many bits are set, and where the first one is.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument, readKey, refuseWrongType } from "../arguments.ts";
+import { integerArgument, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { rangeEnd, rangeStart, unitArgument } from "./bit-arguments.ts";
 import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
 const NOT_A_BIT = "ERR The bit argument must be 1 or 0.";
 
 /** Commands that look through bits. */
-export const bitSearchCommands: readonly DataCommand[] = [
+export const bitSearchCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
-    id: CommandId.bitcount,
     name: "bitcount",
-    arity: -2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "bitmap",
     summary: "How many bits of a string, or of a range of its bytes or bits, are set.",
     syntax: "key [start:integer end:integer [index-unit=BYTE|BIT]]",
     since: "2.6.0",
@@ -28,13 +23,8 @@ export const bitSearchCommands: readonly DataCommand[] = [
     apply: bitcount,
   },
   {
-    id: CommandId.bitpos,
     name: "bitpos",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "bitmap",
     summary: "Where the first bit that is set, or not set, stands in a string or a range of it.",
     syntax: "key bit:integer [start:integer [end:integer [index-unit=BYTE|BIT]]]",
     since: "2.8.7",
@@ -42,7 +32,7 @@ export const bitSearchCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: bitpos,
   },
-];
+]);
 
 function bitcount(context: CommandContext, args: Args, reply: Reply): void {
   const hasRange = args.count > 2;

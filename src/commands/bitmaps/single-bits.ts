@@ -1,24 +1,20 @@
 // SETBIT and GETBIT.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument, readKey, refuseWrongType } from "../arguments.ts";
+import { findKey, integerArgument, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { editString } from "../strings/string-room.ts";
 import { BAD_BIT_OFFSET, bitOffsetArgument } from "./bit-arguments.ts";
 
 const BAD_BIT = "ERR bit is not an integer or out of range";
 
 /** Commands on one bit. */
-export const singleBitCommands: readonly DataCommand[] = [
+export const singleBitCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
-    id: CommandId.setbit,
     name: "setbit",
-    arity: 4,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "bitmap",
     summary: "Sets one bit of a string, which grows as needed, and returns the old bit.",
     syntax: "key offset:integer value:integer",
     since: "2.2.0",
@@ -27,20 +23,14 @@ export const singleBitCommands: readonly DataCommand[] = [
     apply: setbit,
   },
   {
-    id: CommandId.getbit,
     name: "getbit",
-    arity: 3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "bitmap",
     summary: "One bit of a string, 0 beyond its end.",
     syntax: "key offset:integer",
     since: "2.2.0",
-    complexity: "O(1)",
     apply: getbit,
   },
-];
+]);
 
 function setbit(context: CommandContext, args: Args, reply: Reply): void {
   const offset = bitOffsetArgument(args, 2);

@@ -1,10 +1,9 @@
 // Commands on single positions: GEOADD, GEODIST, GEOHASH, GEOPOS.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import {
   addMembers,
   type AddWords,
@@ -19,23 +18,16 @@ import { decodeScore, geohashText, type Position, scoreOf } from "./geohash.ts";
 
 const READ = {
   flags: ["readonly"],
-  keys: FIRST_KEY,
-  keyAccess: ["RO access"],
-  group: "geo",
   since: "3.2.0",
   complexity: "O(log N) per member, N members in the set",
 } as const;
 
 /** Commands on single positions. */
-export const positionCommands: readonly DataCommand[] = [
+export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
   {
-    id: CommandId.geoadd,
     name: "geoadd",
-    arity: -5,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "geo",
     summary: "Gives members positions; members that are new are added.",
     syntax:
       "key [condition=NX|XX] [change=CH] " +
@@ -46,32 +38,26 @@ export const positionCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.geodist,
     name: "geodist",
-    arity: -4,
     summary: "The distance between two members.",
     syntax: "key member1 member2 [unit=M|KM|FT|MI]",
     apply: geodist,
   },
   {
     ...READ,
-    id: CommandId.geohash,
     name: "geohash",
-    arity: -2,
     summary: "The positions of members as geohash texts.",
     syntax: "key [member [member ...]]",
     ...forMembers(replyGeohash, replyNil),
   },
   {
     ...READ,
-    id: CommandId.geopos,
     name: "geopos",
-    arity: -2,
     summary: "The longitudes and latitudes of members.",
     syntax: "key [member [member ...]]",
     ...forMembers(replyPosition, replyNilArray),
   },
-];
+]);
 
 const WORDS: AddWords = [
   ["NX", "nx"],

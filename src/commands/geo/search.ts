@@ -3,9 +3,9 @@
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, TWO_KEYS } from "../arguments.ts";
+import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { MemberList } from "../sorted-sets/member-list.ts";
 import { readSortedSet } from "../sorted-sets/open-sorted-set.ts";
 import { storeMembers } from "../sorted-sets/store.ts";
@@ -26,8 +26,6 @@ const POSITION = "longitude:double latitude:double";
 const RADIUS = `radius:double ${UNIT}`;
 
 const COMMON = {
-  keys: FIRST_KEY,
-  group: "geo",
   complexity: "O(log N + M), N members in the set, M in the cells around the center",
   costsByValue: true,
 } as const;
@@ -40,12 +38,10 @@ const READ_OR_STORE = {
 const STORE_WORDS = ["STORE", "STOREDIST"];
 
 /** Commands that find positions in an area. */
-export const searchCommands: readonly DataCommand[] = [
+export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
-    id: CommandId.geosearch,
     name: "geosearch",
-    arity: -7,
     summary: "Members with positions in a circle or a box.",
     syntax: `key ${FROM} ${BY} ${ORDER} ${COUNT} ${WITH}`,
     since: "6.2.0",
@@ -53,11 +49,8 @@ export const searchCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.geosearchstore,
     name: "geosearchstore",
-    arity: -8,
     flags: ["write", "denyoom"],
-    keys: TWO_KEYS,
     keyAccess: ["OW update", "RO access"],
     summary: "Stores the members with positions in a circle or a box in another key.",
     syntax: `destination:key source:key ${FROM} ${BY} ${ORDER} ${COUNT} [STOREDIST]`,
@@ -66,9 +59,7 @@ export const searchCommands: readonly DataCommand[] = [
   },
   {
     ...READ_OR_STORE,
-    id: CommandId.georadius,
     name: "georadius",
-    arity: -6,
     keys: { ...FIRST_KEY, namedBy: { words: STORE_WORDS, from: 6 } },
     summary: "Members with positions in a circle around a position; stores them if asked to.",
     syntax: `key ${POSITION} ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
@@ -77,9 +68,7 @@ export const searchCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.georadiusRo,
     name: "georadius_ro",
-    arity: -6,
     summary: "Members with positions in a circle around a position.",
     syntax: `key ${POSITION} ${RADIUS} ${WITH} ${COUNT} ${ORDER}`,
     since: "3.2.10",
@@ -87,9 +76,7 @@ export const searchCommands: readonly DataCommand[] = [
   },
   {
     ...READ_OR_STORE,
-    id: CommandId.georadiusbymember,
     name: "georadiusbymember",
-    arity: -5,
     keys: { ...FIRST_KEY, namedBy: { words: STORE_WORDS, from: 5 } },
     summary: "Members with positions in a circle around a member; stores them if asked to.",
     syntax: `key member ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
@@ -98,15 +85,13 @@ export const searchCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.georadiusbymemberRo,
     name: "georadiusbymember_ro",
-    arity: -5,
     summary: "Members with positions in a circle around a member.",
     syntax: `key member ${RADIUS} ${WITH} ${COUNT} ${ORDER}`,
     since: "3.2.10",
     apply: searched({ name: "GEORADIUSBYMEMBER_RO", keyAt: 1, center: "member", store: "none" }),
   },
-];
+]);
 
 /** What was found, with scores; those that are stored. Used within one call only. */
 const found: MemberList = new MemberList();

@@ -4,10 +4,9 @@ import { KEEP_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { FLOAT_OVERFLOW, INCREMENT_OVERFLOW, NOT_A_FLOAT, NOT_AN_INTEGER } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import {
   INT64_MAX,
   INT64_MIN,
@@ -25,36 +24,26 @@ const FIELD_NOT_A_FLOAT = "ERR hash value is not a float";
 const INFINITE_INCREMENT = "ERR value is NaN or Infinity";
 
 /** Commands that count in fields. */
-export const hashCounterCommands: readonly DataCommand[] = [
+export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash", [
   {
-    id: CommandId.hincrby,
     name: "hincrby",
-    arity: 4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "hash",
     summary: "Adds a number to the integer in a field; a missing field counts as 0.",
     syntax: "key field increment:integer",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: hincrby,
   },
   {
-    id: CommandId.hincrbyfloat,
     name: "hincrbyfloat",
-    arity: 4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "hash",
     summary: "Adds a decimal number to the number in a field; a missing field counts as 0.",
     syntax: "key field increment:double",
     since: "2.6.0",
-    complexity: "O(1)",
     apply: hincrbyfloat,
   },
-];
+]);
 
 /** Where an integer's digits lie on their way into a field; used within one call only. */
 const digits: Uint8Array = new Uint8Array(INTEGER_TEXT_BYTES_MAX);

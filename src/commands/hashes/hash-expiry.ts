@@ -3,10 +3,9 @@ import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { type DataRow, defineCommands } from "../define.ts";
 import { allowsExpiry } from "../keys/expiry.ts";
-import { CommandId } from "../ids.ts";
 import {
   announceFields,
   FIRST_FIELD,
@@ -25,42 +24,34 @@ const EXPIRED_AT_ONCE = 2;
 const FIELDS = "FIELDS numfields:integer field [field ...]";
 
 /** Commands on the expiry of fields. */
-export const hashExpiryCommands: readonly DataCommand[] = [
-  expireCommand(CommandId.hexpire, "hexpire", 1000, true),
-  expireCommand(CommandId.hpexpire, "hpexpire", 1, true),
-  expireCommand(CommandId.hexpireat, "hexpireat", 1000, false),
-  expireCommand(CommandId.hpexpireat, "hpexpireat", 1, false),
-  ttlCommand(CommandId.httl, "httl", 1000, true),
-  ttlCommand(CommandId.hpttl, "hpttl", 1, true),
-  ttlCommand(CommandId.hexpiretime, "hexpiretime", 1000, false),
-  ttlCommand(CommandId.hpexpiretime, "hpexpiretime", 1, false),
+export const hashExpiryCommands: readonly DataCommand[] = defineCommands("hash", [
+  expireCommand("hexpire", 1000, true),
+  expireCommand("hpexpire", 1, true),
+  expireCommand("hexpireat", 1000, false),
+  expireCommand("hpexpireat", 1, false),
+  ttlCommand("httl", 1000, true),
+  ttlCommand("hpttl", 1, true),
+  ttlCommand("hexpiretime", 1000, false),
+  ttlCommand("hpexpiretime", 1, false),
   {
-    id: CommandId.hpersist,
     name: "hpersist",
-    arity: -5,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "hash",
     summary: "Takes away the expiry of fields: 1 for each that had one, -1 if not, -2 if missing.",
     syntax: `key ${FIELDS}`,
     since: "7.4.0",
     complexity: "O(N) in the fields given",
     apply: hpersist,
   },
-];
+]);
 
-function expireCommand(id: number, name: string, unitMs: number, isRelative: boolean): DataCommand {
+function expireCommand(name: string, unitMs: number, isRelative: boolean): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   const time = isRelative ? `${unit}:integer` : `unix-time-${unit}:unix-time`;
   return {
-    id,
     name,
-    arity: -6,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "hash",
     summary: isRelative
       ? `Lets fields of a hash expire after some ${unit}.`
       : `Lets fields of a hash expire at a Unix time in ${unit}.`,
@@ -71,16 +62,11 @@ function expireCommand(id: number, name: string, unitMs: number, isRelative: boo
   };
 }
 
-function ttlCommand(id: number, name: string, unitMs: number, isRelative: boolean): DataCommand {
+function ttlCommand(name: string, unitMs: number, isRelative: boolean): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   return {
-    id,
     name,
-    arity: -5,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "hash",
     summary: isRelative
       ? `Time that fields have left, in ${unit}; -1 without expiry, -2 without field.`
       : `Unix time in ${unit} at which fields expire; -1 without expiry, -2 without field.`,

@@ -3,37 +3,25 @@ import { RecordType } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand, LongForm } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { findField, readFields, readHash, replyField, replyFieldValue } from "./open-hash.ts";
 
 /** Commands that read fields. */
-export const hashReadCommands: readonly DataCommand[] = [
+export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   {
-    id: CommandId.hget,
     name: "hget",
-    arity: 3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "hash",
     summary: "The value of a field.",
     syntax: "key field",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: hget,
   },
   {
-    id: CommandId.hmget,
     name: "hmget",
-    arity: -3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "hash",
     summary: "The values of several fields, null for each that is missing.",
     syntax: "key field [field ...]",
     since: "2.0.0",
@@ -47,14 +35,9 @@ export const hashReadCommands: readonly DataCommand[] = [
     }),
   },
   {
-    id: CommandId.hgetall,
     name: "hgetall",
-    arity: 2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "hash",
     summary: "All fields of a hash with their values.",
     syntax: "key",
     since: "2.0.0",
@@ -68,14 +51,9 @@ export const hashReadCommands: readonly DataCommand[] = [
     }),
   },
   {
-    id: CommandId.hkeys,
     name: "hkeys",
-    arity: 2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "hash",
     summary: "The names of all fields of a hash.",
     syntax: "key",
     since: "2.0.0",
@@ -89,14 +67,9 @@ export const hashReadCommands: readonly DataCommand[] = [
     }),
   },
   {
-    id: CommandId.hvals,
     name: "hvals",
-    arity: 2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "hash",
     summary: "The values of all fields of a hash.",
     syntax: "key",
     since: "2.0.0",
@@ -110,48 +83,33 @@ export const hashReadCommands: readonly DataCommand[] = [
     }),
   },
   {
-    id: CommandId.hlen,
     name: "hlen",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "hash",
     summary: "How many fields a hash has.",
     syntax: "key",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: hlen,
   },
   {
-    id: CommandId.hstrlen,
     name: "hstrlen",
-    arity: 3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "hash",
     summary: "Length of a field's value in bytes, 0 for a missing field.",
     syntax: "key field",
     since: "3.2.0",
-    complexity: "O(1)",
     apply: hstrlen,
   },
   {
-    id: CommandId.hexists,
     name: "hexists",
-    arity: 3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "hash",
     summary: "Whether a hash has a field.",
     syntax: "key field",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: hexists,
   },
-];
+]);
 
 function hget(context: CommandContext, args: Args, reply: Reply): void {
   const hash = readHash(context, args, reply);

@@ -3,9 +3,8 @@ import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { type FieldOptions, IF_ALL_EXIST, parseTimedOptions } from "./field-options.ts";
 import { expireField } from "./hash-expiry.ts";
 import { findField, openHash, putField, replyFieldValue, setFieldExpiry } from "./open-hash.ts";
@@ -15,15 +14,11 @@ const TIMES =
   "PXAT unix-time-milliseconds:unix-time";
 
 /** Commands that read or set fields together with their expiry. */
-export const hashTimedCommands: readonly DataCommand[] = [
+export const hashTimedCommands: readonly DataCommand[] = defineCommands("hash", [
   {
-    id: CommandId.hgetex,
     name: "hgetex",
-    arity: -5,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "hash",
     summary: "The values of fields, whose expiry is set or taken away.",
     syntax: `key [expiration=${TIMES} | PERSIST] FIELDS numfields:integer field [field ...]`,
     since: "8.0.0",
@@ -31,13 +26,9 @@ export const hashTimedCommands: readonly DataCommand[] = [
     apply: hgetex,
   },
   {
-    id: CommandId.hsetex,
     name: "hsetex",
-    arity: -6,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "hash",
     summary: "Sets fields of a hash with an expiry, all or none: 1 if they were set, else 0.",
     syntax:
       `key [condition=FNX|FXX] [expiration=${TIMES} | KEEPTTL] ` +
@@ -46,7 +37,7 @@ export const hashTimedCommands: readonly DataCommand[] = [
     complexity: "O(N) in the fields given",
     apply: hsetex,
   },
-];
+]);
 
 function hgetex(context: CommandContext, args: Args, reply: Reply): void {
   const hash = openHash(context, args, reply);

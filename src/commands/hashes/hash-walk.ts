@@ -2,11 +2,10 @@
 import { type HashValue, LISTED_FIELDS_MAX } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { replyScan, type ScanShape } from "../element-scan.ts";
 import { BAD_CURSOR, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import {
   type ElementReply,
   parseRandomCount,
@@ -17,16 +16,11 @@ import { parseCursor } from "../keys/scan.ts";
 import { readFields, readHash, replyField, replyFieldValue } from "./open-hash.ts";
 
 /** Commands that show a part of a hash. */
-export const hashWalkCommands: readonly DataCommand[] = [
+export const hashWalkCommands: readonly DataCommand[] = defineCommands("hash", [
   {
-    id: CommandId.hrandfield,
     name: "hrandfield",
-    arity: -2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "hash",
     summary: "Fields of a hash chosen at random; a negative count may choose one several times.",
     syntax: "key [count:integer [WITHVALUES]]",
     since: "6.2.0",
@@ -35,14 +29,9 @@ export const hashWalkCommands: readonly DataCommand[] = [
     apply: hrandfield,
   },
   {
-    id: CommandId.hscan,
     name: "hscan",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "hash",
     summary: "Walks the fields of a hash in steps, from cursor to cursor.",
     syntax: "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [NOVALUES]",
     since: "2.8.0",
@@ -50,7 +39,7 @@ export const hashWalkCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: hscan,
   },
-];
+]);
 
 const FIELDS: ElementReply<HashValue> = {
   announce: (reply, count) => reply.array(count),

@@ -1,23 +1,18 @@
 // Commands that set and remove fields: HSET, HMSET, HSETNX, HDEL, HGETDEL.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { wrongArity } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { announceFields, FIRST_FIELD } from "./field-options.ts";
 import { findField, openHash, putField, replyFieldValue } from "./open-hash.ts";
 
 /** Commands that set and remove fields. */
-export const hashWriteCommands: readonly DataCommand[] = [
+export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", [
   {
-    id: CommandId.hset,
     name: "hset",
-    arity: -4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "hash",
     summary: "Sets fields of a hash; the reply is how many of them are new.",
     syntax: "key field value [field value ...]",
     since: "2.0.0",
@@ -25,13 +20,9 @@ export const hashWriteCommands: readonly DataCommand[] = [
     apply: hset,
   },
   {
-    id: CommandId.hmset,
     name: "hmset",
-    arity: -4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "hash",
     summary: "Sets fields of a hash: HSET with another reply.",
     syntax: "key field value [field value ...]",
     since: "2.0.0",
@@ -39,27 +30,18 @@ export const hashWriteCommands: readonly DataCommand[] = [
     apply: hmset,
   },
   {
-    id: CommandId.hsetnx,
     name: "hsetnx",
-    arity: 4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW insert"],
-    group: "hash",
     summary: "Sets a field of a hash that has no such field.",
     syntax: "key field value",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: hsetnx,
   },
   {
-    id: CommandId.hdel,
     name: "hdel",
-    arity: -3,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "hash",
     summary: "Removes fields of a hash, and the key with the last one.",
     syntax: "key field [field ...]",
     since: "2.0.0",
@@ -67,20 +49,16 @@ export const hashWriteCommands: readonly DataCommand[] = [
     apply: hdel,
   },
   {
-    id: CommandId.hgetdel,
     name: "hgetdel",
-    arity: -5,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access delete"],
-    group: "hash",
     summary: "Removes fields of a hash and replies with their values.",
     syntax: "key FIELDS numfields:integer field [field ...]",
     since: "8.0.0",
     complexity: "O(N) in the fields given",
     apply: hgetdel,
   },
-];
+]);
 
 function hset(context: CommandContext, args: Args, reply: Reply): void {
   const added = setFields(context, args, "hset", reply);

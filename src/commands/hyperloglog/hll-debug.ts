@@ -2,9 +2,9 @@
 import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, NO_KEYS } from "../arguments.ts";
+import { findKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { ElementPlace } from "./elements.ts";
 import { RegisterSet } from "./hll-count.ts";
 import { denseRegister, HEADER_BYTES, REGISTERS } from "./hll-format.ts";
@@ -13,15 +13,11 @@ import { CORRUPT, loadRecord, refuseOther, store } from "./open-hll.ts";
 import { isLongZeros, isValues, runBytes, runLength, runValue } from "./sparse-runs.ts";
 
 /** Commands for tests of HyperLogLogs. */
-export const debugCommands: readonly DataCommand[] = [
+export const debugCommands: readonly DataCommand[] = defineCommands("hyperloglog", [
   {
-    id: CommandId.pfdebug,
     name: "pfdebug",
-    arity: 3,
     flags: ["write", "denyoom", "admin"],
-    keys: { first: 2, last: 2, step: 1 },
     keyAccess: ["RW access"],
-    group: "hyperloglog",
     summary:
       "The registers (GETREG), runs (DECODE) or encoding (ENCODING) of a HyperLogLog; TODENSE " +
       "changes it to the dense form, as GETREG does.",
@@ -31,19 +27,15 @@ export const debugCommands: readonly DataCommand[] = [
     apply: pfdebug,
   },
   {
-    id: CommandId.pfselftest,
     name: "pfselftest",
-    arity: 1,
     flags: ["admin"],
-    keys: NO_KEYS,
-    group: "hyperloglog",
     summary: "Tests the registers of HyperLogLogs and their estimates.",
     since: "2.8.9",
     complexity: "O(1), some ten milliseconds",
     costsByValue: true,
     apply: pfselftest,
   },
-];
+]);
 
 const opened = new HyperLogLog();
 

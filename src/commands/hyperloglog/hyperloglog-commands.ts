@@ -2,9 +2,9 @@
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { ALL_KEYS, FIRST_KEY, findKey, readKey } from "../arguments.ts";
+import { findKey, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { editString } from "../strings/string-room.ts";
 import { refuseWork } from "../work.ts";
 import { ElementPlace } from "./elements.ts";
@@ -26,15 +26,11 @@ import { CORRUPT, encodingOfRecord, loadRecord, refuseOther, store } from "./ope
 const MERGE_ELEMENTS = 50;
 
 /** Commands that count distinct elements. */
-export const hyperLogLogCommands: readonly DataCommand[] = [
+export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyperloglog", [
   {
-    id: CommandId.pfadd,
     name: "pfadd",
-    arity: -2,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW insert"],
-    group: "hyperloglog",
     summary: "Adds elements to a HyperLogLog; 1 when its estimate may have changed.",
     syntax: "key [element [element ...]]",
     since: "2.8.9",
@@ -42,13 +38,9 @@ export const hyperLogLogCommands: readonly DataCommand[] = [
     apply: pfadd,
   },
   {
-    id: CommandId.pfcount,
     name: "pfcount",
-    arity: -2,
     flags: ["readonly"],
-    keys: ALL_KEYS,
     keyAccess: ["RW access"],
-    group: "hyperloglog",
     summary: "About how many distinct elements were added to one or several HyperLogLogs.",
     syntax: "key [key ...]",
     since: "2.8.9",
@@ -57,13 +49,9 @@ export const hyperLogLogCommands: readonly DataCommand[] = [
     apply: pfcount,
   },
   {
-    id: CommandId.pfmerge,
     name: "pfmerge",
-    arity: -2,
     flags: ["write", "denyoom"],
-    keys: ALL_KEYS,
     keyAccess: ["RW access insert", "RO access"],
-    group: "hyperloglog",
     summary: "Adds to a HyperLogLog what was added to others.",
     syntax: "destkey:key [sourcekey:key [sourcekey:key ...]]",
     since: "2.8.9",
@@ -71,8 +59,7 @@ export const hyperLogLogCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: pfmerge,
   },
-  ...debugCommands,
-];
+]).concat(debugCommands);
 
 const TWO_32 = 0x1_0000_0000;
 /** What Redis says of an estimate that is not finite, on x86-64. */

@@ -3,10 +3,10 @@ import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { HashedValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, readKey } from "../arguments.ts";
+import { readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR, TOO_LONG } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { writeHash } from "./dump-hash.ts";
 import { listpackEntryBytes } from "./listpack-writer.ts";
 import { PayloadWriter } from "./payload-writer.ts";
@@ -17,22 +17,17 @@ import { writeStream } from "./stream-writer.ts";
 const NODE_BYTES_MAX = 8192;
 
 /** DUMP. */
-export const dumpCommand: DataCommand = {
-  id: CommandId.dump,
+export const dumpCommand: DataCommand = defineCommand("generic", {
   name: "dump",
-  arity: -2,
   flags: ["readonly"],
-  keys: FIRST_KEY,
-  keyAccess: ["RO access"],
   tips: ["nondeterministic_output"],
-  group: "generic",
   summary: "The value of a key in Redis's own format, for RESTORE; null when there is no key.",
   syntax: "key [FOR REDIS7|VALKEY9]",
   since: "2.6.0",
   complexity: "O(N) in the bytes of the value",
   costsByValue: true,
   apply: dump,
-};
+});
 
 /** Null: the words behind the key are not in order. */
 function readerOf(args: Args): DumpReader | null {

@@ -1,22 +1,19 @@
 // MEMORY USAGE; the other subcommands of MEMORY are the server's.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, integerArgument, SECOND_KEY } from "../arguments.ts";
+import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 
 /** How many parts of a page of parts are looked at, unless SAMPLES says. */
 const SAMPLES = 5;
 const OPTIONS_AT = 3;
 
 /** MEMORY USAGE. */
-export const memoryUsageCommand: DataCommand = {
-  id: CommandId.memoryUsage,
+export const memoryUsageCommand: DataCommand = defineCommand("generic", {
   name: "memory|usage",
-  arity: -3,
   flags: ["readonly"],
-  keys: SECOND_KEY,
   keyAccess: ["RO"],
   group: "server",
   summary: "Bytes that a key takes with its value; of big values a part is looked at.",
@@ -25,7 +22,7 @@ export const memoryUsageCommand: DataCommand = {
   complexity: "O(N) in the samples",
   costsByValue: true,
   apply: memoryUsage,
-};
+});
 
 function memoryUsage(context: CommandContext, args: Args, reply: Reply): void {
   let samples = SAMPLES;

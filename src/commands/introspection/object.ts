@@ -2,9 +2,9 @@
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { lookAtKey, SECOND_KEY } from "../arguments.ts";
+import { lookAtKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { encodingOf } from "./encoding.ts";
 
 const ADJUSTS =
@@ -16,34 +16,27 @@ const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tra
 
 /** What all of them have in common. */
 const shared = {
-  arity: 3,
   flags: ["readonly"],
-  keys: SECOND_KEY,
   keyAccess: ["RO"],
   tips: ["nondeterministic_output"],
-  group: "generic",
   syntax: "key",
 } as const;
 
 /** Subcommands of OBJECT but HELP, which is the server's. */
-export const objectSubcommands: readonly DataCommand[] = [
+export const objectSubcommands: readonly DataCommand[] = defineCommands("generic", [
   {
     ...shared,
-    id: CommandId.objectEncoding,
     name: "object|encoding",
     summary: "The name Redis would give to the form of a value of this type, count and lengths.",
     since: "2.2.3",
-    complexity: "O(1)",
     apply: (context, args, reply) =>
       ofKey(context, args, reply, (ref) => reply.bulkText(encodingOf(context, args, 2, ref))),
   },
   {
     ...shared,
-    id: CommandId.objectFreq,
     name: "object|freq",
     summary: "How often a key is used, as a logarithm; counted while an LFU policy evicts.",
     since: "4.0.0",
-    complexity: "O(1)",
     apply: (context, args, reply) =>
       ofKey(context, args, reply, (ref) => {
         const frequency = context.keyspace.frequencyOf(ref);
@@ -53,11 +46,9 @@ export const objectSubcommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.objectIdletime,
     name: "object|idletime",
     summary: "Seconds since a key was used; kept while an LRU policy evicts, else 0.",
     since: "2.2.3",
-    complexity: "O(1)",
     apply: (context, args, reply) =>
       ofKey(context, args, reply, (ref) => {
         const { keyspace } = context;
@@ -67,14 +58,12 @@ export const objectSubcommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.objectRefcount,
     name: "object|refcount",
     summary: "How many keys share a value: always 1.",
     since: "2.2.3",
-    complexity: "O(1)",
     apply: (context, args, reply) => ofKey(context, args, reply, () => reply.integer(1)),
   },
-];
+]);
 
 /** Replies null for a key that does not exist, else with what is told of its record. */
 function ofKey(context: CommandContext, args: Args, reply: Reply, tell: (ref: Ref) => void): void {

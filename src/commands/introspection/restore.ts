@@ -3,11 +3,11 @@
 import { NO_EXPIRY, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument, removeKey } from "../arguments.ts";
+import { findKey, integerArgument, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry-time.ts";
-import { CommandId } from "../ids.ts";
 import { Semantics } from "../semantics.ts";
 import { crc64 } from "./crc64.ts";
 import { ElementReader } from "./element-reader.ts";
@@ -31,15 +31,11 @@ const PAYLOAD = 3;
 const FREQUENCY_MAX = 255;
 
 /** RESTORE. */
-export const restoreCommand: DataCommand = {
-  id: CommandId.restore,
+export const restoreCommand: DataCommand = defineCommand("generic", {
   name: "restore",
-  arity: -4,
   flags: ["write", "denyoom"],
-  keys: FIRST_KEY,
   keyAccess: ["OW update"],
   categories: ["dangerous"],
-  group: "generic",
   summary: "Makes a key from what DUMP gave.",
   syntax:
     "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:integer] " +
@@ -49,7 +45,7 @@ export const restoreCommand: DataCommand = {
   costsByValue: true,
   bytesTaken,
   apply: restore,
-};
+});
 
 /** Packed, and shared by many entries, a few bytes may stand for a whole lot. */
 function bytesTaken(args: Args): number {

@@ -2,64 +2,48 @@
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument, NO_KEYS } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { BAD_DATABASE, NOT_AN_INT32, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 
 const INT32_MIN = -(2 ** 31);
 const INT32_MAX = 2 ** 31 - 1;
 const ALL_SHARDS = "request_policy:all_shards";
 
 /** Commands on whole databases. */
-export const databaseCommands: readonly DataCommand[] = [
+export const databaseCommands: readonly DataCommand[] = defineCommands("generic", [
   {
-    id: CommandId.swapdb,
     name: "swapdb",
-    arity: 3,
     flags: ["write", "fast"],
-    keys: NO_KEYS,
     group: "server",
     categories: ["keyspace", "dangerous"],
     summary: "Swaps two databases: who uses one sees the data of the other at once.",
     syntax: "index1:integer index2:integer",
     since: "4.0.0",
-    complexity: "O(1)",
     apply: swapdb,
   },
   {
-    id: CommandId.randomkey,
     name: "randomkey",
-    arity: 1,
     flags: ["readonly"],
-    keys: NO_KEYS,
     tips: [ALL_SHARDS, "nondeterministic_output"],
-    group: "generic",
     summary: "A random key of the database.",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: randomkey,
   },
   {
-    id: CommandId.dbsize,
     name: "dbsize",
-    arity: 1,
     flags: ["readonly", "fast"],
-    keys: NO_KEYS,
     tips: [ALL_SHARDS, "response_policy:agg_sum"],
     group: "server",
     categories: ["keyspace"],
     summary: "How many keys the database has.",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: (context, _args, reply) => reply.integer(context.keyspace.size(context.database)),
   },
   {
-    id: CommandId.flushdb,
     name: "flushdb",
-    arity: -1,
     flags: ["write"],
-    keys: NO_KEYS,
     tips: [ALL_SHARDS, "response_policy:all_succeeded"],
     group: "server",
     categories: ["keyspace", "dangerous"],
@@ -70,11 +54,8 @@ export const databaseCommands: readonly DataCommand[] = [
     apply: flushdb,
   },
   {
-    id: CommandId.flushall,
     name: "flushall",
-    arity: -1,
     flags: ["write"],
-    keys: NO_KEYS,
     tips: [ALL_SHARDS, "response_policy:all_succeeded"],
     group: "server",
     categories: ["keyspace", "dangerous"],
@@ -84,7 +65,7 @@ export const databaseCommands: readonly DataCommand[] = [
     complexity: "O(1); the memory comes back in small steps",
     apply: flushall,
   },
-];
+]);
 
 /**
  * The error for a database number as `MOVE` and `COPY` take it.

@@ -2,8 +2,9 @@
 import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, lookAtKey, removeKey } from "../arguments.ts";
+import { findKey, lookAtKey, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { type DataRow, defineCommands } from "../define.ts";
 import {
   EXPIRE_GT_AND_LT,
   EXPIRE_MIXED_CONDITIONS,
@@ -12,7 +13,6 @@ import {
   unsupportedOption,
 } from "../errors.ts";
 import { resolveExpiry } from "./expiry-time.ts";
-import { CommandId } from "../ids.ts";
 
 /** Conditions on the present expiry: none, any, or one before or after the wanted one. */
 export const IF_NONE = 1;
@@ -23,30 +23,25 @@ export const IF_LESS = 8;
 const CONDITIONS = "[condition=NX|XX|GT|LT]";
 
 /** Commands on the expiry of keys. */
-export const expiryCommands: readonly DataCommand[] = [
-  expireCommand(CommandId.expire, "expire", 1000, true, "1.0.0"),
-  expireCommand(CommandId.pexpire, "pexpire", 1, true, "2.6.0"),
-  expireCommand(CommandId.expireat, "expireat", 1000, false, "1.2.0"),
-  expireCommand(CommandId.pexpireat, "pexpireat", 1, false, "2.6.0"),
-  ttlCommand(CommandId.ttl, "ttl", 1000, true, "1.0.0"),
-  ttlCommand(CommandId.pttl, "pttl", 1, true, "2.6.0"),
-  ttlCommand(CommandId.expiretime, "expiretime", 1000, false, "7.0.0"),
-  ttlCommand(CommandId.pexpiretime, "pexpiretime", 1, false, "7.0.0"),
+export const expiryCommands: readonly DataCommand[] = defineCommands("generic", [
+  expireCommand("expire", 1000, true, "1.0.0"),
+  expireCommand("pexpire", 1, true, "2.6.0"),
+  expireCommand("expireat", 1000, false, "1.2.0"),
+  expireCommand("pexpireat", 1, false, "2.6.0"),
+  ttlCommand("ttl", 1000, true, "1.0.0"),
+  ttlCommand("pttl", 1, true, "2.6.0"),
+  ttlCommand("expiretime", 1000, false, "7.0.0"),
+  ttlCommand("pexpiretime", 1, false, "7.0.0"),
   {
-    id: CommandId.persist,
     name: "persist",
-    arity: 2,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "generic",
     summary: "Takes away the expiry of a key.",
     syntax: "key",
     since: "2.2.0",
-    complexity: "O(1)",
     apply: persist,
   },
-];
+]);
 
 /** Sets, or with `NO_EXPIRY` takes away, the expiry of the key in an argument. */
 export function setKeyExpiry(
@@ -65,56 +60,33 @@ export function setKeyExpiry(
   );
 }
 
-function expireCommand(
-  id: number,
-  name: string,
-  unitMs: number,
-  relative: boolean,
-  since: string,
-): DataCommand {
+function expireCommand(name: string, unitMs: number, relative: boolean, since: string): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   const time = relative ? `${unit}:integer` : `unix-time-${unit}:unix-time`;
   return {
-    id,
     name,
-    arity: -3,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "generic",
     summary: relative
       ? `Lets a key expire after some ${unit}.`
       : `Lets a key expire at a Unix time in ${unit}.`,
     syntax: `key ${time} ${CONDITIONS}`,
     since,
-    complexity: "O(1)",
     apply: (context, args, reply) => expire(context, args, reply, name, unitMs, relative),
   };
 }
 
-function ttlCommand(
-  id: number,
-  name: string,
-  unitMs: number,
-  relative: boolean,
-  since: string,
-): DataCommand {
+function ttlCommand(name: string, unitMs: number, relative: boolean, since: string): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   return {
-    id,
     name,
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     ...(relative ? { tips: ["nondeterministic_output"] } : {}),
-    group: "generic",
     summary: relative
       ? `Time that a key has left, in ${unit}; -1 without expiry, -2 without key.`
       : `Unix time in ${unit} at which a key expires; -1 without expiry, -2 without key.`,
     syntax: "key",
     since,
-    complexity: "O(1)",
     apply: (context, args, reply) => {
       replyExpiry(context, args, reply, unitMs, relative ? context.nowMs : 0);
     },

@@ -2,20 +2,11 @@
 import { equalBytes } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import {
-  ALL_KEYS,
-  FIRST_KEY,
-  findKey,
-  integerArgument,
-  lookAtKey,
-  readKey,
-  removeKey,
-  TWO_KEYS,
-} from "../arguments.ts";
+import { findKey, integerArgument, lookAtKey, readKey, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { databaseError } from "./databases.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { longCount } from "../long-reads.ts";
 
 /** Names of record types, by number, as TYPE and SCAN show them. */
@@ -32,16 +23,12 @@ export const TYPE_NAMES: readonly string[] = [
 const MULTI_SHARD_SUM = ["request_policy:multi_shard", "response_policy:agg_sum"];
 
 /** Commands on keys whatever their type. */
-export const keyCommands: readonly DataCommand[] = [
+export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
   {
-    id: CommandId.del,
     name: "del",
-    arity: -2,
     flags: ["write"],
-    keys: ALL_KEYS,
     keyAccess: ["RM delete"],
     tips: MULTI_SHARD_SUM,
-    group: "generic",
     summary: "Deletes keys; says how many there were.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -49,14 +36,10 @@ export const keyCommands: readonly DataCommand[] = [
     apply: remove,
   },
   {
-    id: CommandId.unlink,
     name: "unlink",
-    arity: -2,
     flags: ["write", "fast"],
-    keys: ALL_KEYS,
     keyAccess: ["RM delete"],
     tips: MULTI_SHARD_SUM,
-    group: "generic",
     summary: "Deletes keys as DEL does; kept for clients that prefer it.",
     syntax: "key [key ...]",
     since: "4.0.0",
@@ -64,14 +47,10 @@ export const keyCommands: readonly DataCommand[] = [
     apply: remove,
   },
   {
-    id: CommandId.exists,
     name: "exists",
-    arity: -2,
     flags: ["readonly", "fast"],
-    keys: ALL_KEYS,
     keyAccess: ["RO"],
     tips: MULTI_SHARD_SUM,
-    group: "generic",
     summary: "How many of the named keys exist; a key named twice counts twice.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -80,14 +59,10 @@ export const keyCommands: readonly DataCommand[] = [
     long: longCount,
   },
   {
-    id: CommandId.touch,
     name: "touch",
-    arity: -2,
     flags: ["readonly", "fast"],
-    keys: ALL_KEYS,
     keyAccess: ["RO"],
     tips: MULTI_SHARD_SUM,
-    group: "generic",
     summary: "Marks keys as used just now; says how many there are.",
     syntax: "key [key ...]",
     since: "3.2.1",
@@ -96,27 +71,18 @@ export const keyCommands: readonly DataCommand[] = [
     long: longCount,
   },
   {
-    id: CommandId.type,
     name: "type",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "generic",
     summary: "The type of a key's value, or none.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: type,
   },
   {
-    id: CommandId.rename,
     name: "rename",
-    arity: 3,
     flags: ["write"],
-    keys: TWO_KEYS,
     keyAccess: ["RW access delete", "OW update"],
-    group: "generic",
     summary: "Renames a key; one that has the new name is replaced.",
     syntax: "key newkey:key",
     since: "1.0.0",
@@ -125,13 +91,9 @@ export const keyCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => rename(context, args, reply, false),
   },
   {
-    id: CommandId.renamenx,
     name: "renamenx",
-    arity: 3,
     flags: ["write", "fast"],
-    keys: TWO_KEYS,
     keyAccess: ["RW access delete", "OW insert"],
-    group: "generic",
     summary: "Renames a key only if no key has the new name.",
     syntax: "key newkey:key",
     since: "1.0.0",
@@ -140,13 +102,9 @@ export const keyCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => rename(context, args, reply, true),
   },
   {
-    id: CommandId.copy,
     name: "copy",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: TWO_KEYS,
     keyAccess: ["RO access", "OW update"],
-    group: "generic",
     summary: "Copies a key with its expiry, to another database too.",
     syntax: "source:key destination:key [DB destination-db:integer] [REPLACE]",
     since: "6.2.0",
@@ -155,13 +113,9 @@ export const keyCommands: readonly DataCommand[] = [
     apply: copy,
   },
   {
-    id: CommandId.move,
     name: "move",
-    arity: 3,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "generic",
     summary: "Moves a key to another database, unless that has a key of this name.",
     syntax: "key db:integer",
     since: "1.0.0",
@@ -169,7 +123,7 @@ export const keyCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: move,
   },
-];
+]);
 
 function remove(context: CommandContext, args: Args, reply: Reply): void {
   let removed = 0;

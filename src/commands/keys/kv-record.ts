@@ -2,28 +2,22 @@
 import { NO_EXPIRY, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, readKey, replyValue } from "../arguments.ts";
+import { readKey, replyValue } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommand } from "../define.ts";
 import { TYPE_NAMES } from "./keys.ts";
 
 /** KV.RECORD, for the table. */
-export const recordCommand: DataCommand = {
-  id: CommandId.record,
+export const recordCommand: DataCommand = defineCommand("generic", {
   name: "kv.record",
-  arity: 2,
   flags: ["readonly", "fast"],
-  keys: FIRST_KEY,
-  keyAccess: ["RO access"],
   tips: ["nondeterministic_output"],
-  group: "generic",
   summary:
     "Type, milliseconds left (-1: no expiry), version and, of a string, value of a key; or null.",
   syntax: "key",
   since: "0.1.0",
-  complexity: "O(1)",
   apply: record,
-};
+});
 
 function record(context: CommandContext, args: Args, reply: Reply): void {
   const { keyspace } = context;

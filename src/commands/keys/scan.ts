@@ -3,11 +3,11 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import type { Keyspace, Ref, ScanPosition } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument, NO_KEYS } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
-import { CommandId } from "../ids.ts";
 import { LONG_READ_KEYS, longKeys, patternWorkOf } from "../long-reads.ts";
 import { TYPE_NAMES } from "./keys.ts";
 
@@ -31,15 +31,11 @@ const REFS_KEPT_MAX = 65536;
 const KEY_BYTES = 1024;
 
 /** Commands that walk a database. */
-export const scanCommands: readonly DataCommand[] = [
+export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
   {
-    id: CommandId.keys,
     name: "keys",
-    arity: 2,
     flags: ["readonly"],
-    keys: NO_KEYS,
     tips: ["request_policy:all_shards", "nondeterministic_output_order"],
-    group: "generic",
     categories: ["dangerous"],
     summary: "All keys that match a pattern; SCAN does it in small steps.",
     syntax: "pattern:pattern",
@@ -49,20 +45,16 @@ export const scanCommands: readonly DataCommand[] = [
     long: longKeys,
   },
   {
-    id: CommandId.scan,
     name: "scan",
-    arity: -2,
     flags: ["readonly"],
-    keys: NO_KEYS,
     tips: ["nondeterministic_output", "request_policy:special"],
-    group: "generic",
     summary: "Walks the keys of the database in steps, from cursor to cursor.",
     syntax: "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type]",
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a whole walk",
     apply: scan,
   },
-];
+]);
 
 /** One walk with its filters; a single instance serves all, one after the other. */
 class KeyWalk {

@@ -2,22 +2,18 @@
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument } from "../arguments.ts";
+import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { BAD_INDEX, NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { isElement, openList, rangeFrom, rangeTo } from "./open-list.ts";
 
 /** Commands that change a list within. */
-export const listEditCommands: readonly DataCommand[] = [
+export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
   {
-    id: CommandId.lset,
     name: "lset",
-    arity: 4,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "list",
     summary: "Gives the element of a list at an index another value.",
     syntax: "key index:integer element",
     since: "1.0.0",
@@ -25,13 +21,9 @@ export const listEditCommands: readonly DataCommand[] = [
     apply: lset,
   },
   {
-    id: CommandId.linsert,
     name: "linsert",
-    arity: 5,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW insert"],
-    group: "list",
     summary: "Puts an element before or behind the first one of a list that is equal to a pivot.",
     syntax: "key BEFORE|AFTER pivot element",
     since: "2.2.0",
@@ -40,13 +32,9 @@ export const listEditCommands: readonly DataCommand[] = [
     apply: linsert,
   },
   {
-    id: CommandId.lrem,
     name: "lrem",
-    arity: 4,
     flags: ["write"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "list",
     summary:
       "Removes elements of a list that are equal to one: all, the first ones, or (negative) the " +
       "last ones.",
@@ -57,13 +45,9 @@ export const listEditCommands: readonly DataCommand[] = [
     apply: lrem,
   },
   {
-    id: CommandId.ltrim,
     name: "ltrim",
-    arity: 4,
     flags: ["write"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "list",
     summary: "Removes the elements of a list but those between two indexes, both inclusive.",
     syntax: "key start:integer stop:integer",
     since: "1.0.0",
@@ -71,7 +55,7 @@ export const listEditCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: ltrim,
   },
-];
+]);
 
 function lset(context: CommandContext, args: Args, reply: Reply): void {
   const list = openList(context, args, 1, reply);

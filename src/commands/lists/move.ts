@@ -5,31 +5,26 @@ import { copyBytes, equalBytes, viewOf } from "../../base/bytes.ts";
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, refuseWrongType, TWO_KEYS } from "../arguments.ts";
+import { findKey, refuseWrongType } from "../arguments.ts";
 import { parseTimeout, timeoutMsOf } from "../blocking-timeout.ts";
 import type { CommandContext, DataCommand, WaitForm } from "../command.ts";
+import { type DataRow, defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { endArgument, goTo, type ListEnd, openList, push } from "./open-list.ts";
 
 /** What all of them have in common. */
 const shared = {
-  keys: TWO_KEYS,
   keyAccess: ["RW access delete", "RW insert"],
-  group: "list",
-  complexity: "O(1)",
-} as const satisfies Partial<DataCommand>;
+} as const satisfies Partial<DataRow>;
 
 const BLMOVE_TIMEOUT_AT = 5;
 const BRPOPLPUSH_TIMEOUT_AT = 3;
 
 /** Commands that move an element from one list to another. */
-export const listMoveCommands: readonly DataCommand[] = [
+export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
-    id: CommandId.lmove,
     name: "lmove",
-    arity: 5,
     flags: ["write", "denyoom"],
     summary: "Moves an element from an end of a list to an end of another, and returns it.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT",
@@ -38,9 +33,7 @@ export const listMoveCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.rpoplpush,
     name: "rpoplpush",
-    arity: 3,
     flags: ["write", "denyoom"],
     summary: "LMOVE from the right to the left end.",
     syntax: "source:key destination:key",
@@ -49,9 +42,7 @@ export const listMoveCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.blmove,
     name: "blmove",
-    arity: 6,
     flags: ["write", "denyoom", "blocking"],
     summary: "LMOVE that waits until the source has an element.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT timeout:double",
@@ -65,9 +56,7 @@ export const listMoveCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.brpoplpush,
     name: "brpoplpush",
-    arity: 4,
     flags: ["write", "denyoom", "blocking"],
     summary: "RPOPLPUSH that waits until the source has an element.",
     syntax: "source:key destination:key timeout:double",
@@ -78,7 +67,7 @@ export const listMoveCommands: readonly DataCommand[] = [
     },
     waits: waitsFor(BRPOPLPUSH_TIMEOUT_AT, () => true),
   },
-];
+]);
 
 /** How clients wait for an element of the source. */
 function waitsFor(timeoutAt: number, isInOrder: (args: Args) => boolean): WaitForm {

@@ -1,14 +1,13 @@
 // Commands that take elements from the first of some lists that has any: LMPOP, BLMPOP.
 import type { DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { multiPopForms } from "../first-of-keys.ts";
-import { CommandId } from "../ids.ts";
 import { expectWork } from "../work.ts";
 import { openList, popElements } from "./open-list.ts";
 
 /** What both have in common. */
 const COMMON = {
   keyAccess: ["RW access delete"],
-  group: "list",
   since: "7.0.0",
   complexity: "O(N+M) in the keys and the elements returned",
   costsByValue: true,
@@ -26,11 +25,10 @@ const forms = multiPopForms(["LEFT", "RIGHT"], (context, args, index, request, r
 });
 
 /** Commands that take elements from the first of some lists that has any. */
-export const listMultiPopCommands: readonly DataCommand[] = [
+export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...COMMON,
     ...forms.plain,
-    id: CommandId.lmpop,
     name: "lmpop",
     summary: "Takes elements from an end of the first list that has any.",
     syntax: "numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
@@ -38,9 +36,8 @@ export const listMultiPopCommands: readonly DataCommand[] = [
   {
     ...COMMON,
     ...forms.blocking,
-    id: CommandId.blmpop,
     name: "blmpop",
     summary: "Takes elements from an end of the first list that has any; waits until one has.",
     syntax: "timeout:double numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
   },
-];
+]);

@@ -2,71 +2,61 @@
 // from the first of some lists that has elements.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { type DataRow, defineCommands } from "../define.ts";
 import { NOT_POSITIVE, wrongArity } from "../errors.ts";
 import { keysAndTimeoutWaits, takeFromFirst } from "../first-of-keys.ts";
-import { CommandId } from "../ids.ts";
 import { expectWork } from "../work.ts";
 import { type ListEnd, openList, popElements } from "./open-list.ts";
 
 /** What LPOP and RPOP have in common. */
 const plain = {
-  arity: -2,
   flags: ["write", "fast"],
-  keys: FIRST_KEY,
   keyAccess: ["RW access delete"],
-  group: "list",
   syntax: "key [count:integer]",
   since: "1.0.0",
   complexity: "O(N) in the elements returned",
   costsByValue: "counted",
-} as const satisfies Partial<DataCommand>;
+} as const satisfies Partial<DataRow>;
 
 /** What BLPOP and BRPOP have in common. */
 const blocking = {
-  arity: -3,
   flags: ["write", "blocking"],
-  keys: { first: 1, last: -2, step: 1 },
   keyAccess: ["RW access delete"],
-  group: "list",
   syntax: "key [key ...] timeout:double",
   since: "2.0.0",
   complexity: "O(N) in the keys",
   waits: keysAndTimeoutWaits,
-} as const satisfies Partial<DataCommand>;
+} as const satisfies Partial<DataRow>;
 
 /** Commands that take elements from the ends of a list. */
-export const listPopCommands: readonly DataCommand[] = [
+export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...plain,
-    id: CommandId.lpop,
     name: "lpop",
     summary: "Takes the first element of a list, or the first ones, away and returns them.",
     apply: (context, args, reply) => pop(context, args, reply, "lpop", "left"),
   },
   {
     ...plain,
-    id: CommandId.rpop,
     name: "rpop",
     summary: "Takes the last element of a list, or the last ones, away and returns them.",
     apply: (context, args, reply) => pop(context, args, reply, "rpop", "right"),
   },
   {
     ...blocking,
-    id: CommandId.blpop,
     name: "blpop",
     summary: "Takes the first element of the first list that has one; waits until one has.",
     apply: popFirst("left"),
   },
   {
     ...blocking,
-    id: CommandId.brpop,
     name: "brpop",
     summary: "Takes the last element of the first list that has one; waits until one has.",
     apply: popFirst("right"),
   },
-];
+]);
 
 function pop(context: CommandContext, args: Args, reply: Reply, name: string, end: ListEnd): void {
   if (args.count > 3) {

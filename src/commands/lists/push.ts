@@ -1,27 +1,22 @@
 // Commands that add elements at the ends of a list: LPUSH, RPUSH, LPUSHX, RPUSHX.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { type DataRow, defineCommands } from "../define.ts";
 import { type ListEnd, openList, push } from "./open-list.ts";
 
 /** What the four have in common. */
 const shared = {
-  arity: -3,
   flags: ["write", "denyoom", "fast"],
-  keys: FIRST_KEY,
   keyAccess: ["RW insert"],
-  group: "list",
   syntax: "key element [element ...]",
   complexity: "O(1) for each element",
-} as const satisfies Partial<DataCommand>;
+} as const satisfies Partial<DataRow>;
 
 /** Commands that add elements at the ends of a list. */
-export const listPushCommands: readonly DataCommand[] = [
+export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
-    id: CommandId.lpush,
     name: "lpush",
     summary: "Puts elements at the front of a list, one after the other; makes a missing list.",
     since: "1.0.0",
@@ -29,7 +24,6 @@ export const listPushCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.rpush,
     name: "rpush",
     summary: "Puts elements at the end of a list; makes a missing list.",
     since: "1.0.0",
@@ -37,7 +31,6 @@ export const listPushCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.lpushx,
     name: "lpushx",
     summary: "Puts elements at the front of a list that exists.",
     since: "2.2.0",
@@ -45,13 +38,12 @@ export const listPushCommands: readonly DataCommand[] = [
   },
   {
     ...shared,
-    id: CommandId.rpushx,
     name: "rpushx",
     summary: "Puts elements at the end of a list that exists.",
     since: "2.2.0",
     apply: (context, args, reply) => pushAll(context, args, reply, "right", true),
   },
-];
+]);
 
 function pushAll(
   context: CommandContext,

@@ -3,38 +3,28 @@ import { RecordType } from "../../keyspace/keyspace.ts";
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { type ElementRange, isShortSpan, longElements } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { rangeFrom, rangeTo, readList, replyElement } from "./open-list.ts";
 
 /** Commands that read lists. */
-export const listReadCommands: readonly DataCommand[] = [
+export const listReadCommands: readonly DataCommand[] = defineCommands("list", [
   {
-    id: CommandId.llen,
     name: "llen",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "list",
     summary: "How many elements a list has, 0 for a missing key.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: llen,
   },
   {
-    id: CommandId.lindex,
     name: "lindex",
-    arity: 3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "list",
     summary: "The element of a list at an index; negative ones count from the end.",
     syntax: "key index:integer",
     since: "1.0.0",
@@ -42,13 +32,8 @@ export const listReadCommands: readonly DataCommand[] = [
     apply: lindex,
   },
   {
-    id: CommandId.lrange,
     name: "lrange",
-    arity: 4,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "list",
     summary: "The elements of a list between two indexes, both inclusive.",
     syntax: "key start:integer stop:integer",
     since: "1.0.0",
@@ -62,7 +47,7 @@ export const listReadCommands: readonly DataCommand[] = [
       isShort: (args) => isShortSpan(args, 2),
     }),
   },
-];
+]);
 
 const ELEMENTS: ElementReply<ListValue> = {
   announce: (reply, count) => reply.array(count),

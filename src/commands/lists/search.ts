@@ -2,10 +2,10 @@
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { INT64_MIN, parseInt64 } from "../integers.ts";
 import { goTo, isElement, readList } from "./open-list.ts";
 
@@ -18,15 +18,10 @@ const COUNT_NEGATIVE = "ERR COUNT can't be negative";
 const LENGTH_NEGATIVE = "ERR MAXLEN can't be negative";
 
 /** Commands that find elements in a list. */
-export const listSearchCommands: readonly DataCommand[] = [
+export const listSearchCommands: readonly DataCommand[] = defineCommands("list", [
   {
-    id: CommandId.lpos,
     name: "lpos",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "list",
     summary: "The index of an element in a list, or the indexes of several that are equal.",
     syntax: "key element [RANK rank:integer] [COUNT num-matches:integer] [MAXLEN len:integer]",
     since: "6.0.6",
@@ -34,7 +29,7 @@ export const listSearchCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: lpos,
   },
-];
+]);
 
 /** What the options ask for; used within one call only. */
 const search = {

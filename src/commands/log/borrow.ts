@@ -11,7 +11,7 @@ import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import { BenchContext } from "./bench-context.ts";
 import { hasEnded } from "./end-shard.ts";
 import { keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
@@ -66,19 +66,16 @@ const innerArgs = new Args();
  * database, keys behind their number, two for each lender (its shard and names; what it gave), and
  * the operation.
  */
-export const borrowCommand: DataCommand = {
-  id: CommandId.borrow,
+export const borrowCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.borrow",
   arity: -5,
   flags: ["write"],
   keys: BORROWED_KEYS,
-  group: "transactions",
   summary: "Internal: runs an operation on keys of several shards.",
-  since: "0.1.0",
   complexity: "That of the operation, and O(N) in the bytes of its keys",
   costsByValue: true,
   apply: borrow,
-};
+});
 
 /** What the home does, but for the operation. */
 export interface Borrowing {

@@ -2,9 +2,8 @@
 // reads of all keys know that they have seen none of them half.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import { lastLoanStep } from "./loan-book.ts";
 
 /** A shard at one moment, when none of its keys were lent. */
@@ -21,18 +20,13 @@ export interface KeyCount {
 }
 
 /** Replies with these numbers as one text. */
-export const countKeysCommand: DataCommand = {
-  id: CommandId.countKeys,
+export const countKeysCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.count-keys",
   arity: 1,
   flags: ["readonly"],
-  keys: NO_KEYS,
-  group: "transactions",
   summary: "Internal: how many keys there are, and where the log is.",
-  since: "0.1.0",
-  complexity: "O(1)",
   apply: countKeys,
-};
+});
 
 function countKeys({ keyspace, database }: CommandContext, _args: unknown, reply: Reply): void {
   const { writeVersion, writePosition } = keyspace;

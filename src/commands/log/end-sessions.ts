@@ -2,9 +2,8 @@
 import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 
 const PAIR_BYTES = 16;
 
@@ -16,13 +15,10 @@ export type NumberPair = readonly [number, number];
  * that go on, each with the sequence below which it has all replies (f64). Both may be empty: then
  * it moves shard time on.
  */
-export const endSessionsCommand: DataCommand = {
-  id: CommandId.endSessions,
+export const endSessionsCommand: DataCommand = internalCommand("server", {
   name: "kvorum.end-sessions",
   arity: 3,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
   summary: "Internal: forgets replies that nobody will ask for again.",
   since: "0.2.0",
   complexity: "O(N) in the sessions that the shard remembers",
@@ -30,7 +26,7 @@ export const endSessionsCommand: DataCommand = {
     companions?.sessions.forget(pairsOf(args.look(1)), pairsOf(args.look(2)), nowMs);
     reply.integer(1);
   },
-};
+});
 
 /** Arguments of {@link endSessionsCommand}. */
 export function endSessionsArguments(

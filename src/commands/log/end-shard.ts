@@ -3,9 +3,9 @@ import { viewOf } from "../../base/bytes.ts";
 import { type Keyspace, NO_EXPIRY, SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import { integerArgument, NO_KEYS } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import { keptLoans } from "./loan-book.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 
@@ -18,13 +18,10 @@ const VIEW: DataView = viewOf(ENDED);
  * nothing from then on. Any other one says whether none of its slots stand still for that shard.
  * Replies with 1 for yes.
  */
-export const endShardCommand: DataCommand = {
-  id: CommandId.endShard,
+export const endShardCommand: DataCommand = internalCommand("server", {
   name: "kvorum.end-shard",
   arity: 2,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
   summary: "Internal: ends a shard that has nothing any more.",
   since: "0.2.0",
   complexity: "O(N) in the transactions and moves that are under way",
@@ -36,7 +33,7 @@ export const endShardCommand: DataCommand = {
     else if (shard === ownership.shard) reply.integer(Number(end(keyspace)));
     else reply.integer(Number([...ownership.locks].every(({ to }) => to !== shard)));
   },
-};
+});
 
 /** Arguments of {@link endShardCommand}. */
 export function endShardArguments(shard: number): Args {

@@ -2,7 +2,7 @@
 import { slotOf } from "../../base/slot.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 
 /** A version as an argument: index (float64) and position (u16), little endian. */
 export const VERSION_BYTES = 10;
@@ -18,15 +18,12 @@ export function writeVersion(view: DataView, at: number, index: number, position
  * Removes those of its keys that are still what the leader saw (same version), or whose time has
  * come. Arguments: key, version, key, version... Replies with how many keys it has evicted.
  */
-export const evictKeysCommand: DataCommand = {
-  id: CommandId.evictKeys,
+export const evictKeysCommand: DataCommand = internalCommand("generic", {
   name: "kvorum.evict-keys",
   arity: -3,
   flags: ["write"],
   keys: { first: 1, last: -1, step: 2 },
-  group: "generic",
   summary: "Internal: removes keys to make room.",
-  since: "0.1.0",
   complexity: "O(1) for each key",
   apply(context, args, reply) {
     let removed = 0;
@@ -36,7 +33,7 @@ export const evictKeysCommand: DataCommand = {
     context.evicted += removed;
     reply.integer(removed);
   },
-};
+});
 
 function evict({ keyspace, database }: CommandContext, args: Args, key: number): boolean {
   const offset = args.offset(key);

@@ -1,7 +1,7 @@
 // The internal write that removes expired keys and fields: proposed by the leader in batches, run
 // by every replica.
-import { CommandId } from "../ids.ts";
 import type { DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
 
 /**
  * Fields after which one command ends: one or two milliseconds of work. A reply of so many says
@@ -13,15 +13,12 @@ export const EXPIRED_FIELDS_MAX = 512;
  * Removes those of its keys that are expired at the entry's time, and of the others the fields that
  * are: what was written again stays. Replies with how many fields went.
  */
-export const expireKeysCommand: DataCommand = {
-  id: CommandId.expireKeys,
+export const expireKeysCommand: DataCommand = internalCommand("generic", {
   name: "kvorum.expire-keys",
   arity: -2,
   flags: ["write"],
   keys: { first: 1, last: -1, step: 1 },
-  group: "generic",
   summary: "Internal: removes keys and fields whose time has come.",
-  since: "0.1.0",
   complexity: "O(1) for each key",
   apply(context, args, reply) {
     const { keyspace, database } = context;
@@ -33,4 +30,4 @@ export const expireKeysCommand: DataCommand = {
     }
     reply.integer(fields);
   },
-};
+});

@@ -3,8 +3,8 @@
 import { InvariantError } from "../../base/invariant.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import {
   BEHIND_LOAN,
@@ -24,8 +24,6 @@ import { packSlots, unpackSlots } from "./slots.ts";
 
 const common = {
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
   since: "0.2.0",
   complexity: "That of the steps that follow",
   apply(): void {
@@ -34,31 +32,28 @@ const common = {
 } as const;
 
 /** To a home: an operation of a client. Replies with the client's reply, or a `LoanStatus`. */
-export const transactCommand: DataCommand = {
+export const transactCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.transact,
   name: "kvorum.transact",
   arity: -5,
   summary: "Internal: has an operation on keys of several shards run.",
-};
+});
 
 /** To a home: what became of a loan? Replies with time and changes, or with nil: wait. */
-export const askHomeCommand: DataCommand = {
+export const askHomeCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.askHome,
   name: "kvorum.ask-home",
   arity: 2,
   summary: "Internal: asks what has become of lent keys or slots.",
-};
+});
 
 /** To a giver: some of these slots. Replies with all that belongs to them: see `SlotGiver`. */
-export const giveSlotsCommand: DataCommand = {
+export const giveSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.giveSlots,
   name: "kvorum.give-slots",
   arity: 3,
   summary: "Internal: asks for slots that the plan gives to another shard.",
-};
+});
 
 /** All of them. */
 export const leaderRequests: readonly DataCommand[] = [

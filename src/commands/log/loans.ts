@@ -11,8 +11,8 @@ import type { LentNames } from "../../keyspace/loans.ts";
 import { isLoan, loanLockOf, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
+import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import {
   forgetGiven,
@@ -60,48 +60,41 @@ const OVER: Uint8Array = Uint8Array.of(LoanStatus.over);
 
 const common = {
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
-  since: "0.1.0",
   complexity: "O(N) in the bytes of the keys",
   costsByValue: true,
 } as const;
 
 /** Lender, first: the keys' slots stand still, and their records are the reply. */
-export const lendKeysCommand: DataCommand = {
+export const lendKeysCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.lendKeys,
   name: "kvorum.lend-keys",
   arity: -3,
   keys: { first: FIRST_KEY, last: -1, step: 1 },
   summary: "Internal: lends keys to a transaction over shards.",
   apply: inShard(lend),
-};
+});
 
 /** Lender, last: takes back what became of its keys; 0 when there is no such loan any more. */
-export const returnKeysCommand: DataCommand = {
+export const returnKeysCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.returnKeys,
   name: "kvorum.return-keys",
   arity: 3,
   summary: "Internal: takes back the keys of a transaction over shards.",
   apply: inShard(takeBack),
-};
+});
 
 /** Home, below level 8: a lender asks about a loan. If it has not happened, it never will. */
-export const declineLoanCommand: DataCommand = {
+export const declineLoanCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.declineLoan,
   name: "kvorum.decline-loan",
   arity: 2,
   summary: "Internal: ends a transaction over shards, unless it has happened.",
   apply: inShard(decline),
-};
+});
 
 /** Home: all lenders have back what is theirs. Replies with how many loans were still known. */
-export const forgetLoansCommand: DataCommand = {
+export const forgetLoansCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.forgetLoans,
   name: "kvorum.forget-loans",
   arity: 2,
   summary: "Internal: forgets transactions over shards that are over everywhere.",
@@ -117,7 +110,7 @@ export const forgetLoansCommand: DataCommand = {
     }
     reply.integer(known);
   },
-};
+});
 
 /** All of them. */
 export const loanCommands: readonly DataCommand[] = [

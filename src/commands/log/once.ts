@@ -8,8 +8,8 @@ import { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { replayReply } from "../../resp/replay-reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import { decodeOperation, operationCommandId } from "./operation.ts";
 import { markOf, putMark } from "./slot-tokens.ts";
@@ -46,31 +46,26 @@ const capture = new RespWriter(4096);
  * Arguments: the token's name in the system's database, and one encoded operation. The reply is
  * kept in RESP2 as the value of that name. Written while members know nothing of stamps.
  */
-export const onceCommand: DataCommand = {
-  id: CommandId.once,
+export const onceCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.once",
   arity: 3,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "transactions",
   summary: "Internal: runs an operation unless one with this token has run.",
-  since: "0.1.0",
   complexity: "That of the operation",
   costsByValue: true,
   apply: (context, args, reply) => once(context, args, 2, reply),
-};
+});
 
 /**
  * Arguments: as {@link onceCommand}, with a stamp before the operation. A token that was used for
  * another write is refused; one of another user's is nobody's.
  */
-export const stampedOnceCommand: DataCommand = {
+export const stampedOnceCommand: DataCommand = internalCommand(onceCommand.group, {
   ...onceCommand,
-  id: CommandId.stampedOnce,
   name: "kvorum.stamped-once",
   arity: 4,
   apply: (context, args, reply) => once(context, args, 3, reply),
-};
+});
 
 function once(context: CommandContext, args: Args, step: number, reply: Reply): void {
   const isTransaction = operationCommandId(args.view, args.offset(step)) === CommandId.exec;

@@ -6,7 +6,7 @@ import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import { LoanStatus, NameRanges } from "./loan-format.ts";
 import { answer, slotsOfKeys, statusOf } from "./loans.ts";
 
@@ -33,18 +33,15 @@ export const ReadPurpose = { values: 0, presence: 1, use: 2 } as const;
 export type ReadPurposeCode = (typeof ReadPurpose)[keyof typeof ReadPurpose];
 
 /** Arguments: the purpose, and perhaps a mark; keys. */
-export const readKeysCommand: DataCommand = {
-  id: CommandId.readKeys,
+export const readKeysCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.read-keys",
   arity: -3,
   flags: ["readonly"],
   keys: { first: FIRST_KEY, last: -1, step: 1 },
-  group: "transactions",
   summary: "Internal: records of keys, or whether they are the same.",
-  since: "0.1.0",
   complexity: "O(N) in the bytes of the keys",
   apply: readKeys,
-};
+});
 
 /** Arguments of {@link readKeysCommand}. */
 export function readArguments(

@@ -4,9 +4,8 @@ import { NO_SLOT } from "../../base/slot.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import type { OperationOrigin } from "./operation.ts";
 
 const QUESTION_BYTES = 18;
@@ -21,18 +20,13 @@ export type Recalled =
   | { readonly kind: "known"; readonly reply: Uint8Array };
 
 /** Argument 1: session and sequence (f64) of the write, slot of its first key (u16). */
-export const recallCommand: DataCommand = {
-  id: CommandId.recall,
+export const recallCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.recall",
   arity: 2,
   flags: ["readonly"],
-  keys: NO_KEYS,
-  group: "transactions",
   summary: "Internal: the reply to a write that may have run.",
-  since: "0.1.0",
-  complexity: "O(1)",
   apply: recall,
-};
+});
 
 /** Arguments of {@link recallCommand}. */
 export function recallArguments({ session, sequence }: OperationOrigin, slot: number): Args {

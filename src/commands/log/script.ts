@@ -1,8 +1,8 @@
 // Scripts on their way to the leader: operations of a batch that never get into the log. The leader
 // runs them and writes their effects in their place: `replica/scripts/`.
 import { InvariantError } from "../../base/invariant.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import { BORROWED_KEYS } from "./loan-format.ts";
 
@@ -15,9 +15,6 @@ export const ScriptFlag = {
 
 const common = {
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "scripting",
-  since: "0.1.0",
   complexity: "That of the script",
   apply(): void {
     throw new InvariantError("scripts run at the leader, and never from the log");
@@ -29,41 +26,37 @@ const common = {
  * a colon, and the name of the function when its source is a library); its source; the number of
  * keys, the keys, and further arguments.
  */
-export const scriptCommand: DataCommand = {
+export const scriptCommand: DataCommand = internalCommand("scripting", {
   ...common,
-  id: CommandId.script,
   name: "kvorum.script",
   arity: -5,
   summary: "Internal: runs a script.",
-};
+});
 
 /** As `execCommand`, with scripts among its steps. */
-export const scriptedExecCommand: DataCommand = {
+export const scriptedExecCommand: DataCommand = internalCommand("scripting", {
   ...common,
-  id: CommandId.scriptedExec,
   name: "kvorum.scripted-exec",
   arity: -2,
   summary: "Internal: applies a transaction with scripts in it.",
-};
+});
 
 /** As `stampedOnceCommand`, with a script or a transaction with scripts as its operation. */
-export const scriptedOnceCommand: DataCommand = {
+export const scriptedOnceCommand: DataCommand = internalCommand("scripting", {
   ...common,
-  id: CommandId.scriptedOnce,
   name: "kvorum.scripted-once",
   arity: 4,
   summary: "Internal: runs a script unless one with this token has run.",
-};
+});
 
 /** As `borrowCommand`, with an operation that is one of these. */
-export const scriptedBorrowCommand: DataCommand = {
+export const scriptedBorrowCommand: DataCommand = internalCommand("scripting", {
   ...common,
-  id: CommandId.scriptedBorrow,
   name: "kvorum.scripted-borrow",
   arity: -5,
   keys: BORROWED_KEYS,
   summary: "Internal: runs a script on keys of several shards.",
-};
+});
 
 /**
  * Scripts that a connection has sent one behind the other. Each argument is one, as an operation.
@@ -71,13 +64,12 @@ export const scriptedBorrowCommand: DataCommand = {
  * As many run as there is time for, at least the first, up to one that was ended. The reply is an
  * array of theirs, each in a string.
  */
-export const scriptPipelineCommand: DataCommand = {
+export const scriptPipelineCommand: DataCommand = internalCommand("scripting", {
   ...common,
-  id: CommandId.scriptPipeline,
   name: "kvorum.script-pipeline",
   arity: -2,
   summary: "Internal: runs scripts, one behind the other.",
-};
+});
 
 /** All of them. */
 export const scriptCommands: readonly DataCommand[] = [

@@ -9,8 +9,8 @@ import { type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { SlotArrival } from "../../keyspace/slot-moves.ts";
 import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
+import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import { hasEnded } from "./end-shard.ts";
 import { givenLoan, keepOutcomes, keptOutcomes, noteGiven, packOutcomes } from "./loan-book.ts";
@@ -69,9 +69,6 @@ const GIVEN_BYTES = 24;
 
 const common = {
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
-  since: "0.1.0",
   complexity: "O(N) in the keys of the slots",
   costsByValue: true,
 } as const;
@@ -89,9 +86,8 @@ function applying(step: Step): DataCommand["apply"] {
 }
 
 /** Giver, first: slots stand still. Refused when one is not here, or the move is an old one. */
-export const lockSlotsCommand: DataCommand = {
+export const lockSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.lockSlots,
   name: "kvorum.lock-slots",
   arity: 3,
   summary: "Internal: holds slots that are to move to another shard.",
@@ -114,15 +110,14 @@ export const lockSlotsCommand: DataCommand = {
     slotMoves.lock({ move, to, slots });
     return true;
   }),
-};
+});
 
 /**
  * Taker: the slots are its own. Replies with what the giver gets back, as long as that is kept; no
  * bytes: nothing. Below level 8 with a number: refused when it has declined them.
  */
-export const takeSlotsCommand: DataCommand = {
+export const takeSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.takeSlots,
   name: "kvorum.take-slots",
   arity: 6,
   summary: "Internal: takes slots over from another shard.",
@@ -132,7 +127,7 @@ export const takeSlotsCommand: DataCommand = {
     else if (args.length(1) === LED_TAKE_BYTES) answer(reply, take(context, args, companions));
     else reply.integer(Number(takeUnasked(context, args, companions)));
   },
-};
+});
 
 function take(context: CommandContext, args: Args, companions: SlotCompanions): Uint8Array {
   const { keyspace } = context;
@@ -209,9 +204,8 @@ export function takePlaces(args: Args): StepPlaces {
 }
 
 /** Giver, below level 8: the taker has the slots. Refused when no such move is under way. */
-export const leaveSlotsCommand: DataCommand = {
+export const leaveSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.leaveSlots,
   name: "kvorum.leave-slots",
   arity: 2,
   summary: "Internal: lets go of slots that another shard has taken.",
@@ -221,12 +215,11 @@ export const leaveSlotsCommand: DataCommand = {
     if (lock !== undefined) slotMoves.leave(lock);
     return lock !== undefined;
   }),
-};
+});
 
 /** Taker, below level 8: it will never take these slots by this move. Refused when it has. */
-export const declineSlotsCommand: DataCommand = {
+export const declineSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.declineSlots,
   name: "kvorum.decline-slots",
   arity: 3,
   summary: "Internal: makes sure that slots stay with the shard that has them.",
@@ -238,12 +231,11 @@ export const declineSlotsCommand: DataCommand = {
     }
     return arrivals.every((arrival) => isDeclined(keyspace, arrival));
   }),
-};
+});
 
 /** Giver, below level 8, when the taker has declined: the slots go on here. */
-export const unlockSlotsCommand: DataCommand = {
+export const unlockSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  id: CommandId.unlockSlots,
   name: "kvorum.unlock-slots",
   arity: 2,
   summary: "Internal: lets slots go on that another shard has declined.",
@@ -257,7 +249,7 @@ export const unlockSlotsCommand: DataCommand = {
     slotMoves.decline(arrivals, ownership.shard);
     return true;
   }),
-};
+});
 
 /** All of them. */
 export const slotCommands: readonly DataCommand[] = [

@@ -5,9 +5,9 @@ import { DbError } from "../../base/errors.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS, takesCount } from "../arguments.ts";
+import { takesCount } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import { applyObserved } from "../observed.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { recordCommand } from "../keys/kv-record.ts";
@@ -19,18 +19,14 @@ export const FIRST_STEP = 2;
 /**
  * A reply that was known before the transaction: a step for commands of the session inside MULTI.
  */
-export const rawReplyCommand: DataCommand = {
-  id: CommandId.rawReply,
+export const rawReplyCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.raw-reply",
   arity: 2,
   flags: [],
-  keys: NO_KEYS,
-  group: "transactions",
   summary: "Internal: replies with bytes that are a reply already.",
-  since: "0.1.0",
   complexity: "O(N) in the bytes",
   apply: (_context, args, reply) => reply.raw(args.look(1)),
-};
+});
 
 /** Argument of effects that is the first of them. */
 const FIRST_EFFECT = 3;
@@ -42,15 +38,11 @@ const nothing = new NullReply();
  * What a script did at the leader. Arguments: its reply, two seeds of 32 bits, and its writes as
  * operations; their replies were the script's and are dropped.
  */
-export const effectsCommand: DataCommand = {
-  id: CommandId.effects,
+export const effectsCommand: DataCommand = internalCommand("scripting", {
   name: "kvorum.effects",
   arity: -3,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "scripting",
   summary: "Internal: does what a script has done.",
-  since: "0.1.0",
   complexity: "The sum of its commands",
   costsByValue: true,
   apply(context, args, reply) {
@@ -68,7 +60,7 @@ export const effectsCommand: DataCommand = {
     letGo(effectArgs);
     reply.raw(args.look(1));
   },
-};
+});
 
 /** What clients may queue in MULTI, and what stands for commands of the session. */
 const steps: CommandTable<DataCommand> = new CommandTable([

@@ -4,9 +4,8 @@ import { viewOf } from "../../base/bytes.ts";
 import { type Keyspace, NO_EXPIRY, SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 
 /** Key of the hash; beside it stand the tokens of `once.ts`. */
 const KEY: Uint8Array = Buffer.from("shared");
@@ -17,16 +16,11 @@ const KEY_VIEW: DataView = viewOf(KEY);
  * that it must have now (empty: none). Replies with the log index, negative when the name has
  * another value and nothing was changed. Nodes see by `systemIndex` that they have to look.
  */
-export const systemSetCommand: DataCommand = {
-  id: CommandId.systemSet,
+export const systemSetCommand: DataCommand = internalCommand("server", {
   name: "kvorum.system-set",
   arity: -2,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "server",
   summary: "Internal: changes data that all nodes share.",
-  since: "0.1.0",
-  complexity: "O(1)",
   apply(context, args, reply) {
     const { index } = context;
     const hash = openShared(context.keyspace);
@@ -41,7 +35,7 @@ export const systemSetCommand: DataCommand = {
     else if (isThere) hash.remove();
     reply.integer(index);
   },
-};
+});
 
 /** All names with their values, one character per byte. */
 export function readSystemData(keyspace: Keyspace): Map<string, string> {

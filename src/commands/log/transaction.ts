@@ -6,9 +6,8 @@ import { slotOf } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 import type { OperationBuffer } from "./operation.ts";
 import { checkSteps, damaged, FIRST_STEP, runSteps } from "./steps.ts";
 
@@ -42,19 +41,16 @@ const TWO_32 = 2 ** 32;
  * in Redis, an error of one operation does not undo the others. A damaged operation throws before
  * anything changes.
  */
-export const execCommand: DataCommand = {
-  id: CommandId.exec,
+export const execCommand: DataCommand = internalCommand("transactions", {
   name: "exec",
   arity: -2,
   flags: ["write"],
-  keys: NO_KEYS,
-  group: "transactions",
   summary: "Applies the commands of a transaction, unless a watched key has changed.",
   since: "1.2.0",
   complexity: "The sum of its commands",
   costsByValue: true,
   apply: exec,
-};
+});
 
 /** Adds a key under WATCH to a list, which becomes argument 1 of EXEC. */
 export function addToWatchList(

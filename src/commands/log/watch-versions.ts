@@ -5,7 +5,7 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { ALL_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { internalCommand } from "../define.ts";
 
 /** Bytes of one version in the reply: present (u8), index (f64), position (u16), little endian. */
 export const WATCH_VERSION_BYTES = 11;
@@ -20,18 +20,15 @@ const POSITION_AT = 9;
  * not seen; the key is missing before and after, so a transaction that relies on this is none the
  * worse.
  */
-export const watchVersionsCommand: DataCommand = {
-  id: CommandId.watchVersions,
+export const watchVersionsCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.watch-versions",
   arity: -2,
   flags: ["readonly"],
   keys: ALL_KEYS,
-  group: "transactions",
   summary: "Internal: the versions of keys, for WATCH.",
-  since: "0.1.0",
   complexity: "O(N) in the keys",
   apply: watchVersions,
-};
+});
 
 function watchVersions(context: CommandContext, args: Args, reply: Reply): void {
   const keyspace = context.keyspace;

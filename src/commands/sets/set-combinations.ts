@@ -1,10 +1,10 @@
 // Commands on several sets: SINTER, SUNION, SDIFF, what stores their results, and SINTERCARD.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { ALL_KEYS, integerArgument, NO_KEYS, removeKey } from "../arguments.ts";
+import { integerArgument, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { BAD_KEY_COUNT, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { refuseWork } from "../work.ts";
 import { MemberList } from "./member-list.ts";
 import { openSetAt } from "./open-set.ts";
@@ -36,16 +36,11 @@ const DIFFERENCE: Combination = {
 };
 
 /** Commands on several sets. */
-export const setCombinationCommands: readonly DataCommand[] = [
+export const setCombinationCommands: readonly DataCommand[] = defineCommands("set", [
   {
-    id: CommandId.sinter,
     name: "sinter",
-    arity: -2,
     flags: ["readonly"],
-    keys: ALL_KEYS,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "set",
     summary: "The members that several sets have in common.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -54,13 +49,8 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => show(context, args, INTERSECTION, reply),
   },
   {
-    id: CommandId.sintercard,
     name: "sintercard",
-    arity: -3,
     flags: ["readonly", "movablekeys"],
-    keys: { ...NO_KEYS, countAt: 1 },
-    keyAccess: ["RO access"],
-    group: "set",
     summary: "How many members several sets have in common, counted up to a limit.",
     syntax: "numkeys:integer key [key ...] [LIMIT limit:integer]",
     since: "7.0.0",
@@ -69,13 +59,9 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: sintercard,
   },
   {
-    id: CommandId.sinterstore,
     name: "sinterstore",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: ALL_KEYS,
     keyAccess: ["RW update", "RO access"],
-    group: "set",
     summary: "Stores the members that several sets have in common as a set.",
     syntax: "destination:key key [key ...]",
     since: "1.0.0",
@@ -84,14 +70,9 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => store(context, args, INTERSECTION, reply),
   },
   {
-    id: CommandId.sunion,
     name: "sunion",
-    arity: -2,
     flags: ["readonly"],
-    keys: ALL_KEYS,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "set",
     summary: "The members of several sets, each of them once.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -100,13 +81,9 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => show(context, args, UNION, reply),
   },
   {
-    id: CommandId.sunionstore,
     name: "sunionstore",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: ALL_KEYS,
     keyAccess: ["OW update", "RO access"],
-    group: "set",
     summary: "Stores the members of several sets as one set.",
     syntax: "destination:key key [key ...]",
     since: "1.0.0",
@@ -115,14 +92,9 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => store(context, args, UNION, reply),
   },
   {
-    id: CommandId.sdiff,
     name: "sdiff",
-    arity: -2,
     flags: ["readonly"],
-    keys: ALL_KEYS,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "set",
     summary: "The members of a set that are in none of some others.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -131,13 +103,9 @@ export const setCombinationCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => show(context, args, DIFFERENCE, reply),
   },
   {
-    id: CommandId.sdiffstore,
     name: "sdiffstore",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: ALL_KEYS,
     keyAccess: ["OW update", "RO access"],
-    group: "set",
     summary: "Stores the members of a set that are in none of some others as a set.",
     syntax: "destination:key key [key ...]",
     since: "1.0.0",
@@ -145,7 +113,7 @@ export const setCombinationCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: (context, args, reply) => store(context, args, DIFFERENCE, reply),
   },
-];
+]);
 
 /** Empty between commands. */
 const list: MemberList = new MemberList();

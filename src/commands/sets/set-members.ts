@@ -3,23 +3,19 @@ import { RecordType } from "../../keyspace/keyspace.ts";
 import type { SetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, refuseWrongType, TWO_KEYS } from "../arguments.ts";
+import { findKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { addMember, findMember, openSet, openSetAt, readSet, replyMember } from "./open-set.ts";
 
 /** Commands on the members of one set. */
-export const setMemberCommands: readonly DataCommand[] = [
+export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
   {
-    id: CommandId.sadd,
     name: "sadd",
-    arity: -3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW insert"],
-    group: "set",
     summary: "Adds members to a set; the reply is how many of them are new.",
     syntax: "key member [member ...]",
     since: "1.0.0",
@@ -27,13 +23,9 @@ export const setMemberCommands: readonly DataCommand[] = [
     apply: sadd,
   },
   {
-    id: CommandId.srem,
     name: "srem",
-    arity: -3,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "set",
     summary: "Removes members of a set, and the key with the last one.",
     syntax: "key member [member ...]",
     since: "1.0.0",
@@ -41,41 +33,26 @@ export const setMemberCommands: readonly DataCommand[] = [
     apply: srem,
   },
   {
-    id: CommandId.smove,
     name: "smove",
-    arity: 4,
     flags: ["write", "fast"],
-    keys: TWO_KEYS,
     keyAccess: ["RW access delete", "RW insert"],
-    group: "set",
     summary: "Moves a member from one set to another.",
     syntax: "source:key destination:key member",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: smove,
   },
   {
-    id: CommandId.sismember,
     name: "sismember",
-    arity: 3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "set",
     summary: "Whether a set has a member.",
     syntax: "key member",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: sismember,
   },
   {
-    id: CommandId.smismember,
     name: "smismember",
-    arity: -3,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "set",
     summary: "Whether a set has each of several members.",
     syntax: "key member [member ...]",
     since: "6.2.0",
@@ -91,28 +68,18 @@ export const setMemberCommands: readonly DataCommand[] = [
     }),
   },
   {
-    id: CommandId.scard,
     name: "scard",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "set",
     summary: "How many members a set has.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: scard,
   },
   {
-    id: CommandId.smembers,
     name: "smembers",
-    arity: 2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output_order"],
-    group: "set",
     summary: "All members of a set.",
     syntax: "key",
     since: "1.0.0",
@@ -125,7 +92,7 @@ export const setMemberCommands: readonly DataCommand[] = [
       rangeOf: (set) => wholeValue(set, MEMBERS),
     }),
   },
-];
+]);
 
 const MEMBERS: ElementReply<SetValue> = {
   announce: (reply, count) => reply.set(count),

@@ -2,11 +2,11 @@
 import type { SetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { replyScan, type ScanShape } from "../element-scan.ts";
 import { BAD_CURSOR, NOT_POSITIVE, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import {
   chooseIndexes,
   type ElementReply,
@@ -19,16 +19,12 @@ import { expectWork } from "../work.ts";
 import { openSet, readSet, replyMember } from "./open-set.ts";
 
 /** Commands that show or take a part of a set. */
-export const setWalkCommands: readonly DataCommand[] = [
+export const setWalkCommands: readonly DataCommand[] = defineCommands("set", [
   {
-    id: CommandId.spop,
     name: "spop",
-    arity: -2,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access delete"],
     tips: ["nondeterministic_output"],
-    group: "set",
     summary: "Takes members chosen at random out of a set.",
     syntax: "key [count:integer]",
     since: "1.0.0",
@@ -37,14 +33,9 @@ export const setWalkCommands: readonly DataCommand[] = [
     apply: spop,
   },
   {
-    id: CommandId.srandmember,
     name: "srandmember",
-    arity: -2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "set",
     summary: "Members of a set chosen at random; a negative count may choose one several times.",
     syntax: "key [count:integer]",
     since: "1.0.0",
@@ -53,14 +44,9 @@ export const setWalkCommands: readonly DataCommand[] = [
     apply: srandmember,
   },
   {
-    id: CommandId.sscan,
     name: "sscan",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "set",
     summary: "Walks the members of a set in steps, from cursor to cursor.",
     syntax: "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer]",
     since: "2.8.0",
@@ -68,7 +54,7 @@ export const setWalkCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: sscan,
   },
-];
+]);
 
 const MEMBERS: ElementReply<SetValue> = {
   announce: (reply, count) => reply.array(count),

@@ -2,10 +2,9 @@
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_A_FLOAT, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { editSortedSet, findMember } from "./open-sorted-set.ts";
 import { replyScore } from "./replies.ts";
 import { scoreArgument } from "./scores.ts";
@@ -42,15 +41,11 @@ const WORDS: AddWords = [
 ];
 
 /** Commands that give members scores. */
-export const addCommands: readonly DataCommand[] = [
+export const addCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
-    id: CommandId.zadd,
     name: "zadd",
-    arity: -4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "sorted-set",
     summary: "Gives members scores; members that are new are added.",
     syntax:
       "key [condition=NX|XX] [comparison=GT|LT] [change=CH] [increment=INCR] " +
@@ -60,20 +55,16 @@ export const addCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => zadd(context, args, reply, false),
   },
   {
-    id: CommandId.zincrby,
     name: "zincrby",
-    arity: 4,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "sorted-set",
     summary: "Adds a number to a member's score; a missing member counts as 0.",
     syntax: "key increment:integer member",
     since: "1.2.0",
     complexity: "O(log N), N members in the set",
     apply: (context, args, reply) => zadd(context, args, reply, true),
   },
-];
+]);
 
 /** Scores of the command that runs, checked before the first change. */
 let scores = new Float64Array(64);

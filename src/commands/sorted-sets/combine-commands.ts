@@ -1,10 +1,10 @@
 // Commands that combine sorted sets and sets: ZUNION, ZINTER, ZDIFF, their STORE forms, ZINTERCARD.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument, readKey } from "../arguments.ts";
+import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { Semantics } from "../semantics.ts";
 import { type Aggregate, combine, type CombineOperation } from "./combine.ts";
 import type { MemberList } from "./member-list.ts";
@@ -18,19 +18,13 @@ const BAD_LIMIT = "ERR LIMIT can't be negative";
 const SUM_SYNTAX = "[WEIGHTS weight:integer [weight:integer ...]] [AGGREGATE SUM|MIN|MAX|COUNT]";
 
 const READ = {
-  arity: -3,
   flags: ["readonly", "movablekeys"],
-  keys: { first: 0, last: 0, step: 0, countAt: 1 },
-  keyAccess: ["RO access"],
-  group: "sorted-set",
   since: "6.2.0",
   costsByValue: true,
 } as const;
 const STORE = {
   ...READ,
-  arity: -4,
   flags: ["write", "denyoom", "movablekeys"],
-  keys: { ...FIRST_KEY, countAt: 2 },
   keyAccess: ["OW update", "RO access"],
   since: "2.0.0",
 } as const;
@@ -41,10 +35,9 @@ const INTERSECTION_COST =
 const DIFFERENCE_COST = "O(N K log N + M log M), N members in the first of K sets, M in the result";
 
 /** Commands that combine sorted sets and sets. */
-export const combineCommands: readonly DataCommand[] = [
+export const combineCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...READ,
-    id: CommandId.zunion,
     name: "zunion",
     summary: "The members of any of some sets, with their scores added up.",
     syntax: `numkeys:integer key [key ...] ${SUM_SYNTAX} [WITHSCORES]`,
@@ -53,7 +46,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...STORE,
-    id: CommandId.zunionstore,
     name: "zunionstore",
     summary: "Stores the members of any of some sets, with their scores added up.",
     syntax: `destination:key numkeys:integer key [key ...] ${SUM_SYNTAX}`,
@@ -62,7 +54,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.zinter,
     name: "zinter",
     summary: "The members that some sets have in common, with their scores added up.",
     syntax: `numkeys:integer key [key ...] ${SUM_SYNTAX} [WITHSCORES]`,
@@ -71,7 +62,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...STORE,
-    id: CommandId.zinterstore,
     name: "zinterstore",
     summary: "Stores the members that some sets have in common, with their scores added up.",
     syntax: `destination:key numkeys:integer key [key ...] ${SUM_SYNTAX}`,
@@ -80,7 +70,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.zintercard,
     name: "zintercard",
     summary: "How many members some sets have in common, up to a limit.",
     syntax: "numkeys:integer key [key ...] [LIMIT limit:integer]",
@@ -90,7 +79,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...READ,
-    id: CommandId.zdiff,
     name: "zdiff",
     summary: "The members of the first set that no other one has.",
     syntax: "numkeys:integer key [key ...] [WITHSCORES]",
@@ -99,7 +87,6 @@ export const combineCommands: readonly DataCommand[] = [
   },
   {
     ...STORE,
-    id: CommandId.zdiffstore,
     name: "zdiffstore",
     summary: "Stores the members of the first set that no other one has.",
     syntax: "destination:key numkeys:integer key [key ...]",
@@ -107,7 +94,7 @@ export const combineCommands: readonly DataCommand[] = [
     complexity: DIFFERENCE_COST,
     apply: combined("zdiffstore", "difference", "store"),
   },
-];
+]);
 
 /** What becomes of the result. */
 type Outcome = "reply" | "store" | "count";

@@ -1,10 +1,9 @@
 // Commands that look at a sorted set: how many members there are, their scores and ranks.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { locateListed, wholeOf } from "./listed-members.ts";
 import { findMember, longMembers, readSortedSet } from "./open-sorted-set.ts";
 import { rangeArguments, type RangeKind } from "./ranges.ts";
@@ -15,19 +14,14 @@ type ApplyCommand = DataCommand["apply"];
 /** What these commands have in common. */
 const COMMON = {
   flags: ["readonly", "fast"],
-  keys: FIRST_KEY,
-  keyAccess: ["RO access"],
-  group: "sorted-set",
   complexity: "O(log N), N members in the set",
 } as const;
 
 /** Commands that look at a sorted set. */
-export const lookCommands: readonly DataCommand[] = [
+export const lookCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
-    id: CommandId.zcard,
     name: "zcard",
-    arity: 2,
     keyAccess: ["RO"],
     summary: "How many members a sorted set has.",
     syntax: "key",
@@ -37,9 +31,7 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zcount,
     name: "zcount",
-    arity: 4,
     summary: "How many members have scores in a range.",
     syntax: "key min:double max:double",
     since: "2.0.0",
@@ -47,9 +39,7 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zlexcount,
     name: "zlexcount",
-    arity: 4,
     summary: "How many members are in a range of bytes, when all scores are equal.",
     syntax: "key min max",
     since: "2.8.9",
@@ -57,9 +47,7 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zscore,
     name: "zscore",
-    arity: 3,
     summary: "The score of a member.",
     syntax: "key member",
     since: "1.2.0",
@@ -67,9 +55,7 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zmscore,
     name: "zmscore",
-    arity: -3,
     summary: "The scores of some members.",
     syntax: "key member [member ...]",
     since: "6.2.0",
@@ -79,9 +65,7 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrank,
     name: "zrank",
-    arity: -3,
     summary: "How many members stand before one, in order of scores.",
     syntax: "key member [WITHSCORE]",
     since: "2.0.0",
@@ -89,15 +73,13 @@ export const lookCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrevrank,
     name: "zrevrank",
-    arity: -3,
     summary: "How many members stand behind one, in order of scores.",
     syntax: "key member [WITHSCORE]",
     since: "2.0.0",
     apply: (context, args, reply) => replyRank(context, args, reply, true),
   },
-];
+]);
 
 function zcard(context: CommandContext, args: Args, reply: Reply): void {
   const set = readSortedSet(context, args, 1, reply);

@@ -1,7 +1,7 @@
 // Commands that take members out of the first of some sorted sets that has any: ZMPOP, BZMPOP.
 import type { DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { multiPopForms } from "../first-of-keys.ts";
-import { CommandId } from "../ids.ts";
 import { expectWork } from "../work.ts";
 import { editSortedSet } from "./open-sorted-set.ts";
 import { takeOut } from "./pop.ts";
@@ -9,7 +9,6 @@ import { takeOut } from "./pop.ts";
 /** What both have in common. */
 const COMMON = {
   keyAccess: ["RW access delete"],
-  group: "sorted-set",
   since: "7.0.0",
   complexity: "O(K + M log N), K keys, N members in the set, M removed",
   costsByValue: true,
@@ -27,11 +26,10 @@ const forms = multiPopForms(["MIN", "MAX"], (context, args, index, request, repl
 });
 
 /** Commands that take members out of the first of some sorted sets that has any. */
-export const multiPopCommands: readonly DataCommand[] = [
+export const multiPopCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
     ...forms.plain,
-    id: CommandId.zmpop,
     name: "zmpop",
     summary: "Takes the lowest or highest members out of the first sorted set that has any.",
     syntax: "numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
@@ -39,9 +37,8 @@ export const multiPopCommands: readonly DataCommand[] = [
   {
     ...COMMON,
     ...forms.blocking,
-    id: CommandId.bzmpop,
     name: "bzmpop",
     summary: "Takes members out of the first sorted set that has any; waits until one has.",
     syntax: "timeout:double numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
   },
-];
+]);

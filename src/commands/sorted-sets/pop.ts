@@ -3,11 +3,11 @@
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument } from "../arguments.ts";
+import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_POSITIVE, SYNTAX_ERROR } from "../errors.ts";
 import { keysAndTimeoutWaits, takeFromFirst } from "../first-of-keys.ts";
-import { CommandId } from "../ids.ts";
 import { expectWork } from "../work.ts";
 import { editSortedSet } from "./open-sorted-set.ts";
 import { announceMembers, replyMemberAndScore } from "./replies.ts";
@@ -15,12 +15,10 @@ import { announceMembers, replyMemberAndScore } from "./replies.ts";
 type ApplyCommand = DataCommand["apply"];
 
 /** What these commands have in common. */
-const COMMON = { keyAccess: ["RW access delete"], group: "sorted-set" } as const;
+const COMMON = { keyAccess: ["RW access delete"] } as const;
 const POP = {
   ...COMMON,
-  arity: -2,
   flags: ["write", "fast"],
-  keys: FIRST_KEY,
   since: "5.0.0",
   complexity: "O(M log N), N members in the set, M removed",
   costsByValue: "counted",
@@ -28,19 +26,16 @@ const POP = {
 
 const BLOCKING_POP = {
   ...COMMON,
-  arity: -3,
   flags: ["write", "blocking", "fast"],
-  keys: { first: 1, last: -2, step: 1 },
   since: "5.0.0",
   complexity: "O(log N), N members in the set",
   waits: keysAndTimeoutWaits,
 } as const;
 
 /** Commands that take the lowest or highest members out. */
-export const popCommands: readonly DataCommand[] = [
+export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...POP,
-    id: CommandId.zpopmin,
     name: "zpopmin",
     summary: "Takes out the members with the lowest scores.",
     syntax: "key [count:integer]",
@@ -48,7 +43,6 @@ export const popCommands: readonly DataCommand[] = [
   },
   {
     ...POP,
-    id: CommandId.zpopmax,
     name: "zpopmax",
     summary: "Takes out the members with the highest scores.",
     syntax: "key [count:integer]",
@@ -56,7 +50,6 @@ export const popCommands: readonly DataCommand[] = [
   },
   {
     ...BLOCKING_POP,
-    id: CommandId.bzpopmin,
     name: "bzpopmin",
     summary: "Takes out the member with the lowest score, and waits for one.",
     syntax: "key [key ...] timeout:double",
@@ -64,13 +57,12 @@ export const popCommands: readonly DataCommand[] = [
   },
   {
     ...BLOCKING_POP,
-    id: CommandId.bzpopmax,
     name: "bzpopmax",
     summary: "Takes out the member with the highest score, and waits for one.",
     syntax: "key [key ...] timeout:double",
     apply: popOrWait(true),
   },
-];
+]);
 
 function popOne(isMax: boolean): ApplyCommand {
   return (context: CommandContext, args: Args, reply: Reply): void => {

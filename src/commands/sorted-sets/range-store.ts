@@ -1,9 +1,8 @@
 // ZRANGESTORE: a range of one sorted set as the value of another key.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { TWO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { locateListed } from "./listed-members.ts";
 import { MemberList } from "./member-list.ts";
 import { readSortedSet } from "./open-sorted-set.ts";
@@ -13,15 +12,11 @@ import { storeMembers } from "./store.ts";
 const FORM: RangeForm = { kind: "any", direction: "any", takesScores: false };
 
 /** Commands that store a range. */
-export const rangeStoreCommands: readonly DataCommand[] = [
+export const rangeStoreCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
-    id: CommandId.zrangestore,
     name: "zrangestore",
-    arity: -5,
     flags: ["write", "denyoom"],
-    keys: TWO_KEYS,
     keyAccess: ["OW update", "RO access"],
-    group: "sorted-set",
     summary: "Stores a range of members of a sorted set in another key.",
     syntax:
       "dst:key src:key min max [sortby=BYSCORE|BYLEX] [REV] [LIMIT offset:integer count:integer]",
@@ -30,7 +25,7 @@ export const rangeStoreCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: zrangestore,
   },
-];
+]);
 
 /** Members of the range; used within one call only. */
 const members: MemberList = new MemberList();

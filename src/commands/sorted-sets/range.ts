@@ -1,8 +1,7 @@
 // Commands that reply with a range of members: ZRANGE and what came before it.
 import { RecordType } from "../../keyspace/keyspace.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { isShortSpan, longElements } from "../long-elements.ts";
 import { readSortedSet } from "./open-sorted-set.ts";
 import { locateListed } from "./listed-members.ts";
@@ -13,20 +12,15 @@ const COMPLEXITY = "O(log N + M), N members in the set, M in the reply";
 
 /** What these commands have in common. */
 const COMMON = {
-  arity: -4,
   flags: ["readonly"],
-  keys: FIRST_KEY,
-  keyAccess: ["RO access"],
-  group: "sorted-set",
   complexity: COMPLEXITY,
   costsByValue: true,
 } as const;
 
 /** Commands that reply with a range of members. */
-export const rangeCommands: readonly DataCommand[] = [
+export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
-    id: CommandId.zrange,
     name: "zrange",
     summary: "Members in a range of ranks, scores or bytes, in either order.",
     syntax:
@@ -37,7 +31,6 @@ export const rangeCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrevrange,
     name: "zrevrange",
     summary: "Members in a range of ranks that count from the highest score down.",
     syntax: "key start:integer stop:integer [WITHSCORES]",
@@ -46,7 +39,6 @@ export const rangeCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrangebyscore,
     name: "zrangebyscore",
     summary: "Members in a range of scores.",
     syntax: "key min:double max:double [WITHSCORES] [LIMIT offset:integer count:integer]",
@@ -55,7 +47,6 @@ export const rangeCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrevrangebyscore,
     name: "zrevrangebyscore",
     summary: "Members in a range of scores, the highest first.",
     syntax: "key max:double min:double [WITHSCORES] [LIMIT offset:integer count:integer]",
@@ -64,7 +55,6 @@ export const rangeCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrangebylex,
     name: "zrangebylex",
     summary: "Members in a range of bytes, when all scores are equal.",
     syntax: "key min max [LIMIT offset:integer count:integer]",
@@ -73,14 +63,13 @@ export const rangeCommands: readonly DataCommand[] = [
   },
   {
     ...COMMON,
-    id: CommandId.zrevrangebylex,
     name: "zrevrangebylex",
     summary: "Members in a range of bytes, the greatest first, when all scores are equal.",
     syntax: "key max min [LIMIT offset:integer count:integer]",
     since: "2.8.9",
     ...inRange({ kind: "member", direction: "backward", takesScores: true }),
   },
-];
+]);
 
 /** How a command with such a range runs. */
 function inRange(form: RangeForm): Pick<DataCommand, "apply" | "long"> {

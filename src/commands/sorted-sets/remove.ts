@@ -1,9 +1,8 @@
 // Commands that remove members: ZREM and the ZREMRANGE family.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { CommandId } from "../ids.ts";
+import { defineCommands } from "../define.ts";
 import { locateListed, wholeOf } from "./listed-members.ts";
 import { editSortedSet, findMember } from "./open-sorted-set.ts";
 import { rangeArguments, type RangeKind } from "./ranges.ts";
@@ -11,26 +10,21 @@ import { rangeArguments, type RangeKind } from "./ranges.ts";
 /** What these commands have in common. */
 const COMMON = {
   flags: ["write"],
-  keys: FIRST_KEY,
   keyAccess: ["RW delete"],
-  group: "sorted-set",
 } as const;
 
 /** What those have in common that remove a range. */
 const RANGE = {
   ...COMMON,
-  arity: 4,
   complexity: "O(M log N), N members in the set, M removed",
   costsByValue: true,
 } as const;
 
 /** Commands that remove members. */
-export const removeCommands: readonly DataCommand[] = [
+export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
-    id: CommandId.zrem,
     name: "zrem",
-    arity: -3,
     flags: ["write", "fast"],
     summary: "Removes members.",
     syntax: "key member [member ...]",
@@ -40,7 +34,6 @@ export const removeCommands: readonly DataCommand[] = [
   },
   {
     ...RANGE,
-    id: CommandId.zremrangebyrank,
     name: "zremrangebyrank",
     summary: "Removes the members in a range of ranks.",
     syntax: "key start:integer stop:integer",
@@ -49,7 +42,6 @@ export const removeCommands: readonly DataCommand[] = [
   },
   {
     ...RANGE,
-    id: CommandId.zremrangebyscore,
     name: "zremrangebyscore",
     summary: "Removes the members with scores in a range.",
     syntax: "key min:double max:double",
@@ -58,14 +50,13 @@ export const removeCommands: readonly DataCommand[] = [
   },
   {
     ...RANGE,
-    id: CommandId.zremrangebylex,
     name: "zremrangebylex",
     summary: "Removes the members in a range of bytes, when all scores are equal.",
     syntax: "key min max",
     since: "2.8.9",
     apply: removeRange("member"),
   },
-];
+]);
 
 function zrem(context: CommandContext, args: Args, reply: Reply): void {
   const set = editSortedSet(context, args, 1, reply);

@@ -2,11 +2,10 @@
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { replyScan, type ScanShape } from "../element-scan.ts";
 import { BAD_CURSOR, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { parseRandomCount, randomIndex, replyRandomElements } from "../random-choice.ts";
 import { parseCursor } from "../keys/scan.ts";
 import { readSortedSet } from "./open-sorted-set.ts";
@@ -14,16 +13,11 @@ import { MEMBERS, MEMBERS_AND_SCORES, replyMember } from "./replies.ts";
 import { formatScore } from "./scores.ts";
 
 /** Commands that visit members in no order. */
-export const walkCommands: readonly DataCommand[] = [
+export const walkCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
-    id: CommandId.zrandmember,
     name: "zrandmember",
-    arity: -2,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "sorted-set",
     summary: "Members chosen at random; with a negative count the same one may come again.",
     syntax: "key [count:integer [WITHSCORES]]",
     since: "6.2.0",
@@ -32,14 +26,9 @@ export const walkCommands: readonly DataCommand[] = [
     apply: zrandmember,
   },
   {
-    id: CommandId.zscan,
     name: "zscan",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "sorted-set",
     summary: "Walks the members of a sorted set in steps, from cursor to cursor.",
     syntax: "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer]",
     since: "2.8.0",
@@ -47,7 +36,7 @@ export const walkCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: zscan,
   },
-];
+]);
 
 const SCANNED: ScanShape<SortedSetValue> = {
   parts: 2,

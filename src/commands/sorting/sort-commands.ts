@@ -6,8 +6,8 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { FIRST_KEY, readKey, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { TOO_LONG, WRONG_TYPE } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { expectWork } from "../work.ts";
 import { elementsOf, isSortable } from "./elements.ts";
 import { placesTo } from "./merge-sort.ts";
@@ -27,17 +27,14 @@ const SYNTAX =
 const CATEGORIES = ["set", "sortedset", "list", "dangerous"];
 
 /** SORT and SORT_RO. */
-export const sortCommands: readonly DataCommand[] = [
+export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
   {
-    id: CommandId.sort,
     name: "sort",
-    arity: -2,
     flags: ["write", "denyoom", "movablekeys"],
     keys: { ...FIRST_KEY, storeAt: storeKeyAt },
     keyAccess: ["RO access"],
     derivedKeyAccess: ["RO access", "OW update"],
     categories: CATEGORIES,
-    group: "generic",
     summary: "Sorts a list, set or sorted set; replies with the result or stores it as a list.",
     syntax: `${SYNTAX} [STORE destination:key]`,
     since: "1.0.0",
@@ -46,15 +43,10 @@ export const sortCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => sort(context, args, reply, true),
   },
   {
-    id: CommandId.sortRo,
     name: "sort_ro",
-    arity: -2,
     flags: ["readonly", "movablekeys"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     derivedKeyAccess: ["RO access"],
     categories: CATEGORIES,
-    group: "generic",
     summary: "Sorts a list, set or sorted set as SORT does, without a way to store the result.",
     syntax: SYNTAX,
     since: "7.0.0",
@@ -62,7 +54,7 @@ export const sortCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: (context, args, reply) => sort(context, args, reply, false),
   },
-];
+]);
 
 function sort(context: CommandContext, args: Args, reply: Reply, mayStore: boolean): void {
   const options = sortOptions(context, args, mayStore);

@@ -1,10 +1,10 @@
 // Pending entries given to another consumer: XCLAIM and XAUTOCLAIM.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument } from "../arguments.ts";
+import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { intervalArgument, isIdArgument, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
@@ -14,16 +14,12 @@ import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XCLAIM and XAUTOCLAIM. */
-export const claimCommands: readonly DataCommand[] = [
+export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xclaim,
     name: "xclaim",
-    arity: -6,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
     tips: ["nondeterministic_output"],
-    group: "stream",
     summary: "Gives pending entries of a group to a consumer, if they were left for long enough.",
     syntax:
       "key group consumer min-idle-time:integer id [id ...] [IDLE ms:integer] " +
@@ -34,14 +30,10 @@ export const claimCommands: readonly DataCommand[] = [
     apply: xclaim,
   },
   {
-    id: CommandId.xautoclaim,
     name: "xautoclaim",
-    arity: -6,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
     tips: ["nondeterministic_output"],
-    group: "stream",
     summary:
       "Gives the pending entries that were left for long enough to a consumer, step by step.",
     syntax: "key group consumer min-idle-time:integer start:string [COUNT count:integer] [JUSTID]",
@@ -50,7 +42,7 @@ export const claimCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: xautoclaim,
   },
-];
+]);
 
 /** XAUTOCLAIM's COUNT, and how many entries it looks at for each one that it may claim. */
 const COUNT_DEFAULT = 100;

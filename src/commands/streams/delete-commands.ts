@@ -2,10 +2,10 @@
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument } from "../arguments.ts";
+import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { Semantics } from "../semantics.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { isIdArgument } from "./id-text.ts";
@@ -16,15 +16,11 @@ import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XDELEX and XACKDEL. */
-export const deleteCommands: readonly DataCommand[] = [
+export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xdelex,
     name: "xdelex",
-    arity: -5,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "stream",
     summary: "Takes entries out of a stream, pending or not: says of each what became of it.",
     syntax: "key [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
@@ -32,20 +28,16 @@ export const deleteCommands: readonly DataCommand[] = [
     apply: xdelex,
   },
   {
-    id: CommandId.xackdel,
     name: "xackdel",
-    arity: -6,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "stream",
     summary: "Acknowledges entries that a group delivered, and takes them out of the stream.",
     syntax: "key group [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
     complexity: "O(M G log N) for M ids, G groups and N entries",
     apply: xackdel,
   },
-];
+]);
 
 /** What became of an id. */
 const NOT_THERE = -1;

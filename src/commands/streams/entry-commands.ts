@@ -1,10 +1,10 @@
 // Commands that add entries and take them away: XADD, XLEN, XDEL, XTRIM, XSETID.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, readKey } from "../arguments.ts";
+import { findKey, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { idArgument, IdForm, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { ENTRY_TOO_LARGE, ID_IS_ZERO, ID_TOO_SMALL, IDS_EXHAUSTED } from "./stream-errors.ts";
@@ -16,16 +16,12 @@ import { trim, TrimOptions } from "./trim.ts";
 const ENTRY_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** Commands that add entries and take them away. */
-export const entryCommands: readonly DataCommand[] = [
+export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xadd,
     name: "xadd",
-    arity: -5,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
     tips: ["nondeterministic_output"],
-    group: "stream",
     summary: "Adds an entry to a stream, which is made if there is none; replies with its id.",
     syntax:
       "key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count:integer]] *|id " +
@@ -35,27 +31,18 @@ export const entryCommands: readonly DataCommand[] = [
     apply: xadd,
   },
   {
-    id: CommandId.xlen,
     name: "xlen",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "stream",
     summary: "How many entries a stream has.",
     syntax: "key",
     since: "5.0.0",
-    complexity: "O(1)",
     apply: xlen,
   },
   {
-    id: CommandId.xdel,
     name: "xdel",
-    arity: -3,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
-    group: "stream",
     summary: "Takes entries out of a stream; says how many there were.",
     syntax: "key id [id ...]",
     since: "5.0.0",
@@ -63,14 +50,10 @@ export const entryCommands: readonly DataCommand[] = [
     apply: xdel,
   },
   {
-    id: CommandId.xtrim,
     name: "xtrim",
-    arity: -4,
     flags: ["write"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete"],
     tips: ["nondeterministic_output"],
-    group: "stream",
     summary: "Takes the oldest entries out of a stream, by number or up to an id.",
     syntax: "key MAXLEN|MINID [=|~] threshold [LIMIT count:integer]",
     since: "5.0.0",
@@ -79,20 +62,15 @@ export const entryCommands: readonly DataCommand[] = [
     apply: xtrim,
   },
   {
-    id: CommandId.xsetid,
     name: "xsetid",
-    arity: -3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "stream",
     summary: "Sets the last id of a stream, for tools that copy streams.",
     syntax: "key last-id [ENTRIESADDED entries-added:integer] [MAXDELETEDID max-deleted-id]",
     since: "5.0.0",
-    complexity: "O(1)",
     apply: xsetid,
   },
-];
+]);
 
 // Used within one command only.
 const stream = new Stream();

@@ -3,8 +3,8 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, KeySpecification } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { idArgument } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
@@ -21,15 +21,11 @@ const CONSUMER = 4;
 const OPTIONS = 5;
 
 /** Subcommands of XGROUP. */
-export const groupCommands: readonly DataCommand[] = [
+export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xgroupCreate,
     name: "xgroup|create",
-    arity: -5,
     flags: ["write", "denyoom"],
-    keys: SUBCOMMAND_KEY,
     keyAccess: ["RW insert"],
-    group: "stream",
     summary: "Makes a group of consumers that begins to read behind an id.",
     syntax: "key group id|$ [MKSTREAM] [ENTRIESREAD entries-read:integer]",
     since: "5.0.0",
@@ -37,13 +33,9 @@ export const groupCommands: readonly DataCommand[] = [
     apply: create,
   },
   {
-    id: CommandId.xgroupSetid,
     name: "xgroup|setid",
-    arity: -5,
     flags: ["write"],
-    keys: SUBCOMMAND_KEY,
     keyAccess: ["RW update"],
-    group: "stream",
     summary: "Sets the id behind which a group goes on reading.",
     syntax: "key group id|$ [ENTRIESREAD entries-read:integer]",
     since: "5.0.0",
@@ -51,13 +43,9 @@ export const groupCommands: readonly DataCommand[] = [
     apply: setId,
   },
   {
-    id: CommandId.xgroupDestroy,
     name: "xgroup|destroy",
-    arity: 4,
     flags: ["write"],
-    keys: SUBCOMMAND_KEY,
     keyAccess: ["RW delete"],
-    group: "stream",
     summary: "Removes a group with its consumers and pending entries.",
     syntax: "key group",
     since: "5.0.0",
@@ -66,13 +54,9 @@ export const groupCommands: readonly DataCommand[] = [
     apply: destroy,
   },
   {
-    id: CommandId.xgroupCreateconsumer,
     name: "xgroup|createconsumer",
-    arity: 5,
     flags: ["write", "denyoom"],
-    keys: SUBCOMMAND_KEY,
     keyAccess: ["RW insert"],
-    group: "stream",
     summary: "Makes a consumer of a group; says whether it is new.",
     syntax: "key group consumer",
     since: "6.2.0",
@@ -80,13 +64,9 @@ export const groupCommands: readonly DataCommand[] = [
     apply: createConsumer,
   },
   {
-    id: CommandId.xgroupDelconsumer,
     name: "xgroup|delconsumer",
-    arity: 5,
     flags: ["write"],
-    keys: SUBCOMMAND_KEY,
     keyAccess: ["RW delete"],
-    group: "stream",
     summary: "Removes a consumer of a group; says how many pending entries it had.",
     syntax: "key group consumer",
     since: "5.0.0",
@@ -94,7 +74,7 @@ export const groupCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: deleteConsumer,
   },
-];
+]);
 
 // Used within one command only.
 const stream = new Stream();

@@ -3,10 +3,9 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand, defineCommands } from "../define.ts";
 import { NO_SUCH_KEY, NOT_AN_INTEGER } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ConsumerGroup, NEVER } from "./consumer-group.ts";
-import { SUBCOMMAND_KEY } from "./group-commands.ts";
 import { replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { NameWalk } from "./name-walk.ts";
@@ -25,57 +24,44 @@ const COUNT_DEFAULT = 10;
 const NODE_ENTRIES = 100;
 
 /** XINFO STREAM. */
-export const xinfoStreamCommand: DataCommand = {
-  id: CommandId.xinfoStream,
+export const xinfoStreamCommand: DataCommand = defineCommand("stream", {
   name: "xinfo|stream",
-  arity: -3,
   flags: ["readonly"],
-  keys: SUBCOMMAND_KEY,
-  keyAccess: ["RO access"],
-  group: "stream",
   summary: "Facts about a stream; with FULL also its entries, groups and consumers.",
   syntax: "key [FULL [COUNT count:integer]]",
   since: "5.0.0",
   complexity: "O(log N); with FULL for each group and consumer",
   costsByValue: true,
   apply: info,
-};
+});
 
 /** Subcommands of XINFO. */
 export const infoCommands: readonly DataCommand[] = [
   xinfoStreamCommand,
-  {
-    id: CommandId.xinfoGroups,
-    name: "xinfo|groups",
-    arity: 3,
-    flags: ["readonly"],
-    keys: SUBCOMMAND_KEY,
-    keyAccess: ["RO access"],
-    group: "stream",
-    summary: "The groups of a stream, and how far each has read.",
-    syntax: "key",
-    since: "5.0.0",
-    complexity: "O(G log N) for G groups",
-    costsByValue: true,
-    apply: groups,
-  },
-  {
-    id: CommandId.xinfoConsumers,
-    name: "xinfo|consumers",
-    arity: 4,
-    flags: ["readonly"],
-    keys: SUBCOMMAND_KEY,
-    keyAccess: ["RO access"],
-    tips: ["nondeterministic_output"],
-    group: "stream",
-    summary: "The consumers of a group, and how many entries each has pending.",
-    syntax: "key group",
-    since: "5.0.0",
-    complexity: "O(C log N) for C consumers",
-    costsByValue: true,
-    tellsTime: true,
-    apply: consumers,
-  },
+  ...defineCommands("stream", [
+    {
+      name: "xinfo|groups",
+      flags: ["readonly"],
+      summary: "The groups of a stream, and how far each has read.",
+      syntax: "key",
+      since: "5.0.0",
+      complexity: "O(G log N) for G groups",
+      costsByValue: true,
+      apply: groups,
+    },
+    {
+      name: "xinfo|consumers",
+      flags: ["readonly"],
+      tips: ["nondeterministic_output"],
+      summary: "The consumers of a group, and how many entries each has pending.",
+      syntax: "key group",
+      since: "5.0.0",
+      complexity: "O(C log N) for C consumers",
+      costsByValue: true,
+      tellsTime: true,
+      apply: consumers,
+    },
+  ]),
 ];
 
 // Used within one command only. The first of these looks up what the others walk through: groups,

@@ -1,10 +1,10 @@
 // Pending entries looked at and acknowledged: XACK and XPENDING.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument, readKey } from "../arguments.ts";
+import { findKey, integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { idArgument, intervalArgument, replyId } from "./id-text.ts";
 import { NameWalk } from "./name-walk.ts";
@@ -14,15 +14,11 @@ import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XACK and XPENDING. */
-export const pendingCommands: readonly DataCommand[] = [
+export const pendingCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xack,
     name: "xack",
-    arity: -4,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "stream",
     summary: "Acknowledges entries that a group delivered; says how many were pending.",
     syntax: "key group id [id ...]",
     since: "5.0.0",
@@ -30,14 +26,9 @@ export const pendingCommands: readonly DataCommand[] = [
     apply: xack,
   },
   {
-    id: CommandId.xpending,
     name: "xpending",
-    arity: -3,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
     tips: ["nondeterministic_output"],
-    group: "stream",
     summary: "The entries of a group that are not acknowledged, or how many there are.",
     syntax:
       "key group [[IDLE min-idle-time:integer] start:string end:string count:integer [consumer]]",
@@ -47,7 +38,7 @@ export const pendingCommands: readonly DataCommand[] = [
     tellsTime: true,
     apply: xpending,
   },
-];
+]);
 
 // Used within one command only. `lookup` is a second place in the same stream.
 const stream = new Stream();

@@ -4,10 +4,10 @@ import type { StreamValue } from "../../keyspace/stream-value.ts";
 import type { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, integerArgument, readKey } from "../arguments.ts";
+import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, LongForm } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { longElements } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { intervalArgument } from "./id-text.ts";
@@ -16,15 +16,10 @@ import { StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XRANGE and XREVRANGE. */
-export const rangeCommands: readonly DataCommand[] = [
+export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
   {
-    id: CommandId.xrange,
     name: "xrange",
-    arity: -4,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "stream",
     summary: "The entries of a stream between two ids.",
     syntax: "key start end [COUNT count:integer]",
     since: "5.0.0",
@@ -34,13 +29,8 @@ export const rangeCommands: readonly DataCommand[] = [
     long: longRange(false),
   },
   {
-    id: CommandId.xrevrange,
     name: "xrevrange",
-    arity: -4,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "stream",
     summary: "The entries of a stream between two ids, the latest first.",
     syntax: "key end start [COUNT count:integer]",
     since: "5.0.0",
@@ -49,7 +39,7 @@ export const rangeCommands: readonly DataCommand[] = [
     apply: (context, args, reply) => range(context, args, reply, true),
     long: longRange(true),
   },
-];
+]);
 
 // Used within one command only.
 const stream = new Stream();

@@ -5,8 +5,8 @@ import type { Reply } from "../../resp/reply.ts";
 import { ReplyReader } from "../../resp/reply-reader.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, MomentInquiry } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import { NO_SUCH_KEY } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { idArgument, idText } from "./id-text.ts";
 import { xinfoStreamCommand } from "./info-commands.ts";
 import { beginStream, beginStreams, noReply, ReadOptions, replyEntries } from "./read-options.ts";
@@ -14,14 +14,10 @@ import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XREAD. */
-export const xreadCommand: DataCommand = {
-  id: CommandId.xread,
+export const xreadCommand: DataCommand = defineCommand("stream", {
   name: "xread",
-  arity: -4,
   flags: ["readonly", "blocking", "movablekeys"],
   keys: { ...NO_KEYS, keyword: { word: "STREAMS", from: 1 } },
-  keyAccess: ["RO access"],
-  group: "stream",
   summary: "The entries of streams above given ids.",
   syntax:
     "[COUNT count:integer] [MAXCOUNT maxcount:integer] [MAXSIZE maxsize:integer] " +
@@ -38,7 +34,7 @@ export const xreadCommand: DataCommand = {
     resolve,
     inquiry: { next: nextInquiry, learn },
   },
-};
+});
 
 const LAST_ID = Buffer.from("last-generated-id");
 

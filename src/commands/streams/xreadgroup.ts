@@ -3,8 +3,8 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import type { Ref } from "../../keyspace/keyspace.ts";
-import { CommandId } from "../ids.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { idArgument, replyId } from "./id-text.ts";
 import { PendingEntries } from "./pending-entries.ts";
@@ -15,14 +15,11 @@ import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
 /** XREADGROUP. */
-export const xreadgroupCommand: DataCommand = {
-  id: CommandId.xreadgroup,
+export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   name: "xreadgroup",
-  arity: -7,
   flags: ["write", "blocking", "movablekeys"],
   keys: { ...NO_KEYS, keyword: { word: "STREAMS", from: 4 } },
   keyAccess: ["RO access"],
-  group: "stream",
   summary: "Entries of streams for a consumer of a group: new ones, or those it has pending.",
   syntax:
     "GROUP group consumer [COUNT count:integer] [MAXCOUNT maxcount:integer] " +
@@ -39,7 +36,7 @@ export const xreadgroupCommand: DataCommand = {
     nothing: (reply) => reply.nilArray(),
     endsOnWrongType: true,
   },
-};
+});
 
 // Used within one command only.
 const options = new ReadOptions();

@@ -3,8 +3,9 @@ import { viewOf } from "../../base/bytes.ts";
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, refuseWrongType, storeText } from "../arguments.ts";
+import { findKey, refuseWrongType, storeText } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import {
   DECREMENT_OVERFLOW,
   FLOAT_OVERFLOW,
@@ -12,7 +13,6 @@ import {
   NOT_A_FLOAT,
   NOT_AN_INTEGER,
 } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import {
   INT64_MAX,
   INT64_MIN,
@@ -30,78 +30,53 @@ import {
 } from "../long-double.ts";
 
 /** Commands that count in strings. */
-export const counterCommands: readonly DataCommand[] = [
+export const counterCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.incr,
     name: "incr",
-    arity: 2,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Adds one to the integer in a string; a missing key counts as 0.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: (context, args, reply) => addNumber(context, args, reply, 1),
   },
   {
-    id: CommandId.decr,
     name: "decr",
-    arity: 2,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Takes one from the integer in a string; a missing key counts as 0.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: (context, args, reply) => addNumber(context, args, reply, -1),
   },
   {
-    id: CommandId.incrby,
     name: "incrby",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Adds a number to the integer in a string; a missing key counts as 0.",
     syntax: "key increment:integer",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: incrby,
   },
   {
-    id: CommandId.decrby,
     name: "decrby",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Takes a number from the integer in a string; a missing key counts as 0.",
     syntax: "key decrement:integer",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: decrby,
   },
   {
-    id: CommandId.incrbyfloat,
     name: "incrbyfloat",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Adds a decimal number to the number in a string; a missing key counts as 0.",
     syntax: "key increment:double",
     since: "2.6.0",
-    complexity: "O(1)",
     apply: incrbyfloat,
   },
-];
+]);
 
 /** Where a number's digits lie on their way into a record; used within one call only. */
 const digits: Uint8Array = new Uint8Array(INTEGER_TEXT_BYTES_MAX);

@@ -2,23 +2,19 @@
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, refuseWrongType, removeKey, storeText } from "../arguments.ts";
+import { findKey, refuseWrongType, removeKey, storeText } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import type { LongDouble } from "../long-double.ts";
 import { FLOATS, INTEGERS, type NumberKind } from "./number-kind.ts";
 import { positiveExpiry } from "./string-options.ts";
 
 /** INCREX, of Redis 8.8. */
-export const increxCommand: DataCommand = {
-  id: CommandId.increx,
+export const increxCommand: DataCommand = defineCommand("string", {
   name: "increx",
-  arity: -2,
   flags: ["write", "denyoom", "fast"],
-  keys: FIRST_KEY,
   keyAccess: ["RW access update"],
-  group: "string",
   summary: "Adds a number to the one in a string, within bounds, and sets an expiry.",
   syntax:
     "key [increment=BYFLOAT float:double | BYINT integer:integer] [SATURATE] " +
@@ -26,9 +22,8 @@ export const increxCommand: DataCommand = {
     "[expiration=EX seconds:integer | PX milliseconds:integer | " +
     "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | PERSIST] [ENX]",
   since: "8.8.0",
-  complexity: "O(1)",
   apply: increx,
-};
+});
 
 /** Words with an argument behind them; each command has one of those that share a group. */
 const VALUES: Readonly<Record<string, string>> = {

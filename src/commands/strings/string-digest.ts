@@ -2,23 +2,18 @@
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RecordType } from "../../keyspace/keyspace.ts";
-import { FIRST_KEY, findKey, readKey, refuseWrongType, removeKey } from "../arguments.ts";
+import { findKey, readKey, refuseWrongType, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { wrongArity } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { digestOf, matches, refuseDigest } from "./string-match.ts";
 import { matchOption } from "./string-options.ts";
 
 /** Commands on digests of strings. */
-export const stringDigestCommands: readonly DataCommand[] = [
+export const stringDigestCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.digest,
     name: "digest",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "string",
     summary: "The XXH3 hash of a string, as 16 hexadecimal digits.",
     syntax: "key",
     since: "8.4.0",
@@ -27,13 +22,9 @@ export const stringDigestCommands: readonly DataCommand[] = [
     apply: digest,
   },
   {
-    id: CommandId.delex,
     name: "delex",
-    arity: -2,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW delete variable_flags"],
-    group: "string",
     summary: "Deletes a key, or a string only if it has, or has not, a value or a digest.",
     syntax:
       "key [condition=IFEQ ifeq-value | IFNE ifne-value | " +
@@ -43,7 +34,7 @@ export const stringDigestCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: delex,
   },
-];
+]);
 
 function digest(context: CommandContext, args: Args, reply: Reply): void {
   const ref = readKey(context, args, 1);

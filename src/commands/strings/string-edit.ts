@@ -4,22 +4,18 @@ import { copyBytes } from "../../base/bytes.ts";
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, findKey, integerArgument, refuseWrongType } from "../arguments.ts";
+import { findKey, integerArgument, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { BAD_OFFSET, NOT_AN_INTEGER, TOO_LONG } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { editString, extend, remakeString } from "./string-room.ts";
 
 /** Commands that change part of a string. */
-export const stringEditCommands: readonly DataCommand[] = [
+export const stringEditCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.append,
     name: "append",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW insert"],
-    group: "string",
     summary: "Adds bytes to the end of a string; a missing key counts as empty.",
     syntax: "key value",
     since: "2.0.0",
@@ -28,13 +24,9 @@ export const stringEditCommands: readonly DataCommand[] = [
     apply: append,
   },
   {
-    id: CommandId.setrange,
     name: "setrange",
-    arity: 4,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW update"],
-    group: "string",
     summary: "Overwrites bytes of a string from an offset on, filling a gap with zero bytes.",
     syntax: "key offset:integer value",
     since: "2.2.0",
@@ -42,7 +34,7 @@ export const stringEditCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: setrange,
   },
-];
+]);
 
 function append(context: CommandContext, args: Args, reply: Reply): void {
   const ref = findKey(context, args, 1);

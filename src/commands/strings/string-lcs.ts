@@ -5,21 +5,16 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { ELEMENT_BYTES, expectWork } from "../work.ts";
 import { Subsequence } from "./subsequence.ts";
 
 /** Commands that compare strings. */
-export const stringLcsCommands: readonly DataCommand[] = [
+export const stringLcsCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.lcs,
     name: "lcs",
-    arity: -3,
     flags: ["readonly"],
-    keys: { first: 1, last: 2, step: 1 },
-    keyAccess: ["RO access"],
-    group: "string",
     summary: "The longest common subsequence of two strings, its length, or where it stands.",
     syntax: "key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:integer] [WITHMATCHLEN]",
     since: "7.0.0",
@@ -27,7 +22,7 @@ export const stringLcsCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: lcs,
   },
-];
+]);
 
 /** Bytes that Redis needs for each pair of places, and may not exceed 512 MiB with. */
 const PAIR_BYTES = 4;

@@ -2,10 +2,10 @@
 import { KEEP_EXPIRY, NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, integerArgument, KEY_VALUE_PAIRS, NO_KEYS, storeArgument } from "../arguments.ts";
+import { findKey, integerArgument, storeArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { forEachKey } from "../key-run.ts";
 import {
   expiryOfOptions,
@@ -17,16 +17,12 @@ import {
 } from "./string-options.ts";
 
 /** Commands that set several strings. */
-export const stringManyCommands: readonly DataCommand[] = [
+export const stringManyCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.mset,
     name: "mset",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: KEY_VALUE_PAIRS,
     keyAccess: ["OW update"],
     tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
-    group: "string",
     summary: "Sets several keys to strings.",
     syntax: "key value [key value ...]",
     since: "1.0.1",
@@ -34,14 +30,10 @@ export const stringManyCommands: readonly DataCommand[] = [
     apply: mset,
   },
   {
-    id: CommandId.msetnx,
     name: "msetnx",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: KEY_VALUE_PAIRS,
     keyAccess: ["OW insert"],
     tips: ["request_policy:multi_shard", "response_policy:agg_min"],
-    group: "string",
     summary: "Sets several keys to strings only if none of them exists.",
     syntax: "key value [key value ...]",
     since: "1.0.1",
@@ -49,13 +41,9 @@ export const stringManyCommands: readonly DataCommand[] = [
     apply: msetnx,
   },
   {
-    id: CommandId.msetex,
     name: "msetex",
-    arity: -4,
     flags: ["write", "denyoom", "movablekeys"],
-    keys: { ...NO_KEYS, countAt: 1, countStep: 2 },
     keyAccess: ["OW update"],
-    group: "string",
     summary: "Sets several keys to strings with one expiry, if all of them exist, or none does.",
     syntax:
       "numkeys:integer key value [key value ...] [condition=NX|XX] " +
@@ -65,7 +53,7 @@ export const stringManyCommands: readonly DataCommand[] = [
     complexity: "O(N) in the keys",
     apply: msetex,
   },
-];
+]);
 
 /** Most pairs that MSETEX may announce. */
 const PAIRS_MAX = 2 ** 31 - 1;

@@ -2,39 +2,28 @@
 import { RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { ALL_KEYS, FIRST_KEY, integerArgument, readKey, refuseWrongType } from "../arguments.ts";
+import { integerArgument, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE } from "../errors.ts";
-import { CommandId } from "../ids.ts";
 import { forEachKey } from "../key-run.ts";
 import { longValues, replyElement } from "../long-reads.ts";
 import { noteMiss } from "../observed.ts";
 
 /** Commands that read strings. */
-export const stringReadCommands: readonly DataCommand[] = [
+export const stringReadCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.get,
     name: "get",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "string",
     summary: "The value of a key.",
     syntax: "key",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: get,
   },
   {
-    id: CommandId.mget,
     name: "mget",
-    arity: -2,
     flags: ["readonly", "fast"],
-    keys: ALL_KEYS,
-    keyAccess: ["RO access"],
     tips: ["request_policy:multi_shard"],
-    group: "string",
     summary: "The values of several keys, null for each that is missing or no string.",
     syntax: "key [key ...]",
     since: "1.0.0",
@@ -43,27 +32,17 @@ export const stringReadCommands: readonly DataCommand[] = [
     long: longValues,
   },
   {
-    id: CommandId.strlen,
     name: "strlen",
-    arity: 2,
     flags: ["readonly", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RO"],
-    group: "string",
     summary: "Length of a string in bytes, 0 for a missing key.",
     syntax: "key",
     since: "2.2.0",
-    complexity: "O(1)",
     apply: strlen,
   },
   {
-    id: CommandId.getrange,
     name: "getrange",
-    arity: 4,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "string",
     summary:
       "Bytes of a string between two offsets, both inclusive; negative ones count from the end.",
     syntax: "key start:integer end:integer",
@@ -73,13 +52,8 @@ export const stringReadCommands: readonly DataCommand[] = [
     apply: getrange,
   },
   {
-    id: CommandId.substr,
     name: "substr",
-    arity: 4,
     flags: ["readonly"],
-    keys: FIRST_KEY,
-    keyAccess: ["RO access"],
-    group: "string",
     summary: "Old name of GETRANGE.",
     syntax: "key start:integer end:integer",
     since: "1.0.0",
@@ -87,7 +61,7 @@ export const stringReadCommands: readonly DataCommand[] = [
     costsByValue: true,
     apply: getrange,
   },
-];
+]);
 
 function get(context: CommandContext, args: Args, reply: Reply): void {
   const keyspace = context.keyspace;

@@ -3,7 +3,6 @@ import { KEEP_EXPIRY, NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import {
-  FIRST_KEY,
   findKey,
   readKey,
   refuseWrongType,
@@ -12,9 +11,9 @@ import {
   storeArgument,
 } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { setKeyExpiry } from "../keys/expiry.ts";
-import { CommandId } from "../ids.ts";
 import { matches, refuseDigest } from "./string-match.ts";
 import {
   expiryOfOptions,
@@ -34,15 +33,11 @@ import {
 } from "./string-options.ts";
 
 /** Commands that set one string whole. */
-export const stringWriteCommands: readonly DataCommand[] = [
+export const stringWriteCommands: readonly DataCommand[] = defineCommands("string", [
   {
-    id: CommandId.set,
     name: "set",
-    arity: -3,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update variable_flags"],
-    group: "string",
     summary: "Sets a key to a string, with options for conditions, expiry and the old value.",
     syntax:
       "key value [condition=NX | XX | IFEQ ifeq-value | IFNE ifne-value | " +
@@ -50,96 +45,65 @@ export const stringWriteCommands: readonly DataCommand[] = [
       "[expiration=EX seconds:integer | PX milliseconds:integer | " +
       "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | KEEPTTL]",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: set,
   },
   {
-    id: CommandId.getset,
     name: "getset",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Sets a key to a string and returns its old value.",
     syntax: "key value",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: getset,
   },
   {
-    id: CommandId.getdel,
     name: "getdel",
-    arity: 2,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access delete"],
-    group: "string",
     summary: "Returns the value of a key and deletes the key.",
     syntax: "key",
     since: "6.2.0",
-    complexity: "O(1)",
     apply: getdel,
   },
   {
-    id: CommandId.getex,
     name: "getex",
-    arity: -2,
     flags: ["write", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["RW access update"],
-    group: "string",
     summary: "Returns the value of a key and sets or takes away its expiry.",
     syntax:
       "key [expiration=EX seconds:integer | PX milliseconds:integer | " +
       "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | PERSIST]",
     since: "6.2.0",
-    complexity: "O(1)",
     apply: getex,
   },
   {
-    id: CommandId.setnx,
     name: "setnx",
-    arity: 3,
     flags: ["write", "denyoom", "fast"],
-    keys: FIRST_KEY,
     keyAccess: ["OW insert"],
-    group: "string",
     summary: "Sets a key to a string only if the key does not exist.",
     syntax: "key value",
     since: "1.0.0",
-    complexity: "O(1)",
     apply: setnx,
   },
   {
-    id: CommandId.setex,
     name: "setex",
-    arity: 4,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["OW update"],
-    group: "string",
     summary: "Sets a key to a string that expires after some seconds.",
     syntax: "key seconds:integer value",
     since: "2.0.0",
-    complexity: "O(1)",
     apply: (context, args, reply) => setWithTimeout(context, args, reply, 1000, "setex"),
   },
   {
-    id: CommandId.psetex,
     name: "psetex",
-    arity: 4,
     flags: ["write", "denyoom"],
-    keys: FIRST_KEY,
     keyAccess: ["OW update"],
-    group: "string",
     summary: "Sets a key to a string that expires after some milliseconds.",
     syntax: "key milliseconds:integer value",
     since: "2.6.0",
-    complexity: "O(1)",
     apply: (context, args, reply) => setWithTimeout(context, args, reply, 1, "psetex"),
   },
-];
+]);
 
 function set(context: CommandContext, args: Args, reply: Reply): void {
   if (args.count > 3) {

@@ -87,7 +87,6 @@ function countPatterns(session: Session, _args: Args, reply: Reply): void {
 }
 
 const SEND = {
-  arity: 3,
   flags: ["pubsub", "loading", "stale", "fast"],
   channels: { last: 1, arePatterns: false },
   // A message comes after what its sender has written before it.
@@ -95,13 +94,11 @@ const SEND = {
   complexity: "O(1) for each listener and each pattern",
 } as const;
 const BEGIN = {
-  arity: -2,
   flags: ["pubsub", "noscript", "loading", "stale"],
   barrier: true,
   outsideTransactions: true,
   complexity: "O(1) for each name",
 } as const;
-const END = { ...BEGIN, arity: -1 } as const;
 const ALL = { channels: { last: -1, arePatterns: false } } as const;
 
 const own = family("pubsub", [
@@ -149,7 +146,7 @@ const own = family("pubsub", [
     run: subscribe(ChannelScope.sharded),
   },
   {
-    ...END,
+    ...BEGIN,
     name: "unsubscribe",
     summary: "Listens no more to some channels, or to none at all.",
     syntax: "[channel [channel ...]]",
@@ -157,7 +154,7 @@ const own = family("pubsub", [
     run: unsubscribe(ChannelScope.channel),
   },
   {
-    ...END,
+    ...BEGIN,
     name: "punsubscribe",
     summary: "Listens no more to some patterns, or to none at all.",
     syntax: "[pattern [pattern ...]]",
@@ -165,7 +162,7 @@ const own = family("pubsub", [
     run: unsubscribe(ChannelScope.pattern),
   },
   {
-    ...END,
+    ...BEGIN,
     name: "sunsubscribe",
     summary: "Listens no more to some sharded channels, or to none at all.",
     syntax: "[shardchannel [shardchannel ...]]",
@@ -187,7 +184,6 @@ const pubsub = container(
     {
       ...LOOK,
       name: "channels",
-      arity: -2,
       summary: "Lists the channels that somebody in the cluster listens to.",
       syntax: "[pattern]",
       since: "2.8.0",
@@ -196,7 +192,6 @@ const pubsub = container(
     {
       ...LOOK,
       name: "numsub",
-      arity: -2,
       summary: "Counts who listens to each of some channels, without patterns.",
       syntax: "[channel [channel ...]]",
       since: "2.8.0",
@@ -205,7 +200,6 @@ const pubsub = container(
     {
       ...LOOK,
       name: "numpat",
-      arity: 2,
       summary: "Counts the patterns that somebody in the cluster listens to.",
       since: "2.8.0",
       run: countPatterns,
@@ -213,7 +207,6 @@ const pubsub = container(
     {
       ...LOOK,
       name: "shardchannels",
-      arity: -2,
       summary: "Lists the sharded channels that somebody listens to.",
       syntax: "[pattern]",
       since: "7.0.0",
@@ -222,7 +215,6 @@ const pubsub = container(
     {
       ...LOOK,
       name: "shardnumsub",
-      arity: -2,
       summary: "Counts who listens to each of some sharded channels.",
       syntax: "[shardchannel [shardchannel ...]]",
       since: "7.0.0",

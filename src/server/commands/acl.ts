@@ -238,7 +238,6 @@ const rows: readonly Row[] = [
   {
     ...looking,
     name: "cat",
-    arity: -2,
     summary: "The categories of commands, or the commands of one.",
     syntax: "[category]",
     complexity: "O(N) in the commands",
@@ -247,7 +246,6 @@ const rows: readonly Row[] = [
   {
     ...changing,
     name: "deluser",
-    arity: -3,
     summary: "Removes users on all nodes and closes their connections.",
     syntax: "username [username ...]",
     complexity: "O(N) in the connections",
@@ -256,7 +254,6 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "dryrun",
-    arity: -4,
     hidesArguments: true,
     summary: "Whether a user may run a command, without running it.",
     syntax: "username command [arg [arg ...]]",
@@ -266,7 +263,6 @@ const rows: readonly Row[] = [
   {
     ...looking,
     name: "genpass",
-    arity: -2,
     summary: "A random password.",
     syntax: "[bits:integer]",
     run: generatePassword,
@@ -274,7 +270,6 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "getuser",
-    arity: 3,
     summary: "The rules of a user.",
     syntax: "username",
     complexity: "O(N) in the rules",
@@ -283,7 +278,6 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "list",
-    arity: 2,
     summary: "The rules of all users.",
     complexity: "O(N) in the users",
     run: list,
@@ -291,14 +285,12 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "load",
-    arity: 2,
     summary: "Refused: users are replicated and durable without a file.",
     run: (_session, _args, reply) => reply.error(`${KEPT} load`),
   },
   {
     ...ruling,
     name: "log",
-    arity: -2,
     summary: "What this node refused lately: commands, keys and logins.",
     syntax: "[count:integer|RESET]",
     complexity: "O(N) in the entries shown",
@@ -307,14 +299,12 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "save",
-    arity: 2,
     summary: "Refused: users are replicated and durable without a file.",
     run: (_session, _args, reply) => reply.error(`${KEPT} save`),
   },
   {
     ...changing,
     name: "setuser",
-    arity: -3,
     hidesArguments: true,
     summary: "Makes a user or changes his rules, on all nodes.",
     syntax: "username [rule [rule ...]]",
@@ -324,7 +314,6 @@ const rows: readonly Row[] = [
   {
     ...ruling,
     name: "users",
-    arity: 2,
     summary: "The names of all users.",
     complexity: "O(N) in the users",
     run: ({ server }, _args, reply) =>
@@ -336,7 +325,6 @@ const rows: readonly Row[] = [
   {
     ...looking,
     name: "whoami",
-    arity: 2,
     summary: "The user of this connection.",
     run: ({ state }, _args, reply) => replyText(state.user.name, reply),
   },

@@ -87,7 +87,6 @@ function auth(session: Session, args: Args, reply: Reply): void {
 export const authCommands: readonly SessionCommand[] = family("connection", [
   {
     name: "auth",
-    arity: -2,
     // It may have to answer later, so it cannot be part of a transaction.
     flags: ["noscript", "loading", "stale", "fast", "no_auth", "no_multi", "allow_busy"],
     hidesArguments: true,

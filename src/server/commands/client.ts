@@ -220,7 +220,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     ...trackingRows,
     {
       name: "getname",
-      arity: 2,
       flags: ["noscript", "loading", "stale"],
       summary: "The name of this connection, null when it has none.",
       since: "2.6.9",
@@ -228,7 +227,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "id",
-      arity: 2,
       flags: ["noscript", "loading", "stale"],
       summary: "The number of this connection, never used twice while the server runs.",
       since: "5.0.0",
@@ -236,7 +234,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "info",
-      arity: 2,
       flags: ["noscript", "loading", "stale"],
       summary: "What is known of this connection.",
       since: "6.2.0",
@@ -256,7 +253,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "list",
-      arity: -2,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "What is known of all connections, or of some.",
       syntax: "[TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id:integer [client-id:integer ...]]",
@@ -266,7 +262,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "no-evict",
-      arity: 3,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "Keeps this connection when memory for clients runs short.",
       syntax: "ON|OFF",
@@ -275,7 +270,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "no-touch",
-      arity: 3,
       flags: ["noscript", "loading", "stale"],
       summary: "Lets commands of this connection leave the last access of keys as it is.",
       syntax: "ON|OFF",
@@ -284,7 +278,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "pause",
-      arity: -3,
       flags: ["admin", "noscript", "loading", "stale", "no_multi"],
       summary: "Holds the commands of all clients, or only writes, for some milliseconds.",
       syntax: "timeout:integer [WRITE|ALL]",
@@ -293,7 +286,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "reply",
-      arity: 3,
       flags: ["noscript", "loading", "stale", "no_multi"],
       barrier: true,
       summary: "Switches the replies to this connection on or off, or skips the next one.",
@@ -303,7 +295,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "setinfo",
-      arity: 4,
       flags: ["noscript", "loading", "stale"],
       summary: "Tells the name or version of the client library.",
       syntax: "LIB-NAME libname | LIB-VER libver",
@@ -312,7 +303,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "setname",
-      arity: 3,
       flags: ["noscript", "loading", "stale"],
       summary: "Names this connection; an empty name takes it away.",
       syntax: "connection-name",
@@ -321,7 +311,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "unblock",
-      arity: -3,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "Ends the waiting of a client in a blocking command, as its timeout or an error.",
       syntax: "client-id:integer [TIMEOUT|ERROR]",
@@ -331,7 +320,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
     {
       name: "unpause",
-      arity: 2,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "Ends a CLIENT PAUSE.",
       complexity: "O(N) in the held connections",

@@ -78,7 +78,6 @@ function failOver(session: Session, args: Args, reply: Reply): void {
 export const clusterActs: readonly Row[] = [
   {
     name: "failover",
-    arity: -2,
     flags: ["admin", "noscript", "stale", "no_multi"],
     summary: "Lets this node lead, and answers when it does.",
     syntax: "[FORCE|TAKEOVER]",
@@ -87,7 +86,6 @@ export const clusterActs: readonly Row[] = [
   },
   {
     name: "forget",
-    arity: 3,
     flags: ["admin", "noscript", "stale", "no_multi"],
     summary: "Takes a node out of the cluster, for good.",
     syntax: "node-id",
@@ -103,7 +101,6 @@ function replicaOf(_session: Session, args: Args, reply: Reply): void {
 }
 
 const REPLICA_OF = {
-  arity: 3,
   flags: ["admin", "noscript", "stale"],
   summary: "Takes NO ONE alone, and has nothing to do for it: each node takes writes.",
   syntax: "NO ONE",
@@ -114,7 +111,6 @@ const REPLICA_OF = {
 export const failoverCommands: readonly SessionCommand[] = family("server", [
   {
     name: "failover",
-    arity: -1,
     flags: ["admin", "noscript", "stale", "no_multi"],
     summary: "Hands leadership over, and answers when another node leads.",
     syntax: "[TO host port:integer [FORCE]] [ABORT] [TIMEOUT milliseconds:integer]",

@@ -1,5 +1,6 @@
 // CLUSTER: what Redis Cluster's clients and tools ask. Most of what they would change by hand
 // happens by itself here.
+import { NO_KEYS } from "../../commands/arguments.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { integerArgument } from "../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../commands/errors.ts";
@@ -96,7 +97,6 @@ function writeKeys(node: NodeView, slot: number, count: number, reply: Reply): v
 const rows: readonly Row[] = [
   {
     name: "countkeysinslot",
-    arity: 3,
     flags: ["stale"],
     summary: "How many keys of database 0 this node has in a slot.",
     syntax: "slot:integer",
@@ -105,7 +105,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "getkeysinslot",
-    arity: 4,
     flags: ["stale"],
     tips: ["nondeterministic_output"],
     summary: "Keys of database 0 that this node has in a slot.",
@@ -116,7 +115,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "info",
-    arity: 2,
     flags: ["stale"],
     tips: ["nondeterministic_output"],
     summary: "The state of the cluster in Redis Cluster's words.",
@@ -125,7 +123,8 @@ const rows: readonly Row[] = [
   },
   {
     name: "keyslot",
-    arity: 3,
+    // Any node answers: the argument is only hashed.
+    keys: NO_KEYS,
     flags: ["stale"],
     summary: "The hash slot of a key.",
     syntax: "key",
@@ -135,7 +134,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "links",
-    arity: 2,
     flags: ["stale"],
     tips: ["nondeterministic_output"],
     summary: "The connections of this node to others.",
@@ -145,7 +143,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "myid",
-    arity: 2,
     flags: ["stale"],
     summary: "The id of this node.",
     since: "3.0.0",
@@ -153,7 +150,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "myshardid",
-    arity: 2,
     flags: ["stale"],
     tips: ["nondeterministic_output"],
     summary: "The id of the shard that this node leads, or else holds.",
@@ -162,7 +158,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "nodes",
-    arity: 2,
     flags: ["stale"],
     tips: ["nondeterministic_output"],
     summary: "All nodes with address, role and slots, a line each.",
@@ -172,7 +167,6 @@ const rows: readonly Row[] = [
   },
   ...["replicas", "slaves"].map((name): Row => ({
     name,
-    arity: 3,
     flags: ["admin", "stale"],
     tips: ["nondeterministic_output"],
     summary: "The nodes that follow a leader, a line each.",
@@ -183,7 +177,6 @@ const rows: readonly Row[] = [
   })),
   {
     name: "shards",
-    arity: 2,
     flags: ["loading", "stale"],
     tips: ["nondeterministic_output"],
     summary: "All shards with their slots and nodes.",
@@ -193,7 +186,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "slot-stats",
-    arity: -4,
     flags: ["loading", "stale"],
     tips: ["nondeterministic_output", "request_policy:all_shards"],
     summary: "Figures of the slots that this node leads: how many keys of database 0 they have.",
@@ -204,7 +196,6 @@ const rows: readonly Row[] = [
   },
   {
     name: "slots",
-    arity: 2,
     flags: ["loading", "stale"],
     tips: ["nondeterministic_output"],
     summary: "All slot ranges with the nodes that hold them.",
@@ -219,33 +210,31 @@ const EPOCHS = "epochs are terms of the log, and move with elections alone";
 const SLOTS = "slots are given to shards by the cluster itself";
 
 /**
- * Subcommands of Redis Cluster that change it by hand: name, arity, arguments, what to do instead.
+ * Subcommands of Redis Cluster that change it by hand: name, arguments, what to do instead.
  */
-const refused: readonly (readonly [
-  name: string,
-  arity: number,
-  syntax: string,
-  instead: string,
-])[] = [
-  ["addslots", -3, "slot:integer [slot:integer ...]", SLOTS],
-  ["addslotsrange", -4, "start-slot:integer end-slot:integer", SLOTS],
-  ["bumpepoch", 2, "", EPOCHS],
-  ["delslots", -3, "slot:integer [slot:integer ...]", SLOTS],
-  ["delslotsrange", -4, "start-slot:integer end-slot:integer", SLOTS],
-  ["flushslots", 2, "", SLOTS],
-  ["meet", -4, "ip port:integer", JOIN],
-  ["replicate", 3, "node-id", "copies are placed by the cluster itself"],
-  ["reset", -2, "[HARD|SOFT]", "stop the node and give it an empty --data directory"],
-  ["saveconfig", 2, "", "the state of the cluster is on disk before it takes effect"],
-  ["set-config-epoch", 3, "config-epoch:integer", EPOCHS],
-  ["setslot", -4, "slot:integer IMPORTING|MIGRATING|NODE|STABLE [node-id]", SLOTS],
+const refused: readonly (readonly [name: string, syntax: string, instead: string])[] = [
+  ["addslots", "slot:integer [slot:integer ...]", SLOTS],
+  ["addslotsrange", "start-slot:integer end-slot:integer", SLOTS],
+  ["bumpepoch", "", EPOCHS],
+  ["delslots", "slot:integer [slot:integer ...]", SLOTS],
+  ["delslotsrange", "start-slot:integer end-slot:integer", SLOTS],
+  ["flushslots", "", SLOTS],
+  ["meet", "ip port:integer", JOIN],
+  ["replicate", "node-id", "copies are placed by the cluster itself"],
+  ["reset", "[HARD|SOFT]", "stop the node and give it an empty --data directory"],
+  ["saveconfig", "", "the state of the cluster is on disk before it takes effect"],
+  ["set-config-epoch", "config-epoch:integer", EPOCHS],
+  ["setslot", "slot:integer IMPORTING|MIGRATING|NODE|STABLE [node-id]", SLOTS],
 ];
 
-const refusedRows = refused.map(([name, arity, syntax, instead]): Row => {
+/** They take more words than their syntax names, as in Redis. */
+const TAKE_MORE = new Set(["addslotsrange", "delslotsrange", "meet"]);
+
+const refusedRows = refused.map(([name, syntax, instead]): Row => {
   const error = `ERR CLUSTER ${name.toUpperCase()} is not used in Kvorum: ${instead}`;
   return {
     name,
-    arity,
+    ...(TAKE_MORE.has(name) ? { arity: -4 } : {}),
     flags: ["admin", "stale"],
     summary: `Refused: ${instead}.`,
     syntax,

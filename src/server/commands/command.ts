@@ -10,36 +10,30 @@ function run(session: Session, args: Args, reply: Reply): void {
   session.server.commandDocs().run(args, reply);
 }
 
-type About = readonly [name: string, arity: number, syntax: string, summary: string];
+type About = readonly [name: string, syntax: string, summary: string];
 
 const subcommands: readonly About[] = [
-  ["count", 2, "", "How many commands there are."],
-  ["docs", -2, "[command-name [command-name ...]]", "Summaries and arguments of commands."],
-  ["getkeys", -4, "command [arg [arg ...]]", "The keys in a command line."],
+  ["count", "", "How many commands there are."],
+  ["docs", "[command-name [command-name ...]]", "Summaries and arguments of commands."],
+  ["getkeys", "command [arg [arg ...]]", "The keys in a command line."],
   [
     "getkeysandflags",
-    -4,
     "command [arg [arg ...]]",
     "The keys in a command line, each with what happens to it.",
   ],
-  ["help", 2, "", "Prints this help."],
-  [
-    "info",
-    -2,
-    "[command-name [command-name ...]]",
-    "Arity, flags, keys and categories of commands.",
-  ],
+  ["help", "", "Prints this help."],
+  ["info", "[command-name [command-name ...]]", "Arity, flags, keys and categories of commands."],
   [
     "list",
-    -2,
     "[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern:pattern)]",
     "The names of all commands, or of some.",
   ],
 ];
 
-const rows = subcommands.map(([name, arity, syntax, summary]): Row => ({
+const rows = subcommands.map(([name, syntax, summary]): Row => ({
   name: `command|${name}`,
-  arity,
+  // As in Redis 7.0, which wants an argument behind the command.
+  ...(name.startsWith("getkeys") ? { arity: -4 } : {}),
   flags: ["loading", "stale"],
   categories: ["connection"],
   tips: ["nondeterministic_output_order"],

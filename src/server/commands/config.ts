@@ -161,7 +161,6 @@ export const configCommands: readonly SessionCommand[] = container(
   [
     {
       name: "get",
-      arity: -3,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "The values of the parameters that match the patterns.",
       syntax: "parameter [parameter ...]",
@@ -171,7 +170,6 @@ export const configCommands: readonly SessionCommand[] = container(
     },
     {
       name: "resetstat",
-      arity: 2,
       flags: ["admin", "noscript", "loading", "stale"],
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
       summary: "Sets the counters that INFO shows to zero.",
@@ -183,7 +181,6 @@ export const configCommands: readonly SessionCommand[] = container(
     },
     {
       name: "rewrite",
-      arity: 2,
       flags: ["admin", "noscript", "loading", "stale"],
       summary: "Refused: the configuration file is the operator's.",
       since: "2.8.0",
@@ -191,7 +188,6 @@ export const configCommands: readonly SessionCommand[] = container(
     },
     {
       name: "set",
-      arity: -4,
       flags: ["admin", "noscript", "loading", "stale"],
       hidesArguments: true,
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],

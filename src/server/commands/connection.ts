@@ -181,7 +181,6 @@ function readwrite({ state }: Session, _args: Args, reply: Reply): void {
 const connection = family("connection", [
   {
     name: "ping",
-    arity: -1,
     flags: ["fast"],
     categories: ["connection"],
     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
@@ -192,7 +191,6 @@ const connection = family("connection", [
   },
   {
     name: "echo",
-    arity: 2,
     flags: ["loading", "stale", "fast"],
     summary: "Says the given message.",
     syntax: "message",
@@ -201,7 +199,6 @@ const connection = family("connection", [
   },
   {
     name: "select",
-    arity: 2,
     flags: ["loading", "stale", "fast"],
     summary: "Chooses the connection's database, 0 to 15.",
     syntax: "index:integer",
@@ -210,7 +207,6 @@ const connection = family("connection", [
   },
   {
     name: "hello",
-    arity: -1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth", "no_multi", "allow_busy"],
     barrier: true,
     hidesArguments: true,
@@ -221,7 +217,6 @@ const connection = family("connection", [
   },
   {
     name: "reset",
-    arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
     barrier: true,
     summary: "Puts the connection back to how it began, logged out where a password is set.",
@@ -242,7 +237,6 @@ const connection = family("connection", [
 const cluster = family("cluster", [
   {
     name: "readonly",
-    arity: 1,
     flags: ["loading", "stale", "fast"],
     categories: ["connection"],
     summary:
@@ -252,7 +246,6 @@ const cluster = family("cluster", [
   },
   {
     name: "readwrite",
-    arity: 1,
     flags: ["loading", "stale", "fast"],
     categories: ["connection"],
     summary: "Undoes READONLY.",
@@ -261,7 +254,6 @@ const cluster = family("cluster", [
   },
   {
     name: "asking",
-    arity: 1,
     flags: ["fast"],
     categories: ["connection"],
     summary: "Accepted for Redis Cluster's clients; slots are never between two nodes here.",

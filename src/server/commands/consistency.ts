@@ -34,7 +34,6 @@ function consistency({ state }: Session, args: Args, reply: Reply): void {
 export const consistencyCommands: readonly SessionCommand[] = family("connection", [
   {
     name: "kv.consistency",
-    arity: -1,
     flags: ["noscript", "loading", "stale", "fast"],
     summary:
       "Sets how fresh the connection's reads are: the latest, confirmed by a majority each time, " +

@@ -177,7 +177,6 @@ function debug(session: Session, args: Args, reply: Reply): void {
 export const debugCommands: readonly SessionCommand[] = family("server", [
   {
     name: "debug",
-    arity: -2,
     flags: ["admin", "noscript", "loading", "stale"],
     summary: "Facts of a key; on a node that was started for tests also SLEEP.",
     syntax: "OBJECT|SET-ACTIVE-EXPIRE|SLEEP|HELP [key]",

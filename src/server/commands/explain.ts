@@ -206,7 +206,6 @@ function explain(session: Session, args: Args, reply: Reply): void {
 export const explainCommands: readonly SessionCommand[] = family("server", [
   {
     name: "kv.explain",
-    arity: -2,
     flags: ["noscript", "no_multi"],
     barrier: true,
     // They may be those of AUTH; what runs is in the slow log by itself.

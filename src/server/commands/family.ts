@@ -1,35 +1,16 @@
 // What every family of server commands shares: rows without keys, containers with HELP, plain
 // arguments.
 import { NO_KEYS } from "../../commands/arguments.ts";
-import type { CommandFlag, KeySpecification } from "../../commands/command.ts";
+import { derivedFrom, type RowOf } from "../../commands/define.ts";
 import { unknownSubcommand } from "../../commands/errors.ts";
 import { displaySyntax } from "../../commands/description/syntax.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { ChannelArguments, SessionCommand } from "../command-entry.ts";
-import type { Session } from "../session/session.ts";
+import type { SessionCommand } from "../command-entry.ts";
 
 /** What one row of a family says for itself; the rest comes from the family. */
-export interface Row {
-  readonly name: string;
-  readonly arity: number;
-  readonly flags: readonly CommandFlag[];
-  readonly summary: string;
-  readonly since: string;
-  readonly run: (session: Session, args: Args, reply: Reply) => void;
-  readonly keys?: KeySpecification;
-  readonly syntax?: string;
-  readonly complexity?: string;
-  readonly categories?: readonly string[];
-  readonly tips?: readonly string[];
-  readonly barrier?: boolean;
-  readonly hidesArguments?: boolean;
-  readonly channels?: ChannelArguments;
-  readonly outsideTransactions?: boolean;
-  readonly operation?: NonNullable<SessionCommand["operation"]>;
-  readonly keyAccess?: readonly string[];
-}
+export type Row = Omit<RowOf<SessionCommand>, "group">;
 
 /** Makes commands of one documentation group from their rows. */
 export function family(group: string, rows: readonly Row[]): SessionCommand[] {
@@ -44,7 +25,7 @@ interface HelpTopic {
 }
 
 function commandOf(row: Row, group: string, name: string): SessionCommand {
-  return { complexity: "O(1)", keys: NO_KEYS, ...row, name, group };
+  return { ...row, ...derivedFrom({ ...row, name }), name, group };
 }
 
 /** The words on a container command itself. */
@@ -73,7 +54,6 @@ export function container(about: Container, rows: readonly Row[]): SessionComman
   ]);
   const help: Row = {
     name: "help",
-    arity: 2,
     flags: ["loading", "stale"],
     summary: "Prints this help.",
     since: "5.0.0",

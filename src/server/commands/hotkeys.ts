@@ -53,18 +53,15 @@ export const hotKeysCommands: readonly SessionCommand[] = container(
   [
     {
       name: "get",
-      arity: -2,
       flags: ["admin", "noscript"],
       tips: ["request_policy:special", "response_policy:special", "nondeterministic_output"],
       summary: "The keys that this node's clients use most, 10 unless told, with their counts.",
       syntax: "[count:integer]",
-      complexity: "O(1)",
       since: "8.6.0",
       run: get,
     },
     {
       name: "reset",
-      arity: 2,
       flags: ["admin", "noscript"],
       summary: "Starts to count anew.",
       since: "8.6.0",

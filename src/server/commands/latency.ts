@@ -135,40 +135,26 @@ function histogram(session: Session, args: Args, reply: Reply): void {
   }
 }
 
-type About = readonly [
-  name: string,
-  arity: number,
-  syntax: string,
-  summary: string,
-  run: Row["run"],
-];
+type About = readonly [name: string, syntax: string, summary: string, run: Row["run"]];
 
 const subcommands: readonly About[] = [
-  ["doctor", 2, "", "What is known of latency, in words.", doctor],
-  ["graph", 3, "event", "The samples of a latency event, drawn.", graph],
+  ["doctor", "", "What is known of latency, in words.", doctor],
+  ["graph", "event", "The samples of a latency event, drawn.", graph],
   [
     "histogram",
-    -2,
     "[command [command ...]]",
     "How many timed runs of commands took up to 1, 2, 4, ... microseconds.",
     histogram,
   ],
-  [
-    "history",
-    3,
-    "event",
-    "The samples of a latency event: Unix seconds and milliseconds.",
-    history,
-  ],
+  ["history", "event", "The samples of a latency event: Unix seconds and milliseconds.", history],
   [
     "latest",
-    2,
     "",
     "Each latency event: name, Unix seconds and milliseconds of the latest sample, and the " +
       "longest.",
     latest,
   ],
-  ["reset", -2, "[event [event ...]]", "Forgets latency events, says how many.", reset],
+  ["reset", "[event [event ...]]", "Forgets latency events, says how many.", reset],
 ];
 
 /** LATENCY and its subcommands. */
@@ -179,9 +165,8 @@ export const latencyCommands: readonly SessionCommand[] = container(
     summary: "A container for commands on latency.",
     since: "2.8.13",
   },
-  subcommands.map(([name, arity, syntax, summary, run]): Row => ({
+  subcommands.map(([name, syntax, summary, run]): Row => ({
     name,
-    arity,
     flags: ["admin", "noscript", "loading", "stale"],
     tips: ["request_policy:all_nodes", "nondeterministic_output"],
     complexity: name === "histogram" ? "O(N) in the commands" : "O(1)",

@@ -125,7 +125,6 @@ export const memoryCommands: readonly SessionCommand[] = container(
   [
     {
       name: "doctor",
-      arity: 2,
       flags: [],
       tips: SPECIAL_TIPS,
       summary: "What is wrong with the memory, in words.",
@@ -134,7 +133,6 @@ export const memoryCommands: readonly SessionCommand[] = container(
     },
     {
       name: "malloc-stats",
-      arity: 2,
       flags: [],
       tips: SPECIAL_TIPS,
       summary: "Says that the allocator has no figures.",
@@ -144,7 +142,6 @@ export const memoryCommands: readonly SessionCommand[] = container(
     },
     {
       name: "purge",
-      arity: 2,
       flags: [],
       tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
       summary: "Does nothing: free memory is given back without it.",
@@ -153,7 +150,6 @@ export const memoryCommands: readonly SessionCommand[] = container(
     },
     {
       name: "stats",
-      arity: 2,
       flags: [],
       tips: SPECIAL_TIPS,
       summary: "Figures on memory, with their names.",

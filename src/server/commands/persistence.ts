@@ -86,7 +86,6 @@ function shutdown(session: Session, args: Args, reply: Reply): void {
 export const persistenceCommands: readonly SessionCommand[] = family("server", [
   {
     name: "save",
-    arity: 1,
     flags: ["admin", "noscript", "no_multi"],
     summary:
       "Writes a snapshot and answers when it is on disk; other clients are served meanwhile.",
@@ -96,7 +95,6 @@ export const persistenceCommands: readonly SessionCommand[] = family("server", [
   },
   {
     name: "bgsave",
-    arity: -1,
     flags: ["admin", "noscript", "no_multi"],
     summary: "Begins to write a snapshot. Acknowledged writes are on disk without it.",
     syntax: "[SCHEDULE]",
@@ -105,7 +103,6 @@ export const persistenceCommands: readonly SessionCommand[] = family("server", [
   },
   {
     name: "bgrewriteaof",
-    arity: 1,
     flags: ["admin", "noscript", "no_multi"],
     summary: "Begins to write a snapshot, behind which the log is shortened; it is by itself, too.",
     since: "1.0.0",
@@ -113,7 +110,6 @@ export const persistenceCommands: readonly SessionCommand[] = family("server", [
   },
   {
     name: "lastsave",
-    arity: 1,
     flags: ["loading", "stale", "fast"],
     categories: ["admin", "dangerous"],
     tips: ["nondeterministic_output"],
@@ -123,7 +119,6 @@ export const persistenceCommands: readonly SessionCommand[] = family("server", [
   },
   {
     name: "shutdown",
-    arity: -1,
     flags: ["admin", "noscript", "loading", "stale", "no_multi", "allow_busy"],
     barrier: true,
     summary: "Hands leadership over and stops this node; with SAVE after a snapshot.",

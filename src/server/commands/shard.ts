@@ -194,7 +194,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "add",
-      arity: -2,
       summary: "Adds shards without slots.",
       syntax: "[count:integer] [DRYRUN]",
       run: changing(readAdd),
@@ -202,7 +201,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "drain",
-      arity: -3,
       summary: "Empties a node: others lead its shards and take its copies.",
       syntax: "node:integer [DRYRUN]",
       complexity: "O(N) in the shards",
@@ -211,7 +209,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "refill",
-      arity: -3,
       summary: "Lets a node that was emptied have copies and lead again.",
       syntax: "node:integer [DRYRUN]",
       complexity: "O(N) in the shards",
@@ -220,7 +217,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...LOOK,
       name: "list",
-      arity: 2,
       tips: ["nondeterministic_output"],
       summary: "All shards: who leads them, what they have, and what is on its way.",
       complexity: "O(N) in the slots",
@@ -229,7 +225,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "move",
-      arity: -4,
       summary: "Gives slots to a shard, wherever they are.",
       syntax: "id:integer slots [slots ...] [DRYRUN]",
       complexity: "O(N) in the slots",
@@ -238,7 +233,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...LOOK,
       name: "plan",
-      arity: 2,
       tips: ["nondeterministic_output"],
       summary: "What the balancer would change now and why, and what it has changed.",
       complexity: "O(N) in the slots",
@@ -247,7 +241,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "remove",
-      arity: -3,
       summary: "Gives the slots of a shard to the others, and lets it go.",
       syntax: "id:integer [DRYRUN]",
       complexity: "O(N) in the slots",
@@ -256,7 +249,6 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "spread",
-      arity: -3,
       summary: "Makes the cluster so many shards with even shares of the slots.",
       syntax: "count:integer [COPIES copies:integer] [DRYRUN]",
       complexity: "O(N) in the slots",

@@ -75,7 +75,6 @@ export const slowLogCommands: readonly SessionCommand[] = container(
   [
     {
       name: "get",
-      arity: -2,
       flags: ["admin", "loading", "stale"],
       tips: ["request_policy:all_nodes", "nondeterministic_output"],
       summary:
@@ -87,7 +86,6 @@ export const slowLogCommands: readonly SessionCommand[] = container(
     },
     {
       name: "len",
-      arity: 2,
       flags: ["admin", "loading", "stale"],
       tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
       summary: "How many entries the slow log has.",
@@ -96,7 +94,6 @@ export const slowLogCommands: readonly SessionCommand[] = container(
     },
     {
       name: "reset",
-      arity: 2,
       flags: ["admin", "loading", "stale"],
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
       summary: "Empties the slow log.",

@@ -55,7 +55,6 @@ function lolwut(session: Session, _args: Args, reply: Reply): void {
 const own = family("server", [
   {
     name: "info",
-    arity: -1,
     flags: ["loading", "stale"],
     categories: ["dangerous"],
     summary: "Facts and figures on the server, by section.",
@@ -65,7 +64,6 @@ const own = family("server", [
   },
   {
     name: "role",
-    arity: 1,
     flags: ["noscript", "loading", "stale", "fast"],
     categories: ["admin", "dangerous"],
     summary: "Whether this node leads, and who follows or leads.",
@@ -74,7 +72,6 @@ const own = family("server", [
   },
   {
     name: "time",
-    arity: 1,
     flags: ["loading", "stale", "fast"],
     summary: "The server's clock: Unix seconds and microseconds.",
     since: "2.6.0",
@@ -82,7 +79,6 @@ const own = family("server", [
   },
   {
     name: "lolwut",
-    arity: -1,
     flags: ["readonly", "fast"],
     summary: "Kvorum's version, in a line.",
     syntax: "[VERSION version:integer]",
@@ -101,7 +97,6 @@ const modules = container(
   [
     {
       name: "list",
-      arity: 2,
       flags: ["admin", "noscript"],
       summary: "Lists the modules that are loaded: none, ever.",
       since: "4.0.0",

@@ -27,7 +27,6 @@ function trace(session: Session, args: Args, reply: Reply): void {
 export const traceCommands: readonly SessionCommand[] = family("connection", [
   {
     name: "kv.trace",
-    arity: 2,
     // Whatever a client may do, it may have it traced.
     flags: ["noscript", "loading", "stale", "fast", "no_auth", "no_multi"],
     summary: "Makes the connection's next command part of a trace, where the node sends traces.",

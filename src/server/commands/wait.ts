@@ -131,7 +131,6 @@ function waitFor(
 export const waitCommands: readonly SessionCommand[] = family("server", [
   {
     name: "wait",
-    arity: 3,
     flags: ["noscript", "no_multi"],
     barrier: true,
     categories: ["connection", "blocking"],
@@ -142,7 +141,6 @@ export const waitCommands: readonly SessionCommand[] = family("server", [
   },
   {
     name: "waitaof",
-    arity: 4,
     flags: ["noscript", "no_multi"],
     barrier: true,
     categories: ["connection", "blocking"],

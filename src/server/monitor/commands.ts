@@ -7,7 +7,6 @@ import { askWorkers, meansAllWorkers } from "../workers.ts";
 export const monitorCommands: readonly SessionCommand[] = family("server", [
   {
     name: "monitor",
-    arity: 1,
     flags: ["admin", "noscript", "loading", "stale"],
     barrier: true,
     outsideTransactions: true,

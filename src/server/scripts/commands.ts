@@ -16,7 +16,6 @@ import {
   kill,
   MAY_WRITE,
   NO_WRITES,
-  SCRIPT_KEYS,
   SCRIPT_SYNTAX,
   scriptOperation,
 } from "./script-operation.ts";
@@ -87,8 +86,6 @@ function show({ server }: Session, args: Args, reply: Reply): void {
 }
 
 const EVAL = {
-  arity: -3,
-  keys: SCRIPT_KEYS,
   complexity: "That of the script",
   run: (): void => {},
 } as const;
@@ -146,7 +143,6 @@ const script = container(
   [
     {
       name: "load",
-      arity: 3,
       flags: ["noscript", "no_multi"],
       summary: "Keeps a script at all nodes, for EVALSHA; replies with its SHA-1.",
       syntax: "script",
@@ -156,7 +152,6 @@ const script = container(
     },
     {
       name: "exists",
-      arity: -3,
       flags: ["noscript"],
       summary: "Says which scripts are known here.",
       syntax: "sha1 [sha1 ...]",
@@ -166,7 +161,6 @@ const script = container(
     },
     {
       name: "flush",
-      arity: -2,
       flags: ["noscript", "no_multi"],
       summary: "Forgets all scripts, at all nodes.",
       syntax: "[ASYNC|SYNC]",
@@ -176,7 +170,6 @@ const script = container(
     },
     {
       name: "kill",
-      arity: 2,
       flags: ["noscript", "allow_busy", "no_multi"],
       summary: "Ends the script that takes long, at whichever node; it has done nothing then.",
       since: "2.6.0",
@@ -184,7 +177,6 @@ const script = container(
     },
     {
       name: "show",
-      arity: 3,
       flags: ["noscript"],
       summary: "The source of a known script.",
       syntax: "sha1",

@@ -17,7 +17,6 @@ import {
   kill,
   MAY_WRITE,
   NO_WRITES,
-  SCRIPT_KEYS,
   SCRIPT_SYNTAX,
   scriptOperation,
 } from "./script-operation.ts";
@@ -199,8 +198,6 @@ function stats({ server }: Session, _args: Args, reply: Reply): void {
 }
 
 const CALL = {
-  arity: -3,
-  keys: SCRIPT_KEYS,
   syntax: `function ${SCRIPT_SYNTAX}`,
   complexity: "That of the function",
   since: "7.0.0",
@@ -244,7 +241,6 @@ const functions = container(
     {
       ...CHANGE,
       name: "load",
-      arity: -3,
       summary: "Keeps a library at all nodes; replies with its name.",
       syntax: "[REPLACE] function-code",
       complexity: "O(N) in the bytes of the library",
@@ -253,7 +249,6 @@ const functions = container(
     {
       ...CHANGE,
       name: "delete",
-      arity: 3,
       summary: "Deletes a library.",
       syntax: "library-name",
       run: remove,
@@ -261,7 +256,6 @@ const functions = container(
     {
       ...CHANGE,
       name: "flush",
-      arity: -2,
       summary: "Deletes all libraries.",
       syntax: "[ASYNC|SYNC]",
       complexity: "O(N) in libraries",
@@ -270,7 +264,6 @@ const functions = container(
     {
       ...LOOK,
       name: "dump",
-      arity: 2,
       summary: "All libraries as one payload, for FUNCTION RESTORE here or in Redis.",
       complexity: "O(N) in libraries",
       run: dump,
@@ -278,7 +271,6 @@ const functions = container(
     {
       ...CHANGE,
       name: "restore",
-      arity: -3,
       summary: "Loads the libraries of a payload.",
       syntax: "serialized-value [FLUSH|APPEND|REPLACE]",
       complexity: "O(N) in libraries",
@@ -287,7 +279,6 @@ const functions = container(
     {
       ...LOOK,
       name: "list",
-      arity: -2,
       summary: "Lists libraries and their functions.",
       syntax: "[LIBRARYNAME library-name-pattern] [WITHCODE]",
       complexity: "O(N) in functions",
@@ -296,7 +287,6 @@ const functions = container(
     {
       ...LOOK,
       name: "stats",
-      arity: 2,
       summary: "Counts libraries and functions.",
       run: stats,
     },
@@ -304,7 +294,6 @@ const functions = container(
       ...LOOK,
       flags: ["noscript", "allow_busy", "no_multi"],
       name: "kill",
-      arity: 2,
       summary: "Ends the function that takes long, at whichever node; it has done nothing then.",
       run: (session) => kill(session, true),
     },

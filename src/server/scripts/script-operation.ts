@@ -1,6 +1,5 @@
 // A call of a script or a function as the operation that goes to the leader.
 import { integerArgument } from "../../commands/arguments.ts";
-import type { KeySpecification } from "../../commands/command.ts";
 import { NOT_AN_INTEGER } from "../../commands/errors.ts";
 import { scriptCommand, ScriptFlag } from "../../commands/log/script.ts";
 import type { Args } from "../../resp/args.ts";
@@ -17,8 +16,7 @@ const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
 export const MAY_WRITE = "ERR Can not execute a script with write flag using *_ro command.";
 const OLD_NODES = "ERR scripts run when all nodes of the cluster have this release: see INFO level";
 
-/** Keys of a call: counted behind the script or the function. */
-export const SCRIPT_KEYS: KeySpecification = { first: 0, last: 0, step: 0, countAt: 2 };
+/** What follows the script or the function in a call. */
 export const SCRIPT_SYNTAX = "numkeys:integer [key [key ...]] [arg [arg ...]]";
 
 const KIND_BYTES = 2;

@@ -169,7 +169,6 @@ const FLAGS = ["noscript", "loading", "stale"] as const;
 export const trackingRows: readonly Row[] = [
   {
     name: "caching",
-    arity: 3,
     flags: FLAGS,
     outsideTransactions: true,
     summary:
@@ -180,7 +179,6 @@ export const trackingRows: readonly Row[] = [
   },
   {
     name: "getredir",
-    arity: 2,
     flags: FLAGS,
     summary: "The number of the client that hears of changes instead; 0: none, -1: no tracking.",
     since: "6.0.0",
@@ -188,7 +186,6 @@ export const trackingRows: readonly Row[] = [
   },
   {
     name: "tracking",
-    arity: -3,
     flags: FLAGS,
     outsideTransactions: true,
     summary: "Tells this client when keys change that it has read, or all with some prefixes.",
@@ -201,7 +198,6 @@ export const trackingRows: readonly Row[] = [
   },
   {
     name: "trackinginfo",
-    arity: 2,
     flags: FLAGS,
     summary: "How this client tracks keys.",
     since: "6.2.0",

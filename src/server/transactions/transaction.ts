@@ -1,7 +1,6 @@
 // MULTI, EXEC, DISCARD, WATCH, UNWATCH: commands are kept encoded, and EXEC is one operation in the
 // log.
 import { limits } from "../../base/limits/limits.ts";
-import { ALL_KEYS } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { encodeOperation, operationBytes, OperationBuffer } from "../../commands/log/operation.ts";
@@ -326,7 +325,6 @@ class WaitingExec implements ReplyTarget {
 export const transactionCommands: readonly SessionCommand[] = family("transactions", [
   {
     name: "multi",
-    arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
     summary: "Starts a transaction.",
     since: "1.2.0",
@@ -334,7 +332,6 @@ export const transactionCommands: readonly SessionCommand[] = family("transactio
   },
   {
     name: "exec",
-    arity: 1,
     // In the log they are whole commands, encoded.
     hidesArguments: true,
     flags: ["noscript", "loading", "stale"],
@@ -345,7 +342,6 @@ export const transactionCommands: readonly SessionCommand[] = family("transactio
   },
   {
     name: "discard",
-    arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
     summary: "Drops a transaction.",
     complexity: "O(N) in queued commands",
@@ -354,9 +350,7 @@ export const transactionCommands: readonly SessionCommand[] = family("transactio
   },
   {
     name: "watch",
-    arity: -2,
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
-    keys: ALL_KEYS,
     summary: "Makes EXEC fail if one of these keys changes before it.",
     syntax: "key [key ...]",
     complexity: "O(1) for each key",
@@ -365,7 +359,6 @@ export const transactionCommands: readonly SessionCommand[] = family("transactio
   },
   {
     name: "unwatch",
-    arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
     summary: "Forgets the watched keys.",
     since: "2.2.0",
