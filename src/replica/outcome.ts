@@ -14,8 +14,16 @@ export interface Failure {
   readonly error: string;
 }
 
+/** An operation has run. */
+export interface Done {
+  readonly outcome: "done";
+  readonly reply: Uint8Array;
+  /** How many microseconds it took, if it ran at this node and was timed. */
+  usec?: number | undefined;
+}
+
 /** What became of an operation. */
-export type Outcome = { readonly outcome: "done"; readonly reply: Uint8Array } | Failure;
+export type Outcome = Done | Failure;
 
 interface Waiting {
   /** How long; null: it ends by what happens. */

@@ -11,6 +11,9 @@ export type WaitLimit =
   | "loanStepMsMax"
   | "lenderAsksMs"
   | "homeSendsMs"
+  | "stepsHoldMsMax"
+  | "endedLoansMax"
+  | "keptChangesBytesMax"
   | "otherShardAheadMsMax"
   | "resendMsMax"
   | "sessionIdleMsMax"
@@ -76,6 +79,27 @@ export const waits: Record<WaitLimit, Limit> = {
     protects: "the changes of such a command, of which nobody has said that they have arrived",
     beyond: "the shard where it ran sends them itself",
     drawn: [500, 3_000],
+  },
+  stepsHoldMsMax: {
+    value: 10,
+    unit: "ms",
+    protects: "the steps of such commands, which wait for the entry before them to share the next",
+    beyond: "they get an entry of their own",
+    drawn: [1, 8],
+  },
+  endedLoansMax: {
+    value: 64,
+    unit: "number",
+    protects: "memory: a shard keeps the changes of such commands, and forgets many with one entry",
+    beyond: "it forgets them at once, not with its next look",
+    drawn: [1, 8],
+  },
+  keptChangesBytesMax: {
+    value: 64 * KIB,
+    unit: "bytes",
+    protects: "the same, for the changes of one command",
+    beyond: "it forgets them as soon as they have arrived",
+    drawn: [16, 256],
   },
   otherShardAheadMsMax: {
     value: 5_000,

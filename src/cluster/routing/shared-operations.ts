@@ -109,7 +109,7 @@ export async function runShared(
   const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const operation = { command, args, database, protocol, isGone };
-  const outcome = await coordinator.run(operation, places, strays ?? undefined);
+  const outcome = await coordinator.run(operation, places, strays);
   if (outcome.outcome === "again") return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);

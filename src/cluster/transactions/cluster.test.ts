@@ -58,6 +58,21 @@ test("every node takes commands on keys of any shards", async () => {
   expect(await cluster.run(3, "dbsize")).toBe(":0\r\n");
 });
 
+test("what is overwritten unread stays where it is, however large", async () => {
+  const cluster = await divided(3, 3);
+  const keys = TEN.map((key) => `key${key}`);
+  const pairs = keys.flatMap((key) => [key, "new"]);
+  for (const key of keys) await cluster.run(1, "rpush", key, "x".repeat(5000));
+  await cluster.run(1, "expire", "key1", "1000");
+  changeLimits({ loanBytesMax: 4096 });
+  expect(await cluster.run(2, "sunionstore", ...keys)).toMatch(/^-ERR .* hold more than 4.* KiB/);
+  expect(await cluster.run(2, "msetnx", ...pairs)).toBe(":0\r\n");
+  expect(await cluster.run(3, "llen", "key0")).toBe(":1\r\n");
+  expect(await cluster.run(2, "mset", ...pairs)).toBe("+OK\r\n");
+  expect(await cluster.run(3, "mget", ...keys)).toBe(`*10\r\n${"$3\r\nnew\r\n".repeat(10)}`);
+  expect(await cluster.run(3, "ttl", "key1")).toBe(":-1\r\n");
+});
+
 test("what was answered is there for reads of all keys, at any node", async () => {
   const cluster = await divided(8, 3);
   for (let round = 1; round <= 30; round++) {
@@ -214,6 +229,8 @@ test("keys that commands use from elsewhere count as used", async () => {
     ["mset", ...pairs],
   ]) {
     await cluster.run(leader, ...command);
+    // Lent keys stand still until their changes are back.
+    await cluster.world.advance(100);
     expect(Math.max(...idle())).toBeLessThan(2);
     await cluster.world.advance(20_000);
   }

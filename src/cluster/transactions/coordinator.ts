@@ -22,28 +22,28 @@ import { markOf } from "../../commands/log/slot-tokens.ts";
 import { readStrays } from "../../commands/log/strays.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
-import { type Failure, refused } from "../../replica/outcome.ts";
+import { type Outcome, refused } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 import { AllKeys, BUSY } from "./all-keys.ts";
 import { tooLarge } from "./borrowing.ts";
 import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
-import type { Decided } from "./home.ts";
 import { KeyReads, type ReadHome } from "./key-reads.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import type { Returns } from "./returns.ts";
 import { readVersions } from "./watched-versions.ts";
 
-/** Commands that only ask whether there are keys, or remove them: values stay where they are. */
-const ASK_WHETHER: ReadonlySet<number> = new Set([
+/** Commands that look at no value: those stay where they are, however large. */
+const NEED_NO_VALUES: ReadonlySet<number> = new Set([
   CommandId.dbsize,
   CommandId.keys,
   CommandId.del,
   CommandId.exists,
+  CommandId.mset,
+  CommandId.msetnx,
   CommandId.touch,
   CommandId.unlink,
 ]);
-const NO_STRAYS: Strays = { keys: [], wantsAll: false };
 const ASTRAY = refused(
   "ERR this command uses keys that it does not name, and finds more of them each time: " +
     "a hash tag keeps them in one shard",
@@ -78,10 +78,7 @@ export interface SlotMap {
  * What became of an operation. `again`: it has not happened and never will, since slots were
  * elsewhere or locked; it goes again, by the map of then.
  */
-export type SharedOutcome =
-  | { readonly outcome: "done"; readonly reply: Uint8Array; readonly usec?: number }
-  | typeof AGAIN
-  | Failure;
+export type SharedOutcome = Outcome | typeof AGAIN;
 
 export class TransactionCoordinator implements LoanNumbers {
   /** Some members are of a release whose homes lead nothing. */
@@ -124,7 +121,7 @@ export class TransactionCoordinator implements LoanNumbers {
   async run(
     operation: SharedOperation,
     map: SlotMap,
-    strays: Strays = NO_STRAYS,
+    strays: Strays | null = null,
   ): Promise<SharedOutcome> {
     const { command, args, database, protocol } = operation;
     if (command.id === CommandId.watchVersions) {
@@ -137,7 +134,7 @@ export class TransactionCoordinator implements LoanNumbers {
     const encoded: Encoded = {
       bytes: encodedOperation(command.id, database, args),
       isScript: isScripted(command.id),
-      isBrief: ASK_WHETHER.has(command.id),
+      isBrief: NEED_NO_VALUES.has(command.id),
       protocol,
       named: namedKeys(command, args),
       map,
@@ -151,7 +148,7 @@ export class TransactionCoordinator implements LoanNumbers {
       const reply = await this.#keyReads.read({ ...operation, purpose }, keys);
       if (reply !== null) return { outcome: "done", reply, usec: this.#keyReads.usec };
     }
-    return this.#runWithStrays(withStrays(encoded, strays));
+    return this.#runWithStrays(strays === null ? encoded : withStrays(encoded, strays));
   }
 
   /** Runs an operation again with the keys that it turns out to use. */
@@ -176,20 +173,20 @@ export class TransactionCoordinator implements LoanNumbers {
     return ASTRAY;
   }
 
-  async #askHome(transaction: Omit<Transaction, "asker">): Promise<Decided> {
+  async #askHome(transaction: Omit<Transaction, "asker">): Promise<Outcome> {
     const asker = this.open();
     const { shard: home } = transaction.shards.at(-1)!;
-    let usec = 0;
-    const args = transactArguments({ ...transaction, asker });
-    const answer = await this.#port.run(home, transactCommand, args, 0, (spent) => {
-      usec = spent;
-    });
+    const answer = await this.#port.run(
+      home,
+      transactCommand,
+      transactArguments(asker, transaction),
+    );
     this.close(asker);
-    if (answer === GONE) return { outcome: "done", reply: ELSEWHERE, usec };
+    if (answer === GONE) return { outcome: "done", reply: ELSEWHERE, usec: 0 };
     if (answer.outcome !== "done") return answer;
     const reply = bytesOf(answer);
     invariant(reply !== null && reply.length > 0, "a home that answers says what has happened");
-    return { outcome: "done", reply, usec };
+    return { outcome: "done", reply, usec: answer.usec };
   }
 
   /** What became of a write that was sent to one shard before; see `earlier-replies.ts`. */

@@ -6,9 +6,9 @@ import type { Transaction } from "../../commands/log/leader-requests.ts";
 import { type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
 import { scriptedBorrowCommand } from "../../commands/log/script.ts";
 import { borrowAll } from "./borrowing.ts";
-import type { Decided } from "./home.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
+import type { Outcome } from "../../replica/outcome.ts";
 
 /** Numbers of a node's transactions. */
 export interface LoanNumbers {
@@ -35,7 +35,7 @@ export class EarlierLoans {
   async run(
     transaction: Omit<Transaction, "asker">,
     isHasty: boolean = !transaction.flags.isWhole && transaction.shards.length > 2,
-  ): Promise<Decided> {
+  ): Promise<Outcome> {
     const { protocol, isScript, shards, operation } = transaction;
     const { shard: home, names: own } = shards.at(-1)!;
     const flags = { ...transaction.flags, isHasty };
@@ -48,17 +48,14 @@ export class EarlierLoans {
     }
     const command = isScript ? scriptedBorrowCommand : borrowCommand;
     const args = borrowArguments({ loan, led: null, flags, protocol, own, parts }, operation);
-    let usec = 0;
-    const answer = await this.#port.run(home, command, args, 0, (spent) => {
-      usec = spent;
-    });
+    const answer = await this.#port.run(home, command, args);
     if (answer.outcome !== "done") {
       void this.#end(loan, home, lenders, null);
       return answer === GONE ? statusOf(LoanStatus.elsewhere) : answer;
     }
     const result = readBorrowReply(bytesOf(answer)!);
     void this.#end(loan, home, lenders, result);
-    return { outcome: "done", reply: result.reply, usec };
+    return { outcome: "done", reply: result.reply, usec: answer.usec };
   }
 
   /**
@@ -94,6 +91,6 @@ export class EarlierLoans {
   }
 }
 
-function statusOf(status: number): Decided {
+function statusOf(status: number): Outcome {
   return { outcome: "done", reply: Uint8Array.of(status), usec: 0 };
 }

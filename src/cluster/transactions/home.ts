@@ -20,7 +20,7 @@ import {
 import { packDeclined } from "../../commands/log/loans.ts";
 import { scriptedBorrowCommand } from "../../commands/log/script.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
-import type { Failure } from "../../replica/outcome.ts";
+import type { Outcome } from "../../replica/outcome.ts";
 import { borrowAll, tooLarge } from "./borrowing.ts";
 import { bytesOf, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
@@ -36,11 +36,6 @@ export interface HomeReplica {
     readonly latestMs: number;
   };
 }
-
-/** What became of a transaction: `reply` is for the client, or begins with a `LoanStatus`. */
-export type Decided =
-  | { readonly outcome: "done"; readonly reply: Uint8Array; readonly usec: number }
-  | Failure;
 
 export class Home {
   readonly shard: number;
@@ -83,7 +78,7 @@ export class Home {
       "changes are for those who have lent",
     );
     this.#running.delete(id.number);
-    return this.#returns.giveBack({ ...id, below: 0 }, this.shard, lenders, end);
+    return this.#returns.giveBack(loanOf(id, 0), this.shard, lenders, end);
   }
 
   /**
@@ -105,8 +100,8 @@ export class Home {
     return packDeclined(timeMs, due?.changes ?? NOTHING);
   }
 
-  /** Runs an operation of a client, unless it is known here. */
-  transact(transaction: Transaction): Promise<Decided> {
+  /** Runs a client's operation, unless it is known here. Replies to him, or with a `LoanStatus`. */
+  transact(transaction: Transaction): Promise<Outcome> {
     const { asker, shards, flags } = transaction;
     invariant(shards.at(-1)?.shard === this.shard, "an operation is sent to its home");
     const isKnown = !this.#replica.applier.sessions.isNew(asker.coordinator, asker.number);
@@ -114,11 +109,11 @@ export class Home {
     return this.#attempt(transaction, !flags.isWhole && shards.length > 2);
   }
 
-  async #attempt(transaction: Transaction, isHasty: boolean): Promise<Decided> {
+  async #attempt(transaction: Transaction, isHasty: boolean): Promise<Outcome> {
     const id = this.begin();
     const asked: readonly ShardNames[] = transaction.shards.slice(0, -1);
-    const loan: Loan = { ...id, below: this.#replica.clock.latestMs };
-    const flags = { ...transaction.flags, isHasty };
+    const loan = loanOf(id, this.#replica.clock.latestMs);
+    const flags = isHasty ? { ...transaction.flags, isHasty } : transaction.flags;
     const { parts, lenders } = await borrowAll(this.#port, loan, this.shard, asked, flags);
     if (Array.isArray(parts)) {
       failpoints.reached?.("loan.lent");
@@ -135,23 +130,19 @@ export class Home {
    * The asker may go again only when no other sending of this request can happen: the log says so,
    * or tells the reply that it has.
    */
-  #refuse({ asker, protocol }: Transaction): Promise<Decided> {
+  #refuse({ asker, protocol }: Transaction): Promise<Outcome> {
     const shards = [{ shard: this.shard, names: NO_NAMES }];
     const flags = { ...NO_FLAGS, isRefused: true };
     const empty = { asker, protocol, flags, isScript: false, shards, operation: NOTHING };
     return this.#decide(empty, this.begin(), []);
   }
 
-  async #decide(transaction: Transaction, id: LoanId, parts: LoanPart[]): Promise<Decided> {
+  async #decide(transaction: Transaction, id: LoanId, parts: LoanPart[]): Promise<Outcome> {
     const { asker, flags, protocol, isScript, shards, operation } = transaction;
     invariant(parts.length === shards.length - 1, "all lenders have lent before it is decided");
     const borrowing = { loan: asker, led: id, flags, protocol, own: shards.at(-1)!.names, parts };
     const command = isScript ? scriptedBorrowCommand : borrowCommand;
-    let usec = 0;
-    const args = borrowArguments(borrowing, operation);
-    const answer = await this.#port.run(this.shard, command, args, 0, (spent) => {
-      usec = spent;
-    });
+    const answer = await this.#port.run(this.shard, command, borrowArguments(borrowing, operation));
     const lenders = parts.map(({ shard }) => shard);
     if (answer.outcome !== "done") {
       const isOver = answer.outcome === "notDone" || plantedBugs.proposedGivenUp;
@@ -163,6 +154,10 @@ export class Home {
     invariant(bytes !== null, "a step that has run replies with bytes");
     const result = readBorrowReply(bytes);
     void this.end(id, lenders, result);
-    return { outcome: "done", reply: result.reply, usec };
+    return { outcome: "done", reply: result.reply, usec: answer.usec };
   }
+}
+
+function loanOf({ coordinator, number }: LoanId, below: number): Loan {
+  return { coordinator, number, below };
 }

@@ -11,15 +11,8 @@ export interface LogPort {
    *
    * @param args Stay as they are until then.
    * @returns Replies are RESP2. {@link GONE}: there is no such shard any more.
-   * @param onTime Told how many microseconds it took here, before the promise resolves.
    */
-  run(
-    shard: number,
-    command: DataCommand,
-    args: Args,
-    database?: number,
-    onTime?: (usec: number) => void,
-  ): Promise<Outcome>;
+  run(shard: number, command: DataCommand, args: Args, database?: number): Promise<Outcome>;
   /**
    * The reply of a read, which may be an error; null when slots have left the shard meanwhile. It
    * ends when its client has gone.

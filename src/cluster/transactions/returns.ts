@@ -14,12 +14,9 @@ import {
 } from "../../commands/log/loans.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 
 const NOTHING = new Uint8Array(0);
-/** Loans that are over everywhere and that a home has yet to forget. */
-const FORGOTTEN_AT_ONCE = 64;
-/** What is longer is not kept until then. */
-const KEPT_BYTES_MAX = 65_536;
 
 /** What has become of a loan. */
 export interface LoanEnd {
@@ -62,8 +59,8 @@ export class Returns {
     const over = this.#over.get(home) ?? [];
     over.push(loan);
     this.#over.set(home, over);
-    const isLarge = outcomes.some(({ changes }) => changes.length > KEPT_BYTES_MAX);
-    if (isLarge || over.length >= FORGOTTEN_AT_ONCE) await this.#forgetAt(home);
+    const isLarge = outcomes.some(({ changes }) => changes.length > limits.keptChangesBytesMax);
+    if (isLarge || over.length >= limits.endedLoansMax) await this.#forgetAt(home);
     return true;
   }
 

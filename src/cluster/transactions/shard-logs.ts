@@ -8,6 +8,7 @@ import { isSlotStep } from "../../commands/log/slots.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { OwnWriter, WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import {
+  type Done,
   type Failure,
   gaveUp,
   isTooOld,
@@ -37,7 +38,6 @@ interface Asked {
   readonly onMoved?: () => void;
   /** Nobody waits for the reply any more. */
   readonly isGone?: (() => boolean) | undefined;
-  readonly onTime?: ((usec: number) => void) | undefined;
   /** A leader may have run it: what later ones refuse does not change that. */
   mayHaveRun: boolean;
 }
@@ -98,18 +98,12 @@ export class ShardLogs implements LogPort {
     return count;
   }
 
-  run(
-    shard: number,
-    command: DataCommand,
-    args: Args,
-    database = 0,
-    onTime?: Asked["onTime"],
-  ): Promise<Outcome> {
+  run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Outcome> {
     const refusal = this.#refusalOf(args);
     if (refusal !== null) return Promise.resolve(refused(refusal));
     return new Promise((onEnd) => {
       const sinceMs = this.#clock.monotonicMs();
-      const asked = { command, args, database, sinceMs, onEnd, onTime, mayHaveRun: false };
+      const asked = { command, args, database, sinceMs, onEnd, mayHaveRun: false };
       this.#writerOf(shard, wayOf(command)).submit(asked);
     });
   }
@@ -165,8 +159,8 @@ class ShardWriter implements ReplyTarget {
   readonly #open = new Map<number, Asked>();
   #again: Asked[] = [];
   #next = 1;
-  /** What was answered last. */
-  #answered: Asked | null = null;
+  /** The last outcome: its time is told right behind its reply, before its caller goes on. */
+  #done: Done | null = null;
 
   constructor(shard: number, way: Way, places: ShardPlaces, sessionId: number, clock: Clock) {
     this.#shard = shard;
@@ -251,7 +245,8 @@ class ShardWriter implements ReplyTarget {
   }
 
   ran(_command: DataCommand, usec: number): void {
-    this.#answered?.onTime?.(usec);
+    if (this.#done !== null) this.#done.usec = usec;
+    this.#done = null;
   }
 
   rawReply(sequence: number, reply: Uint8Array): void {
@@ -259,7 +254,8 @@ class ShardWriter implements ReplyTarget {
     if (asked === undefined) return;
     // No step replies with an error: a table of replies has, or a leader of an earlier release.
     const isLost = isError(reply) && asked.command.flags.includes("write");
-    asked.onEnd(isLost ? NO_REPLY : { outcome: "done", reply });
+    this.#done = { outcome: "done", reply, usec: 0 };
+    asked.onEnd(isLost ? NO_REPLY : this.#done);
   }
 
   failReply(sequence: number, failure: Failure): void {
@@ -287,9 +283,8 @@ class ShardWriter implements ReplyTarget {
   /** Undefined: its client had gone. */
   #take(sequence: number): Asked | undefined {
     const asked = this.#open.get(sequence);
-    if (asked === undefined) return undefined;
     this.#open.delete(sequence);
-    this.#answered = asked;
+    this.#done = null;
     return asked;
   }
 }

@@ -128,7 +128,7 @@ export class Transactions {
       const decided = await home.transact(readTransaction(args));
       if (decided.outcome === "done") {
         answer(target, sequence, decided.reply);
-        target.ran?.(transactCommand, decided.usec, args, 0);
+        target.ran?.(transactCommand, decided.usec ?? 0, args, 0);
       } else if (decided.outcome === "unknown") target.failReply(sequence, decided);
       else {
         // Another leader would meet the same; and of other nodes' sendings these know.

@@ -90,8 +90,8 @@ const TRANSACTION_BYTES = 3;
 const SHARD_BYTES = 4;
 
 /** Arguments of {@link transactCommand}. */
-export function transactArguments(transaction: Transaction): Args {
-  const { asker, flags, protocol, isScript, shards, operation } = transaction;
+export function transactArguments(asker: Loan, transaction: Omit<Transaction, "asker">): Args {
+  const { flags, protocol, isScript, shards, operation } = transaction;
   const head = loanHead(asker, TRANSACTION_BYTES);
   head.setUint8(BEHIND_LOAN, flagBits(flags));
   head.setUint8(BEHIND_LOAN + 1, protocol);

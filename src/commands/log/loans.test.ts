@@ -84,7 +84,7 @@ test("those that a home's leader leads have these", () => {
   );
   const shards = [{ shard: 3, names: namesOf("b") }];
   const rest = { flags: NO_FLAGS, isScript: true, protocol: 3, operation: Uint8Array.of(9) };
-  expect(hexOf(transactArguments({ asker: loan, shards, ...rest }))).toEqual([
+  expect(hexOf(transactArguments(loan, { shards, ...rest }))).toEqual([
     `${asker}000301`,
     "09",
     "030000000100000062",

@@ -3,11 +3,10 @@
 import { hasOneVoter } from "../../raft/conf-change.ts";
 import type { ConfState } from "../../raft/types.ts";
 import type { Operations } from "./operations.ts";
+import { limits } from "../../base/limits/limits.ts";
 
 /** So long after the last entry the next one follows whatever it has: others may be far away. */
 const HOLD_MS_MAX = 2;
-/** Steps between shards come one by one, from three directions: their entries would stay small. */
-const STEPS_HOLD_MS_MAX = 10;
 
 /**
  * For how many milliseconds the open batch should wait; 0: it goes now. While it has fewer
@@ -20,5 +19,5 @@ export function holdMsOf({ open, proposed }: Operations, conf: ConfState, nowMs:
   if (open.loggedCount === 0 || open.isLong || open.isJoint) return 0;
   const isOfSteps = open.steps + open.locks >= open.count;
   if (!isOfSteps && open.count >= proposed.operations) return 0;
-  return Math.max(0, last.proposedMs + (isOfSteps ? STEPS_HOLD_MS_MAX : HOLD_MS_MAX) - nowMs);
+  return Math.max(0, last.proposedMs + (isOfSteps ? limits.stepsHoldMsMax : HOLD_MS_MAX) - nowMs);
 }
