@@ -19,9 +19,9 @@ import { nodeScheduler } from "../src/platform/system/node-scheduler.ts";
 import type { Connection, ConnectionHandler, Network } from "../src/platform/network.ts";
 import { scriptThreads } from "../src/embedded/script-threads.ts";
 import { evictionDefaults } from "../src/replica/removals/eviction-policy.ts";
-import type { RespServer } from "../src/server/resp-server.ts";
+import type { RespServer } from "../src/server/core/resp-server.ts";
 import { serveNode } from "../src/server/serve-node.ts";
-import { defaultServerOptions } from "../src/server/server-options.ts";
+import { defaultServerOptions } from "../src/server/core/server-options.ts";
 import { viewOf } from "../src/base/bytes.ts";
 
 const CLIENTS = 50;

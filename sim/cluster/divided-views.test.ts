@@ -11,7 +11,7 @@ import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import { loadScripts } from "../../src/scripts/loaded-engine.ts";
 import { LocalClient } from "../../src/server/local-client.ts";
 import { serverMetricsText } from "../../src/server/metrics/metrics.ts";
-import type { RespServer } from "../../src/server/resp-server.ts";
+import type { RespServer } from "../../src/server/core/resp-server.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { drawPlan } from "../run/plan.ts";
 import { Fleet } from "./fleet.ts";

@@ -2,7 +2,7 @@
 // changes the number of copies. Whatever of it is accepted, all shards serve afterwards.
 import { DbError } from "../../src/base/errors.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import { ONE_TRUTH } from "../../src/server/cluster-level.ts";
+import { ONE_TRUTH } from "../../src/server/core/cluster-level.ts";
 import { ClusterSharding } from "../../src/server/cluster-sharding.ts";
 import type { ShardingWish } from "../../src/server/sharding-view.ts";
 import type { Machine } from "../cluster/machine.ts";

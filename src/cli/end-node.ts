@@ -3,7 +3,7 @@ import type { ClusterNode } from "../cluster/cluster-node.ts";
 import type { HttpServer } from "../http/http-server.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { drain } from "../server/drain.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 import type { NodeLog } from "./node-log.ts";
 
 /** How long a leader that ends waits for another to take over, milliseconds. */

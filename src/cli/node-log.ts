@@ -4,7 +4,7 @@ import type { LogMessage } from "../base/log-messages.ts";
 import type { Report } from "../embedded/node-assembly.ts";
 import { RepeatLimit } from "../observe/repeat-limit.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
-import { AUDIT_MESSAGE } from "../server/audit.ts";
+import { AUDIT_MESSAGE } from "../server/core/audit.ts";
 import { logText } from "./log-text.ts";
 import type { ServerConfig } from "./settings/server-config.ts";
 

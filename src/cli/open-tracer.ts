@@ -3,8 +3,8 @@ import { SpanExporter } from "../observe/span-exporter.ts";
 import type { Report } from "../embedded/node-assembly.ts";
 import { postJson } from "../platform/system/node-post.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
-import type { RespServer } from "../server/resp-server.ts";
-import { Tracer } from "../server/tracer.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
+import { Tracer } from "../server/features/tracing/tracer.ts";
 import type { ServerConfig } from "./settings/server-config.ts";
 
 /** Begins to trace, where an endpoint is set. */

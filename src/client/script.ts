@@ -1,7 +1,7 @@
 // Scripts as functions of a program: sent by the SHA-1 of their source, and whole to a node that
 // does not know it.
 import { DbError } from "../base/errors.ts";
-import { digestOf } from "../server/scripts/script-store.ts";
+import { digestOf } from "../server/features/scripts/script-store.ts";
 import { type Command, type Link, Repeat } from "./link.ts";
 import type { Reply, Value, Word } from "./values.ts";
 

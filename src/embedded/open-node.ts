@@ -10,7 +10,7 @@ import { nodeRandom } from "../platform/system/node-random.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
 import { drain } from "../server/drain.ts";
 import { isLoopback } from "../server/loopback.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 import { memoryMaxOf, requireOptions } from "./check-options.ts";
 import { type EmbeddedDatabase, NodeDatabase } from "./embedded-database.ts";
 import { type Machine, machineOf, openCluster, openServer, withPort } from "./node-assembly.ts";

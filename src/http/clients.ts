@@ -3,8 +3,8 @@
 import { limits } from "../base/limits/limits.ts";
 import type { Timer } from "../platform/clock.ts";
 import { LocalClient, type LocalClientOptions } from "../server/local-client.ts";
-import type { RespServer } from "../server/resp-server.ts";
-import { type Freshness, LATEST } from "../server/session/session-state.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
+import { type Freshness, LATEST } from "../server/core/session-state.ts";
 import { Problem } from "./problem.ts";
 
 /** Who asks; null: nobody has logged in. */

@@ -3,7 +3,7 @@
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
-import type { ServerReport } from "../server/resp-server.ts";
+import type { ServerReport } from "../server/core/resp-server.ts";
 import { Clients, type User } from "./clients.ts";
 import { apiHeaders, guard } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";

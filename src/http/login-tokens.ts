@@ -11,7 +11,7 @@ import {
 } from "node:crypto";
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 
 /** A token ends so long after the login. */
 const TOKEN_MS = 12 * 60 * 60 * 1000;

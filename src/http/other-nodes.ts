@@ -2,7 +2,7 @@
 // checks the rights itself, and nodes of earlier releases answer as well.
 import { z } from "zod";
 import { limits } from "../base/limits/limits.ts";
-import { USERS_UNKNOWN } from "../server/acl/access-control.ts";
+import { USERS_UNKNOWN } from "../server/features/users/access-control.ts";
 import { type NodeAnswer, type NodeRequest, requestNode } from "./node-request.ts";
 import { clusterState, type NodeFacts } from "./node-state.ts";
 import { Problem } from "./problem.ts";

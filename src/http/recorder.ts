@@ -2,7 +2,7 @@
 // figures of every second, and what happened in the cluster.
 import type { Timer } from "../platform/clock.ts";
 import { usageOf } from "../server/node-usage.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 import type { Totals } from "./totals.ts";
 
 const PERIOD_MS = 1_000;

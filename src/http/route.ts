@@ -5,7 +5,7 @@ import type { ClusterNode } from "../cluster/cluster-node.ts";
 import type { Network } from "../platform/network.ts";
 import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 import type { Clients, User } from "./clients.ts";
 import type { answerHeaders, requestHeaders } from "./headers.ts";
 import type { Logins } from "./logins.ts";

@@ -2,7 +2,7 @@
 // so that writes share their way to the disk.
 import { limits } from "../base/limits/limits.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
-import type { Freshness } from "../server/session/session-state.ts";
+import type { Freshness } from "../server/core/session-state.ts";
 import { Problem } from "./problem.ts";
 import type { Call } from "./route.ts";
 import { callTraced, inOwnSession, kindOf, runCommand, type Words } from "./run-command.ts";

@@ -2,7 +2,7 @@
 // otherwise.
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import type { LocalClient } from "../server/local-client.ts";
-import { type Freshness, LATEST } from "../server/session/session-state.ts";
+import { type Freshness, LATEST } from "../server/core/session-state.ts";
 import { remoteOf } from "./logins.ts";
 import type { Call } from "./route.ts";
 import { Problem } from "./problem.ts";

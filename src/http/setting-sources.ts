@@ -2,7 +2,7 @@
 import { hintParameters } from "../server/config/hints.ts";
 import { parameters } from "../server/config/parameters.ts";
 import { singleValueParameters } from "../server/config/single-value.ts";
-import type { RespServer } from "../server/resp-server.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
 
 /** One setting. */
 export interface DescribedSetting {

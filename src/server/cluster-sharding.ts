@@ -18,7 +18,7 @@ import {
   withSlotsAt,
 } from "../cluster/sharding/shard-plan.ts";
 import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
-import { ANY_LENGTH, ONE_TRUTH, MOVING_SLOTS, PLACED_COPIES } from "./cluster-level.ts";
+import { ANY_LENGTH, ONE_TRUTH, MOVING_SLOTS, PLACED_COPIES } from "./core/cluster-level.ts";
 import type {
   BalanceAdvice,
   BalanceMode,

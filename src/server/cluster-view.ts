@@ -28,7 +28,7 @@ import type { TransferView } from "../cluster/transfers/transfer-view.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../scripts/script-engine.ts";
-import { ANY_LENGTH, LIMITED_WORK, semanticsAt } from "./cluster-level.ts";
+import { ANY_LENGTH, LIMITED_WORK, semanticsAt } from "./core/cluster-level.ts";
 import { ClusterSharding } from "./cluster-sharding.ts";
 import { DataSums } from "./data-sums.ts";
 import { sumOf } from "./shard-sums.ts";

@@ -1,6 +1,6 @@
 // The end of a server's work: nothing new is taken, what is under way is answered.
-import type { RespServer } from "./resp-server.ts";
-import type { Session } from "./session/session.ts";
+import type { RespServer } from "./core/resp-server.ts";
+import type { Session } from "./core/session.ts";
 
 /** How our library names itself. */
 const LIBRARY_NAME = "kvorum";

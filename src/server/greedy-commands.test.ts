@@ -4,11 +4,11 @@ import { Session as Inspector } from "node:inspector/promises";
 import { describe, expect, test, vi } from "vitest";
 import { changeLimits, limits } from "../base/limits/limits.ts";
 import { useScriptEngine } from "../scripts/loaded-engine.ts";
-import { AccessLog } from "./acl/access-log.ts";
+import { AccessLog } from "./features/users/access-log.ts";
 import { ServerTester, type TestClient } from "./testing/server-tester.ts";
-import { Broadcasts } from "./tracking/broadcasts.ts";
-import type { TrackedClient } from "./tracking/tracked-client.ts";
-import { TrackedKeys } from "./tracking/tracked-keys.ts";
+import { Broadcasts } from "./features/tracking/broadcasts.ts";
+import type { TrackedClient } from "./features/tracking/tracked-client.ts";
+import { TrackedKeys } from "./features/tracking/tracked-keys.ts";
 
 const FEW = 100;
 const TIMES = 8;

@@ -4,11 +4,11 @@ import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
-import type { User } from "./acl/user.ts";
+import type { User } from "./features/users/user.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
-import type { RespServer } from "./resp-server.ts";
-import { type Freshness, LATEST, SessionState } from "./session/session-state.ts";
+import type { RespServer } from "./core/resp-server.ts";
+import { type Freshness, LATEST, SessionState } from "./core/session-state.ts";
 
 /** Bytes handed to the session at a time, as a socket would. */
 const READ_BYTES_MAX = 256 * 1024;

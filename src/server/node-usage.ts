@@ -1,7 +1,7 @@
 // What goes on at this node, as it tells the others: each of them can show the whole cluster.
 import type { NodeUsage } from "../transport/generated/messages.ts";
-import type { RespServer } from "./resp-server.ts";
-import type { TrafficRates } from "./server-cron.ts";
+import type { RespServer } from "./core/resp-server.ts";
+import type { TrafficRates } from "./core/cron.ts";
 
 /** Whole numbers, none below 0: peers take no others. */
 export function usageOf({ node, cron, sessions, waiting }: RespServer): NodeUsage {

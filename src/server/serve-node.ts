@@ -2,11 +2,11 @@
 // the benchmarks.
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { ClusterView, type ViewOptions } from "./cluster-view.ts";
-import { tellRemoval } from "./removal.ts";
-import { RespServer, type ServerEnvironment } from "./resp-server.ts";
-import type { RespServerOptions } from "./server-options.ts";
-import { ServerScripts } from "./scripts/server-scripts.ts";
-import { serverCommands } from "./server-table.ts";
+import { tellRemoval } from "./core/admission.ts";
+import { RespServer, type ServerEnvironment } from "./core/resp-server.ts";
+import type { RespServerOptions } from "./core/server-options.ts";
+import { ServerScripts } from "./features/scripts/server-scripts.ts";
+import { serverCommands } from "./server.ts";
 
 /** Without a secret whoever reaches the peer port could join, and read what clients may not. */
 const NEEDS_SECRET =

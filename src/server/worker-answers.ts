@@ -1,14 +1,14 @@
 // What a worker does for a command that a client gave to another worker of its machine.
 import type { Args } from "../resp/args.ts";
 import { argsOf } from "../resp/argument-words.ts";
-import { refusalsHere } from "./commands/acl.ts";
+import { refusalsHere } from "./features/users/feature.ts";
 import { killForWorker, listForWorker, pauseHere, unblockHere } from "./commands/client.ts";
 import { setForWorker } from "./commands/config.ts";
-import { forgetEventsHere } from "./commands/latency.ts";
-import { slowEntriesHere } from "./commands/slowlog.ts";
+import { forgetEventsHere } from "./features/latency/feature.ts";
+import { slowEntriesHere } from "./features/slow-log/feature.ts";
 import { countsForWorker } from "./info/info.ts";
-import type { RespServer } from "./resp-server.ts";
-import type { WorkerAnswers, WorkerQuestion } from "./workers.ts";
+import type { RespServer } from "./core/resp-server.ts";
+import type { WorkerAnswers, WorkerQuestion } from "./core/workers.ts";
 
 type Part<Answer> = (server: RespServer, args: Args) => Answer;
 

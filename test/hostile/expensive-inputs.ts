@@ -3,7 +3,7 @@
 import { limits } from "../../src/base/limits/limits.ts";
 import { COMMAND_WORK_MAX, ELEMENT_BYTES } from "../../src/commands/work.ts";
 import { defaultLimits } from "../../src/resp/parser.ts";
-import { dumpLibraries } from "../../src/server/scripts/library-payload.ts";
+import { dumpLibraries } from "../../src/server/features/scripts/library-payload.ts";
 
 /** The words of a command, one character per byte. */
 export type Line = readonly string[];

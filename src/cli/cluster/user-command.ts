@@ -5,7 +5,7 @@ import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { type RespClient, textOf } from "../../client/resp-client.ts";
-import { isWorthShowing } from "../../server/acl/user.ts";
+import { isWorthShowing } from "../../server/features/users/user.ts";
 import { textTable } from "../text-table.ts";
 
 const SET_EXAMPLES = `

@@ -2,11 +2,11 @@
 // them, on the channels that it has to its children anyway. The lines of MONITOR go the same way.
 import { limits } from "../../base/limits/limits.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import type { Pause } from "../../server/client-pause.ts";
+import type { Pause } from "../../server/features/pause/feature.ts";
 import { pauseOf } from "../../server/commands/client.ts";
-import type { RespServer } from "../../server/resp-server.ts";
+import type { RespServer } from "../../server/core/resp-server.ts";
 import { answerWorker } from "../../server/worker-answers.ts";
-import type { Answered, WorkerQuestion } from "../../server/workers.ts";
+import type { Answered, WorkerQuestion } from "../../server/core/workers.ts";
 import { MonitorRelay, UnsentLines } from "./monitor-relay.ts";
 
 /** What a worker sends. */

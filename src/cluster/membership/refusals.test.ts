@@ -1,7 +1,7 @@
 // No act leaves a shard without a majority that lives: it is refused, with reason and way out.
 import { describe, expect, test } from "vitest";
 import { invariant } from "../../base/invariant.ts";
-import { ONE_TRUTH } from "../../server/cluster-level.ts";
+import { ONE_TRUTH } from "../../server/core/cluster-level.ts";
 import { ClusterSharding } from "../../server/cluster-sharding.ts";
 import type { ShardingWish } from "../../server/sharding-view.ts";
 import type { ClusterNode } from "../cluster-node.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { serverMetricsText } from "../../server/metrics/metrics.ts";
 import { serveNode } from "../../server/serve-node.ts";
-import { defaultServerOptions } from "../../server/server-options.ts";
+import { defaultServerOptions } from "../../server/core/server-options.ts";
 import { FakeNetwork } from "../../server/testing/fake-network.ts";
 import { FakeNode } from "../../server/testing/fake-node.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";

@@ -1,7 +1,7 @@
 // What operators look at and set: each endpoint is a command of RESP, with the rights to it.
 import { z } from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { isWorthShowing } from "../../server/acl/user.ts";
+import { isWorthShowing } from "../../server/features/users/user.ts";
 import { itemsOf, jsonOf, textOf, wordOf, wordSchema } from "../json-values.ts";
 import { userNamed } from "../logins.ts";
 import { accepted, Problem } from "../problem.ts";

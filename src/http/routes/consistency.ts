@@ -1,6 +1,6 @@
 // How fresh the reads of a request must be.
 import { z } from "zod";
-import type { Consistency, Freshness } from "../../server/session/session-state.ts";
+import type { Consistency, Freshness } from "../../server/core/session-state.ts";
 import { Problem } from "../problem.ts";
 import type { Call } from "../route.ts";
 

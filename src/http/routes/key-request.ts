@@ -4,7 +4,7 @@ import { z } from "zod";
 import { encodeCommand } from "../../resp/command-encoder.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
-import type { Freshness } from "../../server/session/session-state.ts";
+import type { Freshness } from "../../server/core/session-state.ts";
 import { textOf, itemsOf } from "../json-values.ts";
 import { percentDecoded } from "../percent.ts";
 import { accepted, Problem } from "../problem.ts";

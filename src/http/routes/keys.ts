@@ -1,7 +1,7 @@
 // /v1/keys/{key}: one key, as raw bytes or as JSON.
 import { isAscii } from "node:buffer";
 import { z } from "zod";
-import type { Freshness } from "../../server/session/session-state.ts";
+import type { Freshness } from "../../server/core/session-state.ts";
 import { writeHeaders } from "../headers.ts";
 import { itemsOf, jsonBytes, jsonOf, textOf } from "../json-values.ts";
 import { parseJson } from "../json-body.ts";

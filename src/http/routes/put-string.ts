@@ -1,5 +1,5 @@
 // PUT of a string: the answer says whether the key is new, and SET does not tell.
-import type { Freshness } from "../../server/session/session-state.ts";
+import type { Freshness } from "../../server/core/session-state.ts";
 import { textOf } from "../json-values.ts";
 import { accepted, Problem } from "../problem.ts";
 import type { Call } from "../route.ts";

@@ -2,9 +2,9 @@
 import { integerArgument } from "../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
-import { refusalOfWorker } from "../client-ids.ts";
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
+import { refusalOfWorker } from "../core/sessions.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
 import { echoed, word } from "./family.ts";
 
 /** Says whether a client is meant. */

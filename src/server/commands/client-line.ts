@@ -1,6 +1,6 @@
 // The line on one client in CLIENT LIST and CLIENT INFO, with the fields of Redis 8.
-import type { Session } from "../session/session.ts";
-import { redirectOf } from "../tracking/commands.ts";
+import type { Session } from "../core/session.ts";
+import { redirectOf } from "../features/tracking/feature.ts";
 
 /** A session's own state and objects, roughly, in bytes. */
 const SESSION_BYTES = 2048;

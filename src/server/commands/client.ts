@@ -4,17 +4,16 @@ import { integerArgument } from "../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { refusalOfWorker } from "../client-ids.ts";
-import type { Pause } from "../client-pause.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
-import { trackingRows } from "../tracking/commands.ts";
-import { askEveryWorker, meansAllWorkers, seesOneServer } from "../workers.ts";
+import { refusalOfWorker } from "../core/sessions.ts";
+import type { Pause } from "../features/pause/feature.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
+import { trackingRows } from "../features/tracking/feature.ts";
+import { askEveryWorker, meansAllWorkers, seesOneServer } from "../core/workers.ts";
 import { type ClientFilter, killFilter, listedSessions } from "./client-filter.ts";
 import { clientLine } from "./client-line.ts";
-import { clientNameError, libraryNameError } from "./client-name.ts";
-import { container, echoed, onOrOff } from "./family.ts";
+import { container, echoed, isPlainName, onOrOff } from "./family.ts";
 
 function setName(session: Session, args: Args, reply: Reply): void {
   const error = clientNameError(args, 2);
@@ -328,3 +327,22 @@ export const clientCommands: readonly SessionCommand[] = container(
     },
   ],
 );
+
+/** Longest name, in bytes; Redis has no limit, but every name is repeated in CLIENT LIST. */
+const NAME_BYTES_MAX = 1024;
+
+const BAD_CLIENT_NAME = "ERR Client names cannot contain spaces, newlines or special characters.";
+const CLIENT_NAME_TOO_LONG = `ERR names of clients are limited to ${NAME_BYTES_MAX} bytes`;
+
+/** Null when an argument may be a client's name, or the error. */
+export function clientNameError(args: Args, index: number): string | null {
+  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
+  return isPlainName(args, index) ? null : BAD_CLIENT_NAME;
+}
+
+/** Null when an argument may be the value of `lib-name` or `lib-ver`, or the error. */
+export function libraryNameError(args: Args, index: number, option: string): string | null {
+  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
+  if (isPlainName(args, index)) return null;
+  return `ERR ${option} cannot contain spaces, newlines or special characters.`;
+}

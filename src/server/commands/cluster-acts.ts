@@ -4,10 +4,10 @@ import { integerArgument } from "../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import { actLater } from "../session/later-act.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import { actLater } from "../core/late-replies.ts";
 import type { MemberView } from "../node-view.ts";
-import type { Session } from "../session/session.ts";
+import type { Session } from "../core/session.ts";
 import { echoed, family, type Row } from "./family.ts";
 
 const JOINS_INSTEAD =

@@ -1,8 +1,8 @@
 // The cluster in Redis Cluster's forms: CLUSTER SLOTS, SHARDS, NODES, LINKS.
 import type { Reply } from "../../resp/reply.ts";
 import type { MemberView, ShardView } from "../node-view.ts";
-import type { Session } from "../session/session.ts";
-import { type Master, mastersOf } from "../cluster-masters.ts";
+import type { Session } from "../core/session.ts";
+import { type Master, mastersOf } from "../core/cluster-masters.ts";
 
 /** Who asks for the topology is a cluster client: from now on it may be redirected. */
 function topologyFor(session: Session): readonly Master[] {

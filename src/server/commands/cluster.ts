@@ -6,9 +6,9 @@ import { integerArgument } from "../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
 import type { NodeView } from "../node-view.ts";
-import type { Session } from "../session/session.ts";
+import type { Session } from "../core/session.ts";
 import { slotCount } from "../shard-sums.ts";
 import {
   nodesText,

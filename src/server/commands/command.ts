@@ -2,8 +2,8 @@
 // the table.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import type { Session } from "../session/session.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import type { Session } from "../core/session.ts";
 import { family, type Row } from "./family.ts";
 
 function run(session: Session, args: Args, reply: Reply): void {

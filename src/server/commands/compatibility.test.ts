@@ -17,7 +17,7 @@ import {
   countSupport,
   readRedisCommands,
 } from "../testing/compatibility-page.ts";
-import { serverCommands } from "../server-table.ts";
+import { serverCommands } from "../server.ts";
 
 const LISTS = new URL("../../commands/testing/", import.meta.url);
 const read = (file: string): string => readFileSync(new URL(file, LISTS), "utf8");

@@ -3,8 +3,8 @@ import { globMatches } from "../../commands/glob.ts";
 import { wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import { parametersOf, reportAct } from "../audit.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import { parametersOf, reportAct } from "../core/audit.ts";
 import {
   type Assignment,
   checkParameters,
@@ -15,10 +15,10 @@ import {
   setParameters,
   shownValue,
 } from "../config/parameters.ts";
-import type { RespServer } from "../resp-server.ts";
-import { actLater } from "../session/later-act.ts";
-import type { Session } from "../session/session.ts";
-import { type Answered, meansAllWorkers, silenceError, withOtherWorkers } from "../workers.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import { actLater } from "../core/late-replies.ts";
+import type { Session } from "../core/session.ts";
+import { type Answered, meansAllWorkers, silenceError, withOtherWorkers } from "../core/workers.ts";
 import { container, echoed, word } from "./family.ts";
 
 /** The reply comes when all nodes have agreed. */

@@ -1,17 +1,17 @@
 // The connection itself: PING, ECHO, SELECT, HELLO, RESET, QUIT, and the switches of Redis Cluster.
 import { SPOKEN_VERSION } from "../../base/spoken-version.ts";
-import { LATEST } from "../session/session-state.ts";
+import { LATEST } from "../core/session-state.ts";
 import { integerArgument } from "../../commands/arguments.ts";
 import { BAD_DATABASE, NOT_AN_INTEGER, wrongArity } from "../../commands/errors.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import { isMaster } from "../redirection.ts";
-import { NOT_KNOWN_YET } from "../system-data.ts";
-import type { Session } from "../session/session.ts";
-import { logIn } from "./auth.ts";
-import { clientNameError } from "./client-name.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import { isMaster } from "../core/redirection.ts";
+import { NOT_KNOWN_YET } from "../core/system-data.ts";
+import type { Session } from "../core/session.ts";
+import { logIn } from "../features/users/auth.ts";
+import { clientNameError } from "./client.ts";
 import { echoed, family } from "./family.ts";
 
 const NO_PROTOCOL = "NOPROTO unsupported protocol version";

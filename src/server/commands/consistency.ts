@@ -1,9 +1,9 @@
 // KV.CONSISTENCY: how fresh the reads of a connection are.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import type { Session } from "../session/session.ts";
-import type { Consistency } from "../session/session-state.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import type { Session } from "../core/session.ts";
+import type { Consistency } from "../core/session-state.ts";
 import { family } from "./family.ts";
 
 const KINDS: readonly Consistency[] = ["linearizable", "quorum", "stale"];

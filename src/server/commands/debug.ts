@@ -5,9 +5,9 @@ import { findKey } from "../../commands/arguments.ts";
 import { encodingOf } from "../../commands/introspection/encoding.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
 import { echoed, family, word } from "./family.ts";
 import { SAMPLE_NAMES, writeSample, writeScriptSample } from "./reply-samples.ts";
 

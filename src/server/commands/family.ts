@@ -7,7 +7,7 @@ import { displaySyntax } from "../../commands/description/syntax.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
 
 /** What one row of a family says for itself; the rest comes from the family. */
 export type Row = Omit<RowOf<SessionCommand>, "group">;

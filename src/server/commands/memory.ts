@@ -2,11 +2,11 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
 import { humanBytes, ratio } from "../info/section.ts";
 import { usedBytes } from "../info/server-sections.ts";
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
 import { container } from "./family.ts";
 
 /** Below this there is nothing to say, and figures of a small heap say nothing. */

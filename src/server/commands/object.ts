@@ -1,5 +1,5 @@
 // OBJECT, whose subcommands are data commands but for HELP.
-import type { SessionCommand } from "../command-entry.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
 import { container } from "./family.ts";
 
 /** OBJECT and OBJECT HELP. */

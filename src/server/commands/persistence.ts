@@ -2,9 +2,9 @@
 import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import { deferReply } from "../session/deferred-reply.ts";
-import type { Session } from "../session/session.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import { deferReply } from "../core/late-replies.ts";
+import type { Session } from "../core/session.ts";
 import { family } from "./family.ts";
 
 const SNAPSHOT_RUNNING = "ERR Background save already in progress";

@@ -2,7 +2,7 @@
 // `npx vitest run src/server/commands/reference-page -u`.
 import { expect, test } from "vitest";
 import { referencePage } from "../../commands/testing/reference-page.ts";
-import { ownCommands } from "../server-table.ts";
+import { ownCommands } from "../server.ts";
 
 const INTRODUCTION = `Connections, transactions, the server and the cluster. Replies and errors are
 those of Redis 7.2; what differs says so below. This page is made from the command tables

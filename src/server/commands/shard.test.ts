@@ -1,6 +1,6 @@
 // KV.SHARD: what it tells, what it asks of the node, and what it refuses.
 import { beforeEach, expect, test } from "vitest";
-import { User } from "../acl/user.ts";
+import { User } from "../features/users/user.ts";
 import { FakeSharding } from "../testing/fake-sharding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 

@@ -5,9 +5,9 @@ import { integerArgument } from "../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
-import { actLater } from "../session/later-act.ts";
-import type { Session } from "../session/session.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
+import { actLater } from "../core/late-replies.ts";
+import type { Session } from "../core/session.ts";
 import type { ShardingWish, ShardState, SlotRange } from "../sharding-view.ts";
 import { container, echoed, type Row } from "./family.ts";
 

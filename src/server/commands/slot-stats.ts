@@ -5,7 +5,7 @@ import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { NodeView } from "../node-view.ts";
-import type { Session } from "../session/session.ts";
+import type { Session } from "../core/session.ts";
 
 /** The one figure that is kept by slot. */
 const KEY_COUNT = "key-count";

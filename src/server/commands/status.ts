@@ -1,10 +1,10 @@
 // What operators and tools ask of a server: INFO, ROLE, TIME, LOLWUT, MODULE LIST.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../command-entry.ts";
+import type { SessionCommand } from "../core/command-entry.ts";
 import { info } from "../info/info.ts";
-import { isMaster, portFor } from "../redirection.ts";
-import type { Session } from "../session/session.ts";
+import { isMaster, portFor } from "../core/redirection.ts";
+import type { Session } from "../core/session.ts";
 import { comparable, sumOf } from "../shard-sums.ts";
 import { container, family } from "./family.ts";
 

@@ -1,7 +1,7 @@
 // `client-output-buffer-limit`: Redis's form of four words for each class of clients; here a hard
 // limit for all, and a soft one for those who listen to channels.
-import type { RespServer } from "../resp-server.ts";
-import type { SubscriberBuffer } from "../server-options.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { SubscriberBuffer } from "../core/server-options.ts";
 import { type Parameter, tunable } from "./parameter.ts";
 import { type Read, readInteger, readMemory } from "./values.ts";
 

@@ -1,6 +1,6 @@
 // Parameters with which Redis is tuned, and which change nothing here: taken and given back, since
 // whatever they are set to, nobody gets less than they promise.
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import { live, type Parameter } from "./parameter.ts";
 import { type Read, readInteger, readMemory, readWord } from "./values.ts";
 

@@ -1,7 +1,7 @@
 // Parameters of memory: its limit, what goes at it, and what the buffers of clients may take.
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
-import { type ClientMemoryLimit, NO_CLIENT_LIMIT } from "../client-memory.ts";
+import { type ClientMemoryLimit, NO_CLIENT_LIMIT } from "../features/client-memory/feature.ts";
 import { live, type Parameter, shared, tunable } from "./parameter.ts";
 import { type Read, readInteger, readMemory, readWord } from "./values.ts";
 

@@ -1,6 +1,6 @@
 // What a configuration parameter is: its name and text, and how it is read and changed while the
 // server runs.
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import type { Read } from "./values.ts";
 
 /** Takes a checked value into use; null, or why that failed. */

@@ -3,8 +3,8 @@
 import { limits } from "../../base/limits/limits.ts";
 import { parseClasses } from "../../replica/notifications/event-classes.ts";
 import { MUST_HAVE_PASSWORD } from "../loopback.ts";
-import type { RespServer } from "../resp-server.ts";
-import { timeAll } from "../session/timing.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import { timeAll } from "../core/reads.ts";
 import { outputBufferLimit } from "./buffer-limit.ts";
 import { hintParameters } from "./hints.ts";
 import { memoryParameters } from "./memory-parameters.ts";

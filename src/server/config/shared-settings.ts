@@ -1,6 +1,6 @@
 // Parameters that concern all nodes alike, such as what is evicted: set at one, they hold at all
 // and stay, since they are in the log. What a node was started with counts until then.
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import { type Assignment, findParameter, setParameters } from "./parameters.ts";
 
 /** Name of the system's data that holds them all, as JSON: so that some can change as one. */

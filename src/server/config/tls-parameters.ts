@@ -1,5 +1,5 @@
 // What CONFIG GET tells of TLS: all of it is settled when the node starts.
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import { fixed, type Parameter } from "./parameter.ts";
 
 /** Settings by their names, with what they are when nobody gives them. */

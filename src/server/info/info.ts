@@ -2,9 +2,9 @@
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { word } from "../commands/family.ts";
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
-import { askWorkers, meansAllWorkers, type WorkerAnswers } from "../workers.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
+import { askWorkers, meansAllWorkers, type WorkerAnswers } from "../core/workers.ts";
 import { clusterSections, dataSections } from "./data-sections.ts";
 import { counting, type InfoField, type InfoSection } from "./section.ts";
 import { cpuSections, serverSections } from "./server-sections.ts";

@@ -1,6 +1,6 @@
 // A section of INFO: its name and its lines, made when asked for.
-import type { RespServer } from "../resp-server.ts";
-import type { Session } from "../session/session.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
 
 /** Field and value, without separators. */
 export type InfoField = readonly [name: string, value: string | number];

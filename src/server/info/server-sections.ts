@@ -1,7 +1,7 @@
 // INFO's sections on the process and its clients: server, clients, memory, cpu, modules.
 import { SPOKEN_VERSION } from "../../base/spoken-version.ts";
 import type { NodeIdentity, NodeView } from "../node-view.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import { counting, humanBytes, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
 
 const DAY_SECONDS = 86_400;

@@ -1,6 +1,6 @@
 // Metrics of the whole cluster's division, told by the leader of the first shard alone.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 
 function ofCluster(
   name: string,

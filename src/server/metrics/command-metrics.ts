@@ -3,7 +3,7 @@ import { FAMILIES } from "../../commands/description/families.ts";
 import { LatencyHistogram } from "../../observe/latency-histogram.ts";
 import type { Metric, Samples } from "../../observe/metrics-text.ts";
 import { STAGES } from "../../replica/operations/stage-times.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 
 function readStages({ node }: RespServer, samples: Samples): void {
   for (const { shard, stages } of node.figures().shards) {

@@ -1,7 +1,7 @@
 // Metrics of what a node keeps: data in memory, its log and its snapshots on disk.
 import type { Metric } from "../../observe/metrics-text.ts";
 import type { KeyspaceView, LogView, SnapshotView, ValuesView } from "../node-view.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 
 type Row<View> = readonly [
   name: string,

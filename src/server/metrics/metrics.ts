@@ -1,6 +1,6 @@
 // Everything that /metrics shows, in one table.
 import { type Metric, metricsText } from "../../observe/metrics-text.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import { balanceMetrics } from "./balance-metrics.ts";
 import { commandMetrics } from "./command-metrics.ts";
 import { dataMetrics } from "./data-metrics.ts";

@@ -1,6 +1,6 @@
 // Metrics of the process and its clients.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 
 const processRows: readonly Metric<RespServer>[] = [
   {

@@ -1,6 +1,6 @@
 // Metrics of consensus: one sample for each shard that has a replica on this node.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { RespServer } from "../resp-server.ts";
+import type { RespServer } from "../core/resp-server.ts";
 import type { TransferView } from "../../cluster/transfers/transfer-view.ts";
 import type { LagView } from "../node-view.ts";
 import type { ShardFigures } from "./figures.ts";

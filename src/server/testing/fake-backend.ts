@@ -12,7 +12,7 @@ import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import type { Backend } from "../backend.ts";
+import type { Backend } from "../core/backend.ts";
 import { refused } from "../../replica/outcome.ts";
 
 /** An operation that waits for its answer. */

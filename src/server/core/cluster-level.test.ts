@@ -1,0 +1,49 @@
+// From when on slots move: at once in a new cluster, and later in one that was in use before.
+import { beforeEach, expect, test } from "vitest";
+import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { MOVING_SLOTS } from "./cluster-level.ts";
+import { FakeSharding } from "../testing/fake-sharding.ts";
+import { ServerTester } from "../testing/server-tester.ts";
+
+const MINUTE_MS = 60_000;
+
+let tester: ServerTester;
+let sharding: FakeSharding;
+
+beforeEach(async () => {
+  tester = await ServerTester.start();
+  sharding = new FakeSharding();
+  tester.node.sharding = sharding;
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+});
+
+async function raiseTo(level: number): Promise<void> {
+  tester.node.levelNow = level;
+  tester.advance(MINUTE_MS);
+  const raised = tester.server.level.whenRaised();
+  await tester.replyOf(tester.connect(), "SET other 1");
+  await raised;
+  expect(tester.server.level.present).toBe(level);
+}
+
+test("a new cluster need not wait", async () => {
+  await raiseTo(MOVING_SLOTS);
+  expect(sharding.movesFromMs).toBe(0);
+});
+
+test("tokens of before must be forgotten first", async () => {
+  await raiseTo(MOVING_SLOTS - 1);
+  expect(sharding.movesFromMs).toBe(Infinity);
+  await tester.replyOf(tester.connect(), "KV.ONCE one INCR paid");
+  tester.node.levelNow = MOVING_SLOTS;
+  tester.advance(MINUTE_MS);
+  const raised = tester.server.level.whenRaised();
+  // What stands between the steps of the raise is no time that can be relied on.
+  await tester.replyOf(tester.connect(), "SET other 1");
+  expect(sharding.movesFromMs).toBe(Infinity);
+  while (sharding.movesFromMs === Infinity) {
+    await tester.replyOf(tester.connect(), "SET other 1");
+  }
+  await raised;
+  expect(sharding.movesFromMs).toBe(tester.server.nowMs() + 15 * MINUTE_MS);
+});

@@ -1,0 +1,55 @@
+// Limits of the RESP port, with safe defaults; what of them can change is in config/.
+import { defaultLimits, type RequestLimits } from "../../resp/parser.ts";
+import type { ClientIds } from "./sessions.ts";
+import { type ClientMemoryLimit, NO_CLIENT_LIMIT } from "../features/client-memory/feature.ts";
+
+const MIB = 1024 * 1024;
+
+/** What may wait for a client that listens. */
+export interface SubscriberBuffer {
+  /** With more it is closed at once; 0: as other clients. */
+  readonly hardBytes: number;
+  /** With more for so long it is closed, too; 0: never. */
+  readonly softBytes: number;
+  readonly softMs: number;
+}
+
+/** Limits of the port. Sizes in bytes. */
+export interface RespServerOptions {
+  limits: RequestLimits;
+  clientsMax: number;
+  /** `clientsMax` cannot be set higher: for so many the system has descriptors. */
+  clientsPossible: number;
+  queryBufferBytesMax: number;
+  outputBufferBytesMax: number;
+  /** The same for clients that listen to channels, which are sent what they did not ask for. */
+  subscriberBuffer: SubscriberBuffer;
+  /** On the buffers of all clients together. */
+  clientMemory: ClientMemoryLimit;
+  /** Bytes of open operations of all sessions above which sessions are paused. */
+  pendingBytesMax: number;
+  /** How long a script may run, in milliseconds. */
+  scriptMsMax: number;
+  /** Milliseconds without a command after which a connection is closed; 0: never. */
+  idleMsMax: number;
+  /** Numbers of clients, which differ over all workers. */
+  clientIds: ClientIds;
+  /** Empty: no login needed. */
+  password: string;
+}
+
+/** Safe defaults. */
+export const defaultServerOptions: RespServerOptions = {
+  limits: defaultLimits,
+  clientsMax: 10_000,
+  clientsPossible: Infinity,
+  queryBufferBytesMax: 128 * 1024 * 1024,
+  outputBufferBytesMax: 128 * 1024 * 1024,
+  subscriberBuffer: { hardBytes: 32 * MIB, softBytes: 8 * MIB, softMs: 60_000 },
+  clientMemory: NO_CLIENT_LIMIT,
+  pendingBytesMax: 64 * 1024 * 1024,
+  scriptMsMax: 5_000,
+  idleMsMax: 0,
+  clientIds: { first: 1, step: 1 },
+  password: "",
+};

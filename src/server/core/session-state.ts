@@ -1,0 +1,175 @@
+// What a session remembers between commands, apart from input and output.
+import type { TraceParent } from "../../observe/trace-parent.ts";
+import type { User } from "../features/users/user.ts";
+import type { Subscriber } from "../features/channels/channels.ts";
+import type { TrackedClient } from "../features/tracking/tracked-client.ts";
+import type { OpenTransaction } from "../features/transactions/queued-commands.ts";
+import type { WatchedKeys } from "./transaction-state.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-slots.ts";
+import { isScripted } from "../../commands/log/script.ts";
+import type { Args } from "../../resp/args.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
+
+/**
+ * How fresh reads are. `linearizable`: the latest data, by the leader's lease. `quorum`: the same,
+ * confirmed by a majority for this very read, through the log, whatever clocks say. `stale`: as it
+ * is applied here, perhaps behind.
+ */
+export type Consistency = "linearizable" | "quorum" | "stale";
+
+/** The same with a limit for what is stale. */
+export interface Freshness {
+  readonly consistency: Consistency;
+  /** How old `stale` reads may be; older ones go to the leader. */
+  readonly ageMsMax: number;
+}
+
+/** What holds unless somebody asks for something else. */
+export const LATEST: Freshness = { consistency: "linearizable", ageMsMax: Infinity };
+
+/** State that commands read and set. */
+export class SessionState {
+  database = 0;
+  authenticated = false;
+  /** Whose rights its commands have, once it is authenticated. */
+  user: User;
+  /** Nothing of its commands needs to be checked or noted. */
+  isUnlimited = false;
+  /** It is the program's in which the node runs: the limits of clients are not for its input. */
+  isOwn = false;
+  /** Of a client in this process: sequences that have a failure in the place of their reply. */
+  failed: Set<number> | null = null;
+  /** Null: it listens to no channel. */
+  subscriber: Subscriber | null = null;
+  /** Null: it keeps no copies of values. */
+  tracking: TrackedClient | null = null;
+  /** `MONITOR`: it is shown what others run. */
+  isMonitor = false;
+  /** Since when more waits for it than a listener may leave unread for long; monotonic ms. */
+  slowSinceMs: number = Infinity;
+  /** In RESP2 a client cannot tell messages from replies: who listens does little else. */
+  onlyListens = false;
+  name = "";
+  libraryName = "";
+  libraryVersion = "";
+  /** Monotonic ms. */
+  createdMs = 0;
+  lastInteractionMs = 0;
+  /** What came from the client and went to it, for CLIENT LIST. */
+  inputBytes = 0;
+  outputBytes = 0;
+  /** `CLIENT REPLY OFF`; set by `SessionOutput.setReplies`. */
+  repliesOff = false;
+  noEvict = false;
+  noTouch = false;
+  freshness: Freshness = LATEST;
+  /** Between MULTI and EXEC. */
+  transaction: OpenTransaction | null = null;
+  /** What waits for the outcome of an EXEC that runs: messages to publish. */
+  afterCommit: (() => void)[] | null = null;
+  watched: WatchedKeys | null = null;
+  /**
+   * What tells its writes with tokens from others; null: what they do. A request over HTTP does
+   * something else when its condition does not hold any more.
+   */
+  request: Uint8Array | null = null;
+  /** Its next command belongs to this span. */
+  traceParent: TraceParent | null = null;
+  /** This connection asked for the topology: it gets redirects (`--redirect auto`). */
+  asksTopology = false;
+  /** It asked how the cluster is, as some cluster clients do with each connection. */
+  asksClusterState = false;
+  /** `READONLY`: it wants to read here, whoever leads. */
+  readsHere = false;
+  readonly redirectedReads: RedirectedReads = new RedirectedReads();
+  readonly written: WrittenSlots;
+  /** It came in by the port whose clients follow redirects (`--cluster-port`). */
+  onClusterPort = false;
+  /** It came in by `--port`, which workers share: not by HTTP, nor from this process. */
+  onMainPort = false;
+
+  /** @param isDivided There are several shards. */
+  constructor(user: User, isDivided: boolean) {
+    this.user = user;
+    this.written = new WrittenSlots(isDivided);
+  }
+
+  /** It is sent what it did not ask for: messages, or what others run. */
+  get isListener(): boolean {
+    return this.subscriber !== null || this.isMonitor;
+  }
+
+  /** Takes a user's rights; not authenticated, it has none but to log in. */
+  become(user: User, authenticated: boolean): void {
+    this.user = user;
+    this.authenticated = authenticated;
+    const isPlain = !this.onlyListens && this.tracking === null;
+    this.isUnlimited = authenticated && user.isUnlimited && isPlain;
+  }
+
+  /** It has begun or ceased to listen or to track, or speaks another protocol. */
+  limit(protocol: number): void {
+    this.onlyListens = this.subscriber !== null && protocol === 2;
+    this.become(this.user, this.authenticated);
+  }
+}
+
+/** Who has written to more of them has written to all shards, most likely. */
+const SLOTS_MAX = 64;
+
+/**
+ * The slots that a connection has written to while there were several shards: WAIT counts the
+ * copies of the shards that have them, wherever they are by then.
+ */
+export class WrittenSlots {
+  /** Null: they may be any. */
+  #slots: Set<number> | null;
+
+  /** @param isKnown False: it may write before there are several shards. */
+  constructor(isKnown: boolean) {
+    this.#slots = isKnown ? new Set() : null;
+  }
+
+  get isKnown(): boolean {
+    return this.#slots !== null;
+  }
+
+  /** Something is written. */
+  note(command: DataCommand, args: Args): void {
+    const slots = this.#slots;
+    if (slots === null) return;
+    // Scripts may use keys that they do not name.
+    const isAny = isScripted(command.id) || isOfOtherKeys(command, args);
+    if (!isAny) visitSlots(command, args, (slot) => slots.add(slot).size <= SLOTS_MAX);
+    if (isAny || slots.size > SLOTS_MAX) this.#slots = null;
+  }
+
+  /** Whether these ranges, of a shard, have any of them; who has written nothing asks for all. */
+  mayBeIn(ranges: readonly (readonly [first: number, last: number])[]): boolean {
+    if (this.#slots === null || this.#slots.size === 0) return true;
+    for (const slot of this.#slots) {
+      if (ranges.some(([first, last]) => first <= slot && slot <= last)) return true;
+    }
+    return false;
+  }
+}
+
+/**
+ * Reads that a connection was sent elsewhere with. Some clients hold a node for a leader or for a
+ * replica of everything, and never send READONLY to one that is both: who comes again after a
+ * redirection means to read here.
+ */
+export class RedirectedReads {
+  /** A bit for each slot. */
+  #slots: Uint8Array | null = null;
+
+  /** Notes a redirection; false: this connection has had it before. */
+  note(slot: number): boolean {
+    this.#slots ??= new Uint8Array(SLOT_COUNT / 8);
+    const bit = 1 << (slot & 7);
+    if ((this.#slots[slot >>> 3]! & bit) !== 0) return false;
+    this.#slots[slot >>> 3]! |= bit;
+    return true;
+  }
+}

@@ -1,0 +1,366 @@
+// One client connection: runs or submits its commands, and sends the replies in order.
+import type { DataCommand } from "../../commands/command.ts";
+import type { Connection, ConnectionHandler } from "../../platform/network.ts";
+import type { ReplyTarget } from "../../replica/reply-target.ts";
+import type { Args } from "../../resp/args.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { RespWriter } from "../../resp/writer.ts";
+import type { User } from "../features/users/user.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { partFor } from "./cluster-masters.ts";
+import { admit } from "./admission.ts";
+import type { CommandEntry } from "./command-entry.ts";
+import type { RespServer } from "./resp-server.ts";
+import {
+  awaitValues,
+  isLong,
+  noteTime,
+  readContextOf,
+  readNow,
+  runQuickSession,
+  runTimedSession,
+  submitLong,
+} from "./reads.ts";
+import { InputHolds, SessionInput } from "./input.ts";
+import { ReplyOrder } from "./reply-order.ts";
+import { SessionOutput } from "./output.ts";
+import { SessionState } from "./session-state.ts";
+import { queueInTransaction } from "../features/transactions/feature.ts";
+import { type Failure, refused } from "../../replica/outcome.ts";
+import { reportBegun } from "./audit.ts";
+import { isOnce, submitOnce } from "../features/transactions/once.ts";
+
+/** A client session; also the target of the replies of its own operations. */
+export class Session implements ConnectionHandler, ReplyTarget {
+  readonly server: RespServer;
+  readonly connection: Connection;
+  readonly id: number;
+  /** Identity for retried writes: unique over nodes and restarts. */
+  readonly sessionId: number;
+  readonly state: SessionState;
+  readonly holds: InputHolds;
+  readonly output: SessionOutput;
+  readonly #input: SessionInput;
+  protocol = 2;
+  /** The command that came last, for CLIENT LIST. */
+  lastEntry: CommandEntry | null = null;
+  /** It ends when all is answered and sent, and takes no more input. */
+  ends = false;
+  readonly #order = new ReplyOrder();
+  #closed = false;
+  /** The client sends no more. */
+  #isHeard = false;
+  #heardMs = 0;
+
+  constructor(server: RespServer, connection: Connection, id: number, sessionId: number) {
+    this.server = server;
+    this.connection = connection;
+    this.id = id;
+    this.sessionId = sessionId;
+    this.state = new SessionState(server.access.defaultUser, server.backend.isDivided);
+    this.holds = new InputHolds(this);
+    this.output = new SessionOutput(this);
+    this.#input = new SessionInput(this);
+  }
+
+  /** For the server's files that submit operations in ways of their own. */
+  get order(): ReplyOrder {
+    return this.#order;
+  }
+
+  get acknowledged(): number {
+    return this.#order.answered;
+  }
+
+  get openOperations(): number {
+    return this.#order.open;
+  }
+
+  get shardsMeant(): readonly number[] | null {
+    return partFor(this)?.shards.map(({ id }) => id) ?? null;
+  }
+
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  /** Bytes of input that wait in this session. */
+  get queryBufferBytes(): number {
+    return this.#input.length;
+  }
+
+  onData(bytes: Uint8Array, view: DataView, length: number): void {
+    if (this.#closed || this.ends) return;
+    this.state.lastInteractionMs = this.server.clock.monotonicMs();
+    this.state.inputBytes += length;
+    this.server.noteRead(length);
+    this.#input.take(bytes, view, length);
+  }
+
+  onDrain(): void {
+    if (!this.holds.awaitsDrain) return;
+    this.holds.awaitsDrain = false;
+    this.resume();
+  }
+
+  /**
+   * The client sends no more; what it has sent is answered first. For the end of a pause, or for
+   * something to take, Redis does not keep it either.
+   */
+  onEnd(): void {
+    this.#isHeard = true;
+    this.#heardMs = this.server.clock.monotonicMs();
+    if (this.holds.held || !this.holds.paused) this.#endInput();
+    else this.server.waiting.onHeard(this);
+  }
+
+  hasLeft(): boolean {
+    return this.#closed || this.#isHeard;
+  }
+
+  isGone(): boolean {
+    if (!this.#isHeard || this.#closed) return this.#closed;
+    return this.server.clock.monotonicMs() - this.#heardMs > limits.silentReaderMsMax;
+  }
+
+  onClose(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#input.drop();
+    this.server.onSessionClosed(this);
+  }
+
+  /** Closes at once. Open operations go on; nobody hears of them. */
+  destroy(): void {
+    this.connection.destroy();
+    this.onClose();
+  }
+
+  /** The client has proved to be this user. */
+  logIn(user: User): void {
+    this.state.become(user, true);
+    this.#input.limitParser();
+  }
+
+  /** As it was when the client connected. */
+  logOut(): void {
+    this.server.access.enter(this);
+    this.#input.limitParser();
+  }
+
+  /** Takes effect with the reply that is being written; only from a barrier command. */
+  setProtocol(protocol: number): void {
+    this.protocol = protocol;
+    this.server.writer.protocol = protocol;
+    this.state.limit(protocol);
+  }
+
+  // ---- input
+
+  #endInput(): void {
+    this.#input.drop();
+    this.ends = true;
+    this.output.endWhenDone();
+  }
+
+  /** Runs or submits one command; false when it must be seen again later. */
+  execute(args: Args): boolean {
+    if (args.count >= limits.longWorkElements) this.server.backend.announceLongWork();
+    const entry = admit(this, args);
+    if (entry === null) return true;
+    if (entry === undefined) return false;
+    if (entry.usesKeys && this.server.hasColdValues) {
+      const isAnswered = awaitValues(this, entry, args);
+      if (isAnswered !== null) return isAnswered;
+    }
+    if (this.state.transaction !== null && queueInTransaction(this, entry, args)) return true;
+    const apart = entry.isSpecial ? runApart(this, entry, args) : null;
+    if (apart !== null) return apart;
+    if (entry.data === null) return this.#executeSession(entry, args);
+    return this.#executeData(entry, args);
+  }
+
+  #executeData(entry: CommandEntry, args: Args): boolean {
+    const server = this.server;
+    const order = this.#order;
+    const readsNow = !entry.isLogged && server.readableNow && order.plain;
+    const context = readsNow ? readContextOf(this, entry.data!, args) : null;
+    if (context !== null) {
+      order.answerAtOnce();
+      readNow(this, entry, context, args);
+      return true;
+    }
+    const refusal = entry.isWrite ? server.writeRefusal.ofCommand(entry, args) : null;
+    if (refusal !== null) {
+      entry.rejectedCalls++;
+      this.replyError(refusal);
+      return true;
+    }
+    entry.calls++;
+    this.submit(entry, entry.data!, args);
+    return true;
+  }
+
+  /** Hands a data command to the database; its reply comes later, in order. */
+  submit(entry: CommandEntry, command: DataCommand, args: Args): void {
+    const order = this.#order;
+    const sequence = order.issued++;
+    const { backend } = this.server;
+    const isLogged = entry.isLogged || this.state.freshness.consistency === "quorum";
+    if (isLogged) this.state.written.note(command, args);
+    backend.submit(command, isLogged, this.state.database, args, this, sequence);
+    this.holds.noteOpen(entry.isLogged ? 0 : args.count, order.open === 1);
+    if (order.open >= backend.openMax || this.server.isFull(sequence, args)) this.holds.pause();
+  }
+
+  #executeSession(entry: CommandEntry, args: Args): boolean {
+    if (entry.isBarrier && this.#order.open > 0) {
+      this.holds.awaitsReplies = true;
+      this.holds.pause();
+      return false;
+    }
+    entry.calls++;
+    const sequence = this.#order.issued++;
+    const reply = this.openReply(sequence);
+    const { writer } = this.server;
+    const errorsBefore = writer.errors;
+    if (entry.isFast) runQuickSession(this, entry, args, reply);
+    else runTimedSession(this, entry, args, reply);
+    if (writer.errors !== errorsBefore) entry.failedCalls++;
+    if (this.#closed || this.holds.deferred) return true;
+    this.closeReply(sequence);
+    return true;
+  }
+
+  /** Answers the present command with an error, in its turn. */
+  replyError(error: string): void {
+    this.failReply(this.#order.issued++, refused(error));
+  }
+
+  /** Answers the present command with text such as `+QUEUED`, in its turn. */
+  replySimple(text: string): void {
+    const sequence = this.#order.issued++;
+    this.openReply(sequence).simple(text);
+    this.closeReply(sequence);
+  }
+
+  // ---- flow control
+
+  /** Its burst was cut: now it is its turn again. */
+  continue(): void {
+    this.holds.continues = false;
+    this.#resume(this.server.backend.openMax - 1);
+  }
+
+  /** Goes on with the input when nothing holds it any more. */
+  resume(): void {
+    this.#resume(this.server.backend.openMax / 2);
+  }
+
+  #resume(openMax: number): void {
+    if (!this.holds.paused || this.#closed || !this.holds.over(this.#order.open, openMax)) return;
+    this.holds.paused = false;
+    this.holds.awaitsReplies = false;
+    this.#input.proceed();
+    if (this.holds.paused || this.#closed) return;
+    if (this.#isHeard) this.#endInput();
+    else this.connection.resume();
+  }
+
+  // ---- replies
+
+  openReply(_sequence: number): Reply {
+    const server = this.server;
+    server.replies.writeFor(this);
+    this.#order.begin(server.writer);
+    return server.writer;
+  }
+
+  openReplies(sequence: number): RespWriter | null {
+    if (!this.#order.isPlainFrom(sequence)) return null;
+    const { replies, writer } = this.server;
+    replies.writeFor(this);
+    return writer;
+  }
+
+  closeReplies(count: number): void {
+    this.#order.endMany(count, this.server.writer);
+    if (this.holds.paused && !this.holds.continues) this.server.replies.resumeSoon(this);
+  }
+
+  dropReply(): void {
+    this.server.writer.length = this.#order.from;
+  }
+
+  closeReply(sequence: number, isRead = false): void {
+    if (isRead) this.output.refuseLong(this.#order.from);
+    const isInTurn = this.#order.end(sequence, this.server.writer);
+    if (isInTurn && this.holds.paused && !this.holds.continues)
+      this.server.replies.resumeSoon(this);
+  }
+
+  failReply(sequence: number, { error }: Failure): void {
+    this.state.failed?.add(sequence);
+    this.openReply(sequence).error(error);
+    this.closeReply(sequence);
+  }
+
+  refusalOfLong(bytes: number): string | null {
+    return this.output.refusalOf(bytes);
+  }
+
+  longReply(sequence: number, pieces: readonly Buffer[]): void {
+    const refusal = this.output.refusalOf(pieces.reduce((sum, { length }) => sum + length, 0));
+    if (refusal !== null) return this.failReply(sequence, refused(refusal));
+    this.openReply(sequence);
+    if (this.#order.isPlainNext(sequence)) this.server.replies.sendApart(this, pieces);
+    else for (const piece of pieces) this.server.writer.raw(piece);
+    this.closeReply(sequence);
+  }
+
+  ran(command: DataCommand, usec: number, args: Args, quickRuns: number): void {
+    const entry = this.server.commands.byName(command.name);
+    if (entry === undefined) return;
+    if (quickRuns > 0) entry.noteTime(usec, quickRuns);
+    else noteTime(this, entry, usec, args);
+  }
+
+  rawReply(sequence: number, bytes: Uint8Array, isRead = false): void {
+    this.openReply(sequence);
+    this.server.writer.raw(bytes);
+    this.closeReply(sequence, isRead);
+  }
+}
+
+/**
+ * Runs a special command in its own way.
+ *
+ * @returns Whether it was taken (false: it must be seen again later), or null when it runs as any
+ *   other with these arguments.
+ */
+export function runApart(session: Session, entry: CommandEntry, args: Args): boolean | null {
+  if (entry.operation !== null) {
+    const made = entry.operation(session, args);
+    entry.calls++;
+    if (typeof made === "string") {
+      entry.failedCalls++;
+      session.replyError(made);
+    } else session.submit(entry, made.command, made.args);
+    return true;
+  }
+  if (entry.emptiesData) {
+    reportBegun(session, entry);
+    return null;
+  }
+  if (entry.mayBeLong)
+    return isLong(session, entry, args) ? submitLong(session, entry, args) : null;
+  if (isOnce(entry.data!)) {
+    submitOnce(session, entry, args);
+    return true;
+  }
+  const { server } = session;
+  if (!(entry.data!.waits!.timeoutMs(args) >= 0)) return null;
+  // A refused one is answered like any other.
+  if (entry.isWrite && server.writeRefusal.of(entry.deniesOutOfMemory) !== null) return null;
+  return server.waiting.begin(session, entry, args);
+}

@@ -1,0 +1,227 @@
+// Publishing and listening: PUBLISH, SUBSCRIBE and their kin, PUBSUB.
+import { limits } from "../../../base/limits/limits.ts";
+import {
+  channelMatches,
+  ChannelScope,
+  type NodesMeant,
+  THIS_NODE,
+} from "../../../cluster/channel-relay.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import { ANY_LENGTH } from "../../core/cluster-level.ts";
+import { partFor } from "../../core/cluster-masters.ts";
+import { container, family, writeBytes } from "../../commands/family.ts";
+import type { Session } from "../../core/session.ts";
+import { nameTooLong, subscribe, unsubscribe } from "./subscribing.ts";
+
+type Run = SessionCommand["run"];
+
+function publish(scope: ChannelScope): Run {
+  return (session, args, reply) => {
+    const { server, state } = session;
+    const [channel, data] = [args.look(1), args.look(2)];
+    if (channel.length > limits.channelNameBytesMax) {
+      reply.error(nameTooLong());
+      return;
+    }
+    const bytesMax = server.level.has(ANY_LENGTH)
+      ? limits.channelMessageBytesMax
+      : limits.earlierChannelMessageBytesMax;
+    if (data.length > bytesMax) {
+      reply.error(`ERR the message has ${data.length} bytes, and nodes take ${bytesMax} at most`);
+      return;
+    }
+    if (state.afterCommit !== null) {
+      // Nobody hears of a transaction that did not happen, nor before it has.
+      const [name, bytes] = [Uint8Array.from(channel), Uint8Array.from(data)];
+      state.afterCommit.push(() => server.channels.publish(scope, name, bytes));
+      reply.integer(server.channels.countListeners(scope, name));
+      return;
+    }
+    const count = server.channels.publish(scope, channel, data);
+    // This client may have been among those who listen: its reply stands behind the message.
+    session.openReply(session.order.last).integer(count);
+  };
+}
+
+/**
+ * Whose clients are told of. Cluster clients ask all masters, or all nodes, and add up: a master
+ * tells of its replicas' clients, too, and those of nobody's.
+ */
+function nodesMeant(session: Session): NodesMeant {
+  const part = partFor(session, true);
+  if (part === null) return null;
+  const { member, replicas } = part;
+  return new Set(member.isSelf ? [THIS_NODE, ...replicas.map(({ nodeId }) => nodeId)] : []);
+}
+
+/** Names that somebody in the cluster listens to. */
+function listNames(scope: ChannelScope): Run {
+  return (session, args, reply) => {
+    const names = [...session.server.channels.links.all(scope, nodesMeant(session))];
+    const pattern = args.count > 2 ? args.look(2) : null;
+    const found = names.filter(
+      (name) => pattern === null || channelMatches(pattern, Buffer.from(name, "latin1")),
+    );
+    reply.array(found.length);
+    for (const name of found) writeBytes(name, reply);
+  };
+}
+
+function countEach(scope: ChannelScope): Run {
+  return (session, args, reply) => {
+    const { links } = session.server.channels;
+    const nodes = nodesMeant(session);
+    reply.array(2 * (args.count - 2));
+    for (let at = 2; at < args.count; at++) {
+      reply.bulk(args.bytes, args.view, args.offset(at), args.length(at));
+      reply.integer(links.countOf(scope, args.text(at), nodes));
+    }
+  };
+}
+
+function countPatterns(session: Session, _args: Args, reply: Reply): void {
+  const { links } = session.server.channels;
+  reply.integer(links.all(ChannelScope.pattern, nodesMeant(session)).size);
+}
+
+const SEND = {
+  flags: ["pubsub", "loading", "stale", "fast"],
+  channels: { last: 1, arePatterns: false },
+  // A message comes after what its sender has written before it.
+  barrier: true,
+  complexity: "O(1) for each listener and each pattern",
+} as const;
+const BEGIN = {
+  flags: ["pubsub", "noscript", "loading", "stale"],
+  barrier: true,
+  outsideTransactions: true,
+  complexity: "O(1) for each name",
+} as const;
+const ALL = { channels: { last: -1, arePatterns: false } } as const;
+
+const own = family("pubsub", [
+  {
+    ...SEND,
+    name: "publish",
+    summary: "Sends a message to all who listen to a channel, at any node.",
+    syntax: "channel message",
+    since: "2.0.0",
+    run: publish(ChannelScope.channel),
+  },
+  {
+    ...SEND,
+    name: "spublish",
+    summary: "Sends a message to all who listen to a sharded channel.",
+    syntax: "shardchannel message",
+    since: "7.0.0",
+    run: publish(ChannelScope.sharded),
+  },
+  {
+    ...BEGIN,
+    ...ALL,
+    name: "subscribe",
+    summary: "Listens to channels.",
+    syntax: "channel [channel ...]",
+    since: "2.0.0",
+    run: subscribe(ChannelScope.channel),
+  },
+  {
+    ...BEGIN,
+    channels: { last: -1, arePatterns: true },
+    name: "psubscribe",
+    summary: "Listens to all channels whose names match patterns.",
+    syntax: "pattern [pattern ...]",
+    since: "2.0.0",
+    run: subscribe(ChannelScope.pattern),
+  },
+  {
+    ...BEGIN,
+    ...ALL,
+    name: "ssubscribe",
+    summary: "Listens to sharded channels.",
+    syntax: "shardchannel [shardchannel ...]",
+    since: "7.0.0",
+    run: subscribe(ChannelScope.sharded),
+  },
+  {
+    ...BEGIN,
+    name: "unsubscribe",
+    summary: "Listens no more to some channels, or to none at all.",
+    syntax: "[channel [channel ...]]",
+    since: "2.0.0",
+    run: unsubscribe(ChannelScope.channel),
+  },
+  {
+    ...BEGIN,
+    name: "punsubscribe",
+    summary: "Listens no more to some patterns, or to none at all.",
+    syntax: "[pattern [pattern ...]]",
+    since: "2.0.0",
+    run: unsubscribe(ChannelScope.pattern),
+  },
+  {
+    ...BEGIN,
+    name: "sunsubscribe",
+    summary: "Listens no more to some sharded channels, or to none at all.",
+    syntax: "[shardchannel [shardchannel ...]]",
+    since: "7.0.0",
+    run: unsubscribe(ChannelScope.sharded),
+  },
+]);
+
+const LOOK = { flags: ["pubsub", "loading", "stale"], complexity: "O(N) in channels" } as const;
+
+const pubsub = container(
+  {
+    name: "pubsub",
+    group: "pubsub",
+    summary: "A container for commands that tell who listens.",
+    since: "2.8.0",
+  },
+  [
+    {
+      ...LOOK,
+      name: "channels",
+      summary: "Lists the channels that somebody in the cluster listens to.",
+      syntax: "[pattern]",
+      since: "2.8.0",
+      run: listNames(ChannelScope.channel),
+    },
+    {
+      ...LOOK,
+      name: "numsub",
+      summary: "Counts who listens to each of some channels, without patterns.",
+      syntax: "[channel [channel ...]]",
+      since: "2.8.0",
+      run: countEach(ChannelScope.channel),
+    },
+    {
+      ...LOOK,
+      name: "numpat",
+      summary: "Counts the patterns that somebody in the cluster listens to.",
+      since: "2.8.0",
+      run: countPatterns,
+    },
+    {
+      ...LOOK,
+      name: "shardchannels",
+      summary: "Lists the sharded channels that somebody listens to.",
+      syntax: "[pattern]",
+      since: "7.0.0",
+      run: listNames(ChannelScope.sharded),
+    },
+    {
+      ...LOOK,
+      name: "shardnumsub",
+      summary: "Counts who listens to each of some sharded channels.",
+      syntax: "[shardchannel [shardchannel ...]]",
+      since: "7.0.0",
+      run: countEach(ChannelScope.sharded),
+    },
+  ],
+);
+
+/** Commands on channels. */
+export const channelCommands: readonly SessionCommand[] = [...own, ...pubsub];

@@ -1,0 +1,42 @@
+// Listening to channels for what runs in the node's own process: programs and HTTP.
+import { DbError } from "../../../base/errors.ts";
+import type { ReplyValue } from "../../../resp/reply-reader.ts";
+import type { LocalClient } from "../../local-client.ts";
+
+/** What somebody listens to, each once. */
+export interface ChannelNames<Name = string> {
+  readonly channels: readonly Name[];
+  readonly patterns: readonly Name[];
+}
+
+/** Takes a message; the pattern is null for one that came by the name of its channel. */
+export type TakeMessage = (channel: Buffer, pattern: Buffer | null, data: Buffer) => void;
+
+/**
+ * Resolves when a client, which does nothing else, gets every message that is published from then
+ * on.
+ *
+ * @throws DbError `REFUSED` with the error reply, `DISCONNECTED`.
+ */
+export async function listenTo(
+  client: LocalClient,
+  { channels, patterns }: ChannelNames<string | Uint8Array>,
+  take: TakeMessage,
+): Promise<void> {
+  client.onPush = (push) => {
+    const [kind, ...parts] = "items" in push ? push.items.map(bytesOf) : [];
+    if (kind?.toString() === "message") take(parts[0]!, null, parts[1]!);
+    if (kind?.toString() === "pmessage") take(parts[1]!, parts[0]!, parts[2]!);
+  };
+  requireDone(await client.call("HELLO", "3"));
+  if (channels.length > 0) requireDone(await client.listen("SUBSCRIBE", channels));
+  if (patterns.length > 0) requireDone(await client.listen("PSUBSCRIBE", patterns));
+}
+
+function bytesOf(value: ReplyValue): Buffer {
+  return "bytes" in value ? value.bytes : Buffer.alloc(0);
+}
+
+function requireDone(reply: ReplyValue): void {
+  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
+}

@@ -1,0 +1,169 @@
+// SUBSCRIBE, UNSUBSCRIBE and their kin. Each name has a confirmation of its own, so a command with
+// very many is done in parts, as if they were commands one after the other.
+import { limits } from "../../../base/limits/limits.ts";
+import type { ChannelScope } from "../../../cluster/channel-relay.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import { writeBytes } from "../../commands/family.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import type { Session } from "../../core/session.ts";
+import { takePart } from "./channels.ts";
+
+const CONFIRMATION_BYTES = 256;
+/** Words of confirmations, by scope. */
+const PREFIXES = ["", "p", "s"] as const;
+
+type Confirm = (reply: Reply) => void;
+
+/** What is left to do for some names when the other nodes know of them. */
+interface Change {
+  readonly confirm: Confirm;
+  /** Asked after waiting. False: the client has gone, and what was begun is taken back. */
+  readonly goesOn: () => boolean;
+}
+
+/** The error for the name of a channel. */
+export function nameTooLong(): string {
+  return `ERR names of channels have at most ${limits.channelNameBytesMax} bytes`;
+}
+
+/** The command by which a client begins to listen. */
+export function subscribe(scope: ChannelScope): SessionCommand["run"] {
+  return (session, args, reply) => {
+    const count = args.count - 1;
+    const known = session.state.subscriber?.names[scope].size ?? 0;
+    if (args.lengths.subarray(1, args.count).some((bytes) => bytes > limits.channelNameBytesMax)) {
+      reply.error(nameTooLong());
+    } else if (known + count > limits.channelsOfClientMax) {
+      reply.error(`ERR one connection listens to at most ${limits.channelsOfClientMax} channels`);
+    } else if (count > limits.channelsPerTurn) {
+      inParts(session, namesIn(args.copy()), count, (names) => join(session, scope, names));
+    } else {
+      const change = join(session, scope, [...namesIn(args)]);
+      const { links } = session.server.channels;
+      if (links.isKnown) {
+        confirmation(session, change.confirm)(reply);
+        return;
+      }
+      const answer = deferReply(session);
+      links.whenKnown(() => {
+        if (change.goesOn()) answer(confirmation(session, change.confirm));
+      });
+    }
+  };
+}
+
+/** The command by which it ceases to. */
+export function unsubscribe(scope: ChannelScope): SessionCommand["run"] {
+  return (session, args, reply) => {
+    const all = session.state.subscriber?.names[scope] ?? new Set<string>();
+    const count = args.count > 1 ? args.count - 1 : all.size;
+    if (count > limits.channelsPerTurn) {
+      const names = args.count > 1 ? namesIn(args.copy()) : all.values();
+      inParts(session, names, count, (part) => leave(session, scope, part));
+    } else {
+      const { confirm } = leave(session, scope, [...(args.count > 1 ? namesIn(args) : all)]);
+      confirmation(session, confirm)(reply);
+    }
+  };
+}
+
+function* namesIn(args: Args): Generator<string, undefined> {
+  for (let at = 1; at < args.count; at++) yield args.text(at);
+}
+
+function join(session: Session, scope: ChannelScope, names: readonly string[]): Change {
+  const { channels } = session.server;
+  const known = session.state.subscriber?.names[scope];
+  const fresh = new Set(names.filter((name) => known?.has(name) !== true));
+  channels.announce(scope, [...fresh]);
+  return {
+    confirm: (reply) => {
+      for (const name of names) {
+        if (fresh.delete(name)) channels.attach(session, scope, name);
+        writeChange(session, scope, "subscribe", name, reply);
+      }
+    },
+    goesOn: () => {
+      // Rights may have changed since the command was let in.
+      if (isThere(session)) channels.checkRights(session, scope, names);
+      if (session.closed) channels.withdraw(scope, [...fresh]);
+      return !session.closed;
+    },
+  };
+}
+
+function leave(session: Session, scope: ChannelScope, names: readonly string[]): Change {
+  return {
+    confirm: (reply) => {
+      for (const name of names) {
+        session.server.channels.detach(session, scope, name);
+        writeChange(session, scope, "unsubscribe", name, reply);
+      }
+      if (names.length === 0) writeChange(session, scope, "unsubscribe", null, reply);
+    },
+    goesOn: () => isThere(session),
+  };
+}
+
+/** A session whose user was removed is kept for its reply: a listener has no claim to that. */
+function isThere(session: Session): boolean {
+  if (!session.closed && !session.state.authenticated) session.destroy();
+  return !session.closed;
+}
+
+/** One part in a turn, and no quicker than the other nodes take them; the last is the reply. */
+function inParts(
+  session: Session,
+  names: Iterator<string>,
+  count: number,
+  begin: (names: readonly string[]) => Change,
+): void {
+  const { channels, replies } = session.server;
+  const answer = deferReply(session);
+  const later = channels.newPace();
+  const next = (left: number): void => {
+    const part = takePart(names);
+    const change = begin(part);
+    later(() => {
+      if (!change.goesOn()) return;
+      if (left === part.length) answer(confirmation(session, change.confirm));
+      else {
+        push(session, change.confirm);
+        replies.wantFlush();
+        next(left - part.length);
+      }
+    });
+  };
+  next(count);
+}
+
+/** Confirmations are messages: they come to clients too that want no replies (`CLIENT REPLY`). */
+function confirmation(session: Session, confirm: Confirm): Confirm {
+  const { state, order } = session;
+  return state.repliesOff || order.isSkipped(order.last) ? () => push(session, confirm) : confirm;
+}
+
+function push(session: Session, confirm: Confirm): void {
+  const writer = new RespWriter(CONFIRMATION_BYTES);
+  writer.protocol = session.protocol;
+  confirm(writer);
+  session.server.replies.push(session, writer.take());
+}
+
+/** `subscribe`, the name, and what the client listens to now; in RESP3 as a message. */
+function writeChange(
+  { state }: Session,
+  scope: ChannelScope,
+  change: "subscribe" | "unsubscribe",
+  name: string | null,
+  reply: Reply,
+): void {
+  reply.push(3);
+  reply.bulkText(PREFIXES[scope] + change);
+  if (name === null) reply.nil();
+  else writeBytes(name, reply);
+  reply.integer(state.subscriber?.count(scope) ?? 0);
+}

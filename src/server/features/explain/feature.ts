@@ -1,0 +1,219 @@
+// KV.EXPLAIN: runs a command and tells, beside its reply, which way it went and how long each stage
+// took.
+import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
+import { lastKeyIndex } from "../../../commands/key-positions.ts";
+import type { Connection } from "../../../platform/network.ts";
+import {
+  type BatchObserver,
+  STAGES,
+  type StageView,
+} from "../../../replica/operations/stage-times.ts";
+import type { Args } from "../../../resp/args.ts";
+import { argsFrom } from "../../../resp/argument-words.ts";
+import { encodeCommand } from "../../../resp/command-encoder.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { viewOf } from "../../../base/bytes.ts";
+import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import type { Session } from "../../core/session.ts";
+import { echoed, family } from "../../commands/family.ts";
+
+const CUT = Buffer.from("-ERR the command's session was closed\r\n");
+const NOT_EXPLAINED = "ERR KV.EXPLAIN takes a command on data that does not wait";
+
+/**
+ * Runs one command in a session of its own, with the rights of the one that asked, so that it goes
+ * exactly the way of any other. Its reply is kept as it is.
+ */
+class Explanation implements Connection, BatchObserver {
+  readonly remote: string;
+  readonly local = "explain";
+  readonly bufferedBytes = 0;
+  readonly #asker: Session;
+  readonly #answer: (write: (reply: Reply) => void) => void;
+  readonly #entry: CommandEntry;
+  readonly #slot: number;
+  readonly #shards: readonly number[];
+  readonly #startedMs: number;
+  #session: Session | null = null;
+  #wasRefused = false;
+  #wasSubmitted = false;
+  #leader = 0;
+  #stages: StageView | null = null;
+  readonly #result: Buffer[] = [];
+
+  /** @param shards Those that have its keys. */
+  constructor(asker: Session, entry: CommandEntry, slot: number, shards: readonly number[]) {
+    this.#asker = asker;
+    this.remote = asker.connection.remote;
+    this.#entry = entry;
+    this.#slot = slot;
+    this.#shards = shards;
+    this.#startedMs = asker.server.clock.monotonicMs();
+    this.#answer = deferReply(asker);
+  }
+
+  run(command: Buffer): void {
+    const { server, state, protocol, closed, ends } = this.#asker;
+    // Meanwhile he may have been removed, and his session be that of the default user.
+    if (closed || ends || !state.authenticated) {
+      this.#answer((reply) => reply.error("NOAUTH Authentication required."));
+      return;
+    }
+    const session = server.accept(this);
+    // One too many: `accept` has written the refusal.
+    if (session === null) return;
+    this.#session = session;
+    session.logIn(state.user);
+    session.state.database = state.database;
+    session.state.freshness = state.freshness;
+    session.protocol = protocol;
+    const { rejectedCalls } = this.#entry;
+    session.onData(command, viewOf(command), command.length);
+    this.#wasRefused = this.#entry.rejectedCalls > rejectedCalls;
+    this.#wasSubmitted = session.openOperations > 0;
+    if (this.#wasSubmitted) server.backend.observeNewest(this, session, session.order.last);
+  }
+
+  // ---- what the command's session does with its connection
+
+  write(bytes: Uint8Array): boolean {
+    this.#take(Buffer.from(bytes));
+    return true;
+  }
+
+  writeNow(bytes: Uint8Array, length: number): number {
+    this.#take(Buffer.from(bytes.subarray(0, length)));
+    return length;
+  }
+
+  pause(): void {}
+
+  resume(): void {}
+
+  end(): void {}
+
+  destroy(): void {
+    this.#take(CUT);
+  }
+
+  // ---- what its batch tells
+
+  onForwarded(leader: number): void {
+    this.#leader = leader;
+  }
+
+  onApplied(stages: StageView): void {
+    this.#stages = stages;
+  }
+
+  /** A long reply comes in several pieces, all of them at once. */
+  #take(piece: Buffer): void {
+    if (this.#result.push(piece) === 1) this.#asker.server.scheduler.soon(() => this.#finish());
+  }
+
+  #finish(): void {
+    if ((this.#session?.openOperations ?? 0) > 0) {
+      this.#asker.server.scheduler.after(1, () => this.#finish());
+      return;
+    }
+    this.#session?.onClose();
+    const { server } = this.#asker;
+    const tookMs = server.clock.monotonicMs() - this.#startedMs;
+    this.#answer((reply) => {
+      reply.map(3);
+      reply.bulkText("reply");
+      reply.raw(Buffer.concat(this.#result));
+      reply.bulkText("route");
+      this.#writeRoute(reply);
+      reply.bulkText("usec");
+      this.#writeTimes(reply, tookMs);
+    });
+  }
+
+  #writeRoute(reply: Reply): void {
+    const { node } = this.#asker.server;
+    const [shard] = this.#shards;
+    const leader = this.#leader || (node.shards().find(({ id }) => id === shard)?.leaderId ?? 0);
+    const facts: readonly (readonly [string, number | string])[] = [
+      ["node", node.identity.nodeId],
+      ["slot", this.#slot],
+      ["shard", shard ?? 0],
+      ["leader", leader],
+      ["way", this.#way(leader)],
+      ["index", this.#stages?.index ?? 0],
+      ["term", this.#stages?.term ?? 0],
+    ];
+    const isShared = this.#shards.length > 1;
+    reply.map(facts.length + (isShared ? 1 : 0));
+    for (const [name, value] of facts) {
+      reply.bulkText(name);
+      if (typeof value === "number") reply.integer(value);
+      else reply.bulkText(value);
+    }
+    if (!isShared) return;
+    reply.bulkText("shards");
+    reply.array(this.#shards.length);
+    for (const each of this.#shards) reply.integer(each);
+  }
+
+  /** How the command reached the data, if it did. */
+  #way(leader: number): string {
+    if (this.#wasRefused) return "refused";
+    if (!this.#wasSubmitted) {
+      return this.#asker.state.freshness.consistency === "stale" ? "stale" : "lease";
+    }
+    if (this.#shards.length > 1) return "shards";
+    if (leader !== this.#asker.server.node.identity.nodeId) return "forwarded";
+    return this.#entry.isLogged ? "log" : "quorum";
+  }
+
+  #writeTimes(reply: Reply, tookMs: number): void {
+    const stageMs = this.#stages?.stageMs ?? [];
+    reply.map(stageMs.length + 1);
+    for (const [stage, ms] of stageMs.entries()) {
+      reply.bulkText(STAGES[stage]!);
+      reply.integer(Math.round(ms * 1000));
+    }
+    reply.bulkText("request");
+    reply.integer(Math.round(tookMs * 1000));
+  }
+}
+
+function explain(session: Session, args: Args, reply: Reply): void {
+  const { server } = session;
+  const words = Array.from({ length: args.count - 1 }, (_, at) => Buffer.from(args.look(at + 1)));
+  const named = server.commands.lookup(args.bytes, args.offset(1), args.length(1));
+  const entry =
+    named?.isContainer === true && words.length > 1
+      ? server.commands.lookupSubcommand(named.name, args.bytes, args.offset(2), args.length(2))
+      : named;
+  if (entry === undefined) reply.error(`ERR unknown command '${echoed(args, 1)}'`);
+  else if (entry.data === null || entry.data.waits !== undefined) reply.error(NOT_EXPLAINED);
+  else {
+    const { keys } = entry.description;
+    const hasKey = keys.first > 0 && keys.first <= lastKeyIndex(keys, words.length);
+    const key = words[keys.first]!;
+    const slot = hasKey ? slotOf(viewOf(key), 0, key.length) % SLOT_COUNT : -1;
+    const shards = server.backend.shardsOf(entry.data, argsFrom(args, 1));
+    const explanation = new Explanation(session, entry, slot, shards);
+    // Not at once: the sessions of a server share what a command runs with.
+    server.scheduler.soon(() => explanation.run(encodeCommand(words)));
+  }
+}
+
+/** KV.EXPLAIN. */
+export const explainCommands: readonly SessionCommand[] = family("server", [
+  {
+    name: "kv.explain",
+    flags: ["noscript", "no_multi"],
+    barrier: true,
+    // They may be those of AUTH; what runs is in the slow log by itself.
+    hidesArguments: true,
+    summary: "Runs a command; tells its reply, the way it went, and how long each stage took.",
+    syntax: "command [arg ...]",
+    complexity: "That of the command",
+    since: "8.6.0",
+    run: explain,
+  },
+]);

@@ -1,0 +1,184 @@
+// Which keys the clients of this node use most: always counted, from samples of their commands.
+import { lastKeyIndex } from "../../../commands/key-positions.ts";
+import { NO_SLOT, slotOf } from "../../../base/slot.ts";
+import { firstSlotOfEncoded } from "../../../commands/log/first-slot.ts";
+import { topOf, TopSketch } from "../../../observe/top-sketch.ts";
+import type { Args } from "../../../resp/args.ts";
+import { argsFrom } from "../../../resp/argument-words.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Session } from "../../core/session.ts";
+import { isOnce, ONCE_ARGUMENTS } from "../transactions/once.ts";
+
+/** One command of so many is looked at while there are many. */
+const PACE_MAX = 2048;
+/** Samples after which the pace doubles: a node with little to do counts every command. */
+const SAMPLES_PER_PACE = 1024;
+/** Counts of such a period, and of the one before it, are shown: older uses are forgotten. */
+const PERIOD_SECONDS = 60;
+/** Longer keys are not counted. */
+const KEY_BYTES_MAX = 1024;
+
+/** A key and how much it is used. */
+export interface HotKey {
+  readonly database: number;
+  /** One character per byte. */
+  readonly key: string;
+  /** Commands on it, as far as they are certain. */
+  readonly accesses: number;
+  readonly perSecond: number;
+}
+
+/** The most used keys, and all commands on keys in the same time. */
+export interface HotKeysView {
+  readonly keys: readonly HotKey[];
+  readonly accesses: number;
+  /** In how many seconds, the last ones. */
+  readonly seconds: number;
+}
+
+interface Looked {
+  readonly session: Session;
+  readonly slot: number;
+  readonly isParted: boolean;
+  readonly weight: number;
+}
+
+/** The always-on count of one server. */
+export class HotKeys {
+  #sketch = new TopSketch();
+  #last = new TopSketch();
+  /** Commands until the next one is looked at. */
+  #left = 1;
+  #pace = 1;
+  #samples = 0;
+  #seconds = 0;
+  #lastSeconds = 0;
+  #random = 1;
+  /** The first one of two that are looked at. */
+  #before: Looked | null = null;
+
+  /** A command of a session has run: on the hot path, so most often this only counts down. */
+  passed(session: Session, args: Args): void {
+    if (--this.#left === 0) this.#look(session, args);
+  }
+
+  /** Commands that may run before one is looked at. */
+  get unseen(): number {
+    return this.#left - 1;
+  }
+
+  /** So many have run, all of them `unseen`. */
+  pass(count: number): void {
+    this.#left -= count;
+  }
+
+  #look(session: Session, line: Args): void {
+    const { entry, args } = commandOf(session, line);
+    // Two in a row are looked at: the second one tells what is sent behind the first.
+    const isFirst = this.#before === null;
+    const weight = isFirst ? this.#pace : 1;
+    if (++this.#samples % SAMPLES_PER_PACE === 0) this.#pace = Math.min(PACE_MAX, this.#pace * 2);
+    // Never every n-th: commands come in patterns, too.
+    this.#left = isFirst ? 1 : 1 + this.#draw(2 * this.#pace - 1);
+    const index = this.#keyOf(entry, args);
+    const slot = index === 0 ? NO_SLOT : slotAt(args, index);
+    const isParted = isFirst && slot !== NO_SLOT && firstSlotOf(session, entry!, args) !== slot;
+    this.#countSlots({ session, slot, isParted, weight });
+    if (index === 0 || args.length(index) > KEY_BYTES_MAX) return;
+    const key = Buffer.from(args.look(index)).toString("latin1");
+    this.#sketch.add(`${session.state.database}:${key}`, weight);
+  }
+
+  #countSlots(looked: Looked): void {
+    const { session, slot, weight } = looked;
+    const { backend, work } = session.server;
+    const before = this.#before;
+    if (before === null) {
+      this.#before = looked;
+      return;
+    }
+    this.#before = null;
+    // Work was done in this burst of input already: this one came with the one before.
+    const follows = before.session === session && work > 0 && slot !== before.slot;
+    const isParted = before.isParted || follows;
+    if (before.slot !== NO_SLOT) backend.countUse(before.slot, isParted, before.weight);
+    if (slot !== NO_SLOT) backend.countUse(slot, isParted, weight);
+  }
+
+  /** The argument that is any one of the keys; 0: there is none. */
+  #keyOf(entry: CommandEntry | null, args: Args): number {
+    if (entry === null || entry.firstKey === 0) return 0;
+    const { keys } = entry.description;
+    const count = Math.floor((lastKeyIndex(keys, args.count) - keys.first) / keys.step) + 1;
+    return count > 0 ? keys.first + this.#draw(count) * keys.step : 0;
+  }
+
+  /** A number below a limit. Keys cannot foresee it, and nothing else depends on it. */
+  #draw(limit: number): number {
+    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) >>> 0;
+    return Math.floor((this.#random / 2 ** 32) * limit);
+  }
+
+  /** A second has passed. */
+  tick(): void {
+    if (++this.#seconds < PERIOD_SECONDS) return;
+    this.#last = this.#sketch;
+    this.#lastSeconds = this.#seconds;
+    this.#sketch = new TopSketch();
+    this.#seconds = 0;
+    this.#pace = 1;
+    this.#samples = 0;
+  }
+
+  /** Forgets everything. */
+  reset(): void {
+    this.#sketch = new TopSketch();
+    this.#last = new TopSketch();
+    this.#seconds = 0;
+    this.#lastSeconds = 0;
+  }
+
+  /** The keys that are used most, the first one most of all. */
+  top(length: number): HotKeysView {
+    const seconds = Math.max(1, this.#lastSeconds + this.#seconds);
+    const keys = topOf([this.#last, this.#sketch], length).map(({ name, count }) => {
+      const colon = name.indexOf(":");
+      return {
+        database: Number(name.slice(0, colon)),
+        key: name.slice(colon + 1),
+        accesses: Math.round(count),
+        perSecond: count / seconds,
+      };
+    });
+    return { keys, accesses: Math.round(this.#last.total + this.#sketch.total), seconds };
+  }
+}
+
+/** The command that has the keys: of KV.ONCE, the one inside it. */
+function commandOf(
+  { lastEntry, server }: Session,
+  line: Args,
+): { readonly entry: CommandEntry | null; readonly args: Args } {
+  const data = lastEntry?.data ?? null;
+  if (data === null || !isOnce(data) || line.count <= ONCE_ARGUMENTS) {
+    return { entry: lastEntry, args: line };
+  }
+  const args = argsFrom(line, ONCE_ARGUMENTS);
+  const entry = server.findCommand(args);
+  const isWhole = entry !== undefined && args.count >= entry.argumentsMin;
+  return { entry: isWhole ? entry : null, args };
+}
+
+function slotAt(args: Args, index: number): number {
+  return slotOf(args.view, args.offset(index), args.length(index));
+}
+
+/** Of the command, or of the transaction that it is in. */
+function firstSlotOf({ state }: Session, entry: CommandEntry, args: Args): number {
+  const { transaction } = state;
+  if (transaction === null || transaction.starts.length === 0) {
+    return slotAt(args, entry.firstKey);
+  }
+  const { bytes, view } = transaction.operations;
+  return firstSlotOfEncoded(bytes, view);
+}

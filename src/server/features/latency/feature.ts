@@ -1,0 +1,178 @@
+// LATENCY: what took long on this node, and how long commands take.
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import { latencyGraph } from "./latency-graph.ts";
+import { joinEvents, LATENCY_EVENTS, type LatencyEvent } from "./latency-monitor.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { Session } from "../../core/session.ts";
+import { withOtherWorkers } from "../../core/workers.ts";
+import { container, echoed, type Row, word } from "../../commands/family.ts";
+
+/** Writes a reply from the events of this node, or of all workers where they are meant. */
+function withEvents(
+  session: Session,
+  args: Args,
+  reply: Reply,
+  write: (events: readonly LatencyEvent[], reply: Reply) => void,
+): void {
+  withOtherWorkers(session, "latency", args, reply, (others, to) => {
+    const own = session.server.latency.events();
+    write(others.length === 0 ? own : joinEvents([own, ...others].flat()), to);
+  });
+}
+
+function latest(session: Session, args: Args, reply: Reply): void {
+  withEvents(session, args, reply, (events, to) => {
+    to.array(events.length);
+    for (const { name, samples, msMax } of events) {
+      const last = samples.at(-1)!;
+      to.array(4);
+      to.bulkText(name);
+      to.integer(last.time);
+      to.integer(last.ms);
+      to.integer(msMax);
+    }
+  });
+}
+
+function history(session: Session, args: Args, reply: Reply): void {
+  const wanted = word(args, 2);
+  withEvents(session, args, reply, (events, to) => {
+    const samples = events.find(({ name }) => name === wanted)?.samples ?? [];
+    to.array(samples.length);
+    for (const { time, ms } of samples) {
+      to.array(2);
+      to.integer(time);
+      to.integer(ms);
+    }
+  });
+}
+
+function reset(session: Session, args: Args, reply: Reply): void {
+  const own = forgetEventsHere(session.server, args);
+  withOtherWorkers(session, "latencyReset", args, reply, (others, to) => {
+    to.integer(new Set([own, ...others].flat()).size);
+  });
+}
+
+/** This node's part of a LATENCY RESET: the names of the events that it has forgotten. */
+export function forgetEventsHere({ latency }: RespServer, args: Args): string[] {
+  const names = new Set<string>();
+  for (let at = 2; at < args.count; at++) names.add(word(args, at));
+  const wanted = args.count === 2 ? latency.events().map(({ name }) => name) : [...names];
+  return wanted.filter((name) => latency.forget(name));
+}
+
+function graph(session: Session, args: Args, reply: Reply): void {
+  const wanted = word(args, 2);
+  const missing = `ERR No samples available for event '${echoed(args, 2)}'`;
+  withEvents(session, args, reply, (events, to) => {
+    const event = events.find(({ name }) => name === wanted);
+    if (event === undefined) to.error(missing);
+    else to.verbatim("txt", latencyGraph(event, session.server.nowMs()));
+  });
+}
+
+function doctor(session: Session, _args: Args, reply: Reply): void {
+  reply.verbatim("txt", `${report(session.server).join("\n")}\n`);
+}
+
+function report({ latency, slowLog, node }: RespServer): string[] {
+  const { thresholdMs } = latency;
+  const stall = node.process().eventLoopStallMsMax.toFixed(1);
+  const lines = [`Longest stall of the event loop since start or CONFIG RESETSTAT: ${stall} ms.`];
+  const events = latency.events();
+  if (thresholdMs === 0) {
+    lines.push(
+      "Events are not recorded: CONFIG SET latency-monitor-threshold MILLISECONDS turns that on.",
+    );
+  } else if (events.length === 0) {
+    lines.push(`Nothing took ${thresholdMs} ms or more since start or LATENCY RESET.`);
+  }
+  lines.push(...events.map(describeEvent));
+  const isSlowLogCoarse = slowLog.thresholdUsec < 0 || slowLog.thresholdUsec > thresholdMs * 1000;
+  if (events.some(({ name }) => name === "command") && isSlowLogCoarse) {
+    lines.push(
+      "The slow log leaves out some of these commands: " +
+        `CONFIG SET slowlog-log-slower-than ${thresholdMs * 1000} keeps them.`,
+    );
+  }
+  return lines;
+}
+
+function describeEvent({ name, samples, msMax }: LatencyEvent): string {
+  const average = samples.reduce((sum, { ms }) => sum + ms, 0) / samples.length;
+  const seconds = samples.length === 1 ? "1 second" : `${samples.length} seconds`;
+  const figures = `in ${seconds}, ${Math.round(average)} ms on average, ${msMax} ms at most`;
+  return `${name}: ${figures}; ${LATENCY_EVENTS.get(name) ?? "unknown"}.`;
+}
+
+/** The commands that are asked for, subcommands of a container among them; null: all. */
+function wantedEntries(server: RespServer, args: Args): CommandEntry[] {
+  const all = server.commands.all.filter(({ latency }) => latency !== null);
+  if (args.count === 2) return all;
+  const names = new Set<string>();
+  for (let at = 2; at < args.count; at++) names.add(word(args, at).toLowerCase());
+  return all.filter(({ name }) => names.has(name) || names.has(name.split("|")[0]!));
+}
+
+function histogram(session: Session, args: Args, reply: Reply): void {
+  const entries = wantedEntries(session.server, args);
+  reply.map(entries.length);
+  for (const { name, latency } of entries) {
+    const steps = latency!.steps();
+    reply.bulkText(name);
+    reply.map(2);
+    reply.bulkText("calls");
+    reply.integer(latency!.count);
+    reply.bulkText("histogram_usec");
+    reply.map(steps.length);
+    for (const { usec, count } of steps) {
+      reply.integer(usec);
+      reply.integer(count);
+    }
+  }
+}
+
+type About = readonly [name: string, syntax: string, summary: string, run: Row["run"]];
+
+const subcommands: readonly About[] = [
+  ["doctor", "", "What is known of latency, in words.", doctor],
+  ["graph", "event", "The samples of a latency event, drawn.", graph],
+  [
+    "histogram",
+    "[command [command ...]]",
+    "How many timed runs of commands took up to 1, 2, 4, ... microseconds.",
+    histogram,
+  ],
+  ["history", "event", "The samples of a latency event: Unix seconds and milliseconds.", history],
+  [
+    "latest",
+    "",
+    "Each latency event: name, Unix seconds and milliseconds of the latest sample, and the " +
+      "longest.",
+    latest,
+  ],
+  ["reset", "[event [event ...]]", "Forgets latency events, says how many.", reset],
+];
+
+/** LATENCY and its subcommands. */
+export const latencyCommands: readonly SessionCommand[] = container(
+  {
+    name: "latency",
+    group: "server",
+    summary: "A container for commands on latency.",
+    since: "2.8.13",
+  },
+  subcommands.map(([name, syntax, summary, run]): Row => ({
+    name,
+    flags: ["admin", "noscript", "loading", "stale"],
+    tips: ["request_policy:all_nodes", "nondeterministic_output"],
+    complexity: name === "histogram" ? "O(N) in the commands" : "O(1)",
+    since: name === "histogram" ? "7.0.0" : "2.8.13",
+    summary,
+    syntax,
+    run,
+  })),
+);

@@ -1,0 +1,44 @@
+// Keyspace notifications as clients of one server see them.
+import { expect, test } from "vitest";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+
+async function start(classes: string): Promise<ServerTester> {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const line = `CONFIG SET notify-keyspace-events "${classes}"`;
+  expect(await tester.replyOf(tester.connect(), line)).toBe("+OK");
+  return tester;
+}
+
+test("a client hears of keys, and of events", async () => {
+  const tester = await start("KE$");
+  const [byKey, byEvent, writer] = [tester.connect(), tester.connect(), tester.connect()];
+  byKey.ask("SUBSCRIBE __keyspace@0__:a");
+  byEvent.ask("PSUBSCRIBE __keyevent@*");
+  expect(await tester.replyOf(writer, "SET a 1 EX 5")).toBe("+OK");
+  await tester.replyOf(writer, "SELECT 3");
+  await tester.replyOf(writer, "SET a 1");
+  expect(byKey.replies()).toBe("*3 $7 message $16 __keyspace@0__:a $3 set");
+  expect(byEvent.replies()).toBe(
+    "*4 $8 pmessage $12 __keyevent@* $18 __keyevent@0__:set $1 a " +
+      "*4 $8 pmessage $12 __keyevent@* $18 __keyevent@3__:set $1 a",
+  );
+});
+
+test("nobody watches commands while nothing is to be told", async () => {
+  const tester = await start("A");
+  expect(tester.backend.observer).toBe(null);
+  await tester.replyOf(tester.connect(), "CONFIG SET notify-keyspace-events AK");
+  expect(tester.backend.observer).not.toBe(null);
+  await tester.replyOf(tester.connect(), "CONFIG SET notify-keyspace-events ''");
+  expect(tester.backend.observer).toBe(null);
+});
+
+test("a read that finds nothing is an event, too", async () => {
+  const tester = await start("Em");
+  const [listener, reader] = [tester.connect(), tester.connect()];
+  listener.ask("SUBSCRIBE __keyevent@0__:keymiss");
+  expect(reader.ask("GET nothing")).toBe("$-1");
+  expect(listener.replies()).toBe("*3 $7 message $22 __keyevent@0__:keymiss $7 nothing");
+});

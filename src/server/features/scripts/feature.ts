@@ -1,0 +1,194 @@
+// EVAL and its kin, and SCRIPT. A script runs at the leader: here it becomes an operation for that.
+import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { SYNTAX_ERROR } from "../../../commands/errors.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { shebangFlags } from "../../../scripts/shebang.ts";
+import type { SessionCommand, SessionOperation } from "../../core/command-entry.ts";
+import { container, family, type Row } from "../../commands/family.ts";
+import { actLater } from "../../core/late-replies.ts";
+import type { Session } from "../../core/session.ts";
+import { functionCommands } from "./functions.ts";
+import { tooManyScripts } from "./script-store.ts";
+import {
+  flagsOf,
+  kill,
+  MAY_WRITE,
+  NO_WRITES,
+  SCRIPT_SYNTAX,
+  scriptOperation,
+} from "./script-operation.ts";
+
+const NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL.";
+const SHA_DIGITS = 40;
+
+/** `EVAL source numkeys ...`, or with a SHA-1 instead of the source. */
+function evaluate(isKnown: boolean, isReadOnly: boolean): NonNullable<Row["operation"]> {
+  return (session, args): SessionOperation | string => {
+    const source = isKnown ? known(session, args) : args.look(1);
+    if (source === null) return NO_SCRIPT;
+    const said = shebangFlags(source);
+    if (isReadOnly && said?.includes(NO_WRITES) === false) return MAY_WRITE;
+    const operation = scriptOperation(session, args, source, flagsOf(said ?? [], isReadOnly));
+    if (!isKnown && typeof operation !== "string") session.server.scripts.note(source);
+    return operation;
+  };
+}
+
+function known({ server }: Session, args: Args): Uint8Array | null {
+  if (args.length(1) !== SHA_DIGITS) return null;
+  return server.scripts.find(args.text(1).toLowerCase());
+}
+
+function load(session: Session, args: Args, reply: Reply): void {
+  // Even a copy of a very long one would hold up others.
+  if (args.length(2) > limits.loadedScriptsBytesMax) {
+    reply.error(tooManyScripts());
+    return;
+  }
+  const source = Uint8Array.from(args.look(2));
+  const { node, scripts } = session.server;
+  actLater(session, "", async () => {
+    // Compiling takes long, and is in vain for what is known or has no room.
+    const refusal = scripts.isLoaded(source) ? null : await node.checkScript(source);
+    if (refusal !== null) throw new DbError("REFUSED", refusal);
+    const sha = await scripts.load(source);
+    return (late) => late.bulkText(sha);
+  });
+}
+
+function exists({ server }: Session, args: Args, reply: Reply): void {
+  reply.array(args.count - 2);
+  for (let at = 2; at < args.count; at++) {
+    reply.integer(server.scripts.find(args.text(at).toLowerCase()) === null ? 0 : 1);
+  }
+}
+
+function flush(session: Session, args: Args, reply: Reply): void {
+  const isRight =
+    args.count === 2 || (args.count === 3 && (args.is(2, "ASYNC") || args.is(2, "SYNC")));
+  if (!isRight) {
+    reply.error(SYNTAX_ERROR);
+    return;
+  }
+  actLater(session, "", async () => {
+    await session.server.scripts.flush();
+    return (late) => late.ok();
+  });
+}
+
+/** The source of a known script, as Valkey has it. */
+function show({ server }: Session, args: Args, reply: Reply): void {
+  const source = server.scripts.find(args.text(2).toLowerCase());
+  if (source === null) reply.error(NO_SCRIPT);
+  else reply.bulk(source, new DataView(source.buffer, source.byteOffset), 0, source.length);
+}
+
+const EVAL = {
+  complexity: "That of the script",
+  run: (): void => {},
+} as const;
+
+const evals = family("scripting", [
+  {
+    ...EVAL,
+    name: "eval",
+    flags: ["noscript", "movablekeys"],
+    keyAccess: ["RW access update"],
+    summary: "Runs a script in Lua.",
+    syntax: `script ${SCRIPT_SYNTAX}`,
+    since: "2.6.0",
+    operation: evaluate(false, false),
+  },
+  {
+    ...EVAL,
+    name: "evalsha",
+    flags: ["noscript", "movablekeys"],
+    keyAccess: ["RW access update"],
+    summary: "Runs a script that the server knows, by the SHA-1 of its source.",
+    syntax: `sha1 ${SCRIPT_SYNTAX}`,
+    since: "2.6.0",
+    operation: evaluate(true, false),
+  },
+  {
+    ...EVAL,
+    name: "eval_ro",
+    flags: ["noscript", "readonly", "movablekeys"],
+    keyAccess: ["RO access"],
+    summary: "Runs a script in Lua that may only read.",
+    syntax: `script ${SCRIPT_SYNTAX}`,
+    since: "7.0.0",
+    operation: evaluate(false, true),
+  },
+  {
+    ...EVAL,
+    name: "evalsha_ro",
+    flags: ["noscript", "readonly", "movablekeys"],
+    keyAccess: ["RO access"],
+    summary: "Runs a known script that may only read.",
+    syntax: `sha1 ${SCRIPT_SYNTAX}`,
+    since: "7.0.0",
+    operation: evaluate(true, true),
+  },
+]);
+
+const script = container(
+  {
+    name: "script",
+    group: "scripting",
+    summary: "A container for commands on the sources of scripts.",
+    since: "2.6.0",
+  },
+  [
+    {
+      name: "load",
+      flags: ["noscript", "no_multi"],
+      summary: "Keeps a script at all nodes, for EVALSHA; replies with its SHA-1.",
+      syntax: "script",
+      complexity: "O(N) in the bytes of the script",
+      since: "2.6.0",
+      run: load,
+    },
+    {
+      name: "exists",
+      flags: ["noscript"],
+      summary: "Says which scripts are known here.",
+      syntax: "sha1 [sha1 ...]",
+      complexity: "O(N) in scripts",
+      since: "2.6.0",
+      run: exists,
+    },
+    {
+      name: "flush",
+      flags: ["noscript", "no_multi"],
+      summary: "Forgets all scripts, at all nodes.",
+      syntax: "[ASYNC|SYNC]",
+      complexity: "O(N) in scripts",
+      since: "2.6.0",
+      run: flush,
+    },
+    {
+      name: "kill",
+      flags: ["noscript", "allow_busy", "no_multi"],
+      summary: "Ends the script that takes long, at whichever node; it has done nothing then.",
+      since: "2.6.0",
+      run: (session) => kill(session, false),
+    },
+    {
+      name: "show",
+      flags: ["noscript"],
+      summary: "The source of a known script.",
+      syntax: "sha1",
+      since: "0.1.0",
+      run: show,
+    },
+  ],
+);
+
+/** Commands on scripts and functions. */
+export const scriptingCommands: readonly SessionCommand[] = [
+  ...evals,
+  ...script,
+  ...functionCommands,
+];

@@ -1,0 +1,304 @@
+// FCALL and FUNCTION: libraries of functions, which stay until they are deleted.
+import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { globMatches } from "../../../commands/glob.ts";
+import { nextTurn } from "../../../platform/clock.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import type { ScriptLibrary } from "../../../scripts/script-engine.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import { container, echoed, family, type Row, writeBytes } from "../../commands/family.ts";
+import { actLater } from "../../core/late-replies.ts";
+import type { Session } from "../../core/session.ts";
+import { dumpLibraries, readLibraries } from "./library-payload.ts";
+import { RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
+import {
+  flagsOf,
+  kill,
+  MAY_WRITE,
+  NO_WRITES,
+  SCRIPT_SYNTAX,
+  scriptOperation,
+} from "./script-operation.ts";
+
+const NOT_FOUND = "ERR Function not found";
+const BAD_PAYLOAD = "ERR DUMP payload version or checksum are wrong";
+const MISUSED = "ERR unknown subcommand or wrong number of arguments for";
+
+function call(isReadOnly: boolean): NonNullable<Row["operation"]> {
+  return (session, args) => {
+    const found = session.server.libraries.find(args.text(1));
+    if (found === undefined) return NOT_FOUND;
+    const { name, flags } = found.function;
+    if (isReadOnly && !flags.includes(NO_WRITES)) return MAY_WRITE;
+    return scriptOperation(session, args, found.library.source, flagsOf(flags, false), name);
+  };
+}
+
+/** @throws DbError with the error reply for a source that is no library. */
+async function libraryOf({ server }: Session, source: Uint8Array): Promise<ScriptLibrary> {
+  const library = await server.node.readLibrary(source);
+  if (typeof library === "string") throw new DbError("REFUSED", library);
+  return library;
+}
+
+function load(session: Session, args: Args, reply: Reply): void {
+  const last = args.count - 1;
+  const unknown = Array.from({ length: last - 2 }, (_, at) => at + 2).find(
+    (at) => !args.is(at, "REPLACE"),
+  );
+  if (unknown !== undefined) {
+    reply.error(`ERR Unknown option given: ${echoed(args, unknown)}`);
+    return;
+  }
+  const isTooLong = args.length(last) > limits.librariesBytesMax;
+  const refusal = isTooLong ? tooManyLibraries() : session.server.writeRefusal.of(true);
+  if (refusal !== null) {
+    reply.error(refusal);
+    return;
+  }
+  const source = Uint8Array.from(args.look(last));
+  const replaces = last > 2;
+  const { libraries } = session.server;
+  actLater(session, "", async () => {
+    // To run it takes long, and is in vain without room.
+    libraries.requireRoom([source]);
+    const library = await libraryOf(session, source);
+    await libraries.save(library, replaces);
+    return (late) => late.bulkText(library.name);
+  });
+}
+
+function remove(session: Session, args: Args, _reply: Reply): void {
+  const name = args.text(2);
+  actLater(session, name, async () => {
+    await session.server.libraries.remove(name);
+    return (late) => late.ok();
+  });
+}
+
+function flush(session: Session, args: Args, reply: Reply): void {
+  if (args.count > 3) {
+    reply.error(`${MISUSED} '${echoed(args, 1)}'. Try FUNCTION HELP.`);
+    return;
+  }
+  if (args.count === 3 && !args.is(2, "ASYNC") && !args.is(2, "SYNC")) {
+    reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+    return;
+  }
+  actLater(session, "", async () => {
+    await session.server.libraries.flush();
+    return (late) => late.ok();
+  });
+}
+
+function dump({ server }: Session, _args: Args, reply: Reply): void {
+  const payload = dumpLibraries(server.libraries.all.map(({ source }) => source));
+  reply.bulk(payload, new DataView(payload.buffer, payload.byteOffset), 0, payload.length);
+}
+
+function restore(session: Session, args: Args, reply: Reply): void {
+  if (args.count > 4) {
+    reply.error(`${MISUSED} '${echoed(args, 1)}'. Try FUNCTION HELP.`);
+    return;
+  }
+  const word = args.count === 3 ? "APPEND" : args.text(3).toUpperCase();
+  const policy = RESTORE_POLICIES.find((each) => each === word);
+  if (policy === undefined) {
+    reply.error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+    return;
+  }
+  const sources = readLibraries(args.look(2));
+  if (typeof sources === "string") {
+    reply.error(sources === "damaged" ? BAD_PAYLOAD : tooManyLibraries());
+    return;
+  }
+  const { libraries, scheduler, writeRefusal } = session.server;
+  const refusal = writeRefusal.of(true);
+  if (refusal !== null) {
+    reply.error(refusal);
+    return;
+  }
+  actLater(session, "", async () => {
+    libraries.requireRoom(sources, policy === "FLUSH");
+    // All are read before the first change.
+    const given: ScriptLibrary[] = [];
+    for (const source of sources) {
+      given.push(await libraryOf(session, source));
+      // Short ones are compiled on the loop, and there may be thousands.
+      await nextTurn(scheduler);
+    }
+    await libraries.restore(given, policy);
+    return (late) => late.ok();
+  });
+}
+
+function list({ server }: Session, args: Args, reply: Reply): void {
+  let pattern: Uint8Array | null = null;
+  let withCode = false;
+  for (let at = 2; at < args.count; at++) {
+    if (!withCode && args.is(at, "WITHCODE")) withCode = true;
+    else if (pattern !== null || !args.is(at, "LIBRARYNAME")) {
+      reply.error(`ERR Unknown argument ${echoed(args, at)}`);
+      return;
+    } else if (at + 1 < args.count) pattern = args.look(++at);
+    else {
+      reply.error("ERR library name argument was not given");
+      return;
+    }
+  }
+  const found = server.libraries.all.filter(({ name }) => {
+    const bytes = Buffer.from(name, "latin1");
+    return pattern === null || globMatches(pattern, 0, pattern.length, bytes, 0, bytes.length);
+  });
+  reply.array(found.length);
+  for (const library of found) writeLibrary(library, withCode, reply);
+}
+
+function writeLibrary(
+  { name, functions, source }: ScriptLibrary,
+  withCode: boolean,
+  reply: Reply,
+): void {
+  reply.map(withCode ? 4 : 3);
+  reply.bulkText("library_name");
+  writeBytes(name, reply);
+  reply.bulkText("engine");
+  reply.bulkText("LUA");
+  reply.bulkText("functions");
+  reply.array(functions.length);
+  for (const { name: own, description, flags } of functions) {
+    reply.map(3);
+    reply.bulkText("name");
+    writeBytes(own, reply);
+    reply.bulkText("description");
+    if (description === null) reply.nil();
+    else writeBytes(description, reply);
+    reply.bulkText("flags");
+    reply.set(flags.length);
+    for (const flag of flags) reply.bulkText(flag);
+  }
+  if (!withCode) return;
+  reply.bulkText("library_code");
+  writeBytes(Buffer.from(source).toString("latin1"), reply);
+}
+
+function stats({ server }: Session, _args: Args, reply: Reply): void {
+  reply.map(2);
+  reply.bulkText("running_script");
+  reply.nil();
+  reply.bulkText("engines");
+  reply.map(1);
+  reply.bulkText("LUA");
+  reply.map(2);
+  reply.bulkText("libraries_count");
+  reply.integer(server.libraries.all.length);
+  reply.bulkText("functions_count");
+  reply.integer(server.libraries.functionCount);
+}
+
+const CALL = {
+  syntax: `function ${SCRIPT_SYNTAX}`,
+  complexity: "That of the function",
+  since: "7.0.0",
+  run: (): void => {},
+} as const;
+
+const calls = family("scripting", [
+  {
+    ...CALL,
+    name: "fcall",
+    flags: ["noscript", "movablekeys"],
+    keyAccess: ["RW access update"],
+    summary: "Calls a function of a library.",
+    operation: call(false),
+  },
+  {
+    ...CALL,
+    name: "fcall_ro",
+    flags: ["noscript", "readonly", "movablekeys"],
+    keyAccess: ["RO access"],
+    summary: "Calls a function that only reads.",
+    operation: call(true),
+  },
+]);
+
+const CHANGE = {
+  flags: ["noscript", "no_multi"],
+  categories: ["write"],
+  since: "7.0.0",
+} as const;
+const LOOK = { flags: ["noscript"], since: "7.0.0" } as const;
+
+const functions = container(
+  {
+    name: "function",
+    group: "scripting",
+    summary: "A container for commands on libraries of functions.",
+    since: "7.0.0",
+  },
+  [
+    {
+      ...CHANGE,
+      name: "load",
+      summary: "Keeps a library at all nodes; replies with its name.",
+      syntax: "[REPLACE] function-code",
+      complexity: "O(N) in the bytes of the library",
+      run: load,
+    },
+    {
+      ...CHANGE,
+      name: "delete",
+      summary: "Deletes a library.",
+      syntax: "library-name",
+      run: remove,
+    },
+    {
+      ...CHANGE,
+      name: "flush",
+      summary: "Deletes all libraries.",
+      syntax: "[ASYNC|SYNC]",
+      complexity: "O(N) in libraries",
+      run: flush,
+    },
+    {
+      ...LOOK,
+      name: "dump",
+      summary: "All libraries as one payload, for FUNCTION RESTORE here or in Redis.",
+      complexity: "O(N) in libraries",
+      run: dump,
+    },
+    {
+      ...CHANGE,
+      name: "restore",
+      summary: "Loads the libraries of a payload.",
+      syntax: "serialized-value [FLUSH|APPEND|REPLACE]",
+      complexity: "O(N) in libraries",
+      run: restore,
+    },
+    {
+      ...LOOK,
+      name: "list",
+      summary: "Lists libraries and their functions.",
+      syntax: "[LIBRARYNAME library-name-pattern] [WITHCODE]",
+      complexity: "O(N) in functions",
+      run: list,
+    },
+    {
+      ...LOOK,
+      name: "stats",
+      summary: "Counts libraries and functions.",
+      run: stats,
+    },
+    {
+      ...LOOK,
+      flags: ["noscript", "allow_busy", "no_multi"],
+      name: "kill",
+      summary: "Ends the function that takes long, at whichever node; it has done nothing then.",
+      run: (session) => kill(session, true),
+    },
+  ],
+);
+
+/** Commands on functions. */
+export const functionCommands: readonly SessionCommand[] = [...calls, ...functions];

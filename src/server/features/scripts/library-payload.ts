@@ -1,0 +1,58 @@
+// Libraries of functions as FUNCTION DUMP gives them, in Redis's form, and as FUNCTION RESTORE
+// takes them, from Redis too.
+import { viewOf } from "../../../base/bytes.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { ByteRange } from "../../../commands/introspection/byte-range.ts";
+import { crc64 } from "../../../commands/introspection/crc64.ts";
+import { PayloadWriter } from "../../../commands/introspection/payload-writer.ts";
+import {
+  FOOTER_BYTES,
+  isRdbVersionRead,
+  RDB_VERSION_WRITTEN,
+} from "../../../commands/introspection/rdb-format.ts";
+import { RdbReader } from "../../../commands/introspection/rdb-reader.ts";
+import { Semantics } from "../../../commands/semantics.ts";
+
+/** Stands before each library. */
+const LIBRARY = 0xf5;
+/** A payload is not so much longer than its libraries, however short they are. */
+const PAYLOAD_PART_MAX = 1.25;
+
+/** The sources of libraries as one payload. */
+export function dumpLibraries(sources: readonly Uint8Array[]): Uint8Array {
+  const writer = new PayloadWriter();
+  for (const source of sources) {
+    writer.byte(LIBRARY);
+    writer.string(source, viewOf(source), 0, source.length);
+  }
+  writer.end(RDB_VERSION_WRITTEN);
+  return writer.bytes.subarray(0, writer.byteCount);
+}
+
+/** Copies of the sources in a payload; "too long": there are more than libraries may have. */
+export function readLibraries(payload: Uint8Array): Uint8Array[] | "damaged" | "too long" {
+  const view = viewOf(payload);
+  const end = payload.length - FOOTER_BYTES;
+  if (end < 0 || !isRdbVersionRead(view.getUint16(end, true), Semantics.payloadsOfToday)) {
+    return "damaged";
+  }
+  const bytesMax = limits.librariesBytesMax;
+  if (end > bytesMax * PAYLOAD_PART_MAX) return "too long";
+  const { high, low } = crc64(payload, 0, end + 2);
+  if (view.getInt32(end + 2, true) !== low || view.getInt32(end + 6, true) !== high) {
+    return "damaged";
+  }
+  const reader = new RdbReader();
+  reader.open(payload, view, 0, end, bytesMax);
+  const sources: Uint8Array[] = [];
+  const source = new ByteRange();
+  while (reader.rest > 0) {
+    if (reader.byte() !== LIBRARY || !reader.string(source)) {
+      return reader.unpacksTooMuch ? "too long" : "damaged";
+    }
+    sources.push(
+      new Uint8Array(source.bytes.subarray(source.offset, source.offset + source.length)),
+    );
+  }
+  return reader.isDamaged ? "damaged" : sources;
+}

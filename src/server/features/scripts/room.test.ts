@@ -1,0 +1,125 @@
+// Loaded scripts and libraries keep to their limits: in a payload, and when several come at once.
+import { setImmediate as turn } from "node:timers/promises";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { changeLimits } from "../../../base/limits/limits.ts";
+import { PayloadWriter } from "../../../commands/introspection/payload-writer.ts";
+import { ENCODED, ENCODED_LZF } from "../../../commands/introspection/rdb-format.ts";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+import { dumpLibraries, readLibraries } from "./library-payload.ts";
+
+const ROOM = 1_000;
+const NO_ROOM = "-ERR libraries have 1000 bytes at most: see FUNCTION DELETE";
+
+let tester: ServerTester;
+
+beforeEach(async () => {
+  changeLimits({ loadedScriptsBytesMax: ROOM, librariesBytesMax: ROOM });
+  tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  await call("SCRIPT", "LOAD", "return");
+});
+
+afterEach(() => changeLimits({}));
+
+const library = (name: string, bytes: number, own = name): string =>
+  `#!lua name=${name}\nredis.register_function('${own}', function() end)`.padEnd(bytes);
+
+function payload(...sources: readonly string[]): string {
+  return Buffer.from(dumpLibraries(sources.map((each) => Buffer.from(each)))).toString("latin1");
+}
+
+/** Each on a connection of its own; the log answers when all have come as far as they can. */
+async function atOnce(...lines: readonly (readonly string[])[]): Promise<string[]> {
+  const clients = lines.map((words) => {
+    const client = tester.connect();
+    client.command(...words);
+    return client;
+  });
+  const replies = lines.map(() => "");
+  while (replies.includes("")) {
+    await turn();
+    tester.settle();
+    while (tester.backend.open.length > 0) tester.answer();
+    for (const [at, client] of clients.entries()) replies[at] += client.replies();
+  }
+  return replies;
+}
+
+async function call(...words: readonly string[]): Promise<string> {
+  return (await atOnce(words))[0]!;
+}
+
+const names = (): string[] => tester.server.libraries.all.map(({ name }) => name);
+
+describe("FUNCTION RESTORE", () => {
+  test.each([
+    { policy: "APPEND", bytes: [300, 300] },
+    { policy: "REPLACE", bytes: [300, 300] },
+    { policy: "FLUSH", bytes: [550, 550] },
+    { policy: "FLUSH", bytes: [5_000, 100] },
+  ])("$policy of $bytes bytes without room compiles and changes nothing", async (row) => {
+    await call("FUNCTION", "LOAD", library("old", 500));
+    const read = vi.spyOn(tester.node, "readLibrary");
+    const given = payload(...row.bytes.map((bytes, at) => library(`new${at}`, bytes)));
+    expect(await call("FUNCTION", "RESTORE", given, row.policy)).toBe(NO_ROOM);
+    expect(read).not.toHaveBeenCalled();
+    expect(names()).toEqual(["old"]);
+  });
+
+  test.each(["REPLACE", "FLUSH"])("%s has the room of what it takes away", async (policy) => {
+    await call("FUNCTION", "LOAD", library("a", 100));
+    await call("FUNCTION", "LOAD", library("b", 900));
+    const given = payload(library("a", 900), library("b", 100));
+    expect(await call("FUNCTION", "RESTORE", given, policy)).toBe("+OK");
+    expect(tester.server.libraries.all.map(({ source }) => source.length)).toEqual([900, 100]);
+  });
+
+  test("what is compressed is not unpacked beyond the limit", () => {
+    const writer = new PayloadWriter();
+    // Five bytes that give 265: a letter, and the longest repetition of it.
+    const packed = [0xf5, ENCODED | ENCODED_LZF, 5, 0x41, 0x09, 0x00, 0x61, 0xe0, 0xff, 0x00];
+    for (const byte of packed) writer.byte(byte);
+    writer.end(10);
+    const given = writer.bytes.subarray(0, writer.byteCount);
+    expect(readLibraries(given)).toEqual([new Uint8Array(265).fill(0x61)]);
+    changeLimits({ librariesBytesMax: 264 });
+    expect(readLibraries(given)).toBe("too long");
+  });
+
+  test("others have their turn between two libraries", async () => {
+    const read = vi.spyOn(tester.node, "readLibrary");
+    tester.connect().command("FUNCTION", "RESTORE", payload(library("a", 0), library("b", 0)));
+    await turn();
+    expect(read).toHaveBeenCalledTimes(1);
+    tester.settle();
+    await turn();
+    expect(read).toHaveBeenCalledTimes(2);
+  });
+});
+
+describe("of two that come at once", () => {
+  const first = ["FUNCTION", "LOAD", library("a", 600)];
+
+  test.each([
+    { what: "LOAD", second: ["FUNCTION", "LOAD", library("b", 600)] },
+    { what: "RESTORE", second: ["FUNCTION", "RESTORE", payload(library("b", 600))] },
+  ])("FUNCTION $what finds the room taken", async ({ second }) => {
+    expect(await atOnce(first, second)).toEqual(["$1 a", NO_ROOM]);
+    expect(await call("FUNCTION", "LOAD", library("c", 400))).toBe("$1 c");
+    expect(names()).toEqual(["a", "c"]);
+  });
+
+  test("one library gets the name of a function", async () => {
+    const replies = await atOnce(first, ["FUNCTION", "LOAD", library("b", 0, "a")]);
+    expect(replies).toEqual(["$1 a", "-ERR Function a already exists"]);
+  });
+
+  test("SCRIPT LOAD finds the room taken, but not by the same script", async () => {
+    const load = (text: string): string[] => ["SCRIPT", "LOAD", `return ${text}`.padEnd(600)];
+    const [one, same, other] = await atOnce(load("1"), load("1"), load("2"));
+    expect(one).toMatch(/^\$40 /);
+    expect(same).toBe(one);
+    expect(other).toContain("loaded scripts have 1000 bytes at most");
+  });
+});

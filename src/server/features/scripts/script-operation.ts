@@ -1,0 +1,76 @@
+// A call of a script or a function as the operation that goes to the leader.
+import { integerArgument } from "../../../commands/arguments.ts";
+import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
+import { scriptCommand, ScriptFlag } from "../../../commands/log/script.ts";
+import type { Args } from "../../../resp/args.ts";
+import { ArgumentWords } from "../../../resp/argument-words.ts";
+import { SCRIPTS } from "../../core/cluster-level.ts";
+import type { SessionOperation } from "../../core/command-entry.ts";
+import { actLater } from "../../core/late-replies.ts";
+import type { Session } from "../../core/session.ts";
+
+const BAD_KEY_COUNT = "ERR Bad number of keys provided";
+const TOO_MANY_KEYS = "ERR Number of keys can't be greater than number of args";
+const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
+/** For `_RO` commands. */
+export const MAY_WRITE = "ERR Can not execute a script with write flag using *_ro command.";
+const OLD_NODES = "ERR scripts run when all nodes of the cluster have this release: see INFO level";
+
+/** What follows the script or the function in a call. */
+export const SCRIPT_SYNTAX = "numkeys:integer [key [key ...]] [arg [arg ...]]";
+
+const KIND_BYTES = 2;
+/** Flags of scripts and functions, as they name them themselves. */
+export const NO_WRITES = "no-writes";
+const ALLOW_OOM = "allow-oom";
+
+/** What a script or a function says of itself, for {@link scriptOperation}. */
+export function flagsOf(said: readonly string[], onlyReads: boolean): string {
+  const mayWrite = !onlyReads && !said.includes(NO_WRITES);
+  const ignoresFullMemory = said.includes(ALLOW_OOM);
+  return `${mayWrite ? "" : ScriptFlag.onlyReads}${
+    ignoresFullMemory ? ScriptFlag.ignoresFullMemory : ""
+  }`;
+}
+
+/** `SCRIPT KILL` and `FUNCTION KILL`: whichever node is asked, the leader does it. */
+export function kill(session: Session, isFunction: boolean): void {
+  actLater(session, "", async () => {
+    await session.server.node.killScript(isFunction);
+    return (late) => late.ok();
+  });
+}
+
+/** Of the operation that was made last. */
+const words = new ArgumentWords();
+
+/**
+ * Makes the operation of `EVAL script numkeys ...` and its kin, or says what is wrong with it.
+ *
+ * It is good until the next one is made.
+ *
+ * @param flags What holds for it, see {@link flagsOf}.
+ * @param name Of the function in a library; empty: the source is a script.
+ */
+export function scriptOperation(
+  { server, state }: Session,
+  args: Args,
+  source: Uint8Array,
+  flags: string,
+  name = "",
+): SessionOperation | string {
+  if (!server.level.has(SCRIPTS)) return OLD_NODES;
+  const keys = integerArgument(args, 2);
+  if (Number.isNaN(keys)) return name === "" ? NOT_AN_INTEGER : BAD_KEY_COUNT;
+  if (keys > args.count - 3) return TOO_MANY_KEYS;
+  if (keys < 0) return NEGATIVE_KEYS;
+  const user = state.user.isUnlimited ? "" : state.user.name;
+  words.begin(source.length + args.span + user.length + name.length + KIND_BYTES);
+  words.addText("");
+  words.addText(user);
+  words.addText(`${flags}:${name}`);
+  words.addBytes(source);
+  for (let at = 2; at < args.count; at++) words.addArgument(args, at);
+  const onlyReads = flags.includes(ScriptFlag.onlyReads);
+  return { command: scriptCommand, args: words.args, onlyReads };
+}

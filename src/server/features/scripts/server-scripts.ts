@@ -1,0 +1,92 @@
+// What scripts that run at this node, the leader, ask of its server: rights, messages, the log.
+import type { Connection } from "../../../platform/network.ts";
+import { ChannelScope } from "../../../cluster/channel-relay.ts";
+import type {
+  CalledCommand,
+  MissingRight,
+  ScriptMessage,
+  ScriptServices,
+} from "../../../replica/scripts/script-services.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { debugInScript } from "../../commands/debug.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import { Session } from "../../core/session.ts";
+
+/** Levels of `redis.log` from which on the node's log has a line. */
+const TOLD_FROM = 2;
+const LOG_LEVELS = ["debug", "verbose", "notice", "warning"];
+
+const NO_CONNECTION: Connection = {
+  remote: "",
+  local: "",
+  bufferedBytes: 0,
+  write: () => true,
+  writeNow: () => 0,
+  pause() {},
+  resume() {},
+  end() {},
+  destroy() {},
+};
+
+export class ServerScripts implements ScriptServices {
+  readonly #server: RespServer;
+
+  constructor(server: RespServer) {
+    this.#server = server;
+  }
+
+  get limitMs(): number {
+    return this.#server.options.scriptMsMax;
+  }
+
+  missingRight(name: string, args: Args): MissingRight | null {
+    const { access } = this.#server;
+    const user = access.find(name);
+    return user?.isOn === true ? access.refuseInScript(user, args) : "command";
+  }
+
+  mayRun(name: string, args: Args): boolean | null {
+    const { access } = this.#server;
+    if (this.#server.findCommand(args) === undefined) return null;
+    if (name === "") return true;
+    const user = access.find(name);
+    return user?.isOn === true && access.refusalFor(user, args) === null;
+  }
+
+  writeRefusal(growsMemory: boolean): string | null {
+    return this.#server.backend.writeRefusal(growsMemory);
+  }
+
+  countListeners({ isSharded, channel }: ScriptMessage): number {
+    return this.#server.channels.countListeners(scopeOf(isSharded), channel);
+  }
+
+  publish({ isSharded, channel, data }: ScriptMessage): void {
+    this.#server.channels.publish(scopeOf(isSharded), channel, data);
+    this.#server.replies.wantFlush();
+  }
+
+  serverCommand(args: Args): CalledCommand | null {
+    const command = this.#server.findCommand(args)?.session ?? null;
+    if (command === null || command.operation !== undefined) return null;
+    if (command.flags.includes("noscript")) return null;
+    const { arity } = command;
+    // It runs for a session that is nobody's, and that no client sees.
+    const asker = new Session(this.#server, NO_CONNECTION, 0, 0);
+    return { arity, run: (given, reply) => command.run(asker, given, reply) };
+  }
+
+  debug(args: Args, reply: Reply): boolean {
+    return debugInScript(this.#server, args, reply);
+  }
+
+  log(level: number, text: string): void {
+    if (level < TOLD_FROM) return;
+    this.#server.report("info", "script", { scriptLevel: LOG_LEVELS[level] ?? "", text });
+  }
+}
+
+function scopeOf(isSharded: boolean): ChannelScope {
+  return isSharded ? ChannelScope.sharded : ChannelScope.channel;
+}

@@ -1,0 +1,206 @@
+// CLIENT TRACKING and its kin: client-side caching as clients ask for it, in Redis's words.
+import { limits } from "../../../base/limits/limits.ts";
+import { integerArgument } from "../../../commands/arguments.ts";
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { refusalOfWorker } from "../../core/sessions.ts";
+import { onOrOff, type Row, word, writeBytes } from "../../commands/family.ts";
+import type { Session } from "../../core/session.ts";
+import type { TrackedClient, TrackingOptions } from "./tracked-client.ts";
+
+const NOT_TRACKING =
+  "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
+  "OPTOUT mode enabled";
+const OTHER_MODE =
+  "before disabling tracking for this client, and then re-enabling it with a different mode.";
+
+/** What `CLIENT TRACKING` is told. */
+interface Request {
+  readonly options: TrackingOptions;
+  readonly prefixes: readonly string[];
+}
+
+/** Reads all behind `ON` or `OFF`; returns an error instead. */
+function requestOf({ server, state }: Session, args: Args): Request | string {
+  const words = new Set<string>();
+  const prefixes: string[] = [];
+  const room = limits.prefixesOfClientMax - (state.tracking?.prefixes.size ?? 0);
+  let redirect = 0;
+  for (let at = 3; at < args.count; at++) {
+    const hasMore = at + 1 < args.count;
+    const option = ["BCAST", "OPTIN", "OPTOUT", "NOLOOP"].find((name) => args.is(at, name));
+    if (option !== undefined) words.add(option);
+    else if (args.is(at, "PREFIX") && hasMore) {
+      if (prefixes.length >= room) {
+        return `ERR one connection has at most ${limits.prefixesOfClientMax} prefixes`;
+      }
+      prefixes.push(word(args, ++at));
+    } else if (args.is(at, "REDIRECT") && hasMore) {
+      if (redirect !== 0) return "ERR A client can only redirect to a single other client";
+      redirect = integerArgument(args, ++at);
+      if (Number.isNaN(redirect)) return NOT_AN_INTEGER;
+      const refusal = refusalOfWorker(server, redirect);
+      if (refusal !== null) return refusal;
+      if (!server.sessions.has(redirect)) {
+        return "ERR The client ID you want redirect to does not exist";
+      }
+    } else return SYNTAX_ERROR;
+  }
+  const options = {
+    isBroadcast: words.has("BCAST"),
+    optsIn: words.has("OPTIN"),
+    optsOut: words.has("OPTOUT"),
+    skipsOwn: words.has("NOLOOP"),
+    redirect,
+  };
+  return { options, prefixes };
+}
+
+/** Why options do not go together, or not with those that the client has; null: they do. */
+function conflictOf({ options, prefixes }: Request, client: TrackedClient | null): string | null {
+  const { isBroadcast, optsIn, optsOut } = options;
+  const present = client?.options;
+  if (!isBroadcast && prefixes.length > 0) {
+    return "ERR PREFIX option requires BCAST mode to be enabled";
+  }
+  if (present !== undefined && present.isBroadcast !== isBroadcast) {
+    return `ERR You can't switch BCAST mode on/off ${OTHER_MODE}`;
+  }
+  if (isBroadcast && (optsIn || optsOut))
+    return "ERR OPTIN and OPTOUT are not compatible with BCAST";
+  if (optsIn && optsOut) return "ERR You can't specify both OPTIN mode and OPTOUT mode";
+  if ((optsIn && present?.optsOut) || (optsOut && present?.optsIn)) {
+    return `ERR You can't switch OPTIN/OPTOUT mode ${OTHER_MODE}`;
+  }
+  return overlapOf(prefixes, client?.prefixes ?? new Set());
+}
+
+/** A key with two prefixes of one client would be told twice. */
+function overlapOf(given: readonly string[], present: ReadonlySet<string>): string | null {
+  const all = [...present, ...given].toSorted();
+  // What begins with a prefix stands right behind it.
+  const at = all.findIndex((prefix, place) => all[place + 1]?.startsWith(prefix) === true);
+  if (at < 0) return null;
+  const [short, long] = [all[at]!, all[at + 1]!];
+  const [prefix, other] = given.includes(long) ? [long, short] : [short, long];
+  const kind = present.has(other) ? "an existing prefix" : "another provided prefix";
+  return (
+    `ERR Prefix '${prefix}' overlaps with ${kind} '${other}'. ` +
+    "Prefixes for a single client must not overlap."
+  );
+}
+
+function track(session: Session, args: Args, reply: Reply): void {
+  const request = requestOf(session, args);
+  const isOn = onOrOff(args, 2);
+  const { tracking } = session.server.notifications;
+  if (typeof request === "string") reply.error(request);
+  else if (isOn === null) reply.error(SYNTAX_ERROR);
+  else if (isOn) {
+    const conflict = conflictOf(request, session.state.tracking);
+    if (conflict !== null) {
+      reply.error(conflict);
+      return;
+    }
+    const { options, prefixes } = request;
+    const isForAll = options.isBroadcast && prefixes.length === 0;
+    tracking.begin(session, options, isForAll ? [""] : prefixes);
+    reply.ok();
+  } else {
+    tracking.end(session);
+    reply.ok();
+  }
+}
+
+function choose({ state: { tracking } }: Session, args: Args, reply: Reply): void {
+  const isYes = args.is(2, "YES");
+  if (tracking === null) reply.error(NOT_TRACKING);
+  else if (!isYes && !args.is(2, "NO")) reply.error(SYNTAX_ERROR);
+  else if (isYes && !tracking.options.optsIn) {
+    reply.error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
+  } else if (!isYes && !tracking.options.optsOut) {
+    reply.error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
+  } else {
+    tracking.choose();
+    reply.ok();
+  }
+}
+
+/** Number of the client that is told instead; 0: none, -1: it does not track. */
+export function redirectOf({ state: { tracking } }: Session): number {
+  return tracking?.options.redirect ?? -1;
+}
+
+function flagsOf(client: TrackedClient | null): string[] {
+  if (client === null) return ["off"];
+  const { options, hasChosen, isRedirectBroken } = client;
+  const flags: readonly (readonly [boolean, string])[] = [
+    [true, "on"],
+    [options.isBroadcast, "bcast"],
+    [options.optsIn, "optin"],
+    [options.optsIn && hasChosen, "caching-yes"],
+    [options.optsOut, "optout"],
+    [options.optsOut && hasChosen, "caching-no"],
+    [options.skipsOwn, "noloop"],
+    [isRedirectBroken, "broken_redirect"],
+  ];
+  return flags.flatMap(([isSet, flag]) => (isSet ? [flag] : []));
+}
+
+function showTracking(session: Session, _args: Args, reply: Reply): void {
+  const { tracking } = session.state;
+  const flags = flagsOf(tracking);
+  const prefixes = [...(tracking?.prefixes ?? [])].toSorted();
+  reply.map(3);
+  reply.bulkText("flags");
+  reply.set(flags.length);
+  for (const flag of flags) reply.bulkText(flag);
+  reply.bulkText("redirect");
+  reply.integer(redirectOf(session));
+  reply.bulkText("prefixes");
+  reply.array(prefixes.length);
+  for (const prefix of prefixes) writeBytes(prefix, reply);
+}
+
+const FLAGS = ["noscript", "loading", "stale"] as const;
+
+/** Subcommands of CLIENT. */
+export const trackingRows: readonly Row[] = [
+  {
+    name: "caching",
+    flags: FLAGS,
+    outsideTransactions: true,
+    summary:
+      "Whether the next command's keys are tracked, after CLIENT TRACKING with OPTIN or OPTOUT.",
+    syntax: "YES|NO",
+    since: "6.0.0",
+    run: choose,
+  },
+  {
+    name: "getredir",
+    flags: FLAGS,
+    summary: "The number of the client that hears of changes instead; 0: none, -1: no tracking.",
+    since: "6.0.0",
+    run: (session, _args, reply) => reply.integer(redirectOf(session)),
+  },
+  {
+    name: "tracking",
+    flags: FLAGS,
+    outsideTransactions: true,
+    summary: "Tells this client when keys change that it has read, or all with some prefixes.",
+    syntax:
+      "ON|OFF [REDIRECT client-id:integer] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] " +
+      "[OPTOUT] [NOLOOP]",
+    complexity: "O(1), and O(N) in the prefixes",
+    since: "6.0.0",
+    run: track,
+  },
+  {
+    name: "trackinginfo",
+    flags: FLAGS,
+    summary: "How this client tracks keys.",
+    since: "6.2.0",
+    run: showTracking,
+  },
+];

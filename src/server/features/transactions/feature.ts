@@ -1,0 +1,371 @@
+// MULTI, EXEC, DISCARD, WATCH, UNWATCH: commands are kept encoded, and EXEC is one operation in the
+// log.
+import { limits } from "../../../base/limits/limits.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { CommandId } from "../../../commands/ids.ts";
+import {
+  encodeOperation,
+  operationBytes,
+  OperationBuffer,
+} from "../../../commands/log/operation.ts";
+import { scriptedExecCommand } from "../../../commands/log/script.ts";
+import { execCommand } from "../../../commands/log/transaction.ts";
+import type { ReplyTarget } from "../../../replica/reply-target.ts";
+import { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import { abortTransaction } from "../../core/admission.ts";
+import { argsFrom } from "../../../resp/argument-words.ts";
+import { reportBegun } from "../../core/audit.ts";
+import { CHECKED_TOKENS } from "../../core/cluster-level.ts";
+import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import { family } from "../../commands/family.ts";
+import { readContextOf } from "../../core/reads.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import { refuseToken, runsOnce } from "./once.ts";
+import { execArguments, type OpenTransaction, withReplies } from "./queued-commands.ts";
+import type { Session } from "../../core/session.ts";
+import { WatchRequest } from "./watch-request.ts";
+import type { Failure } from "../../../replica/outcome.ts";
+
+function tooBig(): string {
+  const { transactionBytesMax, transactionCommandsMax } = limits;
+  const most = `${transactionBytesMax} bytes and ${transactionCommandsMax} commands`;
+  return `ERR the transaction is too big: at most ${most}`;
+}
+
+/** Handles a command inside MULTI; false when it must run at once (EXEC and the like). */
+export function queueInTransaction(session: Session, entry: CommandEntry, args: Args): boolean {
+  const transaction = session.state.transaction!;
+  switch (entry.name) {
+    case "exec":
+      return runQueued(session, entry, transaction, null);
+    case "kv.once":
+      if (args.count === 3 && args.is(2, "EXEC")) return runOnce(session, entry, transaction, args);
+      break;
+    case "discard":
+    case "reset":
+    case "quit":
+    case "multi":
+    case "watch":
+      return false;
+    default:
+  }
+  if (entry.notInTransaction) {
+    transaction.failed = true;
+    session.replyError("ERR Command not allowed inside a transaction");
+    return true;
+  }
+  const { operations, starts } = transaction;
+  if (entry.isWrite) {
+    const refusal = session.server.writeRefusal.ofCommand(entry, args);
+    if (refusal !== null) {
+      transaction.failed = true;
+      session.replyError(refusal);
+      return true;
+    }
+  }
+  const made = entry.operation?.(session, args);
+  if (typeof made === "string") {
+    transaction.failed = true;
+    session.replyError(made);
+    return true;
+  }
+  const added = made?.args ?? args;
+  const bytes = operations.length + operationBytes(added);
+  const isFull = bytes > limits.transactionBytesMax && starts.length > 0;
+  if (isFull || starts.length >= limits.transactionCommandsMax) {
+    transaction.failed = true;
+    session.replyError(tooBig());
+    return true;
+  }
+  starts.push(operations.length);
+  transaction.entries.push(entry);
+  transaction.isLogged ||= entry.isLogged;
+  transaction.writes ||= entry.isWrite;
+  transaction.hasScripts ||= made !== undefined;
+  const id = (made?.command ?? entry.data)?.id ?? CommandId.rawReply;
+  encodeOperation(operations, id, session.state.database, 0, added);
+  session.replySimple("QUEUED");
+  return true;
+}
+
+/** `KV.ONCE token EXEC`: a transaction that may be sent again, whole, until its reply is there. */
+function runOnce(
+  session: Session,
+  entry: CommandEntry,
+  transaction: OpenTransaction,
+  args: Args,
+): boolean {
+  const { server, state } = session;
+  const inner = argsFrom(args, 2);
+  const refusal = state.isUnlimited
+    ? null
+    : server.access.refuse(session, server.findCommand(inner)!, inner);
+  if (refusal !== null) abortTransaction(session, refusal);
+  else if (needsOutcome(transaction)) {
+    abortTransaction(session, "ERR KV.ONCE takes no transaction with SELECT or PUBLISH in it");
+  } else runQueued(session, entry, transaction, Buffer.from(args.look(1)));
+  return true;
+}
+
+/**
+ * EXEC; false when it must run as a command of its own, because input has to wait for it.
+ *
+ * @param token Null: it runs whenever it is sent.
+ */
+function runQueued(
+  session: Session,
+  entry: CommandEntry,
+  transaction: OpenTransaction,
+  token: Uint8Array | null,
+): boolean {
+  const { entries, failed, writes } = transaction;
+  if (!failed) {
+    // The reply to a token is kept.
+    const growsMemory =
+      token !== null || entries.some(({ deniesOutOfMemory }) => deniesOutOfMemory);
+    const { server } = session;
+    const refusal =
+      (writes || token !== null ? server.writeRefusal.of(growsMemory) : null) ??
+      (token === null ? null : refuseToken(session, token));
+    if (refusal !== null) {
+      entry.rejectedCalls++;
+      abortTransaction(session, refusal);
+      return true;
+    }
+    for (const queued of entries) {
+      queued.calls++;
+      if (queued.emptiesData) reportBegun(session, queued);
+    }
+    if (needsOutcome(transaction)) return false;
+  }
+  entry.calls++;
+  if (failed) entry.failedCalls++;
+  execute(session, transaction, token);
+  return true;
+}
+
+/** Commands whose effect on the session, or on others, depends on the outcome. */
+const NEED_OUTCOME: ReadonlySet<string> = new Set(["select", "publish", "spublish"]);
+
+function needsOutcome({ entries }: OpenTransaction): boolean {
+  return entries.some(({ name }) => NEED_OUTCOME.has(name));
+}
+
+function execute(session: Session, transaction: OpenTransaction, token: Uint8Array | null): void {
+  session.state.transaction = null;
+  const watched = session.state.watched;
+  session.state.watched = null;
+  if (transaction.failed) {
+    session.replyError("EXECABORT Transaction discarded because of previous errors.");
+    return;
+  }
+  const database = session.state.database;
+  const isData = transaction.entries.every(({ data, operation }) => data !== null || operation);
+  const isChecked = transaction.user === session.state.user;
+  const keepsProtocol = token === null || session.server.level.has(CHECKED_TOKENS);
+  const protocol = keepsProtocol ? session.protocol : 2;
+  const operations =
+    isData && isChecked ? transaction : withReplies(session, transaction, protocol);
+  const args = execArguments(watched, operations);
+  const isLogged = transaction.isLogged || session.state.freshness.consistency === "quorum";
+  const command = transaction.hasScripts ? scriptedExecCommand : execCommand;
+  if (token === null) submitExec(session, command, isLogged, database, args);
+  else {
+    const operation = new OperationBuffer();
+    encodeOperation(operation, command.id, database, 0, args);
+    // Without the watched versions, which are others when it is sent again.
+    const once = runsOnce(session, token, operation.part(), transaction.operations.part());
+    const sequence = session.order.issued++;
+    session.state.written.note(once.command, once.args);
+    session.server.backend.submit(once.command, true, database, once.args, session, sequence);
+  }
+}
+
+/** Runs the transaction at once where that is allowed, when it only reads. */
+function submitExec(
+  session: Session,
+  command: DataCommand,
+  isLogged: boolean,
+  database: number,
+  args: Args,
+): void {
+  const { order, server } = session;
+  const { backend } = server;
+  const readsNow = !isLogged && server.readableNow && order.plain;
+  const context = readsNow ? readContextOf(session, execCommand, args) : null;
+  const sequence = order.issued++;
+  server.work += args.count;
+  if (context !== null) {
+    order.answered++;
+    const from = server.writer.length;
+    execCommand.apply(context, args, server.writer);
+    session.output.refuseLong(from);
+  } else {
+    if (isLogged) session.state.written.note(command, args);
+    backend.submit(command, isLogged, database, args, session, sequence);
+  }
+}
+
+function multi(session: Session, _args: Args, reply: Reply): void {
+  if (session.state.transaction !== null) {
+    reply.error("ERR MULTI calls can not be nested");
+    return;
+  }
+  session.state.transaction = {
+    failed: session.state.watched?.lacksKeys === true,
+    operations: new OperationBuffer(),
+    starts: [],
+    user: session.state.user,
+    writes: false,
+    isLogged: false,
+    hasScripts: false,
+    entries: [],
+  };
+  reply.ok();
+}
+
+function exec(session: Session, _args: Args, reply: Reply): void {
+  const { transaction } = session.state;
+  if (transaction === null) reply.error("ERR EXEC without MULTI");
+  else WaitingExec.begin(session, transaction);
+}
+
+function discard(session: Session, _args: Args, reply: Reply): void {
+  if (session.state.transaction === null) {
+    reply.error("ERR DISCARD without MULTI");
+    return;
+  }
+  session.state.transaction = null;
+  session.state.watched = null;
+  reply.ok();
+}
+
+function watch(session: Session, args: Args, reply: Reply): void {
+  if (session.state.transaction !== null) reply.error("ERR WATCH inside MULTI is not allowed");
+  else WatchRequest.begin(session, args);
+}
+
+function unwatch(session: Session, _args: Args, reply: Reply): void {
+  session.state.watched = null;
+  reply.ok();
+}
+
+/**
+ * An EXEC with SELECT or PUBLISH in it: input waits. An abort leaves the session in its old
+ * database, and nobody hears of it.
+ */
+class WaitingExec implements ReplyTarget {
+  readonly protocol: number;
+  readonly sessionId: number;
+  readonly #session: Session;
+  readonly #databaseBefore: number;
+  readonly #afterCommit: (() => void)[] = [];
+  readonly #writer = new RespWriter(1024);
+  readonly #finish: (write: (reply: Reply) => void) => void;
+
+  static begin(session: Session, transaction: OpenTransaction): WaitingExec {
+    return new WaitingExec(session, transaction);
+  }
+
+  constructor(session: Session, transaction: OpenTransaction) {
+    this.#session = session;
+    this.protocol = session.protocol;
+    this.#writer.protocol = session.protocol;
+    this.sessionId = session.sessionId;
+    const { state, server } = session;
+    this.#databaseBefore = state.database;
+    this.#finish = deferReply(session);
+    const { watched } = state;
+    state.transaction = null;
+    state.watched = null;
+    state.afterCommit = this.#afterCommit;
+    const operations = withReplies(session, transaction, session.protocol);
+    state.afterCommit = null;
+    const args = execArguments(watched, operations);
+    const sequence = session.order.last;
+    const { writes, hasScripts } = transaction;
+    const command = hasScripts ? scriptedExecCommand : execCommand;
+    if (writes) state.written.note(command, args);
+    server.backend.submit(command, writes, this.#databaseBefore, args, this, sequence);
+  }
+
+  /** Moves on while this waits: commands before it may be open in another shard. */
+  get acknowledged(): number {
+    return this.#session.acknowledged;
+  }
+
+  openReply(_sequence: number): Reply {
+    return this.#writer;
+  }
+
+  closeReply(sequence: number): void {
+    this.rawReply(sequence, this.#writer.take());
+  }
+
+  failReply(_sequence: number, { error }: Failure): void {
+    this.#session.state.database = this.#databaseBefore;
+    this.#finish((reply) => reply.error(error));
+  }
+
+  hasLeft(): boolean {
+    return this.#session.hasLeft();
+  }
+
+  ran(command: DataCommand, usec: number, args: Args, quickRuns: number): void {
+    this.#session.ran(command, usec, args, quickRuns);
+  }
+
+  rawReply(_sequence: number, bytes: Uint8Array): void {
+    const isRun = bytes[0] === 0x2a && bytes[1] !== 0x2d;
+    if (!isRun) this.#session.state.database = this.#databaseBefore;
+    else for (const act of this.#afterCommit) act();
+    this.#finish((reply) => reply.raw(bytes));
+  }
+}
+
+/** The commands of this file, for the server's table. */
+export const transactionCommands: readonly SessionCommand[] = family("transactions", [
+  {
+    name: "multi",
+    flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
+    summary: "Starts a transaction.",
+    since: "1.2.0",
+    run: multi,
+  },
+  {
+    name: "exec",
+    // In the log they are whole commands, encoded.
+    hidesArguments: true,
+    flags: ["noscript", "loading", "stale"],
+    summary: "Executes all commands of a transaction.",
+    complexity: "The sum of its commands",
+    since: "1.2.0",
+    run: exec,
+  },
+  {
+    name: "discard",
+    flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
+    summary: "Drops a transaction.",
+    complexity: "O(N) in queued commands",
+    since: "2.0.0",
+    run: discard,
+  },
+  {
+    name: "watch",
+    flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
+    summary: "Makes EXEC fail if one of these keys changes before it.",
+    syntax: "key [key ...]",
+    complexity: "O(1) for each key",
+    since: "2.2.0",
+    run: watch,
+  },
+  {
+    name: "unwatch",
+    flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
+    summary: "Forgets the watched keys.",
+    since: "2.2.0",
+    run: unwatch,
+  },
+]);

@@ -1,0 +1,46 @@
+// Writes with tokens: refused when there is no room for their replies; and tokens tell the slot
+// with which they move, once all members know of slots that move.
+import { expect, test } from "vitest";
+import { viewOf } from "../../../base/bytes.ts";
+import { slotOf } from "../../../base/slot.ts";
+import { readTokens } from "../../../commands/log/slot-tokens.ts";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { MOVING_SLOTS } from "../../core/cluster-level.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+
+const KEY = Buffer.from("paid");
+const SLOT = slotOf(viewOf(KEY), 0, KEY.length);
+
+test.each([
+  { level: MOVING_SLOTS - 1, found: 0 },
+  { level: MOVING_SLOTS, found: 2 },
+])("at level $level a slot finds $found tokens of two", async ({ level, found }) => {
+  const tester = await ServerTester.start();
+  const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = keyspace;
+  tester.node.levelNow = level;
+  const client = tester.connect();
+  const raised = tester.server.level.whenRaised();
+  await tester.replyOf(client, "SET other 1");
+  await raised;
+  expect(tester.server.level.present).toBe(level);
+  expect(await tester.replyOf(client, "KV.ONCE one INCR paid")).toBe(":1");
+  await tester.replyOf(client, "MULTI");
+  await tester.replyOf(client, "PING");
+  await tester.replyOf(client, "MSET paid 7 other 8");
+  expect(await tester.replyOf(client, "KV.ONCE two EXEC")).toContain("OK");
+  const tokens = Buffer.from(readTokens(keyspace, [SLOT])).toString("latin1");
+  expect(tokens.split("}once:")).toHaveLength(found + 1);
+});
+
+test("tokens are refused when there is no room for replies", async () => {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const client = tester.connect();
+  tester.node.tokenRefusal = "OOM no room for replies";
+  expect(await tester.replyOf(client, "KV.ONCE one INCR paid")).toBe("-OOM no room for replies");
+  await tester.replyOf(client, "MULTI");
+  await tester.replyOf(client, "INCR paid");
+  expect(await tester.replyOf(client, "KV.ONCE two EXEC")).toContain("OOM no room for replies");
+  expect(await tester.replyOf(client, "INCR paid")).toBe(":1");
+});

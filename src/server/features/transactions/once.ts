@@ -1,0 +1,159 @@
+// KV.ONCE: a write with a token, which its client may send again until it has the reply.
+import { createHash } from "node:crypto";
+import type { DataCommand } from "../../../commands/command.ts";
+import { unknownCommand, wrongArity } from "../../../commands/errors.ts";
+import { CommandId } from "../../../commands/ids.ts";
+import { NO_SLOT } from "../../../base/slot.ts";
+import { firstSlotOfEncoded } from "../../../commands/log/first-slot.ts";
+import {
+  DIGEST_BYTES,
+  onceCommand,
+  OWNER_BYTES,
+  STAMP_BYTES,
+  STAMP_SLOT_BYTES,
+  stampedOnceCommand,
+} from "../../../commands/log/once.ts";
+import { viewOf } from "../../../base/bytes.ts";
+import {
+  encodeOperation,
+  OperationBuffer,
+  operationCommandId,
+} from "../../../commands/log/operation.ts";
+import { isScripted, scriptedOnceCommand } from "../../../commands/log/script.ts";
+import type { Args } from "../../../resp/args.ts";
+import { argsFrom, argsOf } from "../../../resp/argument-words.ts";
+import { reportBegun } from "../../core/audit.ts";
+import { CHECKED_TOKENS, MOVING_SLOTS } from "../../core/cluster-level.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Session } from "../../core/session.ts";
+
+/** Arguments before the command that is wrapped: KV.ONCE itself and the token. */
+export const ONCE_ARGUMENTS = 2;
+const NOT_A_WRITE =
+  "ERR KV.ONCE takes a command that writes data, or EXEC at the end of a transaction";
+
+/** KV.ONCE, for the server's table. */
+export const onceCommands: readonly DataCommand[] = [
+  {
+    ...onceCommand,
+    name: "kv.once",
+    arity: -3,
+    flags: ["write", "denyoom", "noscript", "no_multi", "movablekeys"],
+    summary: "Runs a write once, however often it is sent with the same token.",
+    syntax: "token command [arg ...]",
+    complexity: "That of the command",
+  },
+];
+
+/** Whether a command of the server's table is KV.ONCE. */
+export function isOnce(command: DataCommand): boolean {
+  return command.id === CommandId.once;
+}
+
+/**
+ * Checks the wrapped command as if it had come alone, and hands it to the database with its token.
+ * Replies keep their order, and nothing waits: such writes can be pipelined.
+ */
+export function submitOnce(session: Session, entry: CommandEntry, args: Args): void {
+  const inner = argsFrom(args, ONCE_ARGUMENTS);
+  const { server, state } = session;
+  const wrapped = server.findCommand(inner);
+  if (wrapped === undefined) {
+    session.replyError(unknownCommand(inner));
+    return;
+  }
+  const { data, name } = wrapped;
+  const isData = data === null ? wrapped.operation !== null : !isOnce(data);
+  if (!isData || !wrapped.isWrite) {
+    session.replyError(NOT_A_WRITE);
+    return;
+  }
+  if (inner.count < wrapped.argumentsMin || inner.count > wrapped.argumentsMax) {
+    session.replyError(wrongArity(name));
+    return;
+  }
+  const refusal =
+    (state.isUnlimited ? null : server.access.refuse(session, wrapped, inner)) ??
+    // The reply is kept.
+    server.writeRefusal.of(true) ??
+    refuseToken(session, args.look(1));
+  if (refusal !== null) {
+    wrapped.rejectedCalls++;
+    session.replyError(refusal);
+    return;
+  }
+  entry.calls++;
+  wrapped.calls++;
+  if (wrapped.emptiesData) reportBegun(session, wrapped);
+  const token = args.look(1);
+  const operation = new OperationBuffer();
+  const made = wrapped.operation?.(session, inner);
+  if (typeof made === "string") {
+    session.replyError(made);
+    return;
+  }
+  const { id } = made?.command ?? data!;
+  encodeOperation(operation, id, state.database, 0, made?.args ?? inner);
+  const bytes = operation.part();
+  const once = runsOnce(session, token, bytes, bytes);
+  session.submit(entry, once.command, once.args);
+}
+
+/** What a user's token is called in the system's database. */
+function nameOf({ state: { user } }: Session, token: Uint8Array): string {
+  const hash = createHash("sha256").update(`${user.name.length}:${user.name}`, "latin1");
+  return `once:${hash.update(token).digest("hex").slice(0, 32)}`;
+}
+
+/** An operation as one that runs once. */
+export interface OnceOperation {
+  readonly command: DataCommand;
+  readonly args: Args;
+}
+
+/**
+ * Makes an encoded operation one that runs once for its token. Users cannot find each other's
+ * replies by their tokens.
+ *
+ * @param told What tells the write from others, and is the same when it is sent again.
+ */
+export function runsOnce(
+  session: Session,
+  token: Uint8Array,
+  operation: Uint8Array,
+  told: Uint8Array,
+): OnceOperation {
+  const { server, state, protocol } = session;
+  const { request } = state;
+  const name = nameOf(session, token);
+  if (!server.level.has(CHECKED_TOKENS)) {
+    return { command: onceCommand, args: argsOf(["", name, operation]) };
+  }
+  const write = request ?? told;
+  const stamp = Buffer.alloc(STAMP_BYTES);
+  // Who gets the name of a removed user is somebody else.
+  stamp.set(ownerOf(session));
+  // An empty transaction asks what became of the token.
+  if (write.length > 0) stamp.set(firstOfDigest(write, DIGEST_BYTES), OWNER_BYTES);
+  stamp[OWNER_BYTES + DIGEST_BYTES] = protocol;
+  const slot = operation.length === 0 ? NO_SLOT : firstSlotOfEncoded(operation, viewOf(operation));
+  const knowsSlot = slot !== NO_SLOT && server.level.has(MOVING_SLOTS);
+  const slotBytes = new Uint8Array(knowsSlot ? STAMP_SLOT_BYTES : 0);
+  if (knowsSlot) viewOf(slotBytes).setUint16(0, slot, true);
+  const isScript = operation.length > 0 && isScripted(operationCommandId(viewOf(operation), 0));
+  const command = isScript ? scriptedOnceCommand : stampedOnceCommand;
+  return { command, args: argsOf(["", name, Buffer.concat([stamp, slotBytes]), operation]) };
+}
+
+/** Why a write with this token cannot run now; null: it can. */
+export function refuseToken(session: Session, token: Uint8Array): string | null {
+  return session.server.node.refuseToken(nameOf(session, token), () => ownerOf(session));
+}
+
+function ownerOf({ state: { user } }: Session): Uint8Array {
+  return firstOfDigest(Buffer.from(user.life), OWNER_BYTES);
+}
+
+function firstOfDigest(told: Uint8Array, bytes: number): Uint8Array {
+  return createHash("sha256").update(told).digest().subarray(0, bytes);
+}

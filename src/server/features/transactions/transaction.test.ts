@@ -1,0 +1,87 @@
+// How much a transaction may queue, the command that is added included, and how much it may watch.
+import { afterEach, expect, test } from "vitest";
+import { changeLimits, limits } from "../../../base/limits/limits.ts";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+
+const MIB = 1024 * 1024;
+
+afterEach(() => changeLimits({}));
+
+test("a command is refused that would make a transaction too long", async () => {
+  changeLimits({ transactionBytesMax: 1000 });
+  const client = (await ServerTester.start()).connect();
+  client.ask("MULTI");
+  expect(client.ask(`PUT ${"a".repeat(400)}`)).toBe("+QUEUED");
+  expect(client.ask(`PUT ${"b".repeat(600)}`)).toBe(
+    `-ERR the transaction is too big: at most 1000 bytes and ${MIB} commands`,
+  );
+  expect(client.ask("EXEC")).toMatch(/^-EXECABORT/);
+});
+
+test("one command alone is never too long", async () => {
+  changeLimits({ transactionBytesMax: 1000 });
+  const client = (await ServerTester.start()).connect();
+  client.ask("MULTI");
+  expect(client.ask(`PUT ${"a".repeat(2000)}`)).toBe("+QUEUED");
+  expect(client.ask("PUT b")).toMatch(/^-ERR the transaction is too big/);
+});
+
+test("a command is refused that is one too many", async () => {
+  changeLimits({ transactionCommandsMax: 2 });
+  const client = (await ServerTester.start()).connect();
+  client.send("MULTI\r\nPUT a\r\nPUT b\r\nPUT c\r\n");
+  expect(client.replies()).toMatch(/^\+OK \+QUEUED \+QUEUED -ERR the transaction is too big/);
+});
+
+test("the longest value that a server takes by default fits in", () => {
+  expect(limits.transactionBytesMax).toBeGreaterThan(64 * MIB + 1024);
+});
+
+/** A client of a server with data: its replies to lines that it sends one by one. */
+async function withData(): Promise<(...lines: readonly string[]) => Promise<string>> {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const client = tester.connect();
+  return async (...lines) => {
+    const replies: string[] = [];
+    for (const line of lines) replies.push(await tester.replyOf(client, line));
+    return replies.join(" ");
+  };
+}
+
+test.each([1, 1000])(
+  "a key of %i bytes counts once, however often it is watched",
+  async (bytes) => {
+    changeLimits({ watchedBytesMax: 3 * (14 + bytes) });
+    const ask = await withData();
+    const [a, b] = ["a", "b"].map((end) => end.padStart(bytes, "k"));
+    expect(await ask(`WATCH ${a} ${a} ${b}`, `WATCH ${b} ${a}`)).toBe("+OK +OK");
+    expect(await ask("CLIENT INFO")).toContain(" watch=2 ");
+    expect(await ask("SELECT 1", `WATCH ${a}`)).toBe("+OK +OK");
+    expect(await ask("CLIENT INFO")).toContain(" watch=3 ");
+    expect(await ask("MULTI", "INCR x", "EXEC")).toBe("+OK +QUEUED *1 :1");
+  },
+);
+
+test("a change between two WATCH of a key is not forgotten", async () => {
+  const ask = await withData();
+  await ask("SET a 1", "WATCH a", "SET a 2", "WATCH a");
+  expect(await ask("MULTI", "INCR x", "EXEC")).toBe("+OK +QUEUED *-1");
+});
+
+test("WATCH of too much is refused, and no transaction runs without its keys", async () => {
+  changeLimits({ watchedBytesMax: 30 });
+  const ask = await withData();
+  const refusal = /^-ERR one connection watches at most 30 bytes of keys/;
+  expect(await ask("WATCH a b c")).toMatch(refusal);
+  expect(await ask("MULTI", "SET c 1", "EXEC", "EXISTS c")).toMatch(/ -EXECABORT .* :0$/);
+  expect(await ask("WATCH a b")).toBe("+OK");
+  expect(await ask("WATCH c")).toMatch(refusal);
+  expect(await ask("UNWATCH", "WATCH c", "MULTI", "SET c 1", "EXEC")).toMatch(/ \*1 \+OK$/);
+});
+
+test("the longest transaction with the most watched keys is one operation", () => {
+  const { transactionBytesMax, watchedBytesMax, operationBytesMax } = limits;
+  expect(transactionBytesMax + watchedBytesMax).toBeLessThan(operationBytesMax);
+});

@@ -1,0 +1,26 @@
+// The ACL categories of each command are those that Redis gives it: rules of users are written for
+// them.
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { categoriesOf } from "../../../commands/description/categories.ts";
+import { CommandEntry } from "../../core/command-entry.ts";
+import { serverCommands } from "../../server.ts";
+
+/** `COMMAND` of redis-server 8.8.0: name and categories, for all commands that are here. */
+const REDIS = readFileSync(
+  new URL("../../testing/redis-8.8-categories.txt", import.meta.url),
+  "utf8",
+);
+
+/** Commands that Redis does not have; who may change or read data by them needs the right to it. */
+const OWN = /^(kv\..*|script\|show)$/;
+
+test("all commands are in the categories that Redis has them in", () => {
+  const entries = serverCommands
+    .map((command, place) => new CommandEntry(command, place))
+    .filter(({ name }) => !OWN.test(name));
+  const lines = entries.map(({ description, isContainer, name }) =>
+    `${name} | ${categoriesOf(description, isContainer).toSorted().join(" ")}`.trimEnd(),
+  );
+  expect(lines.toSorted()).toEqual(REDIS.trim().split("\n").toSorted());
+});

@@ -1,0 +1,82 @@
+// Rules of users, drawn from a seed: what ACL LIST says of a user makes the same user again.
+import { beforeAll, expect, test } from "vitest";
+import type { CommandTable } from "../../../commands/table.ts";
+import { SimRandom } from "../../../platform/simulated/sim-random.ts";
+import { argsOf } from "../../../resp/argument-words.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+import { User } from "./user.ts";
+
+const COMMANDS = (
+  "get set GET config config|get config|set select select|0 select|1 SELECT|A acl|whoami client " +
+  "client|kill publish|a|b get|x config|get|x get| | nothing"
+).split(" ");
+const CATEGORIES = "read write all admin dangerous connection scripting hash slow READ none".split(
+  " ",
+);
+const PATTERNS = ["*", "a", "a*", "", "~", "\xe9", "a b", "%", "(", ")", "[a", "b:*", "&"];
+const PREFIXES = ["~", "~", "%R~", "%W~", "%RW~", "%r~", "%~", "%X~", "&", "&"];
+const WORDS = "allkeys resetkeys allchannels resetchannels allcommands nocommands ALLKEYS".split(
+  " ",
+);
+const OF_USERS =
+  "on off nopass resetpass reset clearselectors sanitize-payload >secret <secret #zz".split(" ");
+
+let commands: CommandTable<CommandEntry>;
+
+beforeAll(async () => {
+  ({ commands } = (await ServerTester.start()).server);
+});
+
+function draw(random: SimRandom, depth = 0): string {
+  const of = (list: readonly string[]): string => list[random.between(0, list.length - 1)]!;
+  const makers = [
+    () => of(["+", "-"]) + of(COMMANDS),
+    () => of(["+@", "-@"]) + of(CATEGORIES),
+    () => of(PREFIXES) + of(PATTERNS),
+    () => of(WORDS),
+    () => of(OF_USERS),
+    () => `(${Array.from({ length: random.between(0, 4) }, () => draw(random, 1)).join(" ")})`,
+  ];
+  return makers[random.between(0, depth === 0 ? 5 : 3)]!();
+}
+
+const ARGUMENTS = [["x"], ["x", "0"], ["x", "a"], ["x", "a|b"]].map((words) => argsOf(words));
+const KEYS = ["a", "b:1", "~", "\xe9", "", "(", "zz"].map((text) => Buffer.from(text, "latin1"));
+
+/** All that a user may do, as text. */
+function rightsOf(user: User): string[] {
+  return user.selectors.map((selector) => {
+    const runs = commands.all.map((entry) => ARGUMENTS.map((args) => selector.mayRun(entry, args)));
+    const keys = KEYS.map((key) =>
+      [1, 2, 3].map((way) => selector.mayUse(way, key, 0, key.length)),
+    );
+    const channels = ["a", "b:1", "", "("].map((channel) => selector.mayHear(channel, false));
+    return JSON.stringify([runs, keys, channels]).replaceAll("true", "1").replaceAll("false", "0");
+  });
+}
+
+test.each([1, 2, 3])("users are described as they are, seed %i", (seed) => {
+  const random = new SimRandom(seed);
+  let selectors = 0;
+  for (let count = 0; count < 1000; count++) {
+    const user = new User("u", commands);
+    const rules = Array.from({ length: random.between(1, 8) }, () => draw(random));
+    const taken = rules.filter((rule) => user.apply(rule) === null);
+    const described = user.toRules();
+    const again = new User("u", commands);
+    const problems = described.map((rule) => again.apply(rule)).filter((text) => text !== null);
+    expect({ taken, problems }).toEqual({ taken, problems: [] });
+    expect({ taken, rules: again.toRules() }).toEqual({ taken, rules: described });
+    expect({ taken, rights: rightsOf(again) }).toEqual({ taken, rights: rightsOf(user) });
+    selectors += user.selectors.length - 1;
+  }
+  expect(selectors).toBeGreaterThan(100);
+});
+
+test("a selector that an older release has described loses only what has no effect", () => {
+  const user = new User("u", commands);
+  expect(user.apply("(~* ~b resetchannels -@all +get)")).toContain("Adding a pattern after");
+  expect(user.apply("(~* ~b resetchannels -@all +get)", true)).toBe(null);
+  expect(user.toRules().at(-1)).toBe("(~* resetchannels -@all +get)");
+});

@@ -1,0 +1,172 @@
+// Every command of the table, and every key of each, against users who lack just that.
+import { beforeAll, describe, expect, test } from "vitest";
+import type { CommandDescription } from "../../../commands/command.ts";
+import { serverCommands } from "../../server.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+import { User } from "./user.ts";
+
+let tester: ServerTester;
+beforeAll(async () => {
+  tester = await ServerTester.start();
+});
+
+function userWith(...rules: readonly string[]): User {
+  const user = new User("u", tester.server.commands);
+  for (const rule of rules) expect(user.apply(rule)).toBe(null);
+  return user;
+}
+
+/** A line with as many arguments as the command needs, keys where its table says there are some. */
+function lineOf({ name, arity, keys }: CommandDescription): string[] {
+  const line = name.split("|");
+  const fill = (count: number): void => {
+    while (line.length < count) line.push(`word${line.length}`);
+  };
+  const { countAt, countStep = 1, keyword, namedBy, storeAt } = keys;
+  if (countAt !== undefined) {
+    fill(countAt);
+    line.push("2");
+    fill(line.length + 2 * countStep);
+  }
+  if (keyword !== undefined) {
+    fill(keyword.from);
+    line.push(keyword.word, "key1", "key2", "0", "0");
+  }
+  fill(Math.abs(arity));
+  if (namedBy !== undefined) {
+    fill(namedBy.from);
+    for (const word of namedBy.words) line.push(word, `to${word}`);
+  }
+  if (storeAt !== undefined) line.push("STORE", "stored");
+  return line;
+}
+
+/** The keys of a line in the words of COMMAND GETKEYS. */
+function keysOf(line: readonly string[]): string[] {
+  const reply = tester.connect().call("COMMAND", "GETKEYS", ...line);
+  return reply.startsWith("*") ? reply.split(/ \$\d+ /).slice(1) : [];
+}
+
+/** Those that need rights; of containers only their subcommands run. */
+const callable = serverCommands.filter(
+  ({ name, flags }) =>
+    !flags.includes("no_auth") && !serverCommands.some((other) => other.name === `${name}|help`),
+);
+
+/** What clients get who are nobody, by state of the node and of the client. */
+const strangers = [
+  { state: "before the log is read", password: "", user: null, index: -1 },
+  { state: "without a login", password: "secret", user: null, index: 0 },
+  { state: "without a right", password: "", user: userWith, index: 0 },
+] as const;
+
+// To renew the table after a look at what has changed in it, run this file with -u.
+test("what each command answers to strangers is decided", async () => {
+  const columns = await Promise.all(strangers.map((stranger) => answersTo(stranger)));
+  const line = (...cells: readonly string[]): string =>
+    cells
+      .map((cell) => cell.padEnd(24))
+      .join("")
+      .trimEnd();
+  const rows = serverCommands.map(({ name }, at) => line(name, ...columns.map((all) => all[at]!)));
+  rows.sort((left, right) => (left < right ? -1 : 1));
+  const head = line("command", ...strangers.map(({ state }) => state));
+  await expect(`${[head, ...rows].join("\n")}\n`).toMatchFileSnapshot(
+    "testing/answers-to-strangers.txt",
+  );
+});
+
+async function answersTo({ password, user, index }: (typeof strangers)[number]): Promise<string[]> {
+  const node = await ServerTester.start({ password });
+  node.backend.systemIndex = index;
+  const answers = serverCommands.map((command) => {
+    const client = node.connect();
+    client.ask("PING");
+    if (user !== null) [...node.server.sessions.values()].at(-1)!.state.become(user(), true);
+    const reply = client.call(...lineOf(command));
+    return /^-([A-Z]+)/.exec(reply)?.[1] ?? "answers";
+  });
+  // Whatever they answered, nothing was done.
+  expect([node.backend.open, node.node.calls, node.reports]).toEqual([[], [], []]);
+  return answers;
+}
+
+describe("a command alone decides", () => {
+  test.each(callable.map((command) => [command.name, command] as const))("%s", (name, command) => {
+    const line = lineOf(command);
+    const { access } = tester.server;
+    const denied = `NOPERM User u has no permissions to run the '${name}' command`;
+    expect(access.mayRun(userWith("~*", "&*", `+${name}`), line)).toBe(null);
+    expect(access.mayRun(userWith("~*", "&*", "+@all", `-${name}`), line)).toBe(denied);
+    expect(access.mayRun(userWith("~*", "&*"), line)).toBe(denied);
+  });
+});
+
+describe("each key is checked", () => {
+  const withKeys = callable.filter(
+    ({ keys }) => keys.first > 0 || keys.countAt !== undefined || keys.keyword !== undefined,
+  );
+  test.each(withKeys.map((command) => [command.name, command] as const))("%s", (_, command) => {
+    const line = lineOf(command);
+    const keys = keysOf(line);
+    expect(keys.length).toBeGreaterThan(0);
+    const { access } = tester.server;
+    const patterns = keys.map((key) => `~${key}`);
+    expect(access.mayRun(userWith("+@all", ...patterns), line)).toBe(null);
+    for (const key of keys) {
+      const others = patterns.filter((pattern) => pattern !== `~${key}`);
+      expect(access.mayRun(userWith("+@all", ...others), line)).toContain("access a key");
+    }
+  });
+});
+
+describe("what happens to a key must be allowed", () => {
+  test.each([
+    { line: "GET k", needs: "R" },
+    { line: "SET k v", needs: "W" },
+    { line: "SET k v GET", needs: "RW" },
+    { line: "GETDEL k", needs: "RW" },
+    { line: "BITFIELD k GET u8 0", needs: "R" },
+    { line: "BITFIELD k SET u8 0 1", needs: "RW" },
+    { line: "EXISTS k", needs: "" },
+    { line: "DEL k", needs: "W" },
+    { line: "LPUSH k a", needs: "W" },
+  ])("$line needs $needs", ({ line, needs }) => {
+    for (const given of ["R", "W", "RW"]) {
+      const allowed = Array.from(needs).every((letter) => given.includes(letter));
+      const refusal = tester.server.access.mayRun(
+        userWith("+@all", `%${given}~k`),
+        line.split(" "),
+      );
+      expect(refusal === null).toBe(allowed);
+    }
+  });
+
+  test.each([
+    "GEORADIUS mine 0 0 1 m STORE mine STORE other",
+    "XREADGROUP COUNT 1 GROUP STREAMS mine STREAMS other 0",
+    "XREAD COUNT 1 STREAMS mine other 0 0",
+    "MSETEX 2 mine v other v",
+    "SORT mine STORE other",
+    "SORT mine BY other*",
+    "SORT mine GET other*",
+    "SORT_RO mine GET other*",
+    "COPY mine other",
+    "BITOP AND mine other",
+    "ZUNIONSTORE mine 1 other",
+    "WATCH mine other",
+    "OBJECT ENCODING other",
+    "MEMORY USAGE other",
+  ])("%s reaches no other key", (line) => {
+    const words = line.split(" ");
+    expect(tester.server.access.mayRun(userWith("+@all", "~mine"), words)).not.toBe(null);
+    expect(tester.server.access.mayRun(userWith("+@all", "~*"), words)).toBe(null);
+  });
+
+  test("selectors are good for themselves only", () => {
+    const user = userWith("+get", "~a", "(+set ~b)");
+    const may = (line: string): boolean =>
+      tester.server.access.mayRun(user, line.split(" ")) === null;
+    expect(["GET a", "SET b 1", "GET b", "SET a 1"].map(may)).toEqual([true, true, false, false]);
+  });
+});

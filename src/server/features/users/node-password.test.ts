@@ -1,0 +1,66 @@
+// The password that a node is given (`requirepass`) beside rules for the default user that all
+// nodes share.
+import { expect, test } from "vitest";
+import { fakeMember } from "../../testing/fake-node.ts";
+import { restarted } from "../../testing/restarted.ts";
+import { ServerTester } from "../../testing/server-tester.ts";
+
+const NOAUTH = "-NOAUTH Authentication required.";
+
+async function startedWith(
+  users: readonly string[],
+  passwordBefore: string,
+  password: string,
+): Promise<ServerTester> {
+  const { tester, readLog } = await restarted(users, passwordBefore, password);
+  readLog();
+  return tester;
+}
+
+test.each([
+  { rules: "default -debug", before: "" },
+  { rules: "default -debug", before: "old" },
+  { rules: "default nopass", before: "" },
+  { rules: "default nopass", before: "old" },
+])("after ACL SETUSER $rules, before: '$before', a new one holds", async ({ rules, before }) => {
+  const client = (await startedWith([rules], before, "new")).connect();
+  expect(client.ask("PING")).toBe(NOAUTH);
+  expect(client.ask("AUTH new")).toBe("+OK");
+  expect(client.ask("PING")).toBe("+PONG");
+  expect(client.ask("CONFIG SET requirepass newer")).toBe("+OK");
+  expect(client.ask("CONFIG GET requirepass")).toBe("*2 $11 requirepass $8 (secret)");
+});
+
+test("what ACL SETUSER gives holds at all nodes, and a flag without effect is told", async () => {
+  const tester = await startedWith(["default >shared"], "", "flag");
+  const client = tester.connect();
+  expect(client.ask("AUTH shared")).toBe("+OK");
+  expect(tester.reports.filter((line) => line.includes("has no effect")).length).toBe(1);
+  expect(tester.reports.join()).not.toContain("flag");
+});
+
+test("without a password none is shown", async () => {
+  const client = (await startedWith(["default -debug"], "", "")).connect();
+  expect(client.ask("CONFIG GET requirepass")).toBe("*2 $11 requirepass $0");
+});
+
+test("ACL SETUSER default nopass opens the node that is asked, until it starts again", async () => {
+  const { tester, readLog } = await restarted(["boss on"], "x", "x");
+  readLog();
+  const client = tester.connect();
+  client.ask("AUTH x");
+  expect(await tester.replyOf(client, "ACL SETUSER default nopass")).toBe("+OK");
+  expect(tester.connect().ask("PING")).toBe("+PONG");
+});
+
+test("no node opens a cluster that others can reach", async () => {
+  const tester = await ServerTester.start();
+  tester.node.memberList = [fakeMember(1), fakeMember(2)];
+  const client = tester.connect();
+  expect(await tester.replyOf(client, "ACL SETUSER default -debug")).toBe(
+    "-ERR a server that listens beyond loopback must have a password",
+  );
+  tester.node.memberList = [fakeMember(1), fakeMember(2, { host: "127.0.0.1" })];
+  client.send("ACL SETUSER default -debug\r\n");
+  expect(tester.backend.open.length).toBe(1);
+});

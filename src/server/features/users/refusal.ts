@@ -1,0 +1,79 @@
+// Whether a user may run a command line, and why not.
+import type { Args } from "../../../resp/args.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import { KeyAccess, type Selector } from "./selector.ts";
+import { derivingOption, findTouchedKey } from "../../core/touched-keys.ts";
+import type { User } from "./user.ts";
+
+/** The error for a key that no selector allows. */
+export const KEY_REFUSED = "NOPERM No permissions to access a key";
+
+const CHANNEL_REFUSED = "NOPERM No permissions to access a channel";
+
+/** What a user lacks. */
+export interface Refusal {
+  readonly reason: "command" | "key" | "channel";
+  /** The command, the key or the channel, one character per byte. */
+  readonly object: string;
+  /** Where the key stands among the arguments; 0 for a command. */
+  readonly index: number;
+  /** The error reply. */
+  readonly error: string;
+}
+
+/** The refusal for a channel that a user may not hear; null: he may. */
+export function refusedChannel(user: User, channel: string, isPattern: boolean): string | null {
+  const mayHear = user.selectors.some((selector) => selector.mayHear(channel, isPattern));
+  return mayHear ? null : CHANNEL_REFUSED;
+}
+
+/** Null when one of the user's selectors allows all of it; else what was nearest to it. */
+export function refusalOf(user: User, entry: CommandEntry, args: Args): Refusal | null {
+  let nearest: Refusal | null = null;
+  for (const selector of user.selectors) {
+    const refusal = refusalBy(selector, user, entry, args);
+    if (refusal === null) return null;
+    if (nearest === null || refusal.index >= nearest.index) nearest = refusal;
+  }
+  return nearest;
+}
+
+function refusalBy(
+  selector: Selector,
+  user: User,
+  entry: CommandEntry,
+  args: Args,
+): Refusal | null {
+  const { name, description } = entry;
+  if (!selector.mayRun(entry, args) && !entry.needsNoLogin) {
+    const error = `NOPERM User ${user.name} has no permissions to run the '${name}' command`;
+    return { reason: "command", object: name, index: 0, error };
+  }
+  const index = findTouchedKey(description, args, (at, access) =>
+    selector.mayUse(access, args.bytes, args.offset(at), args.length(at)),
+  );
+  if (index > 0) {
+    const object = args.text(index);
+    return { reason: "key", object, index, error: KEY_REFUSED };
+  }
+  const refusedAt = refusedChannelAt(selector, entry, args);
+  if (refusedAt > 0) {
+    const object = args.text(refusedAt);
+    return { reason: "channel", object, index: refusedAt, error: CHANNEL_REFUSED };
+  }
+  if (description.derivedKeyAccess === undefined || selector.mayUseAll(KeyAccess.read)) return null;
+  const option = derivingOption(description, args);
+  if (option === null) return null;
+  const error = `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;
+  return { reason: "key", object: option, index: args.count, error };
+}
+
+/** The first argument that is a channel which a selector does not allow; 0: none. */
+function refusedChannelAt(selector: Selector, { channels }: CommandEntry, args: Args): number {
+  if (channels === null) return 0;
+  const last = channels.last < 0 ? args.count - 1 : channels.last;
+  for (let at = 1; at <= last; at++) {
+    if (!selector.mayHear(args.text(at), channels.arePatterns)) return at;
+  }
+  return 0;
+}

@@ -1,0 +1,182 @@
+// A user: who may log in, and what he may do then. Made from rules, and never changed afterwards.
+import { createHash, timingSafeEqual } from "node:crypto";
+import type { CommandTable } from "../../../commands/table.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import { Selector } from "./selector.ts";
+import type { Random } from "../../../platform/random.ts";
+
+const HASH = /^[0-9a-f]{64}$/;
+const BAD_HASH =
+  "The password hash must be exactly 64 characters and contain only lowercase hexadecimal " +
+  "characters";
+const NO_SUCH_PASSWORD = "The password you are trying to remove from the user does not exist";
+
+/** Every user has this flag unless he was given its opposite; neither has an effect. */
+const SANITIZES = "sanitize-payload";
+
+/** Whether a rule of `ACL LIST` is for people: no proof of a password, nor what all users have. */
+export function isWorthShowing(rule: string): boolean {
+  return !rule.startsWith("#") && rule !== SANITIZES;
+}
+
+/** The user of connections that have not logged in as another. */
+export const DEFAULT_USER = "default";
+
+/** SHA-256 of a password of one character per byte, in hexadecimal digits. */
+export function hashPassword(password: string | Uint8Array): string {
+  const bytes = typeof password === "string" ? Buffer.from(password, "latin1") : password;
+  return createHash("sha256").update(bytes).digest("hex");
+}
+
+/** A rule as errors show it: without what may be a password. */
+export function shownRule(rule: string): string {
+  const secretAt = rule.search(/[<>#!]/);
+  return secretAt < 0 ? rule : `${rule.slice(0, secretAt + 1)}...`;
+}
+
+/** Rules, one per word; selectors in parentheses are one word each. */
+export class User {
+  readonly name: string;
+  isOn = false;
+  /** What he is told instead of NOPERM: the node has not read its log yet, or ends. Else null. */
+  refusal: string | null = null;
+  /**
+   * Drawn when he was made, and again when he was switched off: who is there again under the same
+   * name is somebody else. Empty: a default user who always was.
+   */
+  life = "";
+  /** Any password will do. */
+  needsNoPassword = false;
+  /** He logs in with what each node was given as its password, not by rules of his own. */
+  hasNodePassword = false;
+  readonly #passwords = new Set<string>();
+  /** The rule on payloads of RESTORE, only shown: all of them are checked. */
+  #payloads: string = SANITIZES;
+  readonly #commands: CommandTable<CommandEntry>;
+  /** His own permissions first. */
+  #selectors: Selector[];
+
+  constructor(name: string, commands: CommandTable<CommandEntry>) {
+    this.name = name;
+    this.#commands = commands;
+    this.#selectors = [new Selector(commands)];
+  }
+
+  get selectors(): readonly Selector[] {
+    return this.#selectors;
+  }
+
+  /** Hashes of his passwords. */
+  get passwords(): readonly string[] {
+    return [...this.#passwords];
+  }
+
+  /** He may do everything: nothing is checked for his commands. */
+  get isUnlimited(): boolean {
+    return this.#selectors.some((selector) => selector.isUnlimited);
+  }
+
+  /** Whether he may log in with it; takes as long for a wrong one. */
+  accepts(password: Uint8Array): boolean {
+    const given = Buffer.from(hashPassword(password));
+    let matches = this.needsNoPassword;
+    for (const hash of this.#passwords) {
+      if (timingSafeEqual(given, Buffer.from(hash))) matches = true;
+    }
+    return this.isOn && matches;
+  }
+
+  /** Logins hold while this is the same. */
+  get loginMark(): string {
+    const { life, isOn, needsNoPassword } = this;
+    return JSON.stringify([life, isOn, needsNoPassword, this.passwords]);
+  }
+
+  /**
+   * Applies a rule; returns what is wrong with it, or null.
+   *
+   * @param isKept It comes from the log: what is wrong in a selector gives nothing, and the rest of
+   *   the selector holds.
+   */
+  apply(rule: string, isKept = false): string | null {
+    switch (rule.toLowerCase()) {
+      case "":
+        return null;
+      case SANITIZES:
+      case "skip-sanitize-payload":
+        this.#payloads = rule.toLowerCase();
+        return null;
+      case "on":
+      case "off":
+        this.isOn = rule.toLowerCase() === "on";
+        return null;
+      case "nopass":
+      case "resetpass":
+        this.needsNoPassword = rule.toLowerCase() === "nopass";
+        this.hasNodePassword = false;
+        this.#passwords.clear();
+        return null;
+      case "clearselectors":
+        this.#selectors.length = 1;
+        return null;
+      case "reset":
+        this.isOn = false;
+        this.needsNoPassword = false;
+        this.hasNodePassword = false;
+        this.#payloads = SANITIZES;
+        this.#passwords.clear();
+        this.#selectors = [new Selector(this.#commands)];
+        return null;
+      default:
+    }
+    if (">#<!".includes(rule[0]!)) return this.#changePasswords(rule[0]!, rule.slice(1));
+    if (rule.startsWith("(") && rule.endsWith(")")) {
+      return this.#addSelector(rule.slice(1, -1), isKept);
+    }
+    return this.#selectors[0]!.apply(rule);
+  }
+
+  /** Flags as `ACL GETUSER` shows them. */
+  get flags(): string[] {
+    const login = this.needsNoPassword ? ["nopass"] : [];
+    return [this.isOn ? "on" : "off", ...login, this.#payloads];
+  }
+
+  /** Rules that make the same user from nothing. */
+  toRules(): string[] {
+    const passwords = this.passwords.map((hash) => `#${hash}`);
+    const [own, ...more] = this.#selectors;
+    const selectors = more.map((selector) => `(${selector.toRules().join(" ")})`);
+    return [...this.flags, ...passwords, ...own!.toRules(), ...selectors];
+  }
+
+  #changePasswords(sign: string, text: string): string | null {
+    const isPlain = sign === ">" || sign === "<";
+    if (!isPlain && !HASH.test(text)) return BAD_HASH;
+    const hash = isPlain ? hashPassword(text) : text;
+    this.hasNodePassword = false;
+    if (sign === ">" || sign === "#") {
+      this.#passwords.add(hash);
+      this.needsNoPassword = false;
+      return null;
+    }
+    return this.#passwords.delete(hash) ? null : NO_SUCH_PASSWORD;
+  }
+
+  #addSelector(rules: string, isKept: boolean): string | null {
+    const selector = new Selector(this.#commands);
+    for (const rule of rules.split(" ")) {
+      const error = rule === "" ? null : selector.apply(rule);
+      if (error !== null && !isKept) return error;
+    }
+    this.#selectors.push(selector);
+    return null;
+  }
+}
+
+/** Two hexadecimal digits for each byte. */
+export function randomHex(random: Random, bytes: number): string {
+  const drawn = Buffer.alloc(bytes);
+  random.fill(drawn);
+  return drawn.toString("hex");
+}

@@ -1,0 +1,127 @@
+// One client that waits for something to take.
+import { slotOf } from "../../../base/slot.ts";
+import type { DataCommand, WaitForm } from "../../../commands/command.ts";
+import type { Timer } from "../../../platform/clock.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Session } from "../../core/session.ts";
+import type { ReplyTarget } from "../../../replica/reply-target.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import type { Failure } from "../../../replica/outcome.ts";
+
+/** Answers the command of a waiter; its session then goes on. */
+export type Answer = (write: (reply: Reply) => void) => void;
+
+/** A blocking command that found nothing so far. */
+export class Waiter {
+  readonly session: Session;
+  readonly entry: CommandEntry;
+  readonly command: DataCommand;
+  readonly form: WaitForm;
+  readonly database: number;
+  /** Those that it came with, until it is known what `$` stands for. */
+  args: Args;
+  readonly answer: Answer;
+  /** Slots of its keys, each once. */
+  readonly slots: ReadonlySet<number>;
+  timer: Timer | null = null;
+  /** Sequence of the attempt that is on its way, -1 for none. */
+  attempt = -1;
+  /** What is on its way asks what its arguments stand for. */
+  isAsking = false;
+  /** There was nothing for it: from then on others may rely on it that it waits. */
+  hasLooked = false;
+  /** It was woken: what is there now came while it waited. */
+  isWoken = false;
+  /** The look at signals in which the attempt began: it sees what was signalled until then. */
+  begunIn = -1;
+  /** Something happened to its keys while the attempt was on its way. */
+  again = false;
+  /** The last attempt was refused, as it seems for keys that it does not wait for. */
+  isDoubted = false;
+  /** Its client sends no more: it does not wait on when the attempt finds nothing. */
+  isHeard = false;
+  /** What to answer when the attempt finds nothing: its time is over, or somebody unblocked it. */
+  verdict: ((reply: Reply) => void) | null = null;
+  /** It was answered, or its client has gone. */
+  isOver = false;
+
+  constructor(session: Session, entry: CommandEntry, args: Args, answer: Answer) {
+    this.session = session;
+    this.entry = entry;
+    this.command = entry.data!;
+    this.form = this.command.waits!;
+    this.database = session.state.database;
+    this.args = args;
+    this.answer = answer;
+    const { first, last } = this.form.keys(args);
+    const slots = new Set<number>();
+    for (let index = first; index <= last; index++) {
+      slots.add(slotOf(args.view, args.offset(index), args.length(index)));
+    }
+    this.slots = slots;
+  }
+}
+
+/** What becomes of an attempt: its waiter and the reply, RESP in the waiter's protocol. */
+type Settle = (waiter: Waiter, reply: Uint8Array) => void;
+
+/** Attempts in one protocol, with an identity of their own for writes that are retried. */
+export class Attempts implements ReplyTarget {
+  readonly protocol: number;
+  readonly sessionId: number;
+  readonly #settle: Settle;
+  readonly #writer = new RespWriter(256);
+  /** In order of their sequences. */
+  readonly #open = new Map<number, Waiter>();
+  #next = 0;
+
+  constructor(protocol: number, sessionId: number, settle: Settle) {
+    this.protocol = protocol;
+    this.sessionId = sessionId;
+    this.#settle = settle;
+    this.#writer.protocol = protocol;
+  }
+
+  get acknowledged(): number {
+    for (const sequence of this.#open.keys()) return sequence;
+    return this.#next;
+  }
+
+  /** Gives an attempt its sequence. */
+  begin(waiter: Waiter): number {
+    const sequence = this.#next++;
+    this.#open.set(sequence, waiter);
+    return sequence;
+  }
+
+  openReply(_sequence: number): Reply {
+    return this.#writer;
+  }
+
+  closeReply(sequence: number): void {
+    this.#end(sequence, this.#writer.take());
+  }
+
+  failReply(sequence: number, { error }: Failure): void {
+    this.#writer.error(error);
+    this.#end(sequence, this.#writer.take());
+  }
+
+  rawReply(sequence: number, bytes: Uint8Array): void {
+    this.#end(sequence, bytes);
+  }
+
+  hasLeft(sequence: number): boolean {
+    const waiter = this.#open.get(sequence);
+    return waiter === undefined || waiter.isOver || waiter.isHeard;
+  }
+
+  #end(sequence: number, reply: Uint8Array): void {
+    const waiter = this.#open.get(sequence);
+    if (waiter === undefined) return;
+    this.#open.delete(sequence);
+    this.#settle(waiter, reply);
+  }
+}

@@ -1,0 +1,375 @@
+// Clients that wait in blocking commands: woken by what this node applies, first come, first
+// served.
+import type { CommandContext } from "../../../commands/command.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { Session } from "../../core/session.ts";
+import { Attempts, Waiter } from "./waiter.ts";
+
+const WRONG_TYPE_START = Buffer.from("-WRONGTYPE ");
+/** The byte with which errors begin: `-`. */
+const ERROR_TYPE = 0x2d;
+/** Longest delay that timers take. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+/** Error of CLIENT UNBLOCK with ERROR, and of the end of the server. */
+const UNBLOCKED = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+/**
+ * The waiting clients of one server.
+ *
+ * A waiter lives at the node of its client. When the node has applied a write to one of its keys,
+ * the command goes into the log as any other, and takes what is there when its turn comes; when
+ * somebody was quicker, the waiter goes on waiting. So a change of leader concerns no waiter.
+ */
+export class Waiting {
+  readonly #server: RespServer;
+  /** By slot: who waits for a key there, in the order they came. */
+  readonly #bySlot = new Map<number, Set<Waiter>>();
+  /** By slot: the attempt on its way that was begun for it. */
+  readonly #busy = new Map<number, Waiter>();
+  readonly #bySession = new Map<Session, Waiter>();
+  readonly #attempts: readonly [Attempts, Attempts];
+  readonly #writer = new RespWriter(64);
+  /** Looks at signals so far. */
+  #looks = 0;
+
+  /** @param identities Two identities for retried writes, used by nobody else. */
+  constructor(server: RespServer, identities: readonly [number, number]) {
+    this.#server = server;
+    const settle = (waiter: Waiter, reply: Uint8Array): void => this.#settle(waiter, reply);
+    this.#attempts = [
+      new Attempts(2, identities[0], settle),
+      new Attempts(3, identities[1], settle),
+    ];
+  }
+
+  /** Clients that wait, without those whose first look is on its way to another node. */
+  get count(): number {
+    return [...this.#bySession.values()].filter(({ hasLooked }) => hasLooked).length;
+  }
+
+  /** Of these, those that do not wait for ever. */
+  get timedCount(): number {
+    return [...this.#bySession.values()].filter(({ timer }) => timer !== null).length;
+  }
+
+  /**
+   * Keys that somebody waits for, each once.
+   *
+   * @param endingOnly Only those whose waiters are answered too when the key goes or changes type.
+   */
+  countKeys(endingOnly: boolean): number {
+    const keys = new Set<string>();
+    for (const { form, args, database } of this.#bySession.values()) {
+      if (endingOnly && form.endsOnWrongType !== true) continue;
+      const { first, last } = form.keys(args);
+      for (let index = first; index <= last; index++) {
+        keys.add(`${database} ${Buffer.from(args.look(index)).toString("latin1")}`);
+      }
+    }
+    return keys.size;
+  }
+
+  has(session: Session): boolean {
+    return this.#bySession.has(session);
+  }
+
+  /**
+   * Runs a blocking command; its session takes no more input until it is answered.
+   *
+   * @returns False when earlier commands of the session are unanswered: it must be seen again.
+   */
+  begin(session: Session, entry: CommandEntry, args: Args): boolean {
+    const { holds, order } = session;
+    if (order.open > 0) {
+      holds.awaitsReplies = true;
+      holds.pause();
+      return false;
+    }
+    entry.calls++;
+    order.issued++;
+    const { readableNow } = this.#server;
+    const form = entry.data!.waits!;
+    const kept =
+      form.resolve === undefined
+        ? args.copy()
+        : form.resolve(() => this.#present(session, entry, args), args);
+    const waiter = new Waiter(session, entry, kept, deferReply(session));
+    this.#bySession.set(session, waiter);
+    holds.listen();
+    this.#watch(waiter);
+    this.#startTimer(waiter, form.timeoutMs(kept));
+    // Where the present state is not known, the log must tell.
+    if (!readableNow || isOpen(waiter) || this.#mayFind(waiter)) this.#attempt(waiter);
+    else waiter.hasLooked = true;
+    return true;
+  }
+
+  /**
+   * The data as a command that runs now sees them; good until the next context is asked for. Null:
+   * they are not here, or perhaps behind the leader's.
+   */
+  #present(
+    { state: { database } }: Session,
+    entry: CommandEntry,
+    args: Args,
+  ): CommandContext | null {
+    const { backend, readableNow } = this.#server;
+    return readableNow ? backend.readContext(database, entry.data!, args) : null;
+  }
+
+  /** Whether a new waiter may find something at once; in doubt yes. */
+  #mayFind({ database, command, form, args }: Waiter): boolean {
+    const context = this.#server.backend.readContext(database, command, args);
+    return context === null || form.isReady(context, args);
+  }
+
+  /** The node has applied something: whom it concerns tries again. */
+  onTurn(): void {
+    if (this.#bySession.size === 0) return;
+    this.#looks++;
+    const { signals } = this.#server.backend;
+    for (let slot = signals.take(); slot !== -1; slot = signals.take()) this.#wake(slot);
+  }
+
+  /** CLIENT UNBLOCK: false when the session does not wait. */
+  unblock(session: Session, withError: boolean, error: string = UNBLOCKED): boolean {
+    const waiter = this.#bySession.get(session);
+    if (waiter === undefined) return false;
+    const { entry } = waiter;
+    const verdict = withError ? (reply: Reply): void => fail(entry, error, reply) : timeOut;
+    // Not now: another client's reply is being written.
+    this.#server.scheduler.soon(() => this.#giveUp(waiter, verdict));
+    return true;
+  }
+
+  /** A client's rights have changed: who may not run the command any more does not wait for it. */
+  recheck(session: Session): void {
+    const waiter = this.#bySession.get(session);
+    if (waiter === undefined || session.state.isUnlimited) return;
+    const { entry, args } = waiter;
+    const refusal = this.#server.access.refuse(session, entry, args);
+    if (refusal === null) return;
+    this.#server.scheduler.soon(() => {
+      this.#giveUp(waiter, (reply) => fail(entry, refusal, reply));
+    });
+  }
+
+  /** Everybody is answered with an error: nothing will come here any more. */
+  unblockAll(error: string = UNBLOCKED): void {
+    for (const session of [...this.#bySession.keys()]) this.unblock(session, true, error);
+  }
+
+  /**
+   * A client sends no more. If it waits it is taken for gone, unless the attempt on its way finds
+   * something.
+   */
+  onHeard(session: Session): void {
+    const waiter = this.#bySession.get(session);
+    if (waiter === undefined) return;
+    waiter.isHeard = true;
+    if (waiter.attempt === -1) session.destroy();
+  }
+
+  /** A client has gone. */
+  onClosed(session: Session): void {
+    const waiter = this.#bySession.get(session);
+    if (waiter !== undefined) this.#end(waiter);
+  }
+
+  /** Wakes the first in a slot that finds something, unless an attempt is on its way there. */
+  #wake(slot: number): void {
+    const waiters = this.#bySlot.get(slot);
+    if (waiters === undefined) return;
+    const busy = this.#busy.get(slot);
+    if (busy !== undefined) {
+      this.#note(busy);
+      return;
+    }
+    for (const waiter of waiters) {
+      if (waiter.attempt !== -1) {
+        this.#note(waiter);
+      } else if (this.#isReady(waiter, !this.#server.backend.hasCopy(slot))) {
+        this.#busy.set(slot, waiter);
+        waiter.isWoken = true;
+        waiter.begunIn = this.#looks;
+        this.#attempt(waiter);
+        return;
+      }
+    }
+  }
+
+  /** Something happened that the attempt on its way has perhaps not seen. */
+  #note(waiter: Waiter): void {
+    if (waiter.begunIn !== this.#looks) waiter.again = true;
+  }
+
+  /**
+   * By the data that are applied here.
+   *
+   * @param inDoubt What to say of keys that are elsewhere: only their leader knows.
+   */
+  #isReady({ database, form, args, slots }: Waiter, inDoubt: boolean): boolean {
+    const { backend } = this.#server;
+    if (!backend.isDivided) return form.isReady(backend.localContext(database), args);
+    for (const slot of slots) {
+      if (!backend.hasCopy(slot)) continue;
+      if (form.isReady(backend.localContext(database, slot), args)) return true;
+    }
+    return inDoubt;
+  }
+
+  #attempt(waiter: Waiter): void {
+    const attempts = this.#attempts[waiter.session.protocol === 3 ? 1 : 0];
+    const { command, database, args } = waiter;
+    const isWrite = command.flags.includes("write");
+    waiter.again = false;
+    waiter.attempt = attempts.begin(waiter);
+    const question = waiter.form.inquiry?.next(args) ?? null;
+    waiter.isAsking = question !== null;
+    if (question !== null) {
+      const { attempt } = waiter;
+      const { backend } = this.#server;
+      backend.submit(question.command, false, database, question.args, attempts, attempt);
+      return;
+    }
+    if (isWrite) waiter.session.state.written.note(command, args);
+    this.#server.backend.submit(command, isWrite, database, args, attempts, waiter.attempt);
+  }
+
+  /** An attempt is answered. */
+  #settle(waiter: Waiter, reply: Uint8Array): void {
+    waiter.attempt = -1;
+    if (waiter.isAsking && !waiter.isOver) {
+      this.#learn(waiter, reply);
+      return;
+    }
+    waiter.hasLooked = true;
+    const { slots } = waiter;
+    for (const slot of slots) if (this.#busy.get(slot) === waiter) this.#busy.delete(slot);
+    if (!waiter.isOver) {
+      const isNothing = this.#isNothing(waiter, reply);
+      if (!isNothing) this.#finish(waiter, (to) => pass(waiter.entry, reply, to));
+      else if (waiter.verdict !== null) this.#finish(waiter, waiter.verdict);
+      else if (waiter.isHeard) waiter.session.destroy();
+    }
+    // There may be more to take, for this one or for the next. Not before what runs now is over.
+    const { signals } = this.#server.backend;
+    if (waiter.again || waiter.isOver) for (const slot of slots) signals.signal(slot);
+    else if (!isWrongType(reply)) this.#lookAgain(waiter);
+  }
+
+  /**
+   * An attempt that another node ran found nothing; what came since may be applied here already.
+   */
+  #lookAgain(waiter: Waiter): void {
+    if (!this.#isReady(waiter, false)) return;
+    for (const slot of waiter.slots) this.#server.backend.signals.signal(slot);
+  }
+
+  /** It is known what an argument stands for: goes on, unless the waiting is over. */
+  #learn(waiter: Waiter, reply: Uint8Array): void {
+    const { entry, verdict } = waiter;
+    const args = waiter.form.inquiry!.learn(waiter.args, reply);
+    if (verdict !== null) this.#finish(waiter, verdict);
+    else if (waiter.isHeard) waiter.session.destroy();
+    else if (args === null) this.#finish(waiter, (to) => pass(entry, reply, to));
+    else {
+      waiter.args = args;
+      this.#attempt(waiter);
+    }
+  }
+
+  #isNothing(waiter: Waiter, reply: Uint8Array): boolean {
+    const { form, args, database } = waiter;
+    // A key that came as something else is not what it waits for; one that was there is an error.
+    if (isWrongType(reply) && waiter.isWoken && form.endsOnWrongType !== true) {
+      const [slot] = waiter.slots;
+      const context = this.#server.backend.localContext(database, slot);
+      const isByOther = form.isRefusedByOther?.(context, args) === true;
+      // The leader may have met what is replaced by now: if not, it says the same again.
+      const isSure = isByOther && waiter.isDoubted;
+      waiter.isDoubted = isByOther;
+      waiter.again ||= isByOther && !isSure;
+      return !isSure;
+    }
+    const writer = this.#writer;
+    writer.protocol = waiter.session.protocol;
+    form.nothing(writer);
+    return Buffer.from(writer.take()).equals(reply);
+  }
+
+  /** Its waiting ends; when an attempt is on its way, that decides. */
+  #giveUp(waiter: Waiter, verdict: (reply: Reply) => void): void {
+    if (waiter.isOver) return;
+    waiter.verdict = verdict;
+    if (waiter.attempt === -1) this.#finish(waiter, verdict);
+  }
+
+  #finish(waiter: Waiter, write: (reply: Reply) => void): void {
+    this.#end(waiter);
+    waiter.answer(write);
+  }
+
+  #end(waiter: Waiter): void {
+    waiter.isOver = true;
+    waiter.timer?.cancel();
+    this.#bySession.delete(waiter.session);
+    const { signals } = this.#server.backend;
+    for (const slot of waiter.slots) {
+      const waiters = this.#bySlot.get(slot)!;
+      waiters.delete(waiter);
+      if (waiters.size === 0) this.#bySlot.delete(slot);
+      signals.unwatch(slot);
+    }
+  }
+
+  #watch(waiter: Waiter): void {
+    const { signals } = this.#server.backend;
+    for (const slot of waiter.slots) {
+      const waiters = this.#bySlot.get(slot);
+      if (waiters === undefined) this.#bySlot.set(slot, new Set([waiter]));
+      else waiters.add(waiter);
+      signals.watch(slot);
+    }
+  }
+
+  #startTimer(waiter: Waiter, ms: number): void {
+    if (ms === Infinity) return;
+    const first = Math.min(ms, TIMER_MS_MAX);
+    waiter.timer = this.#server.scheduler.after(first, () => {
+      waiter.timer = null;
+      if (ms > first) this.#startTimer(waiter, ms - first);
+      else this.#giveUp(waiter, timeOut);
+    });
+  }
+}
+
+/** It is not known yet what its arguments stand for. */
+function isOpen({ form, args }: Waiter): boolean {
+  return (form.inquiry?.next(args) ?? null) !== null;
+}
+
+/** Hands a reply on; an error is counted as one of its command. */
+function pass(entry: CommandEntry, reply: Uint8Array, to: Reply): void {
+  if (reply[0] !== ERROR_TYPE) to.raw(reply);
+  else fail(entry, Buffer.from(reply.subarray(1, reply.length - 2)).toString("latin1"), to);
+}
+
+function fail(entry: CommandEntry, error: string, to: Reply): void {
+  entry.failedCalls++;
+  to.error(error);
+}
+
+function isWrongType(reply: Uint8Array): boolean {
+  return Buffer.from(reply.subarray(0, WRONG_TYPE_START.length)).equals(WRONG_TYPE_START);
+}
+
+/** What Redis replies to all that waited in vain. */
+function timeOut(reply: Reply): void {
+  reply.nilArray();
+}

@@ -1,0 +1,154 @@
+// The client ports of a node that starts. They are open from the first moment, and whoever comes is
+// told to wait; then the server takes ports and connections over.
+import { viewOf } from "../base/bytes.ts";
+import type { Connection, ConnectionHandler, Listener, Network } from "../platform/network.ts";
+import { Args } from "../resp/args.ts";
+import { CommandParser, INCOMPLETE, unauthenticatedLimits } from "../resp/parser.ts";
+import { type Loading, loadingFields } from "./info/loading.ts";
+import type { RespServer } from "./core/resp-server.ts";
+
+/** Bytes that a connection may have waiting. */
+const WAITING_BYTES_MAX = 64 * 1024;
+
+/** Every command's reply before there is a server. */
+const LOADING = "LOADING this node has not read its log yet: try again soon";
+
+/** Ports before there is a server. */
+export class Lobby {
+  readonly parser: CommandParser = new CommandParser(unauthenticatedLimits);
+  readonly args: Args = new Args();
+  readonly guests: Set<Guest> = new Set();
+  readonly #network: Network;
+  readonly #info: () => string;
+  readonly #listeners: Listener[] = [];
+  #server: RespServer | null = null;
+
+  /** @param read How far the start is. */
+  constructor(network: Network, read: () => Loading, nowMs: () => number) {
+    this.#network = network;
+    this.#info = () => {
+      const lines = loadingFields(read(), nowMs()).map(([name, value]) => `${name}:${value}`);
+      return ["# Persistence", ...lines, ""].join("\r\n");
+    };
+  }
+
+  /** As `RespServer.listen`. */
+  async listen(host: string, port: number, forClusters = false): Promise<number> {
+    const accept = (connection: Connection): ConnectionHandler | null => {
+      if (this.#server !== null) return this.#server.take(connection, forClusters);
+      return new Guest(this, connection, forClusters);
+    };
+    const listener = await this.#network.listen(host, port, accept);
+    this.#listeners.push(listener);
+    return listener.port;
+  }
+
+  /** The server is there: from now on all is its own. */
+  open(server: RespServer): void {
+    this.#server = server;
+    server.adopt(this.#listeners);
+    for (const guest of this.guests) guest.enter(server);
+    this.guests.clear();
+  }
+
+  /**
+   * Whether the command in `args` waits for the server: clients say who they are once, and what
+   * they are told holds for the whole connection.
+   */
+  get waits(): boolean {
+    return this.args.is(0, "HELLO") || this.args.is(0, "AUTH");
+  }
+
+  /** What is answered to the command in `args`. */
+  answer(): string {
+    if (this.args.is(0, "QUIT")) return "+OK\r\n";
+    if (!this.args.is(0, "INFO")) return `-${LOADING}\r\n`;
+    const text = this.#info();
+    return `$${text.length}\r\n${text}\r\n`;
+  }
+}
+
+/** A connection that came early. */
+class Guest implements ConnectionHandler {
+  readonly #lobby: Lobby;
+  readonly #connection: Connection;
+  readonly #forClusters: boolean;
+  /** The beginning of a command. */
+  #rest: Uint8Array = new Uint8Array(0);
+  /** What comes waits for the server. */
+  #waits = false;
+  /** The client sends no more. */
+  #hasEnded = false;
+  #next: ConnectionHandler | null = null;
+
+  constructor(lobby: Lobby, connection: Connection, forClusters: boolean) {
+    this.#lobby = lobby;
+    this.#connection = connection;
+    this.#forClusters = forClusters;
+    lobby.guests.add(this);
+  }
+
+  /** The server listens to this connection from now on. */
+  enter(server: RespServer): void {
+    const next = server.take(this.#connection, this.#forClusters);
+    const rest = this.#rest;
+    this.#next = next;
+    if (rest.length > 0) next.onData(rest, viewOf(rest), rest.length);
+    if (rest.length > WAITING_BYTES_MAX) this.#connection.resume();
+    if (this.#hasEnded) next.onEnd?.();
+  }
+
+  onData(bytes: Uint8Array, view: DataView, length: number): void {
+    if (this.#next !== null) this.#next.onData(bytes, view, length);
+    else {
+      const all = Buffer.concat([this.#rest, bytes.subarray(0, length)]);
+      if (this.#waits) this.#rest = all;
+      else this.#answerAll(all);
+      if (this.#rest.length > WAITING_BYTES_MAX) this.#connection.pause();
+    }
+  }
+
+  onDrain(): void {
+    this.#next?.onDrain();
+  }
+
+  onEnd(): void {
+    if (this.#next !== null) this.#next.onEnd?.();
+    else if (this.#waits) this.#hasEnded = true;
+    else this.#connection.end();
+  }
+
+  onClose(error: Error | null): void {
+    this.#lobby.guests.delete(this);
+    this.#next?.onClose(error);
+  }
+
+  #answerAll(bytes: Uint8Array): void {
+    const { parser, args } = this.#lobby;
+    const replies: string[] = [];
+    let at = 0;
+    let ends = false;
+    parser.reset();
+    while (at < bytes.length && !ends) {
+      args.setMemory(bytes, viewOf(bytes));
+      const next = parser.parse(bytes, at, bytes.length, args);
+      if (next === INCOMPLETE) break;
+      if (next > 0 && args.count > 0 && this.#lobby.waits) {
+        this.#waits = true;
+        break;
+      }
+      // Long commands are not waited for.
+      ends = next < 0 || args.is(0, "QUIT");
+      if (next < 0) replies.push(`-${LOADING}\r\n`);
+      else if (args.count > 0) replies.push(this.#lobby.answer());
+      at = next;
+    }
+    if (replies.length > 0) this.#connection.write(Buffer.from(replies.join("")));
+    if (!ends) {
+      this.#rest = bytes.subarray(at);
+      return;
+    }
+    this.#lobby.guests.delete(this);
+    this.#connection.end();
+  }
+}
