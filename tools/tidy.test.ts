@@ -328,7 +328,9 @@ describe("repository", () => {
       expect.stringContaining("error code DISK_GONE is not in docs/reference/errors.md"),
     ]);
   });
+});
 
+describe("pages", () => {
   test("refuses links to headings that are not there", () => {
     const page =
       "# One\n\n## `KV.ONCE`, [twice](b.md)\n\n[a](#kvonce-twice) [b](#two) [c](b.md#one)";
@@ -343,9 +345,56 @@ describe("repository", () => {
       "# D\n`base/a.ts`, `a.ts`, [b](b.md), [web](https://a.example/c.md), [d](#d), [e](../src)\n";
     const files = { "src/base/a.ts": "", "docs/b.md": "" };
     expect(findingsOf({ ...files, "docs/a.md": page })).toEqual([]);
-    expect(findingsOf({ ...files, "docs/a.md": "`raft/a.ts`, [c](c.md)\n" })).toEqual([
+    const wrong = "`raft/a.ts`, [c](c.md)\n![d](d.png), [e](../a.ts)\n";
+    expect(findingsOf({ ...files, "docs/a.md": wrong })).toEqual([
       "docs/a.md:1: raft/a.ts is not there; name the file as it is now",
       "docs/a.md:1: docs/c.md is not there; name the file as it is now",
+      "docs/a.md:2: docs/d.png is not there; name the file as it is now",
+      "docs/a.md:2: a.ts is not there; name the file as it is now",
+    ]);
+  });
+
+  test("refuses code that names a page or a heading which is not there", () => {
+    const code = "// See docs/b.md#two and docs/c.md.\n// And docs/b.md#one.\n";
+    expect(findingsOf({ "sim/a.ts": code, "docs/b.md": "# Two" })).toEqual([
+      "sim/a.ts:1: docs/c.md is not there; name the file as it is now",
+      "sim/a.ts:2: docs/b.md has no heading #one; link to one that is there",
+    ]);
+  });
+
+  test("refuses a page that the nearest index above it does not link to", () => {
+    const files = {
+      "docs/README.md": "[a](reference/a.md), [c](internals/c.md)",
+      "docs/reference/a.md": "",
+      "docs/reference/b.md": "",
+      "docs/internals/README.md": "[d](d.md)",
+      "docs/internals/c.md": "",
+      "docs/internals/d.md": "",
+    };
+    expect(findingsOf(files)).toEqual([
+      "docs/internals/README.md:1: docs/README.md lacks this page; link to it there",
+      "docs/internals/c.md:1: docs/internals/README.md lacks this page; link to it there",
+      "docs/reference/b.md:1: docs/README.md lacks this page; link to it there",
+    ]);
+  });
+
+  const head = "# 0007: It is so\n\nDate: 2026-01-02. Status: accepted.\n";
+  const body = "## Question\n## Decision\n";
+
+  test("lets a decision leave out later sections", () => {
+    const text = `${head}${body}## Consequences\n`;
+    expect(findingsOf({ "docs/decisions/0007-so.md": text })).toEqual([]);
+  });
+
+  test.each([
+    { name: "another number", text: head.replace("7", "8") + body, says: "begin with" },
+    { name: "no date", text: `# 0007: It is so\n${body}`, says: "begin with" },
+    { name: "no question", text: `${head}## Decision\n`, says: "its sections" },
+    { name: "a diary", text: `${head}${body}## Since then\n`, says: "its sections" },
+    { name: "another order", text: `${head}${body}## Consequences\n## Reasons\n`, says: "its sec" },
+  ])("refuses a decision with $name", ({ text, says }) => {
+    expect(findingsOf({ "docs/decisions/0007-so.md": text })).toEqual([
+      expect.stringContaining(says),
     ]);
   });
 });

@@ -8,16 +8,11 @@ import { fileURLToPath } from "node:url";
 import { checkBans } from "./tidy/bans.ts";
 import { checkDocumentation } from "./tidy/documentation.ts";
 import { checkGraph } from "./tidy/graph.ts";
-import { checkHeadings } from "./tidy/headings.ts";
 import { checkLayers } from "./tidy/layers.ts";
 import { checkLengths, LINE_CHARACTERS_MAX, tightenRatchet, type Ratchet } from "./tidy/lengths.ts";
-import {
-  checkErrorCodes,
-  checkLeaks,
-  checkNamedFiles,
-  ERROR_PAGE,
-  type TextFile,
-} from "./tidy/repository.ts";
+import { checkLinks } from "./tidy/links.ts";
+import { checkDecisions, checkIndexes } from "./tidy/pages.ts";
+import { checkErrorCodes, checkLeaks, ERROR_PAGE, type TextFile } from "./tidy/repository.ts";
 import { isGenerated, parseSource, type Finding, type Source } from "./tidy/source.ts";
 import { wrapComments } from "./tidy/wrap.ts";
 
@@ -48,11 +43,12 @@ export function readTree(root: string = ROOT): Tree {
   const options = { cwd: root, encoding: "utf8", maxBuffer: 1 << 26 } as const;
   const listed = execFileSync("git", ["ls-files", "-coz", "--exclude-standard"], options);
   const paths = listed.split("\0").filter((path) => path !== "" && existsSync(join(root, path)));
-  const files = [...new Set(paths)].toSorted().map((path) => ({
-    path,
-    text: readFileSync(join(root, path), "utf8"),
-  }));
-  return treeOf(files.filter(({ text }) => !text.includes("\0")));
+  const files = [...new Set(paths)].toSorted().map((path) => {
+    const text = readFileSync(join(root, path), "utf8");
+    // Images are there to be linked to, not to be read.
+    return { path, text: text.includes("\0") ? "" : text };
+  });
+  return treeOf(files);
 }
 
 /** Runs every check; findings sorted by file and line. */
@@ -66,8 +62,9 @@ export function check({ files, sources, ratchet }: Tree): Finding[] {
     ...checkDocumentation(sources),
     ...checkLengths(sources, ratchet),
     ...checkLeaks(files),
-    ...checkNamedFiles(files),
-    ...checkHeadings(files),
+    ...checkLinks(files),
+    ...checkIndexes(files),
+    ...checkDecisions(files),
     ...checkErrorCodes(sources, errorPage),
   ].toSorted((a, b) => (a.path === b.path ? a.line - b.line : a.path < b.path ? -1 : 1));
 }

@@ -1,6 +1,5 @@
 // Checks on all files of the repository, not only on code: machine paths, registry hosts, error
-// codes, files that pages name.
-import { posix } from "node:path";
+// codes.
 import {
   child,
   children,
@@ -45,36 +44,6 @@ export function checkLeaks(files: readonly TextFile[]): Finding[] {
       })),
     ),
   );
-}
-
-/** A source file in code marks, or the target of a link within the repository. */
-const NAMED_FILE = /`([\w./-]+\.(?:ts|mjs))`|\]\((?!\w+:|#)([^)#\s]+)/g;
-
-/** Checks that files which pages of documentation name and link to are there. */
-export function checkNamedFiles(files: readonly TextFile[]): Finding[] {
-  const known = new Set(files.flatMap(({ path }) => endsOf(path)));
-  return files
-    .filter(({ path }) => path.endsWith(".md"))
-    .flatMap(({ path, text }) =>
-      text.split("\n").flatMap((line, index) =>
-        [...line.matchAll(NAMED_FILE)]
-          .map(([, name, link]) => name ?? posix.join(posix.dirname(path), link!))
-          // Only texts are read here.
-          .filter((name) => !name.endsWith(".png") && !known.has(name.replace(/\/$/, "")))
-          .map((name) => ({
-            path,
-            line: index + 1,
-            message: `${name} is not there; name the file as it is now`,
-          })),
-      ),
-    );
-}
-
-/** `a/b/c.ts` as `a/b/c.ts`, `b/c.ts` and `c.ts`, with its folders. */
-function endsOf(path: string): string[] {
-  const parts = path.split("/");
-  const ends = parts.map((_, from) => parts.slice(from).join("/"));
-  return [...ends, ...parts.map((_, end) => parts.slice(0, end).join("/"))];
 }
 
 /** Where every code of a `DbError` is explained. */

@@ -1,0 +1,42 @@
+// Every page below docs/ can be found from an index, and decisions have the template's form.
+import { posix } from "node:path";
+import { isPage, linksOf } from "./links.ts";
+import type { TextFile } from "./repository.ts";
+import type { Finding } from "./source.ts";
+
+const INDEX = "README.md";
+
+/** Checks that the nearest index above a page links to it. */
+export function checkIndexes(files: readonly TextFile[]): Finding[] {
+  const pages = files.filter((file) => isPage(file) && file.path.startsWith("docs/"));
+  const indexes = pages
+    .filter(({ path }) => posix.basename(path) === INDEX)
+    .map((index) => ({ path: index.path, targets: linksOf(index).map(({ target }) => target) }))
+    .toSorted((a, b) => b.path.length - a.path.length);
+  return pages.flatMap(({ path }) => {
+    const index = indexes.find(
+      (above) => above.path !== path && path.startsWith(above.path.slice(0, -INDEX.length)),
+    );
+    if (index === undefined || index.targets.includes(path)) return [];
+    const message = `${index.path} lacks this page; link to it there`;
+    return [{ path, line: 1, message }];
+  });
+}
+
+const DECISION = /^docs\/decisions\/(?!0000)(\d{4})-/;
+const HEAD = /^# (\d{4}): .+\n\nDate: \d{4}-\d\d-\d\d\. Status: /;
+const SECTIONS = /^Question,Decision(,Reasons)?(,Not chosen)?(,Consequences)?$/;
+
+/** Checks the head and the sections of each decision. */
+export function checkDecisions(files: readonly TextFile[]): Finding[] {
+  return files.flatMap(({ path, text }) => {
+    const number = DECISION.exec(path)?.[1];
+    if (number === undefined) return [];
+    const sections = [...text.matchAll(/^## (.*)$/gm)].map(([, title]) => title).join(",");
+    const complaints = [
+      ...(HEAD.exec(text)?.[1] === number ? [] : ["it does not begin with number and date"]),
+      ...(SECTIONS.test(sections) ? [] : ["its sections are others, or in another order"]),
+    ];
+    return complaints.map((what) => ({ path, line: 1, message: `${what}; see 0000-template.md` }));
+  });
+}
