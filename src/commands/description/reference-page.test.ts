@@ -1,10 +1,10 @@
 // The page on data commands in docs/reference, kept equal to the table. To renew it:
-// `npx vitest run src/commands/reference-page -u`.
+// `npx vitest run src/commands/description/reference-page -u`.
 import { expect, test } from "vitest";
 import { referencePage } from "../testing/reference-page.ts";
 import { dataCommands } from "../table.ts";
 
-const INTRODUCTION = `Strings, keys, expiry and databases. Replies and errors are those of Redis
+const INTRODUCTION = `All commands on data. Replies and errors are those of Redis
 7.2, also where they look odd; what differs says so below. This page is made
 from the command table (\`src/commands/table.ts\`): edit that, or the notes
 in \`src/commands/description/reference-page.test.ts\`.

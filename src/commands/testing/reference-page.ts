@@ -52,7 +52,7 @@ function entry(command: CommandDescription, note: string | undefined): string {
     ...keyFacts(command),
   ];
   const parts = [
-    `## ${title(name).replace(" ", "-")}`,
+    `## ${title(name)}`,
     `\`\`\`\n${line}\n\`\`\``,
     ...(note === undefined ? [summary] : [summary, note]),
     `${facts.join("; ")}.`,
