@@ -1,6 +1,6 @@
 // What an operator should know, in plain words, from the state of the cluster.
 import { lagText, many, size } from "./format.ts";
-import type { State } from "./facts.ts";
+import type { StateReport } from "../../src/server/report/types.ts";
 
 /** One thing that is wrong, or could be better. */
 export interface Alert {
@@ -13,7 +13,7 @@ const BUSY_MAX = 0.9;
 const MEMORY_PART_MAX = 0.9;
 
 /** All there is to say, the worst first. */
-export function alertsOf(state: State): Alert[] {
+export function alertsOf(state: StateReport): Alert[] {
   return [...shardAlerts(state), ...nodeAlerts(state), ...machineAlerts(state)].toSorted(
     (left, right) => LEVELS.indexOf(left.level) - LEVELS.indexOf(right.level),
   );
@@ -21,7 +21,7 @@ export function alertsOf(state: State): Alert[] {
 
 const LEVELS: readonly Alert["level"][] = ["bad", "warning", "hint"];
 
-function shardAlerts({ cluster: { shards, nodes } }: State): Alert[] {
+function shardAlerts({ cluster: { shards, nodes } }: StateReport): Alert[] {
   const online = new Set(nodes.filter(({ isOnline }) => isOnline).map(({ id }) => id));
   const headless = shards.filter(({ leader }) => leader === null || !online.has(leader));
   if (headless.length === 0) return [];
@@ -39,7 +39,7 @@ function shardAlerts({ cluster: { shards, nodes } }: State): Alert[] {
   return [{ level: "bad", title, advice }];
 }
 
-function nodeAlerts({ cluster: { nodes } }: State): Alert[] {
+function nodeAlerts({ cluster: { nodes } }: StateReport): Alert[] {
   const alerts: Alert[] = [];
   const voters = nodes.filter(({ isVoter }) => isVoter);
   const gone = nodes.filter(({ isOnline }) => !isOnline);
@@ -94,7 +94,7 @@ function nodeAlerts({ cluster: { nodes } }: State): Alert[] {
   return alerts;
 }
 
-function machineAlerts({ snapshot, memory, loopBusyRatio, writeRefusal }: State): Alert[] {
+function machineAlerts({ snapshot, memory, loopBusyRatio, writeRefusal }: StateReport): Alert[] {
   const alerts: Alert[] = [];
   if (writeRefusal !== null) {
     const [title, cure] = writeRefusal.startsWith("OOM")

@@ -1,7 +1,7 @@
 // What the node tells once a second, and the minutes before: everything that moves on the page.
 import { batch, computed, signal } from "@preact/signals";
 import { ApiError, ask } from "./api.ts";
-import type { State } from "./facts.ts";
+import type { StateReport } from "../../src/server/report/types.ts";
 
 /** Figures that are drawn over time. */
 export const FIGURES = [
@@ -24,7 +24,7 @@ const RETRY_MS = 1500;
 const SILENCE_MS = 5000;
 
 /** The latest; null before the first. */
-export const state = signal<State | null>(null);
+export const state = signal<StateReport | null>(null);
 /** How the node is reached; `refused`: it answers, but this user may not see its state. */
 export const link = signal<"connecting" | "live" | "lost" | "refused">("connecting");
 /** When the last news came, by this browser's clock; 0 before the first. */
@@ -45,7 +45,7 @@ export function follow(): void {
   source = new EventSource("/v1/events");
   source.addEventListener("state", (event: MessageEvent<string>) => {
     watchSilence();
-    const next = JSON.parse(event.data) as State;
+    const next = JSON.parse(event.data) as StateReport;
     batch(() => {
       if (link.value !== "live") void loadHistory();
       link.value = "live";
@@ -109,7 +109,7 @@ function emptyHistory(): History {
   return Object.fromEntries(["atMs", ...FIGURES].map((name) => [name, []])) as unknown as History;
 }
 
-function extended(past: History, next: State): History {
+function extended(past: History, next: StateReport): History {
   const now: Readonly<Record<"atMs" | Figure, number>> = { atMs: next.atMs, ...next.totals };
   const columns = Object.entries(past).map(([name, values]) => [
     name,

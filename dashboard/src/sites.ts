@@ -1,11 +1,11 @@
 // Which nodes may fail together: those in one zone, and those on one machine.
-import type { NodeFacts } from "./facts.ts";
+import type { NodeReport } from "../../src/server/report/types.ts";
 
 /** Nodes that have something in common. */
 export interface Machine {
   /** Empty: a node that has its machine for itself. */
   readonly name: string;
-  readonly nodes: readonly NodeFacts[];
+  readonly nodes: readonly NodeReport[];
 }
 
 /** Machines that stand together. */
@@ -16,14 +16,14 @@ export interface Zone {
 }
 
 /** All nodes by zone and machine: zones by name, machines by their first nodes. */
-export function zonesOf(nodes: readonly NodeFacts[]): readonly Zone[] {
+export function zonesOf(nodes: readonly NodeReport[]): readonly Zone[] {
   const zones = grouped(nodes, ({ zone }) => zone);
   return [...zones]
     .toSorted(([left], [right]) => orderOf(left, right))
     .map(([name, own]) => ({ name, machines: machinesOf(own) }));
 }
 
-function machinesOf(nodes: readonly NodeFacts[]): readonly Machine[] {
+function machinesOf(nodes: readonly NodeReport[]): readonly Machine[] {
   const machines = grouped(nodes, ({ id, hostLabel }) => hostLabel || id);
   return [...machines.values()].map((own) => {
     return { name: own.length > 1 ? own[0]!.hostLabel : "", nodes: own };
@@ -31,10 +31,10 @@ function machinesOf(nodes: readonly NodeFacts[]): readonly Machine[] {
 }
 
 function grouped<K>(
-  nodes: readonly NodeFacts[],
-  keyOf: (node: NodeFacts) => K,
-): Map<K, NodeFacts[]> {
-  const groups = new Map<K, NodeFacts[]>();
+  nodes: readonly NodeReport[],
+  keyOf: (node: NodeReport) => K,
+): Map<K, NodeReport[]> {
+  const groups = new Map<K, NodeReport[]>();
   for (const node of nodes) groups.set(keyOf(node), [...(groups.get(keyOf(node)) ?? []), node]);
   return groups;
 }

@@ -202,7 +202,7 @@ describe("redirection", () => {
   function keyOf(node: number, isLed: boolean): string {
     const { node: view } = serverAt(node);
     const names = Array.from({ length: KEYS }, (_, key) => `key${key}`);
-    return names.find((name) => view.leaderAt(slotOfText(name))!.isSelf === isLed)!;
+    return names.find((name) => view.report.leaderAt(slotOfText(name))!.isSelf === isLed)!;
   }
 
   test("names the leader of the key's shard to those who asked for the topology", async () => {
@@ -261,7 +261,7 @@ describe("a cluster client, which asks every master and adds up", () => {
     expect(walks.flat().toSorted()).toEqual(all);
     for (const [node, call] of masters.entries()) {
       const key = (await call("RANDOMKEY")) as string;
-      expect(serverAt(node).node.leaderAt(slotOfText(key))!.isSelf).toBe(true);
+      expect(serverAt(node).node.report.leaderAt(slotOfText(key))!.isSelf).toBe(true);
     }
   });
 

@@ -3,8 +3,7 @@
 import { DbError } from "../../src/base/errors.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { ONE_TRUTH } from "../../src/server/core/cluster-level.ts";
-import { ClusterSharding } from "../../src/server/cluster-sharding.ts";
-import type { ShardingWish } from "../../src/server/sharding-view.ts";
+import { ClusterSharding, type ShardingWish } from "../../src/server/cluster-sharding.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { shardsNotServing } from "../invariants/serving.ts";
 import type { Plan } from "../run/plan.ts";

@@ -10,18 +10,17 @@ import type { HttpPort } from "./http-port.ts";
 import { parseJson } from "./json-body.ts";
 import { Logins, type ProvedName } from "./logins.ts";
 import { MessageStreams } from "./message-streams.ts";
-import { nodeState } from "./node-state.ts";
 import { accepted, Problem } from "./problem.ts";
 import type { Call, HttpContext, Route } from "./route.ts";
 import { Recorder } from "./recorder.ts";
 import { SettingSources } from "./setting-sources.ts";
 import { StateStreams } from "./state-streams.ts";
-import { clusterTotals } from "./totals.ts";
 import { UnsentAnswers } from "./unsent-answers.ts";
 import { allRoutes } from "./routes/all-routes.ts";
 import { CHANNELS_PATH } from "./routes/channels.ts";
 import { KEYS_PATH } from "./routes/key-request.ts";
 import { servePages } from "./pages.ts";
+import { stateReport } from "../server/report/state-report.ts";
 
 /** What the endpoints are served with. */
 export interface HttpOptions extends Pick<
@@ -57,9 +56,9 @@ export class HttpServer {
       metricsOpen,
       clients: new Clients(server),
       logins: new Logins(server, options.provedName ?? null),
-      recorder: new Recorder(server, () => clusterTotals(options)),
+      recorder: new Recorder(server),
       settings: new SettingSources(server, options.sources),
-      streams: new StateStreams(server.scheduler, () => nodeState(this.#context)),
+      streams: new StateStreams(server.scheduler, () => stateReport(server)),
       messages: new MessageStreams(),
       unsent: new UnsentAnswers(),
       routes: allRoutes,

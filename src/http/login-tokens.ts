@@ -90,7 +90,7 @@ export class LoginTokens {
   async issueBrief(user: string): Promise<string> {
     const own = this.#ownKey();
     const { node, scheduler } = this.#server;
-    if (!own.isShared && node.isLed()) {
+    if (!own.isShared && node.report.isLed()) {
       this.#sharing ??= this.#share(own).finally(() => (this.#sharing = null));
       const shared = this.#sharing;
       await new Promise<void>((resolve, reject) => {

@@ -4,9 +4,9 @@ import { z } from "zod";
 import { limits } from "../base/limits/limits.ts";
 import { USERS_UNKNOWN } from "../server/features/users/access-control.ts";
 import { type NodeAnswer, type NodeRequest, requestNode } from "./node-request.ts";
-import { clusterState, type NodeFacts } from "./node-state.ts";
 import { Problem } from "./problem.ts";
 import type { Call } from "./route.ts";
+import type { NodeReport } from "../server/report/types.ts";
 
 /** A key that has just signed its first token is known to all nodes a moment later. */
 const ASK_AGAIN_MS = 250;
@@ -50,12 +50,12 @@ export const coverage: z.ZodRawShape = {
 /** The way to one other node, for one request to this one. */
 export class OtherNode {
   readonly #call: Call;
-  readonly #node: NodeFacts;
+  readonly #node: NodeReport;
   readonly #token: () => Promise<string | null>;
   readonly #endMs: number;
 
   /** @param token Shows who asks. */
-  constructor(call: Call, node: NodeFacts, token: () => Promise<string | null>) {
+  constructor(call: Call, node: NodeReport, token: () => Promise<string | null>) {
     this.#call = call;
     this.#node = node;
     this.#token = token;
@@ -103,12 +103,14 @@ export class OtherNode {
 }
 
 /** The node that `self`, an id or `HOST:PORT` names. @throws Problem `NOT_FOUND` */
-export function nodeNamed({ context }: Call, name: string): NodeFacts {
-  const found = clusterState(context).nodes.find(({ id, host, port, isSelf }) =>
-    [String(id), `${host}:${port}`, `[${host}]:${port}`, ...(isSelf ? ["self"] : [])].includes(
-      name,
-    ),
-  );
+export function nodeNamed({ context }: Call, name: string): NodeReport {
+  const found = context.server.node.report
+    .nodes()
+    .find(({ id, host, port, isSelf }) =>
+      [String(id), `${host}:${port}`, `[${host}]:${port}`, ...(isSelf ? ["self"] : [])].includes(
+        name,
+      ),
+    );
   if (found === undefined) throw new Problem("NOT_FOUND", "there is no such node");
   return found;
 }
@@ -137,7 +139,8 @@ export async function gather<T>(
 ): Promise<Gathered<T>> {
   requireUsers(call);
   const { node: name } = call.query;
-  const asked = name === undefined ? clusterState(call.context).nodes : [nodeNamed(call, name)];
+  const asked =
+    name === undefined ? call.context.server.node.report.nodes() : [nodeNamed(call, name)];
   const token = tokenOf(call);
   const answers = await Promise.all(
     asked

@@ -1,9 +1,9 @@
 // What this node remembers of the last minutes, so that a page that is opened now can show them:
 // figures of every second, and what happened in the cluster.
 import type { Timer } from "../platform/clock.ts";
-import { usageOf } from "../server/node-usage.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import type { Totals } from "./totals.ts";
+import { clusterTotals, usageOf } from "../server/report/state-report.ts";
+import type { NodeReport } from "../server/report/types.ts";
 
 const PERIOD_MS = 1_000;
 /** A quarter of an hour. */
@@ -31,11 +31,7 @@ type Scope = (typeof SCOPES)[number];
 
 /** What is compared from second to second. */
 export interface Situation {
-  readonly nodes: readonly {
-    readonly id: number;
-    readonly isOnline: boolean;
-    readonly isVoter: boolean;
-  }[];
+  readonly nodes: readonly Pick<NodeReport, "id" | "isOnline" | "isVoter">[];
   /** By number of the shard who leads it; 0: nobody. */
   readonly leaders: ReadonlyMap<number, number>;
   readonly isLogHealthy: boolean;
@@ -54,15 +50,13 @@ type News = Omit<Happening, "atMs">;
 /** Samples once a second while the HTTP port is open. */
 export class Recorder {
   readonly #server: RespServer;
-  readonly #totals: () => Totals;
   readonly #samples: Readonly<Record<Scope, Figures>>[] = [];
   readonly #happenings: Happening[] = [];
   #last: Situation | null = null;
   #timer: Timer | null = null;
 
-  constructor(server: RespServer, totals: () => Totals) {
+  constructor(server: RespServer) {
     this.#server = server;
-    this.#totals = totals;
     this.#sample();
   }
 
@@ -89,7 +83,7 @@ export class Recorder {
     const situation = situationOf(this.#server);
     this.#samples.push({
       node: { atMs, ...usage, loopBusyRatio: usage.busyPermille / 1000 },
-      cluster: { atMs, ...this.#totals() },
+      cluster: { atMs, ...clusterTotals(this.#server) },
     });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
     const first: readonly News[] = [{ level: "info", text: "This node started" }];
@@ -103,10 +97,8 @@ export class Recorder {
 function situationOf({ node }: RespServer): Situation {
   const { lastAtMs, lastOk } = node.snapshots();
   return {
-    nodes: node.members().map(({ nodeId, online, isVoter }) => {
-      return { id: nodeId, isOnline: online, isVoter };
-    }),
-    leaders: node.leaders(),
+    nodes: node.report.nodes(),
+    leaders: new Map(node.report.localShards().map(({ number, leader }) => [number, leader ?? 0])),
     isLogHealthy: node.log().healthy,
     snapshot: { lastAtMs, isLastOk: lastOk },
   };

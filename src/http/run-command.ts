@@ -39,7 +39,7 @@ export async function runCommand(
 /** Runs a command that writes and does not wait; resolves with its reply, an error included. */
 export async function runWrite(call: Call, database: number, words: Words): Promise<ReplyValue> {
   const { clients, server } = call.context;
-  const isHeld = server.pause.holdsWrites || !server.node.isLed();
+  const isHeld = server.pause.holdsWrites || !server.node.report.isLed();
   if (isHeld) return runAlone(call, database, words);
   return callTraced(call, clients.writer(call.user, database), words);
 }

@@ -19,23 +19,28 @@ import {
 } from "../cluster/sharding/shard-plan.ts";
 import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
 import { ANY_LENGTH, ONE_TRUTH, MOVING_SLOTS, PLACED_COPIES } from "./core/cluster-level.ts";
-import type {
-  BalanceAdvice,
-  BalanceMode,
-  ShardingState,
-  ShardingView,
-  ShardingWish,
-  ShardState,
-} from "./sharding-view.ts";
+import type { BalanceReport, DivisionReport, ShardShare, SlotRange } from "./report/types.ts";
+import { slotCount } from "./report/shard-sums.ts";
 
 const HEAT_PARTS = 64;
 const OLD_NODES =
   "TRYAGAIN copies are placed when all nodes have shown that they know this release";
 
+/** What operators want. */
+export type ShardingWish =
+  | { readonly kind: "add"; readonly count: number }
+  | { readonly kind: "remove"; readonly id: number }
+  | { readonly kind: "move"; readonly id: number; readonly slots: readonly SlotRange[] }
+  | { readonly kind: "spread"; readonly count: number; readonly copies?: number }
+  /** Empties a node, or lets it have copies and lead again. */
+  | { readonly kind: "drain" | "refill"; readonly nodeId: number };
+
 type NodeWish = Extract<ShardingWish, { readonly nodeId: number }>;
 
-/** See {@link ShardingView}. */
-export class ClusterSharding implements ShardingView {
+/** What the shards can be asked and told; tests have their own. */
+export type ShardingView = Pick<ClusterSharding, keyof ClusterSharding>;
+
+export class ClusterSharding {
   /** At which the cluster works. */
   #level = 1;
   readonly #cluster: ClusterNode;
@@ -53,7 +58,7 @@ export class ClusterSharding implements ShardingView {
     sessionEnds.mayTell = level >= ANY_LENGTH;
   }
 
-  state(): ShardingState {
+  state(): DivisionReport {
     const { shards, shardSet, sharding, farShards, environment } = this.#cluster.node;
     const { plan } = shardSet;
     const nowMs = environment.clock.monotonicMs();
@@ -67,7 +72,7 @@ export class ClusterSharding implements ShardingView {
       coming.set(to, (coming.get(to) ?? 0) + 1);
       going.set(from, (going.get(from) ?? 0) + 1);
     }
-    const states = plan.shards.map((planned): ShardState => {
+    const states = plan.shards.map((planned): ShardShare => {
       const slots = rangesOf(present, planned.id);
       const shard = shards.get(planned.id);
       const far = farShards.byId.get(planned.id);
@@ -76,7 +81,7 @@ export class ClusterSharding implements ShardingView {
         news === null ? factsOf(shard, planned) : toldOf(news, planned, far!.leaderAt(nowMs));
       return Object.assign(facts, {
         slots,
-        slotCount: slots.reduce((sum, [first, last]) => sum + last - first + 1, 0),
+        slotCount: slotCount({ slots }),
         comingSlots: coming.get(planned.id) ?? 0,
         goingSlots: going.get(planned.id) ?? 0,
         largeSlots: shard === undefined ? [] : sharding.giverOf(shard).stuck,
@@ -85,22 +90,22 @@ export class ClusterSharding implements ShardingView {
     });
     return {
       movesFromMs: sharding.isOpen ? 0 : sharding.movesFromMs,
-      copies: plan.copies ?? 0,
       // Who has left the cluster may stand in the plan until that changes.
       drained: (plan.drained ?? []).filter((id) => members.includes(id)),
+      copies: plan.copies ?? 0,
       shards: states,
     };
   }
 
-  get balance(): BalanceMode {
+  get balance(): BalanceReport["balance"] {
     return this.#cluster.node.balancing.mode;
   }
 
-  set balance(mode: BalanceMode) {
+  set balance(mode: BalanceReport["balance"]) {
     this.#cluster.node.balancing.mode = mode;
   }
 
-  advice(): BalanceAdvice {
+  advice(): Omit<BalanceReport, "balance"> {
     const { balancing, figures, shardSet } = this.#cluster.node;
     const advice = balancing.advice();
     const nodes = figures.nodes().map(({ id, busyPermille }) => ({ id, busyPermille }));
@@ -112,6 +117,13 @@ export class ClusterSharding implements ShardingView {
     return { change: kind, reason, effect: this.#effectOf(shardSet.plan, plan), ...common };
   }
 
+  /**
+   * Changes what the cluster shall be; that it becomes so takes longer. Any node can be asked.
+   *
+   * @param isTrial Changes nothing.
+   * @returns What happens, as a clause for people.
+   * @throws DbError with the text of an error reply.
+   */
   async change(wish: ShardingWish, isTrial: boolean): Promise<string> {
     this.#requireLevel("nodeId" in wish ? MOVING_SLOTS : ONE_TRUTH);
     const { sharding, shardSet } = this.#cluster.node;
@@ -139,6 +151,7 @@ export class ClusterSharding implements ShardingView {
     return effect;
   }
 
+  /** Slots move from this time on, in Unix ms; `Infinity`: nobody knows yet. */
   moveFrom(atMs: number): void {
     this.#cluster.node.sharding.movesFromMs = atMs;
   }
@@ -250,7 +263,7 @@ function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-type Facts = Pick<ShardState, "id" | "leaderId" | "voterIds" | "keys" | "bytes">;
+type Facts = Pick<ShardShare, "id" | "leaderId" | "voterIds" | "keys" | "bytes">;
 
 /** Of a shard without a copy here, by its leader's word. */
 function toldOf({ voters, keys, bytes }: HeardNews, { id }: PlannedShard, leaderId: number): Facts {

@@ -1,4 +1,4 @@
-// What the server's own commands see of this node and its cluster.
+// What the server's own commands see and ask of this node and its cluster.
 import { membersOf } from "../raft/conf-change.ts";
 import { viewOf } from "../base/bytes.ts";
 import { slotOf } from "../base/slot.ts";
@@ -6,33 +6,23 @@ import type {
   CertificateView,
   KeyspaceView,
   LogView,
-  MemberView,
   NodeIdentity,
-  NodeRole,
   NodeSettings,
-  NodeView,
   ProcessView,
-  ProgressView,
-  ShardView,
-  SlotLeader,
   SnapshotView,
   StallView,
   ValuesView,
 } from "./node-view.ts";
-import type { NodeFigures } from "./metrics/figures.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
-import { nodeName } from "../cluster/names.ts";
-import type { Member } from "../cluster/membership/membership-types.ts";
 import { memberOf } from "../cluster/membership/membership-types.ts";
-import type { TransferView } from "../cluster/transfers/transfer-view.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../scripts/script-engine.ts";
 import { ANY_LENGTH, LIMITED_WORK, semanticsAt } from "./core/cluster-level.ts";
-import { ClusterSharding } from "./cluster-sharding.ts";
-import { DataSums } from "./data-sums.ts";
-import { sumOf } from "./shard-sums.ts";
-import { ShardViews } from "./shard-views.ts";
+import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
+import { DataSums } from "./report/data-sums.ts";
+import { ClusterReporter, type Reports } from "./report/cluster-report.ts";
+import type { LatencyHistogram } from "../observe/latency-histogram.ts";
 
 /** From the least safe on. */
 const FSYNC_BY_SAFETY = ["no", "everysec", "always"] as const;
@@ -53,17 +43,16 @@ export interface ViewOptions {
 }
 
 /** A node as its server sees it. Everything is read from what is in memory. */
-export class ClusterView implements NodeView {
+export class ClusterView {
   readonly identity: NodeIdentity;
-  readonly sharding: ClusterSharding;
+  readonly report: Reports;
+  readonly sharding: ShardingView;
   readonly #cluster: ClusterNode;
   readonly #sources: SourceReader;
   readonly #options: ViewOptions;
   readonly #settings: NodeSettings;
-  readonly #shards: ShardViews;
   readonly #data: DataSums;
   #level = 1;
-  #linkedAtMs = new Map<number, number>();
 
   constructor(cluster: ClusterNode, options: ViewOptions) {
     this.#cluster = cluster;
@@ -78,102 +67,22 @@ export class ClusterView implements NodeView {
     };
     this.identity = options.identity;
     this.#settings = options.settings;
-    this.#shards = new ShardViews(cluster, options.identity.clusterId);
+    this.report = new ClusterReporter(cluster, options.identity.clusterId);
     this.#data = new DataSums(cluster.node, cluster.node.environment.clock.wallMs());
     this.#applySettings();
   }
 
+  /** Present settings; change them with {@link change}. */
   get settings(): Readonly<NodeSettings> {
     return this.#settings;
   }
 
-  role(): NodeRole {
-    return this.#shards.role();
-  }
-
-  leadsFirst(): boolean {
-    return this.#cluster.node.system.replica.isLeader;
-  }
-
-  members(): readonly MemberView[] {
-    const { node, membership, transport } = this.#cluster;
-    const { raft } = node.system.replica;
-    const self = membership.self;
-    const voters = new Set([...raft.conf.voters, ...raft.conf.votersOutgoing]);
-    const known = new Map<number, Member>();
-    for (const member of membership.book.members) known.set(member.id, member);
-    known.set(self.id, self);
-    const lacks = this.#shards.lacks();
-    const durable = this.#shards.durable();
-    const nowMs = node.environment.clock.wallMs();
-    const views: MemberView[] = [];
-    for (const member of [...known.values()].toSorted((left, right) => left.id - right.id)) {
-      const isSelf = member.id === self.id;
-      const isUp = isSelf || transport.isUp(member.id);
-      if (isUp && !isSelf && !this.#linkedAtMs.has(member.id)) {
-        this.#linkedAtMs.set(member.id, nowMs);
-      }
-      if (!isUp) this.#linkedAtMs.delete(member.id);
-      views.push({
-        nodeId: member.id,
-        name: nodeName(this.identity.clusterId, member.id),
-        host: member.host,
-        port: member.clusterPort === 0 ? member.clientPort : member.clusterPort,
-        clientPort: member.clientPort,
-        peerPort: member.peerPort,
-        zone: member.zone ?? "",
-        hostLabel: member.hostLabel ?? "",
-        isReplica: member.isReplica ?? false,
-        isSelf,
-        isLeader: raft.leader === member.id,
-        isVoter: voters.has(member.id),
-        online: isUp,
-        matchIndex: durable.get(member.id) ?? -1,
-        lag: lacks.get(member.id) ?? null,
-        silentMs: isUp ? 0 : -1,
-        linkedAtMs: this.#linkedAtMs.get(member.id) ?? 0,
-        sendBufferBytes: 0,
-      });
-    }
-    return views;
-  }
-
-  shards(): readonly ShardView[] {
-    return this.#shards.all();
-  }
-
-  transfers(): readonly TransferView[] {
-    return [...this.#cluster.node.shards.values()].flatMap(({ transfers }) => transfers.list());
-  }
-
-  leaders(): ReadonlyMap<number, number> {
-    return this.#shards.leaders();
-  }
-
-  allShards(): readonly ShardView[] {
-    return this.#shards.withFar();
-  }
-
-  leaderAt(slot: number): SlotLeader | null {
-    const { membership } = this.#cluster;
-    const leader = membership.find(this.#shards.leaderAt(slot));
-    if (leader === undefined) return null;
-    const { id, host, clusterPort, clientPort } = leader;
-    return {
-      isSelf: id === membership.self.id,
-      host,
-      port: clusterPort === 0 ? clientPort : clusterPort,
-    };
-  }
-
+  /** Null, or why this node is no member of its cluster any more. */
   removed(): string | null {
     return this.#cluster.membership.removed;
   }
 
-  isLed(): boolean {
-    return this.#shards.areLed();
-  }
-
+  /** The level that this node and all other members have shown; 0 while one of them is away. */
   levelShown(): number {
     const { node, membership, transport } = this.#cluster;
     const inBook = membership.book.members.map(({ id }) => id);
@@ -182,6 +91,7 @@ export class ClusterView implements NodeView {
     return Math.min(PROTOCOL_VERSION, ...[...ids].map((id) => transport.versionOf(id)));
   }
 
+  /** The cluster works at this level now: who knows less is kept away. */
   useLevel(level: number): void {
     this.#level = level;
     this.sharding.useLevel(level);
@@ -189,18 +99,16 @@ export class ClusterView implements NodeView {
     this.#applySettings();
   }
 
-  progress(): ProgressView {
-    return sumOf(this.shards()).progress;
-  }
-
   keyspace(): KeyspaceView {
     return this.#data.keyspace();
   }
 
+  /** Null, or the error that refuses a write with this token, by its name in the log. */
   refuseToken(name: string, ownerOf: () => Uint8Array): string | null {
     return this.#cluster.node.shardSet.tokens.refusalOf(Buffer.from(name), ownerOf);
   }
 
+  /** Null: the engine has all values in memory. */
   values(): ValuesView | null {
     const { engine, cacheBytes } = this.#cluster.node.options;
     if (engine === "memory") return null;
@@ -227,19 +135,22 @@ export class ClusterView implements NodeView {
     return this.#options.process();
   }
 
+  /** Empty without TLS. */
   certificates(): readonly CertificateView[] {
     return this.#options.certificates?.() ?? [];
   }
 
-  figures(): NodeFigures {
-    const { node } = this.#cluster;
-    return {
-      shards: this.#shards.figures(),
-      logWrites: node.replicas.logTimes.all,
-      clockOffsetMs: node.heartbeats.clockOffsetMs(),
-    };
+  /** How long writes of the log took until they were on disk. */
+  logWrites(): LatencyHistogram {
+    return this.#cluster.node.replicas.logTimes.all;
   }
 
+  /** How far this node's clock is behind the median of all; 0 with fewer than three nodes. */
+  clockOffsetMs(): number {
+    return this.#cluster.node.heartbeats.clockOffsetMs();
+  }
+
+  /** The longest stalls since the last call; for one caller, once a second. */
   takeStalls(): StallView {
     return {
       loopMs: this.#options.takeLoopStallMs(),
@@ -247,6 +158,7 @@ export class ClusterView implements NodeView {
     };
   }
 
+  /** Keys in each of these slots, both ends included, of this node's own copy, database 0. */
   countKeys(firstSlot: number, lastSlot: number): readonly number[] {
     const { map } = this.#cluster.node.router;
     return Array.from({ length: lastSlot - firstSlot + 1 }, (_, at) => {
@@ -255,6 +167,7 @@ export class ClusterView implements NodeView {
     });
   }
 
+  /** Copies of up to `countMax` keys in a slot of this node's own copy, database 0. */
   keysInSlot(slot: number, countMax: number): readonly Uint8Array[] {
     const keyspace = this.#cluster.node.router.map.shardAt(slot)?.replica.applier.keyspace;
     const keys: Uint8Array[] = [];
@@ -269,6 +182,7 @@ export class ClusterView implements NodeView {
     return keys;
   }
 
+  /** Takes a setting into use. Returns null, or why not, as one clause for an error reply. */
   change<K extends keyof NodeSettings>(name: K, value: NodeSettings[K]): string | null {
     if (name === "fsync") return this.#refuseFsync(value as NodeSettings["fsync"]);
     this.#settings[name] = value;
@@ -294,39 +208,48 @@ export class ClusterView implements NodeView {
     replicas.semantics = semanticsAt(this.#level);
   }
 
+  /** Sets the counters behind INFO to zero. */
   resetStats(): void {
     this.#options.resetProcessStats();
     this.#data.reset();
   }
 
+  /** Writes a snapshot; resolves when it is on disk. Joins the running one, if any. */
   async snapshot(): Promise<void> {
     await this.#data.saving(() => this.#cluster.node.saveSnapshot());
   }
 
+  /** Hands leadership over and stops the process in good order, after a snapshot when `save`. */
   shutdown(save: boolean): void {
     this.#options.shutdown(save);
   }
 
+  /** One that leads hands over first. @throws DbError with the text of an error reply. */
   removeNode(id: number): Promise<void> {
     return this.#cluster.membership.acts.remove(id);
   }
 
+  /** Ends the long script or function, wherever it runs. @throws as {@link removeNode}. */
   killScript(isFunction: boolean): Promise<void> {
     return this.#cluster.membership.acts.killScript(isFunction);
   }
 
+  /** Whether a source is a script: null, or why not as an error reply. Long ones take seconds. */
   checkScript(source: Uint8Array): Promise<string | null> {
     return this.#sources.check(source);
   }
 
+  /** The library of functions that a source is; or why it is none, as an error reply. */
   readLibrary(source: Uint8Array): Promise<ScriptLibrary | string> {
     return this.#sources.library(source);
   }
 
+  /** 0: the follower that is furthest. Resolves with who leads. @throws as {@link removeNode}. */
   moveLeadership(to: number): Promise<number> {
     return this.#cluster.membership.acts.moveLeadership(to);
   }
 
+  /** For tests: stands still for so long, as a stopped process would. */
   sleep(ms: number): void {
     this.#options.sleep(ms);
   }

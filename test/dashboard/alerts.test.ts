@@ -1,11 +1,12 @@
 // What the dashboard says of a cluster, from the state that a node tells.
 import { expect, test } from "vitest";
 import { alertsOf } from "../../dashboard/src/alerts.ts";
-import type { NodeFacts, State } from "../../dashboard/src/facts.ts";
+import type { NodeReport, StateReport } from "../../src/server/report/types.ts";
 
-function node(id: number, facts: Partial<NodeFacts> = {}): NodeFacts {
+function node(id: number, facts: Partial<NodeReport> = {}): NodeReport {
   return {
     id,
+    name: `${id}`.repeat(40),
     host: "127.0.0.1",
     port: 7000 + id,
     httpPort: 9000 + id,
@@ -17,6 +18,8 @@ function node(id: number, facts: Partial<NodeFacts> = {}): NodeFacts {
     hostLabel: "",
     isReplica: false,
     leads: id === 1 ? ["shard"] : [],
+    durableIndex: null,
+    lag: null,
     lagBytes: 0,
     lagMs: 0,
     isBehind: false,
@@ -25,7 +28,7 @@ function node(id: number, facts: Partial<NodeFacts> = {}): NodeFacts {
   };
 }
 
-function stateOf(...nodes: NodeFacts[]): State {
+function stateOf(...nodes: NodeReport[]): StateReport {
   const leader = nodes.find(({ leads }) => leads.length > 0)?.id ?? null;
   const shard = { id: "shard", leader, nodes: nodes.map(({ id }) => id) };
   return {
@@ -34,7 +37,7 @@ function stateOf(...nodes: NodeFacts[]): State {
     loopBusyRatio: 0,
     memory: { dataBytes: 0, maxBytes: 0 },
     snapshot: { isLastOk: true },
-  } as unknown as State;
+  } as unknown as StateReport;
 }
 
 const WORKER = { hostLabel: "10.0.0.1" };

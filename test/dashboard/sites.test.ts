@@ -3,7 +3,7 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
 import { type Machine, zonesOf } from "../../dashboard/src/sites.ts";
-import type { NodeFacts } from "../../dashboard/src/facts.ts";
+import type { NodeReport } from "../../src/server/report/types.ts";
 import { KvorumServer, kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { tool } from "../support/shards.ts";
@@ -19,7 +19,7 @@ const isRequired = process.env["REQUIRE_PEERS"] !== undefined;
 function sitesOf(...places: string[]): Record<string, string[]> {
   const nodes = places.map((place, at) => {
     const [zone, hostLabel] = place.split("/");
-    return { id: at + 1, zone, hostLabel } as NodeFacts;
+    return { id: at + 1, zone, hostLabel } as NodeReport;
   });
   const textOf = ({ name, nodes: own }: Machine): string =>
     `${name}:${own.map(({ id }) => id).join(" ")}`;

@@ -1,7 +1,7 @@
 // What operators do with nodes: each act first says what it would do.
 import { useState } from "preact/hooks";
 import { ask } from "../api.ts";
-import type { NodeFacts } from "../facts.ts";
+import type { NodeReport } from "../../../src/server/report/types.ts";
 import { state } from "../live.ts";
 import { NodeTable } from "../parts/cluster-tables.tsx";
 import { Confirm } from "../parts/dialog.tsx";
@@ -31,12 +31,12 @@ const HAND_OVER: Act = {
   path: "/v1/cluster/transfer",
 };
 
-function promotion({ id, host, port }: NodeFacts): Act {
+function promotion({ id, host, port }: NodeReport): Act {
   const title = `Let node ${id} (${host}:${port}) lead?`;
   return { ...HAND_OVER, title, button: "Make leader", path: `${HAND_OVER.path}?to=${id}` };
 }
 
-function removal({ id, host, port }: NodeFacts): Act {
+function removal({ id, host, port }: NodeReport): Act {
   const path = `/v1/cluster/nodes/${id}`;
   const title = `Remove node ${id} (${host}:${port})?`;
   return { title, button: "Remove", method: "DELETE", path };

@@ -1,7 +1,7 @@
 // The first look: is all well, who does what, how much goes on.
 import { alertsOf, type Alert } from "../alerts.ts";
 import { count, many, size, span } from "../format.ts";
-import type { State, Totals } from "../facts.ts";
+import type { StateReport, Totals } from "../../../src/server/report/types.ts";
 import { history, link, state } from "../live.ts";
 import { Chart } from "../parts/chart.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -36,7 +36,7 @@ export function Overview() {
   );
 }
 
-function Health({ state: now }: { state: State }) {
+function Health({ state: now }: { state: StateReport }) {
   const alerts = alertsOf(now);
   const { nodes, shards } = now.cluster;
   if (alerts.length === 0) {
@@ -72,7 +72,7 @@ function AlertLine({ alert: { level, title, advice } }: { alert: Alert }) {
   );
 }
 
-function Figures({ state: now }: { state: State }) {
+function Figures({ state: now }: { state: StateReport }) {
   const { totals, cluster } = now;
   const isAlone = cluster.nodes.length === 1;
   const busy = `${percent(totals.loopBusyRatio)} busy`;
@@ -105,7 +105,7 @@ function Figures({ state: now }: { state: State }) {
 }
 
 /** A sum that lacks a node must not pass for the whole. */
-function countedNote({ totals, cluster }: State): string {
+function countedNote({ totals, cluster }: StateReport): string {
   const missing = cluster.nodes.map(({ id }) => id).filter((id) => !totals.nodes.includes(id));
   const all = cluster.nodes.length;
   const whose =
@@ -115,13 +115,13 @@ function countedNote({ totals, cluster }: State): string {
   return `Figures and charts are added up over ${whose}. Keys count once, their bytes with each copy.`;
 }
 
-function limitNote({ totals: { fullest }, cluster, memory }: State): string {
+function limitNote({ totals: { fullest }, cluster, memory }: StateReport): string {
   if (fullest === null) return "no limit set";
   if (cluster.nodes.length === 1) return `of ${size(memory.maxBytes)}`;
   return `node ${fullest.node}: ${percent(fullest.ratio)} full`;
 }
 
-function snapshotNote({ snapshot, atMs }: State): string {
+function snapshotNote({ snapshot, atMs }: StateReport): string {
   if (snapshot.isRunning) return "snapshot running";
   if (snapshot.lastBytes === 0) return "no snapshot yet";
   return `snapshot ${span((atMs - snapshot.lastAtMs) / 1000)} ago`;

@@ -2,26 +2,14 @@
 import { ask } from "../api.ts";
 import { count } from "../format.ts";
 import { Show, useLoaded } from "./states.tsx";
+import type { BalanceReport } from "../../../src/server/report/types.ts";
 
 const LOOK_MS = 2000;
 const CHANGES_SHOWN = 5;
 
-interface Advice {
-  readonly balance: "on" | "advise" | "off";
-  readonly change: "workers" | "divide" | "even" | "join" | "none";
-  readonly reason: string;
-  readonly effect: string;
-  readonly heat: readonly number[];
-  readonly changes: readonly {
-    readonly atMs: number;
-    readonly change: string;
-    readonly reason: string;
-  }[];
-}
-
 /** A line for the demand, and one for the advice; below it the last changes. */
 export function Balance() {
-  const loaded = useLoaded(() => ask<Advice>("GET", "/v1/cluster/shards/plan"), [], LOOK_MS);
+  const loaded = useLoaded(() => ask<BalanceReport>("GET", "/v1/cluster/shards/plan"), [], LOOK_MS);
   return (
     <Show loaded={loaded}>
       {({ heat, changes, ...advice }) => (
@@ -39,7 +27,12 @@ export function Balance() {
   );
 }
 
-function adviceText({ balance, change, reason, effect }: Omit<Advice, "heat" | "changes">): string {
+function adviceText({
+  balance,
+  change,
+  reason,
+  effect,
+}: Omit<BalanceReport, "heat" | "changes">): string {
   if (change === "none") return `Nothing to change: ${reason}.`;
   const what = `${change}, because ${reason}: ${effect}`;
   return balance === "on" ? `About to ${what}.` : `It would be better to ${what}.`;

@@ -1,7 +1,7 @@
 // Nodes and shards as tables, on the overview and beside the acts on them.
 import { type ComponentChildren, Fragment } from "preact";
 import { count, lagText, many } from "../format.ts";
-import type { NodeFacts, ShardFacts, State } from "../facts.ts";
+import type { NodeReport, ShardReport, StateReport } from "../../../src/server/report/types.ts";
 import { dashboardOf } from "../address.ts";
 import { type Machine, type Zone, zonesOf } from "../sites.ts";
 
@@ -10,10 +10,10 @@ const RANGES_MAX = 3;
 const SLOTS = 16_384;
 
 /** Adds a cell with what can be done with a node. */
-type Acts = (node: NodeFacts) => ComponentChildren;
+type Acts = (node: NodeReport) => ComponentChildren;
 
 /** All nodes; by zone when there are several, and those of one machine together. */
-export function NodeTable({ cluster, acts }: { cluster: State["cluster"]; acts?: Acts }) {
+export function NodeTable({ cluster, acts }: { cluster: StateReport["cluster"]; acts?: Acts }) {
   const { nodes } = cluster;
   const shards = cluster.shards.length;
   const zones = zonesOf(nodes);
@@ -88,7 +88,7 @@ function SiteRow({ name, isZone = false, nodes }: SiteFacts) {
 }
 
 interface NodeRowFacts {
-  readonly node: NodeFacts;
+  readonly node: NodeReport;
   readonly isShared: boolean;
   /** There are several shards. */
   readonly isDivided: boolean;
@@ -120,7 +120,7 @@ function NodeRow({ node, isShared, isDivided, acts }: NodeRowFacts) {
   );
 }
 
-function DashboardLink({ node }: { node: NodeFacts }) {
+function DashboardLink({ node }: { node: NodeReport }) {
   if (!node.isOnline || node.httpPort === 0) return <span class="note">–</span>;
   return <a href={dashboardOf(node)}>Open</a>;
 }
@@ -134,12 +134,12 @@ function Role({ node: { leads, isVoter, isReplica }, isDivided }: RoleFacts) {
   return <span class="badge">{isVoter ? "Follower" : "Learner"}</span>;
 }
 
-function lagOf(node: NodeFacts): string {
+function lagOf(node: NodeReport): string {
   return node.isOnline ? lagText(node) : "–";
 }
 
 /** All shards, with a picture of who leads which slots. */
-export function ShardTable({ cluster }: { cluster: State["cluster"] }) {
+export function ShardTable({ cluster }: { cluster: StateReport["cluster"] }) {
   return (
     <>
       <SlotMap shards={cluster.shards} />
@@ -167,13 +167,13 @@ export function ShardTable({ cluster }: { cluster: State["cluster"] }) {
   );
 }
 
-function slotsText({ slots }: ShardFacts): string {
+function slotsText({ slots }: ShardReport): string {
   const shown = slots.slice(0, RANGES_MAX).map(([first, last]) => `${first}–${last}`);
   if (slots.length > RANGES_MAX) shown.push(`${slots.length - RANGES_MAX} more`);
   return shown.join(", ") || "none";
 }
 
-function ShardRow({ shard, self }: { shard: ShardFacts; self: number }) {
+function ShardRow({ shard, self }: { shard: ShardReport; self: number }) {
   const isHere = shard.nodes.includes(self);
   return (
     <tr>
@@ -191,7 +191,7 @@ function ShardRow({ shard, self }: { shard: ShardFacts; self: number }) {
 }
 
 /** The line of all slots, each shard in the colour of its leader. */
-function SlotMap({ shards }: { shards: readonly ShardFacts[] }) {
+function SlotMap({ shards }: { shards: readonly ShardReport[] }) {
   const ranges = shards.flatMap(({ slots, leader }) =>
     slots.map(([first, last]) => ({ first, last, leader })),
   );

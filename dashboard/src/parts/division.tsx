@@ -8,32 +8,15 @@ import { Confirm } from "./dialog.tsx";
 import { type Effect, ShowEffect } from "./effect.tsx";
 import { Show, useLoaded } from "./states.tsx";
 import { act } from "./toast.tsx";
+import type { DivisionReport, ShardShare } from "../../../src/server/report/types.ts";
 
 const SLOTS = 16_384;
 const SHARDS_MAX = 256;
 const LOOK_MS = 1000;
 
-interface Shard {
-  readonly id: number;
-  readonly leaderId: number;
-  readonly slots: readonly (readonly [first: number, last: number])[];
-  readonly slotCount: number;
-  readonly keys: number;
-  readonly bytes: number;
-  readonly comingSlots: number;
-  readonly goingSlots: number;
-  readonly largeSlots: readonly number[];
-  readonly leaves: boolean;
-}
-
-interface Shards {
-  readonly movesFromMs: number | null;
-  readonly shards: readonly Shard[];
-}
-
 /** The panel. */
 export function Division() {
-  const loaded = useLoaded(() => ask<Shards>("GET", "/v1/cluster/shards"), [], LOOK_MS);
+  const loaded = useLoaded(() => ask<DivisionReport>("GET", "/v1/cluster/shards"), [], LOOK_MS);
   const [isOpen, setOpen] = useState(false);
   return (
     <section class="panel" aria-label="Shards">
@@ -53,7 +36,7 @@ export function Division() {
   );
 }
 
-function ShardRows({ movesFromMs, shards }: Shards) {
+function ShardRows({ movesFromMs, shards }: DivisionReport) {
   const left = shards.reduce((sum, { comingSlots }) => sum + comingSlots, 0);
   return (
     <>
@@ -99,7 +82,7 @@ function waitText(movesFromMs: number | null): string {
   return `Slots move ${time} on: the cluster was in use before all nodes could do that.`;
 }
 
-function underWay({ comingSlots, goingSlots, largeSlots, leaves }: Shard): string {
+function underWay({ comingSlots, goingSlots, largeSlots, leaves }: ShardShare): string {
   const parts = [
     comingSlots > 0 ? `${count(comingSlots)} to come` : "",
     goingSlots > 0 ? `${count(goingSlots)} to go` : "",
@@ -110,7 +93,7 @@ function underWay({ comingSlots, goingSlots, largeSlots, leaves }: Shard): strin
 }
 
 /** The line of all slots, with those of one shard filled. */
-function SlotBar({ shard: { slots, leaderId } }: { shard: Shard }) {
+function SlotBar({ shard: { slots, leaderId } }: { shard: ShardShare }) {
   const label = slots.map(([first, last]) => `${first} to ${last}`).join(", ") || "no slots";
   return (
     <svg class="slot-bar" viewBox={`0 0 ${SLOTS} 10`} preserveAspectRatio="none" role="img">

@@ -3,7 +3,8 @@ import { DbError } from "../../base/errors.ts";
 import { nodeName } from "../../cluster/names.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
-import { durationText, type Transfer } from "./transfer-words.ts";
+import { durationText } from "./transfer-words.ts";
+import type { TransferReport } from "../../server/report/types.ts";
 
 /** What a node that cannot be asked may take of the time. */
 const NODE_MS_MAX = 2_000;
@@ -99,7 +100,7 @@ export interface NodeInfo {
   /** Ids of the members that it hears. */
   readonly onlineIds: ReadonlySet<number>;
   /** Whole states on their way from it, or to it. */
-  readonly transfers: readonly Transfer[];
+  readonly transfers: readonly TransferReport[];
 }
 
 /** The nodes of a cluster, by node id; those that did not answer at the end. */
@@ -244,7 +245,7 @@ function certificateEndOf(fields: ReadonlyMap<string, string>): number {
 }
 
 /** From fields like `transfer_0:shard=1,from=1,to=4,phase=sends,...`. */
-function transfersOf(fields: ReadonlyMap<string, string>): Transfer[] {
+function transfersOf(fields: ReadonlyMap<string, string>): TransferReport[] {
   return [...fields].flatMap(([name, text]) => {
     if (!/^transfer_\d+$/.test(name)) return [];
     const facts = new Map(text.split(",").map((part) => part.split("=") as [string, string]));
@@ -253,7 +254,7 @@ function transfersOf(fields: ReadonlyMap<string, string>): Transfer[] {
       shard: number("shard"),
       from: number("from"),
       to: number("to"),
-      phase: facts.get("phase") as Transfer["phase"],
+      phase: facts.get("phase") as TransferReport["phase"],
       bytes: number("bytes"),
       totalBytes: number("total_bytes"),
       bytesPerSecond: number("bytes_per_second"),

@@ -1,8 +1,8 @@
 // What `kvorum status` says of clusters in good and bad shape.
 import { expect, test } from "vitest";
 import type { ClusterStatus, NodeInfo, NodeStatus } from "./cluster-status.ts";
-import type { Transfer } from "./transfer-words.ts";
 import { adviceOn, statusJson, statusText } from "./status-report.ts";
+import type { TransferReport } from "../../server/report/types.ts";
 
 function node(nodeId: number, role: string, info: Partial<NodeInfo> = {}): NodeStatus {
   return {
@@ -70,7 +70,7 @@ function lags(told: Record<number, [number, number, boolean] | null>): NodeInfo[
 const LEADER = node(1, "leader");
 
 /** A whole state on its way, as its receiver tells it. */
-const transfer: Transfer = {
+const transfer: TransferReport = {
   shard: 1,
   from: 1,
   to: 4,

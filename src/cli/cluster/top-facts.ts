@@ -1,26 +1,31 @@
 // What `kvorum top` shows, asked from all nodes over HTTP.
 import { DbError } from "../../base/errors.ts";
-import type { ClusterState, NodeFacts } from "../../http/node-state.ts";
+import type {
+  ClusterReport,
+  NodeReport,
+  ShardReport,
+  StateReport,
+} from "../../server/report/types.ts";
 import { callApi, readReadiness, readText } from "../http-client.ts";
-import type { Transfer } from "./transfer-words.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
 
 /** A node that is silent for so long hangs; the picture does not wait for it. */
 const NODE_MS_MAX = 1_000;
 
-/** Figures of a node that `/v1/state` tells. */
-export interface NodeFigures {
-  readonly cluster: ClusterState;
-  readonly keys: number;
-  readonly clients: number;
-  readonly commandsPerSecond: number;
-  readonly loopBusyRatio: number;
-  /** What writes are told; null while all is well, missing at older nodes. */
-  readonly writeRefusal?: string | null;
-  readonly memory: { readonly residentBytes: number };
-  /** Whole states on their way; missing at older nodes. */
-  readonly transfers?: readonly Transfer[];
+/** Nodes of earlier releases lack these fields. */
+type Lacking<T, Name extends keyof T> = Omit<T, Name> & Partial<Pick<T, Name>>;
+
+/** As a node of any release reports it. */
+export interface TopCluster extends Omit<ClusterReport, "shards"> {
+  readonly shards: readonly Lacking<ShardReport, "number" | "slots">[];
 }
+
+/** What is shown of a node's `/v1/state`. */
+type NodeFigures = Pick<StateReport, "keys" | "clients" | "commandsPerSecond" | "loopBusyRatio"> &
+  Partial<Pick<StateReport, "writeRefusal" | "transfers">> & {
+    readonly cluster: TopCluster;
+    readonly memory: Pick<StateReport["memory"], "residentBytes">;
+  };
 
 /** A key that many ask for. */
 export interface HotKey {
@@ -31,7 +36,7 @@ export interface HotKey {
 /** All nodes at one time. */
 export interface TopFacts {
   /** As one of those that answered knows it. */
-  readonly cluster: ClusterState;
+  readonly cluster: TopCluster;
   /** By node id; those that did not answer are missing. */
   readonly figures: ReadonlyMap<number, NodeFigures>;
   /** How far their start is, by the ids of nodes that start. */
@@ -53,7 +58,7 @@ export class TopReader {
   readonly #first: ClientAddress;
   #firstId = 0;
   /** As it was last; null: nobody was asked yet. */
-  #cluster: ClusterState | null = null;
+  #cluster: TopCluster | null = null;
 
   /** @param first The node that knows the others. */
   constructor(first: ClientAddress) {
@@ -68,7 +73,7 @@ export class TopReader {
     for (;;) {
       const left = cluster.nodes.filter(({ id }) => !answers.has(id));
       if (left.length === 0) break;
-      const ask = async (node: NodeFacts): Promise<void> => {
+      const ask = async (node: NodeReport): Promise<void> => {
         answers.set(node.id, await askNode(this.#addressOf(node)));
       };
       await Promise.all(left.map(ask));
@@ -78,21 +83,21 @@ export class TopReader {
     return factsOf(cluster, answers);
   }
 
-  async #begin(): Promise<ClusterState> {
-    const cluster = (await callApi(this.#first, "GET", "/v1/cluster")) as unknown as ClusterState;
+  async #begin(): Promise<TopCluster> {
+    const cluster = (await callApi(this.#first, "GET", "/v1/cluster")) as unknown as TopCluster;
     this.#firstId = cluster.self;
     return cluster;
   }
 
-  #addressOf({ id, host, httpPort }: NodeFacts): ClientAddress {
+  #addressOf({ id, host, httpPort }: NodeReport): ClientAddress {
     return id === this.#firstId ? this.#first : { ...this.#first, host, port: httpPort };
   }
 
   /** By the word of the same node as before, or of any other when that one is gone. */
   #newest(
-    { self }: ClusterState,
+    { self }: TopCluster,
     answers: ReadonlyMap<number, NodeAnswer | string | null>,
-  ): ClusterState {
+  ): TopCluster {
     const answer = [answers.get(self), ...answers.values()].find(isAnswer);
     if (answer === undefined) throw new DbError("CONNECT_FAILED", "no node answers");
     return answer.figures.cluster;
@@ -100,7 +105,7 @@ export class TopReader {
 }
 
 function factsOf(
-  cluster: ClusterState,
+  cluster: TopCluster,
   answers: ReadonlyMap<number, NodeAnswer | string | null>,
 ): TopFacts {
   const found = [...answers.values()].filter(isAnswer);

@@ -1,18 +1,22 @@
 // The picture of `kvorum top` at a terminal of 80 x 24, in good and bad shape.
 import { expect, test } from "vitest";
-import type { ClusterState, NodeFacts } from "../../http/node-state.ts";
+import type { NodeReport } from "../../server/report/types.ts";
 import { type TopFacts, writeSeconds, writesOf } from "./top-facts.ts";
 import { topScreen } from "./top-screen.ts";
 
 const SIZE = { columns: 80, rows: 24 };
 const FRESH = { writes: new Map<number, number>(), rates: [], ageMs: 300, problem: "" };
 
-function node(id: number, leads: readonly string[]): NodeFacts {
+function node(id: number, leads: readonly string[]): NodeReport {
   const place = { host: "127.0.0.1", port: 7000 + id, httpPort: 9000 + id, peerPort: 17_000 + id };
   const state = {
     isSelf: id === 1,
     isOnline: true,
     isVoter: true,
+    zone: "",
+    hostLabel: "",
+    isReplica: false,
+    isLogFull: false,
     durableIndex: null,
     lag: null,
     lagBytes: id === 3 ? 5_600_000 : 0,
@@ -38,7 +42,7 @@ function facts(down: readonly number[], shardCount: number): TopFacts {
     snapshotIndex: 0,
   }));
   const nodes = [node(1, ["a"]), node(2, []), node(3, [])];
-  const cluster: ClusterState = { id: "c", self: 1, version: "0.1.0", nodes, shards };
+  const cluster = { id: "c", self: 1, version: "0.1.0", nodes, shards };
   const figures = { cluster, keys: 17, clients: 2, commandsPerSecond: 100, loopBusyRatio: 0.25 };
   const up = nodes.filter(({ id }) => !down.includes(id));
   return {

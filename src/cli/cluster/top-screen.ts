@@ -2,7 +2,7 @@
 import { quoted } from "../console/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, textTable, lagText } from "../text-table.ts";
-import { type TopFacts, writeSeconds } from "./top-facts.ts";
+import { type TopCluster, type TopFacts, writeSeconds } from "./top-facts.ts";
 import { transferWords, uniqueTransfers } from "./transfer-words.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";
@@ -152,7 +152,7 @@ function shardRows({ cluster }: TopFacts): string[][] {
 }
 
 /** `0-99`, `0-99 and 2 more`; a shard that is new has none. */
-function slotsText({ firstSlot, lastSlot, slots }: TopFacts["cluster"]["shards"][number]): string {
+function slotsText({ firstSlot, lastSlot, slots }: TopCluster["shards"][number]): string {
   if (lastSlot < firstSlot) return "none";
   const [first, last] = slots?.[0] ?? [firstSlot, lastSlot];
   const more = (slots?.length ?? 1) - 1;

@@ -1,23 +1,10 @@
 // Whole states on their way between nodes, in words: for `status` and `top`.
-import type { TransferPhase } from "../../cluster/transfers/transfer-view.ts";
 import { bytesText } from "../../base/sizes.ts";
-
-/** As a node tells it: `TransferView` with the time that is left. */
-export interface Transfer {
-  readonly shard: number;
-  readonly from: number;
-  readonly to: number;
-  readonly phase: TransferPhase;
-  readonly bytes: number;
-  readonly totalBytes: number;
-  readonly bytesPerSecond: number;
-  readonly leftMs: number;
-  readonly attempt: number;
-}
+import type { TransferReport } from "../../server/report/types.ts";
 
 /** Each state once: sender and receiver both tell of it, and the sender knows more. */
-export function uniqueTransfers(told: readonly Transfer[]): readonly Transfer[] {
-  const found = new Map<string, Transfer>();
+export function uniqueTransfers(told: readonly TransferReport[]): readonly TransferReport[] {
+  const found = new Map<string, TransferReport>();
   for (const transfer of told) {
     if (transfer.phase === "elsewhere") continue;
     const place = `${transfer.to} ${transfer.shard}`;
@@ -31,7 +18,7 @@ export function uniqueTransfers(told: readonly Transfer[]): readonly Transfer[] 
  *
  * @param isDivided There are several shards: it says of which one the data are.
  */
-export function transferWords(transfer: Transfer, isDivided: boolean): string {
+export function transferWords(transfer: TransferReport, isDivided: boolean): string {
   const { shard, from, to, phase, bytes, totalBytes, attempt } = transfer;
   const what = isDivided ? `its data of shard ${shard}` : "its data";
   const again = attempt > 1 ? ` (begun for the ${ordinal(attempt)} time)` : "";
@@ -45,7 +32,7 @@ export function transferWords(transfer: Transfer, isDivided: boolean): string {
 }
 
 /** `35.0 MiB/s, 80 s left`; empty: nobody knows. */
-function speedText({ bytesPerSecond, leftMs }: Transfer): string {
+function speedText({ bytesPerSecond, leftMs }: TransferReport): string {
   if (bytesPerSecond < 0) return "";
   const left = leftMs < 0 ? "" : `, ${durationText(leftMs)} left`;
   return `${bytesText(bytesPerSecond)}/s${left}`;

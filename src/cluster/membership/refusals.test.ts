@@ -2,8 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { invariant } from "../../base/invariant.ts";
 import { ONE_TRUTH } from "../../server/core/cluster-level.ts";
-import { ClusterSharding } from "../../server/cluster-sharding.ts";
-import type { ShardingWish } from "../../server/sharding-view.ts";
+import { ClusterSharding, type ShardingWish } from "../../server/cluster-sharding.ts";
 import type { ClusterNode } from "../cluster-node.ts";
 import { spreadPlan } from "../sharding/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";

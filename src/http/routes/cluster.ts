@@ -1,6 +1,7 @@
 // The cluster: who is in it, and what operators do with it.
 import { z } from "zod";
-import { clusterSchema, clusterState, eventSchema, nodeState } from "../node-state.ts";
+import { clusterReport, stateReport } from "../../server/report/state-report.ts";
+import { clusterSchema, stateSchema } from "../report-schemas.ts";
 import { joinCommand, peerTlsOf } from "../../server/join-command.ts";
 import { FIGURES, SCOPES } from "../recorder.ts";
 import { accepted, Problem } from "../problem.ts";
@@ -36,7 +37,7 @@ const cluster = route({
   right: WATCH,
   answer: clusterSchema,
   example: "$URL/v1/cluster",
-  run: ({ context }) => clusterState(context),
+  run: ({ context }) => clusterReport(context.server.node),
 });
 
 const join = route({
@@ -51,8 +52,9 @@ const join = route({
   answer: z.object({ command: z.string().describe("Words in capitals are yours to replace") }),
   example: "$URL/v1/cluster/join",
   run: ({ context }) => {
-    const peers = clusterState(context).nodes.map(({ host, peerPort }) => `${host}:${peerPort}`);
-    return { command: joinCommand(peers, peerTlsOf(context.server.node.certificates())) };
+    const { node } = context.server;
+    const peers = node.report.nodes().map(({ host, peerPort }) => `${host}:${peerPort}`);
+    return { command: joinCommand(peers, peerTlsOf(node.certificates())) };
   },
 });
 
@@ -91,9 +93,9 @@ const state = route({
   summary: "The state of this node, once",
   notes: "`totals` has the figures of all nodes, added up.",
   right: WATCH,
-  answer: eventSchema,
+  answer: stateSchema,
   example: "$URL/v1/state",
-  run: ({ context }) => nodeState(context),
+  run: ({ context }) => stateReport(context.server),
 });
 
 const figures = Object.fromEntries(FIGURES.map((name) => [name, z.array(z.number())]));
@@ -143,7 +145,7 @@ const remove = route({
   run: async (call) => {
     const { context } = call;
     const id = Number(pathParameter(call.request));
-    const { nodes } = clusterState(context);
+    const nodes = context.server.node.report.nodes();
     const left = nodes.filter((node) => node.id !== id);
     if (left.length === nodes.length) throw new Problem("NOT_FOUND", "there is no such node");
     const online = left.filter((node) => node.isOnline).length;
@@ -170,9 +172,11 @@ const transfer = route({
   run: async (call) => {
     const { to, dryRun } = call.query;
     const { nameOf } = call.context.cluster.node;
-    const { nodes, shards } = clusterState(call.context);
-    const leader = shards[0]?.leader ?? null;
-    const able = nodes.filter((node) => node.isVoter && node.isOnline && node.id !== leader);
+    const { report } = call.context.server.node;
+    const { leader } = report.shards()[0]!;
+    const able = report
+      .nodes()
+      .filter((node) => node.isVoter && node.isOnline && node.id !== leader);
     const heirs = to === 0 ? able : able.filter(({ id }) => id === to);
     const from = leader === null ? "" : ` instead of ${nameOf(leader)}`;
     if (heirs.length === 0) {
@@ -185,11 +189,8 @@ const transfer = route({
     const [heir] = heirs;
     const target = to === 0 ? [] : ["TO", heir!.host, String(heir!.port)];
     accepted(await runCommand(call, 0, ["FAILOVER", ...target]));
-    return {
-      done: true,
-      isPossible: true,
-      effect: `${nameOf(clusterState(call.context).shards[0]!.leader ?? 0)} leads${from}`,
-    };
+    const effect = `${nameOf(report.shards()[0]!.leader ?? 0)} leads${from}`;
+    return { done: true, isPossible: true, effect };
   },
 });
 

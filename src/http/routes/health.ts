@@ -39,13 +39,13 @@ const ready = route({
       return { status: removed };
     }
     systemData.refresh();
-    const isLed = node.isLed();
+    const isLed = node.report.isLed();
     if (isLed && systemData.isKnown) {
       const room = node.log().healthy ? "ok" : "the disk of the log is full: others take writes";
       return { status: backend.writeRefusal(true) ?? room };
     }
     reply.code(503);
-    const { appliedIndex, lastIndex } = node.progress();
+    const { appliedIndex, lastIndex } = node.report.progress();
     const share = Math.floor((100 * appliedIndex) / Math.max(1, lastIndex));
     return { status: isLed ? `applying the log: ${share} %` : "no leader" };
   },

@@ -49,11 +49,7 @@ const list = route({
     shards: z.array(shard),
   }),
   example: "$URL/v1/cluster/shards",
-  run: ({ context }) => {
-    const { movesFromMs, drained, ...state } = context.server.node.sharding.state();
-    const fromMs = Number.isFinite(movesFromMs) ? movesFromMs : null;
-    return { movesFromMs: fromMs, drained: [...drained], ...state };
-  },
+  run: ({ context }) => context.server.node.sharding.state(),
 });
 
 const plan = route({
@@ -74,14 +70,7 @@ const plan = route({
   example: "$URL/v1/cluster/shards/plan",
   run: ({ context }) => {
     const { sharding } = context.server.node;
-    const { nodes, heat, changes, ...advice } = sharding.advice();
-    return {
-      balance: sharding.balance,
-      ...advice,
-      nodes: [...nodes],
-      heat: [...heat],
-      changes: [...changes],
-    };
+    return { balance: sharding.balance, ...sharding.advice() };
   },
 });
 

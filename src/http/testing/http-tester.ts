@@ -7,11 +7,8 @@ import { ServerTester } from "../../server/testing/server-tester.ts";
 import { type HttpCredentials, HttpPort } from "../http-port.ts";
 import { HttpServer } from "../http-server.ts";
 
-/** Endpoints ask it where nodes are: nobody knows. */
-const CLUSTER = {
-  membership: { find: () => undefined },
-  node: { heartbeats: { isLogFull: () => false, usageOf: () => undefined } },
-} as unknown as ClusterNode;
+/** Only acts on nodes need it, and no test here gets so far. */
+const CLUSTER = {} as ClusterNode;
 
 /** What differs from an open port without encryption. */
 export interface HttpTesterOptions {

@@ -6,9 +6,9 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import { actLater } from "../core/late-replies.ts";
-import type { MemberView } from "../node-view.ts";
 import type { Session } from "../core/session.ts";
 import { echoed, family, type Row } from "./family.ts";
+import type { NodeDetail } from "../report/cluster-report.ts";
 
 const JOINS_INSTEAD =
   "ERR copies follow by consensus: start a node with --join HOST:PEERPORT, and it becomes one";
@@ -31,14 +31,14 @@ function takeOver(session: Session, args: Args, reply: Reply): void {
 
 function forget(session: Session, args: Args, reply: Reply): void {
   const name = args.text(2);
-  const isNamed = (member: MemberView): boolean =>
-    member.name === name.toLowerCase() || String(member.nodeId) === name;
-  const member = session.server.node.members().find(isNamed);
+  const isNamed = (member: NodeDetail): boolean =>
+    member.name === name.toLowerCase() || String(member.id) === name;
+  const member = session.server.node.report.nodes().find(isNamed);
   if (member === undefined) {
     reply.error(`ERR Unknown node ${echoed(args, 2)}`);
     return;
   }
-  const { nodeId } = member;
+  const nodeId = member.id;
   actLater(session, `node ${nodeId}`, async () => {
     await session.server.node.removeNode(nodeId);
     return (late) => late.ok();
@@ -51,14 +51,16 @@ function failOver(session: Session, args: Args, reply: Reply): void {
     reply.error("ERR No failover in progress.");
     return;
   }
-  let to: MemberView | null | undefined = null;
+  let to: NodeDetail | null | undefined = null;
   for (let at = 1; at < args.count; at++) {
     if (args.is(at, "TO") && at + 2 < args.count && to === null) {
       const host = args.text(at + 1);
       const port = integerArgument(args, at + 2);
-      to = session.server.node
-        .members()
-        .find((member) => member.host === host && [member.port, member.clientPort].includes(port));
+      to = session.server.node.report
+        .nodes()
+        .find(
+          (member) => member.host === host && [member.announcedPort, member.port].includes(port),
+        );
       at += 2;
     } else if (args.is(at, "TIMEOUT") && at + 1 < args.count) {
       if (Number.isNaN(integerArgument(args, ++at))) {
@@ -71,7 +73,7 @@ function failOver(session: Session, args: Args, reply: Reply): void {
     }
   }
   if (to === undefined) reply.error("ERR FAILOVER target HOST and PORT is not a replica.");
-  else lead(session, to?.nodeId ?? 0);
+  else lead(session, to?.id ?? 0);
 }
 
 /** Subcommands of CLUSTER that change who is in it and who leads. */

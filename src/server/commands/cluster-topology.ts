@@ -1,8 +1,8 @@
 // The cluster in Redis Cluster's forms: CLUSTER SLOTS, SHARDS, NODES, LINKS.
 import type { Reply } from "../../resp/reply.ts";
-import type { MemberView, ShardView } from "../node-view.ts";
 import type { Session } from "../core/session.ts";
 import { type Master, mastersOf } from "../core/cluster-masters.ts";
+import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 
 /** Who asks for the topology is a cluster client: from now on it may be redirected. */
 function topologyFor(session: Session): readonly Master[] {
@@ -12,14 +12,14 @@ function topologyFor(session: Session): readonly Master[] {
 }
 
 /** All slots of a master, ascending. */
-function slotsOf({ shards }: Master): ShardView["slots"] {
+function slotsOf({ shards }: Master): ShardDetail["slots"] {
   return shards.flatMap(({ slots }) => slots).toSorted(([left], [right]) => left - right);
 }
 
 /**
  * The address to tell this client: where it reached us, for a node that listens on all addresses.
  */
-function hostFor(session: Session, member: MemberView): string {
+function hostFor(session: Session, member: NodeDetail): string {
   if (member.host !== "" || !member.isSelf) return member.host;
   const { local } = session.connection;
   return local.slice(0, Math.max(0, local.lastIndexOf(":"))).replace(/^\[|\]$/g, "");
@@ -29,7 +29,7 @@ function hostFor(session: Session, member: MemberView): string {
 export function writeSlots(session: Session, reply: Reply): void {
   const ranges = topologyFor(session).flatMap((master) => {
     // Replicas that are down are no use to a client that wants to connect.
-    const replicas = master.replicas.filter(({ online }) => online);
+    const replicas = master.replicas.filter(({ isOnline }) => isOnline);
     return slotsOf(master).map((range) => ({ range, listed: [master.member, ...replicas] }));
   });
   reply.array(ranges.length);
@@ -42,7 +42,7 @@ export function writeSlots(session: Session, reply: Reply): void {
     for (const member of listed) {
       reply.array(4);
       reply.bulkText(hostFor(session, member));
-      reply.integer(member.port);
+      reply.integer(member.announcedPort);
       reply.bulkText(member.name);
       reply.map(0);
     }
@@ -70,18 +70,18 @@ export function writeShards(session: Session, reply: Reply): void {
 function writeShardNode(
   session: Session,
   { member: master, shards }: Master,
-  member: MemberView,
+  member: NodeDetail,
   reply: Reply,
 ): void {
   const host = hostFor(session, member);
-  const offsets = shards.map(({ progress, durable }) =>
-    member.isSelf ? progress.appliedIndex : (durable.get(member.nodeId) ?? 0),
+  const offsets = shards.map(({ appliedIndex, durable }) =>
+    member.isSelf ? appliedIndex : (durable.get(member.id) ?? 0),
   );
   reply.map(7);
   reply.bulkText("id");
   reply.bulkText(member.name);
   reply.bulkText(session.server.node.identity.clientsUseTls ? "tls-port" : "port");
-  reply.integer(member.port);
+  reply.integer(member.announcedPort);
   reply.bulkText("ip");
   reply.bulkText(host);
   reply.bulkText("endpoint");
@@ -91,14 +91,14 @@ function writeShardNode(
   reply.bulkText("replication-offset");
   reply.integer(offsets.reduce((sum, offset) => sum + offset, 0));
   reply.bulkText("health");
-  reply.bulkText(member.online ? "online" : "fail");
+  reply.bulkText(member.isOnline ? "online" : "fail");
 }
 
 /** CLUSTER NODES: a line for each node, in the order of node ids. */
 export function nodesText(session: Session): string {
   const lines = topologyFor(session).flatMap((master) =>
     [master.member, ...master.replicas].map((member) => ({
-      id: member.nodeId,
+      id: member.id,
       line: nodeLine(session, master, member),
     })),
   );
@@ -110,7 +110,7 @@ export function nodesText(session: Session): string {
 export function writeReplicas(session: Session, name: string, reply: Reply): void {
   const master = topologyFor(session).find(({ member }) => member.name === name);
   if (master === undefined) {
-    const isKnown = session.server.node.members().some((member) => member.name === name);
+    const isKnown = session.server.node.report.nodes().some((member) => member.name === name);
     reply.error(isKnown ? "ERR The specified node is not a master" : `ERR Unknown node ${name}`);
     return;
   }
@@ -118,35 +118,35 @@ export function writeReplicas(session: Session, name: string, reply: Reply): voi
   for (const member of master.replicas) reply.bulkText(nodeLine(session, master, member));
 }
 
-function nodeLine(session: Session, master: Master, member: MemberView): string {
+function nodeLine(session: Session, master: Master, member: NodeDetail): string {
   const isMaster = member === master.member;
   const flags = [
     ...(member.isSelf ? ["myself"] : []),
     isMaster ? "master" : "slave",
-    ...(member.online ? [] : ["fail"]),
+    ...(member.isOnline ? [] : ["fail"]),
   ];
   const { node } = session.server;
   const heardAtMs = member.isSelf ? 0 : Math.floor(session.server.nowMs() - member.silentMs);
   return [
     member.name,
-    `${hostFor(session, member)}:${member.port}@${member.peerPort}`,
+    `${hostFor(session, member)}:${member.announcedPort}@${member.peerPort}`,
     flags.join(","),
     isMaster ? "-" : master.member.name,
     "0",
     String(member.silentMs < 0 ? 0 : heardAtMs),
-    String(node.progress().term),
+    String(node.report.progress().term),
     member.isSelf || member.linkedAtMs > 0 ? "connected" : "disconnected",
     ...(isMaster ? slotsOf(master).map(rangeText) : []),
   ].join(" ");
 }
 
-function rangeText([first, last]: ShardView["slots"][number]): string {
+function rangeText([first, last]: ShardDetail["slots"][number]): string {
   return first === last ? String(first) : `${first}-${last}`;
 }
 
 /** CLUSTER LINKS: the connections to other nodes. */
 export function writeLinks(session: Session, reply: Reply): void {
-  const linked = session.server.node.members().filter((member) => member.linkedAtMs > 0);
+  const linked = session.server.node.report.nodes().filter((member) => member.linkedAtMs > 0);
   reply.array(linked.length);
   for (const member of linked) {
     reply.map(6);
@@ -157,10 +157,10 @@ export function writeLinks(session: Session, reply: Reply): void {
     reply.bulkText("create-time");
     reply.integer(Math.floor(member.linkedAtMs));
     reply.bulkText("events");
-    reply.bulkText(member.sendBufferBytes > 0 ? "rw" : "r");
+    reply.bulkText("r");
     reply.bulkText("send-buffer-allocated");
-    reply.integer(member.sendBufferBytes);
+    reply.integer(0);
     reply.bulkText("send-buffer-used");
-    reply.integer(member.sendBufferBytes);
+    reply.integer(0);
   }
 }

@@ -14,11 +14,11 @@ async function startCluster(): Promise<ServerTester> {
   const tester = await ServerTester.start();
   tester.node.roleNow = "follower";
   tester.node.memberList = [
-    fakeMember(1, { isLeader: false, matchIndex: -1 }),
-    fakeMember(2, { isLeader: true, matchIndex: -1, silentMs: 40 }),
-    fakeMember(3, { online: false, matchIndex: -1, silentMs: 9_000, linkedAtMs: 0 }),
+    fakeMember(1, { isLeader: false, durableIndex: null }),
+    fakeMember(2, { isLeader: true, durableIndex: null, silentMs: 40 }),
+    fakeMember(3, { isOnline: false, durableIndex: null, silentMs: 9_000, linkedAtMs: 0 }),
   ];
-  tester.node.shardList = [{ ...tester.node.shardList[0]!, leaderId: 2, nodeIds: [1, 2, 3] }];
+  tester.node.shardList = [{ ...tester.node.shardList[0]!, leader: 2, nodes: [1, 2, 3] }];
   return tester;
 }
 
@@ -76,15 +76,15 @@ describe("CLUSTER", () => {
   });
 
   test.each([
-    { who: "one with a copy who is there", nodeIds: [2, 4], names: 4 },
-    { who: "any other, if none of those is", nodeIds: [2, 3], names: 1 },
-    { who: "any other, if nobody is known to have it", nodeIds: [], names: 1 },
-  ])("SLOTS without a leader names $who", async ({ nodeIds, names }) => {
+    { who: "one with a copy who is there", nodes: [2, 4], names: 4 },
+    { who: "any other, if none of those is", nodes: [2, 3], names: 1 },
+    { who: "any other, if nobody is known to have it", nodes: [], names: 1 },
+  ])("SLOTS without a leader names $who", async ({ nodes, names }) => {
     const tester = await startCluster();
-    tester.node.memberList[1] = fakeMember(2, { online: false });
+    tester.node.memberList[1] = fakeMember(2, { isOnline: false });
     tester.node.memberList.push(fakeMember(4));
     const shard = tester.node.shardList[0]!;
-    tester.node.shardList = [{ ...shard, leaderId: 2, nodeIds }];
+    tester.node.shardList = [{ ...shard, leader: 2, nodes }];
     const slots = tester.connect().ask("CLUSTER SLOTS");
     expect(slots.replace(/^\*1 \*\d :0 :16383 /, "").startsWith(endpoint(names))).toBe(true);
   });
@@ -94,11 +94,11 @@ describe("CLUSTER", () => {
     const memberList = [1, 2, 3, 4].map((nodeId) => fakeMember(nodeId));
     const shard = (place: number, leaderId: number, first: number, last: number): FakeShard => {
       return {
-        id: place,
-        name: `${place}`,
+        number: place,
+        id: `${place}`,
         slots: [[first, last]],
-        leaderId,
-        nodeIds: [1, 2, 3, 4],
+        leader: leaderId,
+        nodes: [1, 2, 3, 4],
       };
     };
     const shardList = [shard(1, 1, 0, 99), shard(2, 2, 100, 199), shard(3, 1, 200, 16383)];
@@ -136,7 +136,7 @@ describe("CLUSTER", () => {
 
   test("a node that listens on all addresses gives the one the client came by", async () => {
     const tester = await ServerTester.start();
-    tester.node.memberList = [fakeMember(1, { host: "", port: 7001 })];
+    tester.node.memberList = [fakeMember(1, { host: "", announcedPort: 7001 })];
     expect(tester.connect().ask("CLUSTER SLOTS")).toBe(
       `*1 *3 :0 :16383 *4 $9 127.0.0.1 :7001 ${id(1)} *0`,
     );
@@ -192,7 +192,7 @@ describe("CLUSTER", () => {
     { leaderId: 0, state: "fail", served: 0 },
   ])("INFO says $state when the leader is $leaderId", async ({ leaderId, state, served }) => {
     const tester = await startCluster();
-    tester.node.shardList = [{ ...tester.node.shardList[0]!, leaderId }];
+    tester.node.shardList = [{ ...tester.node.shardList[0]!, leader: leaderId || null }];
     const info = tester.connect().ask("CLUSTER INFO");
     expect(info).toContain(`cluster_state:${state} cluster_slots_assigned:16384`);
     expect(info).toContain(`cluster_slots_ok:${served} `);
@@ -204,7 +204,7 @@ describe("CLUSTER", () => {
     const [shard] = tester.node.shardList;
     tester.node.shardList = [
       { ...shard!, slots: [[0, 99]] },
-      { ...shard!, id: 2, slots: [[100, 16383]], leaderId: 0 },
+      { ...shard!, number: 2, slots: [[100, 16383]], leader: null },
     ];
     const info = tester.connect().ask("CLUSTER INFO");
     expect(info).toContain("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_ok:100 ");

@@ -1,15 +1,14 @@
 // CLUSTER: what Redis Cluster's clients and tools ask. Most of what they would change by hand
 // happens by itself here.
-import { NO_KEYS } from "../../commands/arguments.ts";
+import { NO_KEYS, integerArgument } from "../../commands/arguments.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { integerArgument } from "../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { NodeView } from "../node-view.ts";
 import type { Session } from "../core/session.ts";
-import { slotCount } from "../shard-sums.ts";
+import { slotCount } from "../report/shard-sums.ts";
 import {
   nodesText,
   writeLinks,
@@ -29,16 +28,16 @@ const SLOT_KEYS_MAX = 100_000;
 function info(session: Session, _args: Args, reply: Reply): void {
   session.state.asksClusterState = true;
   const { node } = session.server;
-  const members = node.members();
-  const shards = node.allShards();
+  const members = node.report.nodes();
+  const shards = node.report.shards();
   let assigned = 0;
   let led = 0;
   for (const shard of shards) {
     const slots = slotCount(shard);
     assigned += slots;
-    if (shard.leaderId !== 0) led += slots;
+    if (shard.leader !== null) led += slots;
   }
-  const { term } = node.progress();
+  const { term } = node.report.progress();
   const fields: readonly (readonly [string, string | number])[] = [
     // Clients that read "fail" wait: some slots are better than none.
     ["cluster_state", led > 0 ? "ok" : "fail"],
@@ -58,9 +57,11 @@ function info(session: Session, _args: Args, reply: Reply): void {
 }
 
 function myShardId({ node }: Session["server"], reply: Reply): void {
-  const held = node.shards().filter((shard) => shard.nodeIds.includes(node.identity.nodeId));
+  const held = node.report
+    .localShards()
+    .filter((shard) => shard.nodes.includes(node.identity.nodeId));
   const own = held.find(({ role }) => role === "leader") ?? held[0];
-  reply.bulkText(own?.name ?? node.identity.clusterId);
+  reply.bulkText(own?.id ?? node.identity.clusterId);
 }
 
 function keySlot(_session: Session, args: Args, reply: Reply): void {

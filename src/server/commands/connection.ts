@@ -166,7 +166,7 @@ function okay(_session: Session, _args: Args, reply: Reply): void {
 
 function readonly({ state, server }: Session, _args: Args, reply: Reply): void {
   state.readsHere = true;
-  if (server.node.members().some(({ isSelf, isReplica }) => isSelf && isReplica)) {
+  if (server.node.report.nodes().some(({ isSelf, isReplica }) => isSelf && isReplica)) {
     state.freshness = { consistency: "stale", ageMsMax: REPLICA_AGE_MS_MAX };
   }
   reply.ok();

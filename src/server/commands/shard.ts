@@ -8,7 +8,8 @@ import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import { actLater } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
-import type { ShardingWish, ShardState, SlotRange } from "../sharding-view.ts";
+import type { ShardingWish } from "../cluster-sharding.ts";
+import type { ShardShare, SlotRange } from "../report/types.ts";
 import { container, echoed, type Row } from "./family.ts";
 
 const SHARDS_MAX = 256;
@@ -25,21 +26,17 @@ function rangesText(ranges: readonly SlotRange[]): string {
 
 function list({ server }: Session, _args: Args, reply: Reply): void {
   const { movesFromMs, copies, drained, shards } = server.node.sharding.state();
-  reply.map(4);
-  reply.bulkText("moves-from");
-  reply.integer(Number.isFinite(movesFromMs) ? movesFromMs : -1);
-  reply.bulkText("copies");
-  reply.integer(copies);
-  reply.bulkText("drained");
-  reply.array(drained.length);
-  for (const id of drained) reply.integer(id);
-  reply.bulkText("shards");
-  reply.array(shards.length);
-  for (const shard of shards) writeShard(shard, reply);
+  const facts: Facts = [
+    ["moves-from", Number.isFinite(movesFromMs) ? movesFromMs : -1],
+    ["copies", copies],
+    ["drained", drained],
+    ["shards", shards.map(shardFacts)],
+  ];
+  writeFacts(facts, reply);
 }
 
-function writeShard(shard: ShardState, reply: Reply): void {
-  const facts: Facts = [
+function shardFacts(shard: ShardShare): Facts {
+  return [
     ["id", shard.id],
     ["leader", shard.leaderId],
     ["voters", shard.voterIds],
@@ -52,7 +49,6 @@ function writeShard(shard: ShardState, reply: Reply): void {
     ["large-slots", shard.largeSlots],
     ["leaves", shard.leaves ? 1 : 0],
   ];
-  writeFacts(facts, reply);
 }
 
 /** A reply that is a map: numbers, texts, and lists of numbers or of maps. */

@@ -74,7 +74,7 @@ function isSlot(slot: number): boolean {
 }
 
 function slotsLed(node: NodeView, first: number, last: number): SlotKeys[] {
-  const led = node.shards().filter(({ role }) => role === "leader");
+  const led = node.report.localShards().filter(({ role }) => role === "leader");
   const ranges = led.flatMap(({ slots }) => slots).toSorted(([left], [right]) => left - right);
   return ranges.flatMap(([from, to]) => {
     const [start, end] = [Math.max(from, first), Math.min(to, last)];

@@ -24,10 +24,10 @@ async function startCluster(): Promise<ServerTester> {
   const tester = await ServerTester.start();
   tester.node.memberList = [
     fakeMember(1),
-    fakeMember(2, { matchIndex: 100, silentMs: 120 }),
-    fakeMember(3, { matchIndex: 90, silentMs: 1700 }),
+    fakeMember(2, { durableIndex: 100, silentMs: 120 }),
+    fakeMember(3, { durableIndex: 90, silentMs: 1700 }),
   ];
-  tester.node.shardList = [{ ...tester.node.shardList[0]!, nodeIds: [1, 2, 3] }];
+  tester.node.shardList = [{ ...tester.node.shardList[0]!, nodes: [1, 2, 3] }];
   return tester;
 }
 
@@ -64,7 +64,7 @@ describe("INFO", () => {
 
   test("names the ports by which the client came in", async () => {
     const tester = await ServerTester.start();
-    const ports = { port: 7379, clientPort: 6379 };
+    const ports = { announcedPort: 7379, port: 6379 };
     tester.node.memberList = [fakeMember(1, ports), fakeMember(2, ports)];
     const client = tester.connect();
     expect(client.ask("INFO replication")).toContain("ip=10.0.0.2,port=6379");
@@ -222,8 +222,8 @@ describe("INFO", () => {
     const tester = await startCluster();
     tester.node.roleNow = "follower";
     tester.node.memberList = [
-      fakeMember(1, { isLeader: false, matchIndex: -1 }),
-      fakeMember(2, { isLeader: true, silentMs: 2_100, matchIndex: -1 }),
+      fakeMember(1, { isLeader: false, durableIndex: null }),
+      fakeMember(2, { isLeader: true, silentMs: 2_100, durableIndex: null }),
     ];
     const info = infoOf(tester.connect().ask("INFO replication"));
     expect(info.get("role")).toBe("slave");
@@ -283,13 +283,13 @@ describe("ROLE", () => {
     expect(client.ask("ROLE")).toBe(
       "*3 $6 master :100 *2 *3 $8 10.0.0.2 $4 6379 $3 100 *3 $8 10.0.0.3 $4 6379 $2 90",
     );
-    tester.node.memberList = [fakeMember(1), fakeMember(2, { online: false })];
+    tester.node.memberList = [fakeMember(1), fakeMember(2, { isOnline: false })];
     expect(client.ask("ROLE")).toBe("*3 $6 master :100 *0");
   });
 
   test.each([
-    { leader: { online: true }, reply: "*5 $5 slave $8 10.0.0.2 :6379 $9 connected :100" },
-    { leader: { online: false }, reply: "*5 $5 slave $8 10.0.0.2 :6379 $10 connecting :100" },
+    { leader: { isOnline: true }, reply: "*5 $5 slave $8 10.0.0.2 :6379 $9 connected :100" },
+    { leader: { isOnline: false }, reply: "*5 $5 slave $8 10.0.0.2 :6379 $10 connecting :100" },
     { leader: null, reply: "*5 $5 slave $0  :0 $7 connect :-1" },
   ])("of a follower names its leader: $leader", async ({ leader, reply }) => {
     const tester = await ServerTester.start();
@@ -306,8 +306,8 @@ describe("ROLE", () => {
     tester.node.roleNow = "follower";
     const host = "10.0.0.1";
     tester.node.memberList = [
-      fakeMember(1, { isLeader: false, host, port: 6381 }),
-      fakeMember(2, { isLeader: true, host, port: 6380, matchIndex: 7 }),
+      fakeMember(1, { isLeader: false, host, announcedPort: 6381 }),
+      fakeMember(2, { isLeader: true, host, announcedPort: 6380, durableIndex: 7 }),
     ];
     const client = tester.connect();
     expect(client.ask("ROLE")).toBe("*3 $6 master :100 *1 *3 $8 10.0.0.1 $4 6379 $1 7");
@@ -405,7 +405,7 @@ describe("WAIT with two shards", () => {
     const [shard] = tester.node.shardList;
     tester.node.shardList = [
       { ...shard!, slots: [[0, 11_999]] },
-      { ...shard!, id: 2, slots: [[12_000, 16_383]], role: "follower" },
+      { ...shard!, number: 2, slots: [[12_000, 16_383]], role: "follower" },
     ];
     const client = tester.connect();
     client.send(`${write}\r\n`);
@@ -429,7 +429,7 @@ describe("WAITAOF", () => {
 
   test("waits for disks, this node's own too", async () => {
     const tester = await startCluster();
-    tester.node.memberList = [fakeMember(1, { matchIndex: 99 }), fakeMember(2), fakeMember(3)];
+    tester.node.memberList = [fakeMember(1, { durableIndex: 99 }), fakeMember(2), fakeMember(3)];
     const client = tester.connect();
     client.send("WAITAOF 1 2 100\r\n");
     expect(client.replies()).toBe("");

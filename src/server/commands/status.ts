@@ -5,7 +5,7 @@ import type { SessionCommand } from "../core/command-entry.ts";
 import { info } from "../info/info.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { Session } from "../core/session.ts";
-import { comparable, sumOf } from "../shard-sums.ts";
+import { comparable, sumOf } from "../report/shard-sums.ts";
 import { container, family } from "./family.ts";
 
 function role(session: Session, _args: Args, reply: Reply): void {
@@ -15,28 +15,28 @@ function role(session: Session, _args: Args, reply: Reply): void {
 
 function writeLeaderRole(session: Session, reply: Reply): void {
   const { node } = session.server;
-  const replicas = node.members().filter((member) => !member.isSelf && member.online);
+  const replicas = node.report.nodes().filter((member) => !member.isSelf && member.isOnline);
   reply.array(3);
   reply.bulkText("master");
-  reply.integer(sumOf(comparable(node.shards())).progress.commitIndex);
+  reply.integer(sumOf(comparable(node.report.localShards())).commitIndex);
   reply.array(replicas.length);
   for (const replica of replicas) {
     reply.array(3);
     reply.bulkText(replica.host);
     reply.bulkText(String(portFor(session, replica)));
-    reply.bulkText(String(Math.max(0, replica.matchIndex)));
+    reply.bulkText(String(replica.durableIndex ?? 0));
   }
 }
 
 function writeFollowerRole(session: Session, reply: Reply): void {
   const { node } = session.server;
-  const leader = node.members().find((member) => member.isLeader);
+  const leader = node.report.nodes().find((member) => member.isLeader);
   reply.array(5);
   reply.bulkText("slave");
   reply.bulkText(leader?.host ?? "");
   reply.integer(leader === undefined ? 0 : portFor(session, leader));
-  reply.bulkText(leader === undefined ? "connect" : leader.online ? "connected" : "connecting");
-  reply.integer(leader === undefined ? -1 : node.progress().appliedIndex);
+  reply.bulkText(leader === undefined ? "connect" : leader.isOnline ? "connected" : "connecting");
+  reply.integer(leader === undefined ? -1 : node.report.progress().appliedIndex);
 }
 
 function time(session: Session, _args: Args, reply: Reply): void {

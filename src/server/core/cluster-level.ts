@@ -92,7 +92,8 @@ export class ClusterLevel {
     if (this.#raising !== null) return;
     if (this.#level >= PROTOCOL_VERSION && systemData.get(MOVES_FROM) !== UNDECIDED) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#lookedMs < LOOK_MS || !systemData.isKnown || !node.leadsFirst()) return;
+    if (nowMs - this.#lookedMs < LOOK_MS || !systemData.isKnown || !node.report.leadsFirst())
+      return;
     this.#lookedMs = nowMs;
     this.#raising = this.#raise(node.levelShown())
       // Whoever leads next tries again.
@@ -116,7 +117,7 @@ export class ClusterLevel {
   /** Whether there may be tokens or replies that do not know their slots. */
   #wasUsed(): boolean {
     const { node, backend } = this.#server;
-    if (node.progress().lastIndex > USED_ENTRIES) return true;
+    if (node.report.progress().lastIndex > USED_ENTRIES) return true;
     if (node.keyspace().databases.some(({ keys }) => keys > 0)) return true;
     // One key is that of the shared data; the others are tokens.
     return backend.localContext(SYSTEM_DATABASE).keyspace.size(SYSTEM_DATABASE) > 1;

@@ -15,7 +15,7 @@ function follow(leaderId = 2): void {
   const { node } = tester;
   node.roleNow = "follower";
   node.memberList = [fakeMember(1, { isLeader: false }), fakeMember(2, { isLeader: true })];
-  node.shardList = [{ ...node.shardList[0]!, leaderId, nodeIds: [1, 2] }];
+  node.shardList = [{ ...node.shardList[0]!, leader: leaderId || null, nodes: [1, 2] }];
   tester.backend.leads = false;
 }
 

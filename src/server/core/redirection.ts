@@ -3,8 +3,8 @@ import { slotOf } from "../../base/slot.ts";
 import { visitKeys } from "../../commands/key-positions.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
-import type { MemberView } from "../node-view.ts";
 import type { Session } from "./session.ts";
+import type { NodeDetail } from "../report/cluster-report.ts";
 
 /**
  * The redirection for a command with keys, or null: it runs here, or is forwarded.
@@ -25,13 +25,14 @@ export function redirectionOf(session: Session, entry: CommandEntry, args: Args)
   const slotAt = (index: number): number =>
     slotOf(args.view, args.offset(index), args.length(index));
   const slot = slotAt(entry.firstKey);
-  const leader = node.leaderAt(slot);
+  const leader = node.report.leaderAt(slot);
   if (leader === null || leader.isSelf) return null;
-  const isElsewhere = (index: number): boolean => node.leaderAt(slotAt(index))?.isSelf !== true;
+  const isElsewhere = (index: number): boolean =>
+    node.report.leaderAt(slotAt(index))?.isSelf !== true;
   if (visitKeys(entry.description.keys, args, isElsewhere) !== 0) return null;
   const { isDivided } = server.backend;
   if (isDivided && !entry.isWrite && !state.redirectedReads.note(slot)) return null;
-  return `MOVED ${slot} ${leader.host}:${leader.port}`;
+  return `MOVED ${slot} ${leader.host}:${leader.announcedPort}`;
 }
 
 /** A transaction goes on where its first key was, whatever shards have the others. */
@@ -41,8 +42,8 @@ function hasBegunHere({ state }: Session): boolean {
 }
 
 /** The port of a node that is of use to a client: of the kind by which it came in itself. */
-export function portFor({ state }: Session, member: MemberView): number {
-  return state.onClusterPort ? member.port : member.clientPort;
+export function portFor({ state }: Session, member: NodeDetail): number {
+  return state.onClusterPort ? member.announcedPort : member.port;
 }
 
 /**
@@ -51,8 +52,8 @@ export function portFor({ state }: Session, member: MemberView): number {
  */
 export function isMaster(session: Session): boolean {
   const { node } = session.server;
-  if (node.role() === "leader") return true;
-  const members = node.members();
+  if (node.report.role() === "leader") return true;
+  const members = node.report.nodes();
   const leader = members.find((member) => member.isLeader && !member.isSelf);
   const self = members.find((member) => member.isSelf);
   if (leader === undefined || self === undefined || leader.host !== self.host) return false;

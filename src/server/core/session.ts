@@ -77,7 +77,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   get shardsMeant(): readonly number[] | null {
-    return partFor(this)?.shards.map(({ id }) => id) ?? null;
+    return partFor(this)?.shards.map(({ number }) => number) ?? null;
   }
 
   get closed(): boolean {

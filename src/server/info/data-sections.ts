@@ -2,14 +2,15 @@
 // kvorum.
 import { peerTlsOf } from "../join-command.ts";
 import { ChannelScope } from "../../cluster/channel-relay.ts";
-import { leftMs, type TransferView } from "../../cluster/transfers/transfer-view.ts";
-import type { CertificateView, MemberView, NodeView, ShardView } from "../node-view.ts";
+import type { CertificateView, NodeView } from "../node-view.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { comparable, slotCount, sumOf } from "../shard-sums.ts";
+import { comparable, slotCount, sumOf } from "../report/shard-sums.ts";
 import { loadingFields } from "./loading.ts";
 import { counting, flag, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
+import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
+import type { TransferReport } from "../report/types.ts";
 
 const NO_ID = "0".repeat(40);
 
@@ -42,7 +43,7 @@ function startFields(server: RespServer): InfoField[] {
       ["loading", 0],
       ["async_loading", 0],
     ];
-  const { appliedIndex, lastIndex } = server.node.progress();
+  const { appliedIndex, lastIndex } = server.node.report.progress();
   const totalBytes = server.node.log().bytes;
   const loadedBytes = Math.floor((totalBytes * appliedIndex) / Math.max(1, lastIndex));
   const startedAtMs = server.nowMs() - (server.clock.monotonicMs() - server.startedMs);
@@ -150,7 +151,7 @@ function loopFields({ node, commands, cron }: RespServer): InfoField[] {
 
 function replicationFields(server: RespServer, session: Session): InfoField[] {
   const { node } = server;
-  const { commitIndex: offset, snapshotIndex } = sumOf(comparable(node.shards())).progress;
+  const { commitIndex: offset, snapshotIndex } = sumOf(comparable(node.report.localShards()));
   const fields: InfoField[] = isMaster(session) ? leaderFields(session) : followerFields(session);
   return [
     ...fields,
@@ -168,30 +169,30 @@ function replicationFields(server: RespServer, session: Session): InfoField[] {
 
 function leaderFields(session: Session): InfoField[] {
   const { node } = session.server;
-  const members = node.members();
-  const transfers = node.transfers();
-  const replicas = members.filter((member) => !member.isSelf && member.online);
+  const members = node.report.nodes();
+  const transfers = node.report.transfers();
+  const replicas = members.filter((member) => !member.isSelf && member.isOnline);
   const lines = replicas.map((replica, place): InfoField => {
     const lag = Math.max(0, Math.round(replica.silentMs / 1000));
     const address = `ip=${replica.host},port=${portFor(session, replica)}`;
-    const transfer = transfers.find(({ to }) => to === replica.nodeId);
+    const transfer = transfers.find(({ to }) => to === replica.id);
     const state = transfer === undefined ? "online" : syncState(transfer);
     return [
       `slave${place}`,
-      `${address},state=${state},offset=${Math.max(0, replica.matchIndex)},lag=${lag}`,
+      `${address},state=${state},offset=${replica.durableIndex ?? 0},lag=${lag}`,
     ];
   });
   return [["role", "master"], ["connected_slaves", replicas.length], ...lines];
 }
 
 /** What Redis calls it. */
-function syncState({ phase }: TransferView): string {
+function syncState({ phase }: TransferReport): string {
   return phase === "waits" ? "wait_bgsave" : "send_bulk";
 }
 
 /** Of a node that gets a whole state. */
 function syncFields(node: NodeView): InfoField[] {
-  const incoming = node.transfers().filter(({ to }) => to === node.identity.nodeId);
+  const incoming = node.report.transfers().filter(({ to }) => to === node.identity.nodeId);
   if (incoming.length === 0) return [["master_sync_in_progress", 0]];
   const totalBytes = incoming.reduce((sum, transfer) => sum + transfer.totalBytes, 0);
   const bytes = incoming.reduce((sum, transfer) => sum + transfer.bytes, 0);
@@ -206,13 +207,13 @@ function syncFields(node: NodeView): InfoField[] {
 
 function followerFields(session: Session): InfoField[] {
   const { node } = session.server;
-  const leader = node.members().find((member) => member.isLeader);
-  const { appliedIndex, commitIndex } = node.progress();
+  const leader = node.report.nodes().find((member) => member.isLeader);
+  const { appliedIndex, commitIndex } = node.report.progress();
   return [
     ["role", "slave"],
     ["master_host", leader?.host ?? ""],
     ["master_port", leader === undefined ? 0 : portFor(session, leader)],
-    ["master_link_status", leader?.online === true ? "up" : "down"],
+    ["master_link_status", leader?.isOnline === true ? "up" : "down"],
     ["master_last_io_seconds_ago", leader ? Math.floor(leader.silentMs / 1000) : -1],
     ...syncFields(node),
     ["slave_read_repl_offset", commitIndex],
@@ -229,7 +230,7 @@ function followerFields(session: Session): InfoField[] {
  * was announced: plain clients draw conclusions from those.
  */
 function clusterFields({ node }: RespServer): InfoField[] {
-  const isEnabled = node.identity.announcesCluster || node.members().length > 1;
+  const isEnabled = node.identity.announcesCluster || node.report.nodes().length > 1;
   return [["cluster_enabled", flag(isEnabled)]];
 }
 
@@ -243,22 +244,22 @@ function keyspaceFields({ node }: RespServer): InfoField[] {
 }
 
 function kvorumFields({ node, level, backend }: RespServer): InfoField[] {
-  const progress = node.progress();
+  const progress = node.report.progress();
   const log = node.log();
   const snapshots = node.snapshots();
-  const members = node.members();
-  const shards = node.allShards();
+  const members = node.report.nodes();
+  const shards = node.report.shards();
   return [
     ["node_id", node.identity.nodeId],
     ["node_name", node.identity.name],
     ["cluster_id", node.identity.clusterId],
     // The section on replication has a `role`, too, in Redis's words.
-    ["node_role", node.role()],
-    ["role", node.role()],
-    ["leader_id", members.find((member) => member.isLeader)?.nodeId ?? 0],
+    ["node_role", node.report.role()],
+    ["role", node.report.role()],
+    ["leader_id", members.find((member) => member.isLeader)?.id ?? 0],
     ["members", members.length],
     ["voters", members.filter((member) => member.isVoter).length],
-    ["members_online", members.filter((member) => member.online).length],
+    ["members_online", members.filter((member) => member.isOnline).length],
     ["hosts", hostsOf(members)],
     ["term", progress.term],
     ["last_index", progress.lastIndex],
@@ -279,7 +280,7 @@ function kvorumFields({ node, level, backend }: RespServer): InfoField[] {
     ...valueFields(node),
     ["event_loop_stall_ms_max", node.process().eventLoopStallMsMax.toFixed(1)],
     ...members.map(memberField),
-    ...node.transfers().map(transferField),
+    ...node.report.transfers().map(transferField),
     ["peer_tls", peerTlsOf(node.certificates())],
     ...node.certificates().map(certificateField),
     ...(shards.length === 1 ? [] : shards.map(shardField)),
@@ -302,42 +303,40 @@ function valueFields(node: NodeView): InfoField[] {
 }
 
 /** Machines with nodes that may vote. */
-function hostsOf(members: readonly MemberView[]): number {
+function hostsOf(members: readonly NodeDetail[]): number {
   const able = members.filter(({ isReplica }) => !isReplica);
-  return new Set(able.map(({ nodeId, hostLabel }) => hostLabel || nodeId)).size;
+  return new Set(able.map(({ id, hostLabel }) => hostLabel || id)).size;
 }
 
 /** `shard_2:slots=4096,leader=1,role=follower,term=3,...`; there when there are several. */
-function shardField(shard: ShardView): InfoField {
-  const { id, leaderId, role, progress } = shard;
+function shardField(shard: ShardDetail): InfoField {
   const facts = [
     `slots=${slotCount(shard)}`,
-    `leader=${leaderId}`,
-    `role=${role}`,
-    `term=${progress.term}`,
-    `last_index=${progress.lastIndex}`,
-    `commit_index=${progress.commitIndex}`,
-    `applied_index=${progress.appliedIndex}`,
-    `snapshot_index=${progress.snapshotIndex}`,
+    `leader=${shard.leader ?? 0}`,
+    `role=${shard.role}`,
+    `term=${shard.term}`,
+    `last_index=${shard.lastIndex}`,
+    `commit_index=${shard.commitIndex}`,
+    `applied_index=${shard.appliedIndex}`,
+    `snapshot_index=${shard.snapshotIndex}`,
   ];
-  return [`shard_${id}`, facts.join(",")];
+  return [`shard_${shard.number}`, facts.join(",")];
 }
 
 /**
  * `member_2:voter=1,online=1,zone=a,host=b,lag_bytes=0,lag_ms=0,behind=0`; all but the first two
  * when known.
  */
-function memberField(member: MemberView): InfoField {
-  const { nodeId, isVoter, online, lag, zone, hostLabel, isReplica } = member;
-  const facts = [`voter=${flag(isVoter)}`, `online=${flag(online)}`];
+function memberField(member: NodeDetail): InfoField {
+  const { id, isVoter, isOnline, zone, hostLabel, isReplica, lagBytes, lagMs, isBehind } = member;
+  const facts = [`voter=${flag(isVoter)}`, `online=${flag(isOnline)}`];
   if (zone !== "") facts.push(`zone=${zone}`);
   if (isReplica) facts.push("replica=1");
   if (hostLabel !== "") facts.push(`host=${hostLabel}`);
-  if (lag !== null) {
-    const { bytes, ms, isTooMuch } = lag;
-    facts.push(`lag_bytes=${bytes}`, `lag_ms=${ms}`, `behind=${flag(isTooMuch)}`);
+  if (isBehind !== null) {
+    facts.push(`lag_bytes=${lagBytes}`, `lag_ms=${lagMs}`, `behind=${flag(isBehind)}`);
   }
-  return [`member_${nodeId}`, facts.join(",")];
+  return [`member_${id}`, facts.join(",")];
 }
 
 /** `certificate_0:use=clients,part=certificate,end=1900000000`: in Unix time. */
@@ -347,7 +346,7 @@ function certificateField(view: CertificateView, place: number): InfoField {
 }
 
 /** `transfer_0:shard=1,from=1,to=4,phase=sends,bytes=...`; -1 is what nobody knows. */
-function transferField(transfer: TransferView, place: number): InfoField {
+function transferField(transfer: TransferReport, place: number): InfoField {
   const { shard, from, to, phase, bytes, totalBytes, bytesPerSecond, attempt } = transfer;
   const facts = [
     `shard=${shard}`,
@@ -357,7 +356,7 @@ function transferField(transfer: TransferView, place: number): InfoField {
     `bytes=${bytes}`,
     `total_bytes=${totalBytes}`,
     `bytes_per_second=${bytesPerSecond}`,
-    `left_ms=${leftMs(transfer)}`,
+    `left_ms=${transfer.leftMs}`,
     `attempt=${attempt}`,
   ];
   return [`transfer_${place}`, facts.join(",")];

@@ -68,7 +68,7 @@ function clientFields(server: RespServer): InfoField[] {
   }
   return [
     ["connected_clients", server.sessions.counted],
-    ["cluster_connections", Math.max(0, server.node.members().length - 1)],
+    ["cluster_connections", Math.max(0, server.node.report.nodes().length - 1)],
     ["maxclients", server.options.clientsMax],
     ["client_recent_max_input_buffer", queryMax],
     ["client_recent_max_output_buffer", unsentMax],
@@ -140,7 +140,7 @@ function memoryFields(server: RespServer): InfoField[] {
     ["mem_total_replication_buffers", 0],
     ["mem_clients_slaves", 0],
     ["mem_clients_normal", waiting],
-    ["mem_cluster_links", linkBytes(node)],
+    ["mem_cluster_links", 0],
     ["mem_aof_buffer", server.backend.pendingBytes],
     ["mem_allocator", "v8"],
     ["active_defrag_running", 0],
@@ -162,11 +162,6 @@ function waitingBytes({ sessions }: RespServer): number {
     bytes += queryBufferBytes + connection.bufferedBytes;
   }
   return bytes;
-}
-
-/** Bytes that wait to be sent to other nodes. */
-function linkBytes(node: NodeView): number {
-  return node.members().reduce((bytes, { sendBufferBytes }) => bytes + sendBufferBytes, 0);
 }
 
 function cpuFields(server: RespServer): InfoField[] {

@@ -12,7 +12,7 @@ function ofCluster(
     type: "gauge",
     help,
     read: (server, samples) => {
-      if (server.node.leadsFirst()) samples.add(valueOf(server));
+      if (server.node.report.leadsFirst()) samples.add(valueOf(server));
     },
   };
 }
@@ -26,7 +26,7 @@ function leaderless({ node }: RespServer): number {
 /** Where nobody has said how many copies there shall be, each voter is one. */
 function copiesMissing({ node }: RespServer): number {
   const { shards, copies } = node.sharding.state();
-  const up = new Set(node.members().flatMap(({ nodeId, online }) => (online ? [nodeId] : [])));
+  const up = new Set(node.report.nodes().flatMap(({ id, isOnline }) => (isOnline ? [id] : [])));
   return shards.reduce((sum, { id, voterIds }) => {
     const wanted = copies === 0 || id === 1 ? voterIds.length : copies;
     return sum + Math.max(0, wanted - voterIds.filter((voter) => up.has(voter)).length);

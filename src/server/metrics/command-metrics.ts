@@ -6,10 +6,10 @@ import { STAGES } from "../../replica/operations/stage-times.ts";
 import type { RespServer } from "../core/resp-server.ts";
 
 function readStages({ node }: RespServer, samples: Samples): void {
-  for (const { shard, stages } of node.figures().shards) {
+  for (const { number, stages } of node.report.figures()) {
     stages.forEach((histograms, family) => {
       histograms?.forEach((histogram, stage) =>
-        samples.addHistogram(histogram, shard, FAMILIES[family]!, STAGES[stage]!),
+        samples.addHistogram(histogram, number, FAMILIES[family]!, STAGES[stage]!),
       );
     });
   }

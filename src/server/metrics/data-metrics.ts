@@ -192,7 +192,7 @@ export const dataMetrics: readonly Metric<RespServer>[] = [
     name: "kvorum_retried_write_bytes",
     type: "gauge",
     help: "Memory of what is remembered of writes through other nodes, should they come again.",
-    read: ({ node }, samples) => samples.add(node.progress().retriedWriteBytes),
+    read: ({ node }, samples) => samples.add(node.report.progress().retriedWriteBytes),
   },
   {
     name: "kvorum_data_limit_bytes",
@@ -207,7 +207,7 @@ export const dataMetrics: readonly Metric<RespServer>[] = [
     name: "kvorum_log_write_seconds",
     type: "histogram",
     help: "Time of a write of the log until it was on disk.",
-    read: ({ node }, samples) => samples.addHistogram(node.figures().logWrites),
+    read: ({ node }, samples) => samples.addHistogram(node.logWrites()),
   },
   ...metricsOf(({ node }) => node.snapshots(), snapshotRows),
 ];

@@ -1,9 +1,10 @@
 // Metrics of consensus: one sample for each shard that has a replica on this node.
 import type { Metric } from "../../observe/metrics-text.ts";
 import type { RespServer } from "../core/resp-server.ts";
-import type { TransferView } from "../../cluster/transfers/transfer-view.ts";
-import type { LagView } from "../node-view.ts";
-import type { ShardFigures } from "./figures.ts";
+import type { MemberLag } from "../../cluster/membership/member-lags.ts";
+import type { ShardFigures } from "../report/cluster-report.ts";
+import { slotCount } from "../report/shard-sums.ts";
+import type { TransferReport } from "../report/types.ts";
 
 function perShard(
   name: string,
@@ -17,7 +18,7 @@ function perShard(
     help,
     labels: ["shard"],
     read: ({ node }, samples) => {
-      for (const shard of node.figures().shards) samples.add(valueOf(shard), shard.shard);
+      for (const shard of node.report.figures()) samples.add(valueOf(shard), shard.number);
     },
   };
 }
@@ -26,7 +27,7 @@ function perShard(
 function perFollower(
   name: string,
   help: string,
-  valueOf: (lag: LagView) => number,
+  valueOf: (lag: MemberLag) => number,
 ): Metric<RespServer> {
   return {
     name,
@@ -34,9 +35,9 @@ function perFollower(
     help,
     labels: ["shard", "node"],
     read: ({ node }, samples) => {
-      const led = node.figures().shards.filter(({ role }) => role === "leader");
-      for (const { shard, lacks } of led) {
-        for (const [nodeId, lag] of lacks) samples.add(valueOf(lag), shard, nodeId);
+      const led = node.report.figures().filter(({ role }) => role === "leader");
+      for (const { number, lags } of led) {
+        for (const lag of lags) samples.add(valueOf(lag), number, lag.nodeId);
       }
     },
   };
@@ -46,7 +47,7 @@ function perFollower(
 function perTransfer(
   name: string,
   help: string,
-  valueOf: (transfer: TransferView) => number,
+  valueOf: (transfer: TransferReport) => number,
 ): Metric<RespServer> {
   return {
     name,
@@ -54,7 +55,7 @@ function perTransfer(
     help,
     labels: ["shard", "node"],
     read: ({ node }, samples) => {
-      for (const transfer of node.transfers()) {
+      for (const transfer of node.report.transfers()) {
         const { shard, from, to } = transfer;
         if (from === node.identity.nodeId) samples.add(valueOf(transfer), shard, to);
       }
@@ -71,7 +72,7 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     "kvorum_raft_leader_id",
     "gauge",
     "Id of the node that leads the shard; 0 while none is known: then nobody can write.",
-    ({ leaderId }) => leaderId,
+    ({ leader }) => leader ?? 0,
   ),
   perShard("kvorum_raft_term", "gauge", "Term of the shard.", ({ term }) => term),
   perShard(
@@ -116,12 +117,7 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     "Bytes of commands that were taken and are not answered.",
     ({ pendingBytes }) => pendingBytes,
   ),
-  perShard(
-    "kvorum_shard_slots",
-    "gauge",
-    "Slots that the shard has, of 16384.",
-    ({ slots }) => slots,
-  ),
+  perShard("kvorum_shard_slots", "gauge", "Slots that the shard has, of 16384.", slotCount),
   perShard(
     "kvorum_shard_data_bytes",
     "gauge",
@@ -134,8 +130,10 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     help: "Log entries that a follower does not have yet, as its leader sees it.",
     labels: ["shard", "node"],
     read: ({ node }, samples) => {
-      for (const { shard, lags } of node.figures().shards) {
-        for (const [id, entries] of lags) samples.add(entries, shard, id);
+      for (const { number, lastIndex, durable } of node.report.figures()) {
+        for (const [id, index] of durable) {
+          if (id !== node.identity.nodeId) samples.add(Math.max(0, lastIndex - index), number, id);
+        }
       }
     },
   },
@@ -170,8 +168,8 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     help: "1 when this node is connected to another one.",
     labels: ["node"],
     read: ({ node }, samples) => {
-      for (const { nodeId, isSelf, online } of node.members()) {
-        if (!isSelf) samples.add(online ? 1 : 0, nodeId);
+      for (const { id, isSelf, isOnline } of node.report.nodes()) {
+        if (!isSelf) samples.add(isOnline ? 1 : 0, id);
       }
     },
   },
@@ -181,6 +179,6 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     help:
       "How far this node's clock is behind the median of all nodes' clocks; 0 with fewer than " +
       "three nodes. A leader that is off by more than a second hands over.",
-    read: ({ node }, samples) => samples.add(node.figures().clockOffsetMs / 1000),
+    read: ({ node }, samples) => samples.add(node.clockOffsetMs() / 1000),
   },
 ];

@@ -3,29 +3,30 @@ import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { DbError } from "../../base/errors.ts";
 import { LatencyHistogram } from "../../observe/latency-histogram.ts";
 import { evictionDefaults } from "../../replica/removals/eviction-policy.ts";
-import type { TransferView } from "../../cluster/transfers/transfer-view.ts";
 import { loadScripts } from "../../scripts/loaded-engine.ts";
 import type { ScriptLibrary } from "../../scripts/script-engine.ts";
-import type { NodeFigures } from "../metrics/figures.ts";
-import type { ShardingView } from "../sharding-view.ts";
 import { FakeSharding } from "./fake-sharding.ts";
 import type {
   CertificateView,
   KeyspaceView,
   LogView,
-  MemberView,
   NodeIdentity,
-  NodeRole,
   NodeSettings,
   NodeView,
   ProcessView,
-  ProgressView,
-  ShardView,
-  SlotLeader,
   SnapshotView,
   StallView,
   ValuesView,
 } from "../node-view.ts";
+import type { ShardingView } from "../cluster-sharding.ts";
+import type {
+  NodeDetail,
+  Progress,
+  Reports,
+  ShardDetail,
+  ShardFigures,
+} from "../report/cluster-report.ts";
+import type { NodeRole, TransferReport } from "../report/types.ts";
 
 /** The id of a fake node: its number, 40 times. */
 export function fakeName(nodeId: number): string {
@@ -33,26 +34,31 @@ export function fakeName(nodeId: number): string {
 }
 
 /** A member as a fake node sees it; number 1 is the node itself and leads unless told otherwise. */
-export function fakeMember(nodeId: number, facts: Partial<MemberView> = {}): MemberView {
+export function fakeMember(nodeId: number, facts: Partial<NodeDetail> = {}): NodeDetail {
   return {
-    nodeId,
+    id: nodeId,
     name: fakeName(nodeId),
     host: `10.0.0.${nodeId}`,
     port: 6379,
-    clientPort: 6379,
+    httpPort: 0,
     peerPort: 16379,
     isSelf: nodeId === 1,
-    isLeader: nodeId === 1,
+    isOnline: true,
     isVoter: true,
-    online: true,
-    matchIndex: 100,
-    lag: { bytes: 0, ms: 0, isTooMuch: false },
-    silentMs: 0,
-    linkedAtMs: nodeId === 1 ? 0 : 1_700_000_000_000,
     zone: "",
     hostLabel: "",
     isReplica: false,
-    sendBufferBytes: 0,
+    leads: [],
+    durableIndex: 100,
+    lag: 1,
+    lagBytes: 0,
+    lagMs: 0,
+    isBehind: false,
+    isLogFull: false,
+    announcedPort: 6379,
+    isLeader: nodeId === 1,
+    silentMs: 0,
+    linkedAtMs: nodeId === 1 ? 0 : 1_700_000_000_000,
     ...facts,
   };
 }
@@ -95,11 +101,12 @@ const identity: NodeIdentity = {
 };
 
 /** A shard as a test gives it. */
-export type FakeShard = Partial<ShardView> &
-  Pick<ShardView, "id" | "name" | "slots" | "leaderId" | "nodeIds">;
+export type FakeShard = Partial<ShardDetail> &
+  Pick<ShardDetail, "id" | "number" | "slots" | "leader" | "nodes">;
 
 /** Implements {@link NodeView} with plain fields. */
-export class FakeNode implements NodeView {
+export class FakeNode implements NodeView, Reports {
+  readonly report: Reports = this;
   tokenRefusal: string | null = null;
   identity: NodeIdentity = identity;
   settings: NodeSettings = {
@@ -112,13 +119,13 @@ export class FakeNode implements NodeView {
   };
   sharding: ShardingView = new FakeSharding();
   roleNow: NodeRole = "leader";
-  memberList: MemberView[] = [fakeMember(1)];
-  transferList: TransferView[] = [];
+  memberList: NodeDetail[] = [fakeMember(1)];
+  transferList: TransferReport[] = [];
   /** What is not given here follows from the fields beside. */
   shardList: FakeShard[] = [
-    { id: 1, name: "5".repeat(40), slots: [[0, 16383]], leaderId: 1, nodeIds: [1] },
+    { id: "5".repeat(40), number: 1, slots: [[0, 16383]], leader: 1, nodes: [1] },
   ];
-  progressNow: ProgressView = {
+  progressNow: Progress = {
     term: 3,
     lastIndex: 101,
     commitIndex: 100,
@@ -141,7 +148,7 @@ export class FakeNode implements NodeView {
   keyCounts: Map<number, number> = new Map();
   slotKeys: Uint8Array[] = [];
   loopTurns = 0;
-  stages: NodeFigures["shards"][number]["stages"] = [];
+  stages: ShardFigures["stages"] = [];
   levelNow = 1;
   stalls: StallView = { loopMs: 0, logWriteMs: 0 };
   /** Why the next {@link change} is refused, or null. */
@@ -161,45 +168,45 @@ export class FakeNode implements NodeView {
     return this.roleNow === "leader";
   }
 
-  members(): readonly MemberView[] {
+  nodes(): readonly NodeDetail[] {
     return this.memberList;
   }
 
-  transfers(): readonly TransferView[] {
+  transfers(): readonly TransferReport[] {
     return this.transferList;
   }
+
+  usageOf(): undefined {}
 
   removed(): null {
     return null;
   }
 
   isLed(): boolean {
-    return this.shards().every(({ leaderId }) => leaderId !== 0);
+    return this.shards().every(({ leader }) => leader !== null);
   }
 
-  allShards(): readonly ShardView[] {
+  localShards(): readonly ShardDetail[] {
     return this.shards();
   }
 
-  shards(): readonly ShardView[] {
-    const known = this.memberList.filter(({ matchIndex }) => matchIndex >= 0);
-    const durable = new Map(known.map(({ nodeId, matchIndex }) => [nodeId, matchIndex]));
-    const { roleNow: role, progressNow: progress } = this;
-    return this.shardList.map((shard) => ({ role, progress, durable, ...shard }));
+  shards(): readonly ShardDetail[] {
+    const durable = new Map<number, number>();
+    for (const { id, durableIndex } of this.memberList) {
+      if (durableIndex !== null) durable.set(id, durableIndex);
+    }
+    const rest = { firstSlot: 0, lastSlot: 16383, role: this.roleNow, durable };
+    return this.shardList.map((shard) => ({ ...rest, ...this.progressNow, ...shard }));
   }
 
-  leaders(): ReadonlyMap<number, number> {
-    return new Map(this.shardList.map(({ id, leaderId }) => [id, leaderId]));
-  }
-
-  leaderAt(slot: number): SlotLeader | null {
+  leaderAt(slot: number): NodeDetail | null {
     const shard = this.shardList.find(({ slots }) =>
       slots.some(([first, last]) => slot >= first && slot <= last),
     );
-    return this.memberList.find(({ nodeId }) => nodeId === shard?.leaderId) ?? null;
+    return this.memberList.find(({ id }) => id === shard?.leader) ?? null;
   }
 
-  progress(): ProgressView {
+  progress(): Progress {
     return this.progressNow;
   }
 
@@ -269,26 +276,27 @@ export class FakeNode implements NodeView {
     };
   }
 
-  figures(): NodeFigures {
+  figures(): readonly ShardFigures[] {
+    const others = this.memberList.filter(({ isSelf, lagBytes }) => !isSelf && lagBytes !== null);
     const shard = {
-      shard: 1,
-      role: this.roleNow,
-      leaderId: 1,
+      ...this.shards()[0]!,
       elections: 2,
       leaderChanges: 1,
       pendingBytes: 0,
-      slots: 16384,
       dataBytes: 1_500_000,
-      lags: new Map([[2, 7]]),
-      lacks: new Map(
-        this.memberList.flatMap(({ nodeId, isSelf, lag }) =>
-          isSelf || lag === null ? [] : [[nodeId, lag] as const],
-        ),
-      ),
+      durable: new Map([[2, this.progressNow.lastIndex - 7]]),
+      lags: others.map(({ id, lagBytes, lagMs }) => ({ nodeId: id, bytes: lagBytes!, ms: lagMs! })),
       stages: this.stages,
-      ...this.progressNow,
     };
-    return { shards: [shard], logWrites: new LatencyHistogram(), clockOffsetMs: 0 };
+    return [shard];
+  }
+
+  logWrites(): LatencyHistogram {
+    return new LatencyHistogram();
+  }
+
+  clockOffsetMs(): number {
+    return 0;
   }
 
   takeStalls(): StallView {

@@ -1,16 +1,13 @@
 // The shards of a cluster for tests of commands: states that a test sets, wishes it can look at.
 import { DbError } from "../../base/errors.ts";
-import type {
-  BalanceAdvice,
-  BalanceMode,
-  ShardingState,
-  ShardingView,
-  ShardingWish,
-} from "../sharding-view.ts";
+import type { ShardingView, ShardingWish } from "../cluster-sharding.ts";
+import type { BalanceReport, DivisionReport } from "../report/types.ts";
+
+type BalanceAdvice = Omit<BalanceReport, "balance">;
 
 /** Implements {@link ShardingView} with plain fields. */
 export class FakeSharding implements ShardingView {
-  now: ShardingState = {
+  now: DivisionReport = {
     movesFromMs: 0,
     copies: 3,
     drained: [],
@@ -33,7 +30,7 @@ export class FakeSharding implements ShardingView {
   /** The error reply to the next changes, or null. */
   refusal: string | null = null;
   movesFromMs: number = Infinity;
-  balance: BalanceMode = "on";
+  balance: BalanceReport["balance"] = "on";
   balanced: BalanceAdvice = {
     change: "none",
     reason: "there is one node",
@@ -43,12 +40,17 @@ export class FakeSharding implements ShardingView {
     changes: [],
   };
   readonly wishes: (ShardingWish & { readonly isTrial: boolean })[] = [];
+  level = 1;
+
+  useLevel(level: number): void {
+    this.level = level;
+  }
 
   advice(): BalanceAdvice {
     return this.balanced;
   }
 
-  state(): ShardingState {
+  state(): DivisionReport {
     return this.now;
   }
 

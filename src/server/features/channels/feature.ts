@@ -53,7 +53,7 @@ function nodesMeant(session: Session): NodesMeant {
   const part = partFor(session, true);
   if (part === null) return null;
   const { member, replicas } = part;
-  return new Set(member.isSelf ? [THIS_NODE, ...replicas.map(({ nodeId }) => nodeId)] : []);
+  return new Set(member.isSelf ? [THIS_NODE, ...replicas.map(({ id }) => id)] : []);
 }
 
 /** Names that somebody in the cluster listens to. */

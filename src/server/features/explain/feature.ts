@@ -134,7 +134,9 @@ class Explanation implements Connection, BatchObserver {
   #writeRoute(reply: Reply): void {
     const { node } = this.#asker.server;
     const [shard] = this.#shards;
-    const leader = this.#leader || (node.shards().find(({ id }) => id === shard)?.leaderId ?? 0);
+    const leader =
+      this.#leader ||
+      (node.report.localShards().find(({ number }) => number === shard)?.leader ?? 0);
     const facts: readonly (readonly [string, number | string])[] = [
       ["node", node.identity.nodeId],
       ["slot", this.#slot],

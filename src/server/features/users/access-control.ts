@@ -10,12 +10,12 @@ import { entryIds } from "../../core/sessions.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { NOT_KNOWN_YET } from "../../core/system-data.ts";
 import { isLoopback, MUST_HAVE_PASSWORD } from "../../loopback.ts";
-import type { MemberView } from "../../node-view.ts";
 import type { Session } from "../../core/session.ts";
 import { AccessLog, type Denial } from "./access-log.ts";
 import { DEFAULT_USER, randomHex, shownRule, User } from "./user.ts";
 import { LISTENER_COMMANDS, listenerError } from "../channels/listener-commands.ts";
 import { type Refusal, refusalOf } from "./refusal.ts";
+import type { NodeDetail } from "../../report/cluster-report.ts";
 
 /** Names of users in the system's data begin so. */
 const PREFIX = "user:";
@@ -198,8 +198,8 @@ export class AccessControl {
   /** Whether other machines can connect to a node of the cluster. */
   #isReachable(): boolean {
     const { node } = this.#server;
-    const isFar = ({ isSelf, host }: MemberView): boolean => !isSelf && !isLoopback(host);
-    return !node.identity.loopbackOnly || node.members().some(isFar);
+    const isFar = ({ isSelf, host }: NodeDetail): boolean => !isSelf && !isLoopback(host);
+    return !node.identity.loopbackOnly || node.report.nodes().some(isFar);
   }
 
   /** Removes a user on all nodes; false when there is none. */

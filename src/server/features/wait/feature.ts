@@ -4,10 +4,11 @@ import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
-import type { NodeView, ShardView } from "../../node-view.ts";
+import type { NodeView } from "../../node-view.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { family } from "../../commands/family.ts";
+import type { ShardDetail } from "../../report/cluster-report.ts";
 
 /** How often is looked, in milliseconds. */
 const STEP_MS = 5;
@@ -27,9 +28,9 @@ type Marks = ReadonlyMap<number, number>;
 
 /** How many have the writes of all shards that are waited for. */
 function copiesOf(node: NodeView, marks: Marks): Copies {
-  const voters = node.members().filter((member) => member.isVoter).length;
-  const copies = node.allShards().flatMap((shard) => {
-    const index = marks.get(shard.id);
+  const voters = node.report.nodes().filter((member) => member.isVoter).length;
+  const copies = node.report.shards().flatMap((shard) => {
+    const index = marks.get(shard.number);
     return index === undefined ? [] : [copiesIn(shard, index, node.identity.nodeId, voters)];
   });
   return {
@@ -43,13 +44,13 @@ function copiesOf(node: NodeView, marks: Marks): Copies {
  * one of those as itself.
  */
 function copiesIn(
-  { role, durable, nodeIds }: ShardView,
+  { role, durable, nodes }: ShardDetail,
   index: number,
   self: number,
   voters: number,
 ): Copies {
   // A shard may be at some of the nodes only.
-  const copies = Math.min(voters, nodeIds.length);
+  const copies = Math.min(voters, nodes.length);
   if (role !== "leader") return { local: 1, others: Math.floor(copies / 2) };
   const having = [...durable].filter(([, reached]) => reached >= index);
   const others = having.filter(([id]) => id !== self).length;
@@ -105,11 +106,11 @@ function waitFor(
   }
   // As a barrier this runs after all writes of the session are answered, and so applied at the
   // leader.
-  const all = node.allShards();
+  const all = node.report.shards();
   const written = all.filter(({ slots }) => session.state.written.mayBeIn(slots));
   // For a moment a node may not know the shard to which a slot has gone.
   const shards = written.length > 0 ? written : all;
-  const marks = new Map(shards.map(({ id, progress }) => [id, progress.commitIndex]));
+  const marks = new Map(shards.map(({ number, commitIndex }) => [number, commitIndex]));
   const present = copiesOf(node, marks);
   if (isEnough(present)) {
     write(present, reply);

@@ -1,10 +1,10 @@
 // What a node holds in all of its shards together: keys, memory, counters, snapshots.
-import type { FarShard } from "../cluster/placement/far-shard.ts";
-import type { Shard } from "../cluster/shard.ts";
-import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
-import type { ValueUses } from "../keyspace/memory/value-log/leaves.ts";
+import type { FarShard } from "../../cluster/placement/far-shard.ts";
+import type { Shard } from "../../cluster/shard.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
+import type { ValueUses } from "../../keyspace/memory/value-log/leaves.ts";
 import { LastingCounts } from "./lasting-counts.ts";
-import type { KeyspaceView, SnapshotView, ValuesView } from "./node-view.ts";
+import type { KeyspaceView, SnapshotView, ValuesView } from "../node-view.ts";
 
 type SizeName =
   | "reservedBytes"
@@ -28,7 +28,7 @@ const RESET = ["hits", "misses", "evictedKeys"] as const;
 const VALUE_COUNTERS = ["hits", "fetched", "awaited"] as const;
 
 /** The node whose data these are. */
-export interface DataHome {
+export interface DataSource {
   readonly shards: ReadonlyMap<number, Shard>;
   readonly farShards: { readonly byId: ReadonlyMap<number, FarShard> };
 }
@@ -44,7 +44,7 @@ export class DataSums {
   #savedBeforeMs = 0;
 
   /** @param startedAtMs Unix time that stands for "never saved". */
-  constructor({ shards, farShards }: DataHome, startedAtMs: number) {
+  constructor({ shards, farShards }: DataSource, startedAtMs: number) {
     this.#shards = shards;
     this.#far = farShards.byId;
     this.#startedAtMs = startedAtMs;

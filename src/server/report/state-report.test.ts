@@ -1,7 +1,7 @@
 // What is added up over the nodes, and what is one node's.
 import { expect, test } from "vitest";
-import type { NodeUsage } from "../transport/generated/messages.ts";
-import { totalsOf } from "./totals.ts";
+import type { NodeUsage } from "../../transport/generated/messages.ts";
+import { totalsOf } from "./state-report.ts";
 
 const USAGE: NodeUsage = {
   commandsPerSecond: 1,

@@ -1,6 +1,6 @@
 // What a node says of values that have left memory.
 import { expect, test } from "vitest";
-import { ColdNode } from "../cluster/testing/cold-node.ts";
+import { ColdNode } from "../../cluster/testing/cold-node.ts";
 import { DataSums } from "./data-sums.ts";
 
 const KEYS = 40;

@@ -1,0 +1,204 @@
+// The picture of a cluster as plain data: what INFO, metrics, HTTP, the command line and the
+// dashboard render. It imports nothing, so that browser code can use it. Users get these objects
+// as JSON: fields may be added, and none renamed.
+
+/** Neighbouring slots, both ends included. */
+export type SlotRange = readonly [first: number, last: number];
+
+/** What a node is in a shard at the moment. */
+export type NodeRole = "leader" | "follower" | "candidate" | "learner";
+
+/** Nodes and shards, as one of the nodes knows them. */
+export interface ClusterReport {
+  readonly id: string;
+  /** Id of the node that reports. */
+  readonly self: number;
+  readonly version: string;
+  readonly nodes: readonly NodeReport[];
+  readonly shards: readonly ShardReport[];
+}
+
+/** One node of the cluster. */
+export interface NodeReport {
+  readonly id: number;
+  /** 40 hex digits: its id in Redis Cluster's words. */
+  readonly name: string;
+  /** Address for clients; empty for the reporting node when it listens on all addresses. */
+  readonly host: string;
+  readonly port: number;
+  /** 0: it has none. */
+  readonly httpPort: number;
+  readonly peerPort: number;
+  readonly isSelf: boolean;
+  /** Heard from as recently as a live node is; the reporting node always is. */
+  readonly isOnline: boolean;
+  readonly isVoter: boolean;
+  /** Where its machine stands; empty: nobody has said so. */
+  readonly zone: string;
+  /** Nodes with the same one share a machine; empty: it has one for itself. */
+  readonly hostLabel: string;
+  /** It follows and never votes. */
+  readonly isReplica: boolean;
+  /** Ids of the shards that it leads. */
+  readonly leads: readonly string[];
+  /**
+   * Highest log index that is durable there, and the entries it lacks: summed over the shards that
+   * the reporting node leads. One that leads none knows this of itself alone; null for the others.
+   */
+  readonly durableIndex: number | null;
+  readonly lag: number | null;
+  /** What it lacks of its leaders' logs; these three are null until a leader has said it. */
+  readonly lagBytes: number | null;
+  /** How long ago its newest entry was the leader's newest. */
+  readonly lagMs: number | null;
+  /** It lacks so much that the cluster would wait for it, if it had to take over. */
+  readonly isBehind: boolean | null;
+  /** The disk of its log is full. */
+  readonly isLogFull: boolean;
+}
+
+/** Where a log stands; of several logs the sums, and the highest term. */
+export interface LogProgress {
+  readonly term: number;
+  readonly lastIndex: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  /** Index of the last entry in the newest snapshot; 0 without one. */
+  readonly snapshotIndex: number;
+}
+
+/** One shard. Role and indexes are the reporting node's: a follower at 0 where it has no copy. */
+export interface ShardReport extends LogProgress {
+  /** 40 hex digits, the same at all nodes. */
+  readonly id: string;
+  /** From 1, as people and metrics name it; the first one has what all nodes share. */
+  readonly number: number;
+  /** The lowest and the highest of its slots; 0 and -1 when it has none. */
+  readonly firstSlot: number;
+  readonly lastSlot: number;
+  /** Ascending; none in a shard that is new. */
+  readonly slots: readonly SlotRange[];
+  /** Node id; null: none is known. */
+  readonly leader: number | null;
+  /** Ids of the nodes that have a copy, the leader among them. */
+  readonly nodes: readonly number[];
+  readonly role: NodeRole;
+}
+
+/** A shard's whole state on its way between two nodes. */
+export interface TransferReport {
+  readonly shard: number;
+  readonly from: number;
+  readonly to: number;
+  readonly phase: "waits" | "sends" | "loads" | "elsewhere";
+  readonly bytes: number;
+  /** 0: not known. */
+  readonly totalBytes: number;
+  /** -1: not known yet, as for `leftMs`. */
+  readonly bytesPerSecond: number;
+  readonly leftMs: number;
+  readonly attempt: number;
+}
+
+/** How the slots are divided, and how far the cluster is from its plan. */
+export interface DivisionReport {
+  /** From when on slots move, in Unix ms; 0: they do; `Infinity`, in JSON null: not known yet. */
+  readonly movesFromMs: number;
+  /** Nodes that are emptied. */
+  readonly drained: readonly number[];
+  /** Nodes that have a copy of each shard but the first, if there are so many; 0: all. */
+  readonly copies: number;
+  /** By number. */
+  readonly shards: readonly ShardShare[];
+}
+
+/** What a planned shard has, and what it has yet to take or give. */
+export interface ShardShare {
+  readonly id: number;
+  /** Node id; 0: none is known. */
+  readonly leaderId: number;
+  readonly voterIds: readonly number[];
+  /** Ascending. */
+  readonly slots: readonly SlotRange[];
+  readonly slotCount: number;
+  readonly keys: number;
+  readonly bytes: number;
+  /** Slots that it shall have and another one has, and the other way round. */
+  readonly comingSlots: number;
+  readonly goingSlots: number;
+  /** Slots that should go and are too large for that. */
+  readonly largeSlots: readonly number[];
+  /** It goes when it is empty. */
+  readonly leaves: boolean;
+}
+
+/** What the balancer would change now. */
+export interface BalanceReport {
+  /** What it may do by itself: act, only say what it would do, or nothing. */
+  readonly balance: "on" | "advise" | "off";
+  readonly change: "workers" | "divide" | "even" | "join" | "none";
+  /** Why it would, or why there is nothing to do. */
+  readonly reason: string;
+  /** What would move, as a clause for people; empty: nothing. */
+  readonly effect: string;
+  /** All nodes that are up, and for how much of their time they work. */
+  readonly nodes: readonly { readonly id: number; readonly busyPermille: number }[];
+  /** Commands a second in each of 64 equal parts of the slots, from nodes that work. */
+  readonly heat: readonly number[];
+  /** What it has changed and when, in Unix ms; the last change first. */
+  readonly changes: readonly Readonly<{ atMs: number; change: string; reason: string }>[];
+}
+
+/** Figures that each node has, and that are added up over the nodes. */
+export const SUMMED = [
+  "commandsPerSecond",
+  "inputBytesPerSecond",
+  "outputBytesPerSecond",
+  "clients",
+  "waitingClients",
+  "hits",
+  "misses",
+  "residentBytes",
+  "dataBytes",
+  "logBytes",
+] as const;
+
+/** The cluster in one second. */
+export interface Totals extends Readonly<Record<(typeof SUMMED)[number], number>> {
+  /** Ids of those that are counted. */
+  readonly nodes: readonly number[];
+  /** Of the busiest node: a sum or a mean would hide the one that is at its limit. */
+  readonly loopBusyRatio: number;
+  readonly busiestNode: number;
+  /** The node whose data take most of its `maxmemory`; null: none has a limit. */
+  readonly fullest: { readonly node: number; readonly ratio: number } | null;
+}
+
+/** A node at work, from second to second: `/v1/state`, for the dashboard and `kvorum top`. */
+export interface StateReport extends Pick<
+  Totals,
+  Exclude<(typeof SUMMED)[number], "residentBytes" | "dataBytes" | "logBytes"> | "loopBusyRatio"
+> {
+  readonly atMs: number;
+  readonly cluster: ClusterReport;
+  readonly totals: Totals;
+  readonly uptimeSeconds: number;
+  /** Of the whole cluster, each once. */
+  readonly keys: number;
+  /** What writes are told now; null while all is well. */
+  readonly writeRefusal: string | null;
+  readonly loopStallMs: number;
+  readonly memory: Readonly<
+    Record<"residentBytes" | "heapBytes" | "dataBytes" | "maxBytes" | "systemBytes", number>
+  >;
+  readonly log: Readonly<
+    Record<"bytes" | "segments" | "writes" | "writtenBytes", number> & { isHealthy: boolean }
+  >;
+  readonly transfers: readonly TransferReport[];
+  readonly snapshot: Readonly<
+    Record<"lastAtMs" | "lastBytes", number> & Record<"isRunning" | "isLastOk", boolean>
+  >;
+  readonly cpuSeconds: number;
+  readonly expiredKeys: number;
+  readonly evictedKeys: number;
+}
