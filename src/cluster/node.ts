@@ -7,7 +7,7 @@ import type { Batch } from "../replica/operations/batch.ts";
 import type { Forwarder } from "../replica/forwarding/forwarder.ts";
 import type { StartingNodes } from "./membership/starting-nodes.ts";
 import { ReplicaSet } from "../replica/replica-set.ts";
-import type { MemberMessage } from "../transport/handler.ts";
+import type { MemberMessage, CallOrigin, CallRequest, CallReply } from "../transport/handler.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { Wal } from "../wal/wal.ts";
 import { Balancing } from "./balance/balancing.ts";
@@ -28,14 +28,14 @@ import {
   newIdentity,
   saveIdentity,
 } from "./directory/identity.ts";
-import { Peers, type PeersOwner } from "./peers.ts";
+import { Peers } from "./peers.ts";
 import { Recovery } from "./directory/recovery.ts";
 import { FarShards } from "./placement/far-shards.ts";
 import { KeyRelay } from "./placement/key-relay.ts";
 import { ShardNewsTeller } from "./placement/shard-news.ts";
 import { apart, type SiteOf } from "./placement/sites.ts";
 import { Router } from "./routing/router.ts";
-import type { Shard, ShardHome } from "./shard.ts";
+import type { Shard } from "./shard.ts";
 import { Sharding } from "./sharding/sharding.ts";
 import { SessionEnds } from "./session-ends.ts";
 import { ShardSet } from "./shard-set.ts";
@@ -46,14 +46,15 @@ import { readLastRun, Trust } from "./directory/trust.ts";
 import { takeDirectory } from "./directory/take-directory.ts";
 
 /** A node that runs. Open one with {@link KvorumNode.open}. */
-export class KvorumNode implements PeersOwner, ShardHome {
+export class KvorumNode {
   readonly options: NodeOptions;
   readonly identity: Identity;
   /** Lets clients that wait for data try again, and sends replies; set by the server. */
   wakeClients: () => void = () => {};
   flushReplies: () => void = () => {};
   /** Answers calls of other nodes (join, status); set by the membership. */
-  onCall: PeersOwner["onCall"] = () => {};
+  onCall: (origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void) => void =
+    () => {};
   /** Hear that members or roles may have changed, and each tick; set by the membership. */
   onChange: () => void = () => {};
   /** Where members stand; set by whoever has the address book. */
@@ -79,8 +80,11 @@ export class KvorumNode implements PeersOwner, ShardHome {
   sharding!: Sharding;
   balancing!: Balancing;
   wal!: Wal;
+  /** Where the numbers of this run begin: no other run's may pass for them. */
   readonly countsFrom: number;
+  /** For clients that wait for keys, whatever shard has them. */
   readonly signals: KeySignals = new KeySignals();
+  /** Of states that other nodes need. */
   readonly transferTurns: TransferTurns = new TransferTurns(() => this.isSaving);
   /** Shards that this node reaches through their leaders. */
   readonly farShards: FarShards;
@@ -207,6 +211,7 @@ export class KvorumNode implements PeersOwner, ShardHome {
     return bytes <= this.wal.freeBytes;
   }
 
+  /** Any of its shards saves a snapshot. */
   get isSaving(): boolean {
     for (const { snapshots } of this.shards.values()) if (snapshots.saving) return true;
     return false;
@@ -222,20 +227,24 @@ export class KvorumNode implements PeersOwner, ShardHome {
     return this.#transport;
   }
 
+  /** The log has all that this node has ever promised. */
   get isTrusted(): boolean {
     return this.#trust.trusted;
   }
 
   // ---- to peers
 
+  /** False: there is no connection, or no room on it. */
   send(to: number, message: MemberMessage): boolean {
     return this.#transport?.send(to, message) ?? false;
   }
 
+  /** Bytes of data in the node's other shards. */
   dataBytesBeside(shard: Shard): number {
     return this.shards.size === 1 ? 0 : this.shardSet.dataBytesBeside(shard);
   }
 
+  /** Ids of all nodes. */
   members(): readonly number[] {
     return [...membersOf(this.system.replica.raft.conf)];
   }
@@ -245,14 +254,17 @@ export class KvorumNode implements PeersOwner, ShardHome {
     return this.starting?.has(id) === true ? 0 : this.heartbeats.silentMs(id);
   }
 
+  /** The protocol of a peer; 0: there is no connection to it. */
   versionOf(id: number): number {
     return this.#transport?.versionOf(id) ?? 0;
   }
 
+  /** Operations that the leader of a shard must run; they outlive the copy that is here. */
   forwarderOf(shard: number): Forwarder {
     return this.farShards.forwarderOf(shard);
   }
 
+  /** Slots have left a shard since these operations were sent to it. */
   giveBack(batch: Batch): void {
     this.router.takeBack(batch);
   }

@@ -1,6 +1,5 @@
 // What this node and its peers say to each other: consensus messages, forwarded operations,
 // snapshots.
-import type { Scheduler } from "../platform/clock.ts";
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
@@ -10,7 +9,6 @@ import { OPERATION_HEADER_BYTES, operationCommandId } from "../commands/log/oper
 import { execCommand } from "../commands/log/transaction.ts";
 import type { ForwardAnswer } from "../replica/forwarding/leaders.ts";
 import type { ForwardedOperation } from "../replica/forwarding/outstanding.ts";
-import type { Replica } from "../replica/replica.ts";
 import { isOfClient } from "../replica/forwarding/writer-identities.ts";
 import { type Message, MessageType } from "../raft/types.ts";
 import { ForwardOutcome } from "../transport/generated/messages.ts";
@@ -23,16 +21,9 @@ import type {
 } from "../transport/handler.ts";
 import type { Forward, ForwardReply, RaftMessage } from "../transport/peer-message.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
-import type { Figures } from "./balance/figures.ts";
 import { ChannelRelay } from "./channel-relay.ts";
-import type { Heartbeats } from "./heartbeats.ts";
-import type { FarShards } from "./placement/far-shards.ts";
-import type { KeyRelay } from "./placement/key-relay.ts";
-import type { ShardNewsTeller } from "./placement/shard-news.ts";
-import type { Router } from "./routing/router.ts";
-import type { Shard } from "./shard.ts";
-import type { ShardSet } from "./shard-set.ts";
 import { CommandId } from "../commands/ids.ts";
+import type { KvorumNode } from "./node.ts";
 
 /** From this version of the protocol on, nodes know of replies in parts, and of what takes long. */
 const PARTS_VERSION = 7;
@@ -59,44 +50,24 @@ const TOO_MANY_REPLIES =
   "BUSY too many replies to writes through other nodes are kept, for nodes that may ask again; " +
   "try again later, or write at the node that leads";
 
-/** The parts of a node that peers talk to. */
-export interface PeersOwner {
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly farShards: FarShards;
-  readonly keyRelay: KeyRelay;
-  readonly newsTeller: ShardNewsTeller;
-  readonly figures: Figures;
-  readonly router: Router;
-  readonly shardSet: Pick<ShardSet, "tokens">;
-  readonly heartbeats: Heartbeats;
-  /** Where the numbers of this run begin: no other run's may pass for them. */
-  readonly countsFrom: number;
-  readonly environment: { readonly scheduler: Scheduler };
-  wantTurn(replica: Replica): void;
-  onCall(origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void): void;
-  /** A connection is there, or is gone. */
-  onChange(): void;
-}
-
 /** Routes messages between the transport and the shards that they are for. */
 export class Peers implements PeerHandler {
   readonly channels: ChannelRelay;
-  readonly #owner: PeersOwner;
+  readonly #node: KvorumNode;
   readonly #isUp = (id: number): boolean => this.#transport?.isUp(id) ?? false;
   readonly #carriesMuch = (id: number): boolean => this.#transport?.isUp(id, "bulk") ?? false;
   #transport: PeerTransport | null = null;
 
-  constructor(owner: PeersOwner) {
-    this.#owner = owner;
+  constructor(node: KvorumNode) {
+    this.#node = node;
     const network = {
       send: (to: number, message: MemberMessage) => this.#transport?.send(to, message) ?? false,
       isUp: this.#isUp,
       carriesMessages: this.#carriesMuch,
       versionOf: (id: number) => this.#transport?.versionOf(id) ?? 0,
-      soon: (run: () => void) => owner.environment.scheduler.soon(run),
+      soon: (run: () => void) => node.environment.scheduler.soon(run),
     };
-    this.channels = new ChannelRelay(network, owner.countsFrom);
+    this.channels = new ChannelRelay(network, node.countsFrom);
   }
 
   /** Gives the peers their transport, once it is made. */
@@ -109,7 +80,7 @@ export class Peers implements PeerHandler {
   sendRaft(shard: number, message: Message): void {
     const { to } = message;
     const isAppend = message.type === MessageType.append;
-    const raft = this.#owner.shards.get(shard)?.replica.raft;
+    const raft = this.#node.shards.get(shard)?.replica.raft;
     if (isAppend && raft?.awaitsRoom(to) === true) return;
     if (this.#transport?.sendRaft(to, shard, message, isAppend) === true) return;
     if (!this.#isUp(to) || !this.#carriesMuch(to)) raft?.reportUnreachable(to);
@@ -182,7 +153,7 @@ export class Peers implements PeerHandler {
 
   onRaft(_from: number, shard: number, message: RaftMessage): void {
     // Raft repeats what was for a shard that is not here yet.
-    const replica = this.#owner.shards.get(shard)?.replica;
+    const replica = this.#node.shards.get(shard)?.replica;
     if (replica === undefined) return;
     // Entries are views into the read buffer; the log keeps them.
     const entries = message.entries.map((entry) => ({
@@ -190,7 +161,7 @@ export class Peers implements PeerHandler {
       data: largeBuffers.copyOf(entry.data),
     }));
     replica.onMessage(entries.length === 0 ? message : { ...message, entries });
-    this.#owner.wantTurn(replica);
+    this.#node.wantTurn(replica);
   }
 
   onMessage(from: number, message: MemberMessage): void {
@@ -209,19 +180,19 @@ export class Peers implements PeerHandler {
         });
         break;
       case "forwardsHeld":
-        this.#owner.farShards.onHeld(message.shard, from, message.sessions);
+        this.#node.farShards.onHeld(message.shard, from, message.sessions);
         break;
       case "forwardsLeft":
-        this.#owner.shards.get(message.shard)?.receiver.onLeft(from, message.requests);
+        this.#node.shards.get(message.shard)?.receiver.onLeft(from, message.requests);
         break;
       case "snapshotChunk":
-        this.#owner.shards.get(message.shard)?.transfers.onChunk(from, message);
+        this.#node.shards.get(message.shard)?.transfers.onChunk(from, message);
         break;
       case "snapshotStatus":
-        this.#owner.shards.get(message.shard)?.transfers.onStatus(from, message);
+        this.#node.shards.get(message.shard)?.transfers.onStatus(from, message);
         break;
       case "nodeHeartbeat":
-        this.#owner.heartbeats.onHeartbeat(from, message);
+        this.#node.heartbeats.onHeartbeat(from, message);
         break;
       case "channelMessage":
         this.channels.onChannelMessage(message);
@@ -230,16 +201,16 @@ export class Peers implements PeerHandler {
         this.channels.onInterest(from, message);
         break;
       case "shardNews":
-        this.#owner.farShards.onNews(from, message);
+        this.#node.farShards.onNews(from, message);
         break;
       case "shardWatch":
-        this.#owner.keyRelay.onWatch(from, message);
+        this.#node.keyRelay.onWatch(from, message);
         break;
       case "keyNews":
-        this.#owner.keyRelay.onNews(from, message);
+        this.#node.keyRelay.onNews(from, message);
         break;
       case "nodeLoad":
-        this.#owner.figures.onLoad(from, message);
+        this.#node.figures.onLoad(from, message);
         break;
       case "channelInterestTaken":
         this.channels.onInterestTaken(from, message.version);
@@ -251,13 +222,13 @@ export class Peers implements PeerHandler {
 
   /** Its number says which shard has asked. */
   #onAnswer(from: number, request: number, answer: ForwardAnswer): void {
-    const { farShards, shards, system } = this.#owner;
+    const { farShards, shards, system } = this.#node;
     const shard = farShards.onAnswer(from, request, answer);
     if (shard !== 0) (shards.get(shard) ?? system).replica.onAnswered();
   }
 
   #onForward(from: number, forward: Forward): void {
-    const shard = this.#owner.shards.get(forward.shard);
+    const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
     const { request, session, acknowledged, protocol, epoch } = forward;
     const isWrite = (forward.hops & FORWARD_READ) === 0;
@@ -277,7 +248,7 @@ export class Peers implements PeerHandler {
 
   /** As at this node's own clients: what frees memory goes through when there is none left. */
   #refusalOf(operation: Uint8Array): string | null {
-    const { router, shardSet } = this.#owner;
+    const { router, shardSet } = this.#node;
     // That node may not know yet what others take.
     const isTooLong = router.operationLimit.refusalOf(operation.length);
     if (isTooLong !== null) return isTooLong;
@@ -288,37 +259,37 @@ export class Peers implements PeerHandler {
   }
 
   onCall(origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void): void {
-    this.#owner.onCall(origin, request, reply);
+    this.#node.onCall(origin, request, reply);
   }
 
   onPeerUp(id: number, _incarnation: number): void {
     failpoints.reached?.("peer.up");
-    for (const shard of this.#owner.shards.values()) shard.onPeerUp(id);
-    this.#owner.farShards.askAgain(id);
-    this.#owner.newsTeller.onPeerUp();
+    for (const shard of this.#node.shards.values()) shard.onPeerUp(id);
+    this.#node.farShards.askAgain(id);
+    this.#node.newsTeller.onPeerUp();
     this.channels.onPeerUp(id);
-    this.#owner.onChange();
+    this.#node.onChange();
   }
 
   onPeerDown(id: number): void {
     failpoints.reached?.("peer.down");
-    for (const shard of this.#owner.shards.values()) shard.onPeerDown(id);
-    this.#owner.keyRelay.onPeerDown(id);
-    this.#owner.heartbeats.onPeerDown(id);
+    for (const shard of this.#node.shards.values()) shard.onPeerDown(id);
+    this.#node.keyRelay.onPeerDown(id);
+    this.#node.heartbeats.onPeerDown(id);
     this.channels.onPeerDown();
-    this.#owner.onChange();
+    this.#node.onChange();
   }
 
   onPeerDialled(id: number): void {
     failpoints.reached?.("peer.dialled");
     if (plantedBugs.lostAnswerAwaited) return;
-    for (const shard of this.#owner.shards.values()) shard.askAgain(id);
-    this.#owner.farShards.askAgain(id);
+    for (const shard of this.#node.shards.values()) shard.askAgain(id);
+    this.#node.farShards.askAgain(id);
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { shards, heartbeats } = this.#owner;
+    const { shards, heartbeats } = this.#node;
     for (const { receiver } of shards.values()) receiver.tick(this.#isUp);
     heartbeats.forEachBusy((id) => {
       for (const { replica } of shards.values()) replica.raft.reportBusy(id);
@@ -327,8 +298,8 @@ export class Peers implements PeerHandler {
   }
 
   onWritable(id: number): void {
-    for (const shard of this.#owner.shards.values()) shard.onWritable(id);
-    this.#owner.farShards.onWritable(id);
+    for (const shard of this.#node.shards.values()) shard.onWritable(id);
+    this.#node.farShards.onWritable(id);
     this.channels.onWritable(id);
   }
 }

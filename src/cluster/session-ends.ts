@@ -5,13 +5,11 @@ import {
   endSessionsCommand,
   type NumberPair,
 } from "../commands/log/end-sessions.ts";
-import type { Clock } from "../platform/clock.ts";
 import type { Forwarder } from "../replica/forwarding/forwarder.ts";
-import type { WriterIdentities } from "../replica/forwarding/writer-identities.ts";
 import type { Writer } from "../replica/forwarding/writers.ts";
-import type { Replica } from "../replica/replica.ts";
-import { type LogPort, numberOf } from "./transactions/log-port.ts";
+import { numberOf } from "./transactions/log-port.ts";
 import { invariant } from "../base/invariant.ts";
+import type { KvorumNode } from "./node.ts";
 
 /** So often shards are told. */
 const LOOK_MS = 1_000;
@@ -22,30 +20,21 @@ const CLIENT_BYTES_MIN = 256;
 
 type Pairs = readonly NumberPair[];
 
-/** The node around it. */
-export interface SessionEndsHome {
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly farShards: { readonly forwarders: ReadonlyMap<number, Forwarder> };
-  readonly transactions: { readonly logs: LogPort };
-  readonly replicas: { readonly identities: WriterIdentities };
-  readonly environment: { readonly clock: Clock; readonly onFatal: (error: Error) => void };
-}
-
 export class SessionEnds {
   /** All members know how. */
   mayTell = false;
-  readonly #home: SessionEndsHome;
+  readonly #node: KvorumNode;
   /** Shards that are being told. */
   readonly #told = new Set<number>();
   #lookedMs = 0;
 
-  constructor(home: SessionEndsHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { farShards, replicas, environment, shards } = this.#home;
+    const { farShards, replicas, environment, shards } = this.#node;
     const { forwarders } = farShards;
     const nowMs = environment.clock.monotonicMs();
     const isDue = nowMs - this.#lookedMs >= LOOK_MS;
@@ -69,7 +58,7 @@ export class SessionEnds {
   }
 
   #tell(shard: number, { writers }: Forwarder): void {
-    const { identities } = this.#home.replicas;
+    const { identities } = this.#node.replicas;
     const gone: number[] = [];
     const acknowledged: [number, number][] = [];
     const told: [session: number, writer: Writer, isGone: boolean][] = [];
@@ -92,12 +81,12 @@ export class SessionEnds {
   #run(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): void {
     invariant(!this.#told.has(shard), "a shard is told one thing after the other");
     this.#told.add(shard);
-    this.#ask(shard, ended, acknowledged, onDone).catch(this.#home.environment.onFatal);
+    this.#ask(shard, ended, acknowledged, onDone).catch(this.#node.environment.onFatal);
   }
 
   /** What is not known to have arrived is told again. */
   async #ask(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): Promise<void> {
-    const { logs } = this.#home.transactions;
+    const { logs } = this.#node.transactions;
     const args = endSessionsArguments(ended, acknowledged);
     const answer = await logs.run(shard, endSessionsCommand, args);
     this.#told.delete(shard);

@@ -3,7 +3,6 @@
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import type { ConfState, ConfStep } from "../raft/types.ts";
-import type { Clock } from "../platform/clock.ts";
 import { keepsMajority } from "./membership/living-majority.ts";
 import { lacksTooMuch } from "./membership/member-lags.ts";
 import {
@@ -15,35 +14,23 @@ import {
 import { nextCopyStep } from "./placement/copy-steps.ts";
 import type { SiteOf } from "./placement/sites.ts";
 import type { Shard } from "./shard.ts";
-import type { ShardPlan } from "./sharding/shard-plan.ts";
-
-/** The node around the shards. */
-export interface ShardMembersOwner {
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly shardSet: { readonly plan: ShardPlan };
-  /** For how long a member is not there; -1: never heard from. */
-  awayMs(id: number): number;
-  readonly environment: { readonly clock: Clock };
-  readonly siteOf: SiteOf;
-  wantTurn(replica: Shard["replica"]): void;
-}
+import type { KvorumNode } from "./node.ts";
 
 export class ShardMembers {
-  readonly #owner: ShardMembersOwner;
+  readonly #node: KvorumNode;
   readonly #downAfterMs: number;
   readonly #startedMs: number;
 
   /** @param downAfterMs A member that is silent for so long gives its vote to another. */
-  constructor(owner: ShardMembersOwner, downAfterMs: number) {
-    this.#owner = owner;
+  constructor(node: KvorumNode, downAfterMs: number) {
+    this.#node = node;
     this.#downAfterMs = downAfterMs;
-    this.#startedMs = owner.environment.clock.monotonicMs();
+    this.#startedMs = node.environment.clock.monotonicMs();
   }
 
   /** With the node's tick: proposes what is due in the shards that this node leads. */
   run(): void {
-    const { shards, shardSet, system } = this.#owner;
+    const { shards, shardSet, system } = this.#node;
     if (shards.size === 1) return;
     const { raft } = system.replica;
     // Who does not know the latest entries of the first shard would follow an old list.
@@ -61,7 +48,7 @@ export class ShardMembers {
     const { raft } = shard.replica;
     if (raft.conf.votersOutgoing.length > 0) return;
     const holders = wanted.length > 0 ? new Set(wanted) : members;
-    if (isSettled(raft.conf, holders, this.#owner.siteOf)) return;
+    if (isSettled(raft.conf, holders, this.#node.siteOf)) return;
     const facts = this.#factsOf(shard);
     // A node that was taken out cannot take itself out where it leads.
     if (!members.has(raft.id)) {
@@ -72,7 +59,7 @@ export class ShardMembers {
       wanted.length > 0 ? this.#stepsToSome(shard, wanted, facts) : this.#stepsTo(members, facts);
     if (steps.length === 0 || !keepsMajority(facts, steps, (id) => members.has(id))) return;
     raft.proposeConf({ steps, context: new Uint8Array(0) });
-    this.#owner.wantTurn(shard.replica);
+    this.#node.wantTurn(shard.replica);
   }
 
   /**
@@ -82,7 +69,7 @@ export class ShardMembers {
    */
   handOverAll(): boolean {
     let isDone = true;
-    for (const shard of this.#owner.shards.values()) {
+    for (const shard of this.#node.shards.values()) {
       if (shard.id === FIRST_SHARD || !shard.replica.isLeader) continue;
       if (this.#handOver(shard, this.#factsOf(shard))) isDone = false;
     }
@@ -94,7 +81,7 @@ export class ShardMembers {
     const heir = heirOf(facts);
     if (heir === 0) return false;
     if (raft.transferee === 0) raft.transferLeadership(heir);
-    this.#owner.wantTurn(replica);
+    this.#node.wantTurn(replica);
     return true;
   }
 
@@ -143,13 +130,13 @@ export class ShardMembers {
           .map(({ nodeId }) => nodeId),
       ),
       replaced: new Set(),
-      siteOf: this.#owner.siteOf,
+      siteOf: this.#node.siteOf,
     };
   }
 
   #isSilent(id: number): boolean {
-    const { environment } = this.#owner;
-    const silentMs = this.#owner.awayMs(id);
+    const { environment } = this.#node;
+    const silentMs = this.#node.awayMs(id);
     const sinceStartMs = environment.clock.monotonicMs() - this.#startedMs;
     return (silentMs === -1 ? sinceStartMs : silentMs) > this.#downAfterMs;
   }

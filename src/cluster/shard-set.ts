@@ -8,11 +8,10 @@ import { noServices, type ScriptServices } from "../replica/scripts/script-servi
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import type { MemorySettings } from "./memory-limit.ts";
 import { type Recovery, RecoveredShard } from "./directory/recovery.ts";
-import type { FarShards } from "./placement/far-shards.ts";
 import { KeptTokens } from "./kept-tokens.ts";
 import type { ShardEntrance } from "./routing/entrance.ts";
 import { LogKeeper } from "./log-keeper.ts";
-import { Shard, type ShardHome } from "./shard.ts";
+import { Shard } from "./shard.ts";
 import { bornAs, type BornShard, loadShards, saveShards } from "./shard-list.ts";
 import {
   decodePlan,
@@ -23,12 +22,7 @@ import {
   UNDIVIDED,
 } from "./sharding/shard-plan.ts";
 import { invariant } from "../base/invariant.ts";
-
-/** The node around them. */
-export interface ShardSetHome extends ShardHome {
-  readonly farShards: FarShards;
-  readonly router: { observeAll(): void };
-}
+import type { KvorumNode } from "./node.ts";
 
 interface Changes {
   /** To be made here. */
@@ -47,7 +41,7 @@ export class ShardSet {
   /** Which shards there shall be, as far as this node knows. */
   plan: ShardPlan = UNDIVIDED;
   #planText: string | undefined;
-  readonly #home: ShardSetHome;
+  readonly #node: KvorumNode;
   /** Copies that were made again and have not caught up since. */
   readonly #doubted = new Set<number>();
   /** Of the first shard's data when the list was last read. */
@@ -58,8 +52,8 @@ export class ShardSet {
   #isClosed = false;
   #logKeeper: LogKeeper | null = null;
 
-  constructor(home: ShardSetHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** The first shard, which has what all nodes share. */
@@ -69,7 +63,7 @@ export class ShardSet {
 
   /** Folder of a shard's snapshots. */
   storeOf(id: number): SnapshotStore {
-    const { environment, options } = this.#home;
+    const { environment, options } = this.#node;
     const directory = `${options.directory}/snapshots/shard-${id}`;
     return new SnapshotStore(environment.disk, environment.scheduler, directory);
   }
@@ -85,12 +79,12 @@ export class ShardSet {
    * @throws DbError `SHARDS_CORRUPT` when nothing tells what another one was born with.
    */
   async restore(recovery: Recovery): Promise<void> {
-    const { environment, identity, options } = this.#home;
+    const { environment, identity, options } = this.#node;
     const first = { id: FIRST_SHARD, voters: identity.firstVoters };
     await this.#make(first, recovery.shards.get(FIRST_SHARD));
     this.#logKeeper = new LogKeeper({
       environment,
-      history: this.#home.wal.history,
+      history: this.#node.wal.history,
       shards: this.byId,
       dataBytes: () => this.dataBytesBeside(null),
     });
@@ -113,7 +107,7 @@ export class ShardSet {
     this.#planText = text;
     if (isSame) return;
     this.plan = decodePlan(text);
-    this.#home.farShards.follow();
+    this.#node.farShards.follow();
     this.settle();
   }
 
@@ -126,7 +120,7 @@ export class ShardSet {
   /** Makes copies that shall be here, and drops those that shall not. */
   settle(): void {
     if (!this.isDivided || this.#making !== null || this.#isClosed) return;
-    const { farShards, identity, environment } = this.#home;
+    const { farShards, identity, environment } = this.#node;
     const { lastId, shards } = this.plan;
     const here = (shard: PlannedShard): boolean => isPlannedAt(shard, identity.nodeId);
     const isMissing = (shard: PlannedShard): boolean => !this.byId.has(shard.id) && here(shard);
@@ -164,7 +158,7 @@ export class ShardSet {
 
   /** Where operations for a shard go; undefined: this node knows of no such shard. */
   entranceOf(id: number): ShardEntrance | undefined {
-    return this.#home.farShards.byId.get(id) ?? this.byId.get(id);
+    return this.#node.farShards.byId.get(id) ?? this.byId.get(id);
   }
 
   /** A shard that there was has left the cluster, and this node: nothing for it waits here. */
@@ -178,7 +172,7 @@ export class ShardSet {
   configureMemory(settings: Readonly<MemorySettings>): void {
     this.#memory = { ...settings };
     for (const { memory } of this.byId.values()) memory.configure(settings);
-    this.#home.replicas.tickAll();
+    this.#node.replicas.tickAll();
   }
 
   /** What scripts need of the server, users' rights among it, in shards to come, too. */
@@ -227,7 +221,7 @@ export class ShardSet {
   }
 
   async #change({ born, gone, left, whole }: Changes): Promise<void> {
-    const { environment, options, farShards } = this.#home;
+    const { environment, options, farShards } = this.#node;
     const noted = await loadShards(environment.disk, options.directory);
     const notes = new Map(noted.map((shard) => [shard.id, shard]));
     for (const { id, voters } of born) {
@@ -260,7 +254,7 @@ export class ShardSet {
 
   /** Its slots, if it has any, are at other nodes. */
   async #drop(id: number): Promise<void> {
-    const { replicas, wal, environment, farShards } = this.#home;
+    const { replicas, wal, environment, farShards } = this.#node;
     invariant(id !== FIRST_SHARD, "the first shard is everywhere");
     const shard = this.byId.get(id)!;
     farShards.take(shard);
@@ -278,11 +272,11 @@ export class ShardSet {
   }
 
   async #add(shards: readonly BornShard[]): Promise<void> {
-    const { identity, replicas } = this.#home;
+    const { identity, replicas } = this.#node;
     for (const each of shards) {
       const shard = await this.#make(each, undefined);
       // Whoever hears of keys misses nothing of what comes.
-      this.#home.router.observeAll();
+      this.#node.router.observeAll();
       const { raft } = shard.replica;
       const { voters } = raft.conf;
       // One of the voters goes ahead, so that nobody waits for the others to be missed: for each
@@ -308,12 +302,12 @@ export class ShardSet {
     // Of an earlier copy, when the node ended before they were removed.
     if (born.wasDropped === true && found === undefined) await store.clear();
     const recovered = found ?? new RecoveredShard();
-    const shard = await Shard.restore(this.#home, born, recovered, store);
+    const shard = await Shard.restore(this.#node, born, recovered, store);
     if (born.wasDropped === true) this.#doubted.add(id);
     if (this.#memory !== null) shard.memory.configure(this.#memory);
     shard.replica.proposer.scripts.services = this.#scripts;
     this.byId.set(id, shard);
-    this.#home.replicas.add(shard.replica);
+    this.#node.replicas.add(shard.replica);
     return shard;
   }
 }

@@ -4,7 +4,6 @@ import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/log/applied-commands.ts";
-import type { KeySignals } from "../keyspace/key-signals.ts";
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
 import { loadAhead } from "../keyspace/memory/value-log/load-ahead.ts";
@@ -19,68 +18,26 @@ import { isIdle } from "../replica/idle.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
 import type { Forwarder } from "../replica/forwarding/forwarder.ts";
 import { LongReads } from "../replica/reads/long-reads.ts";
-import type { ReplicaSet } from "../replica/replica-set.ts";
 import { Replica } from "../replica/replica.ts";
 import type { SnapshotFile, SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import type { ReplyTarget } from "../replica/reply-target.ts";
 import type { Args } from "../resp/args.ts";
 import { SnapshotInstaller, type SnapshotLog, Snapshots } from "../replica/snapshots/snapshots.ts";
-import type { MemberMessage } from "../transport/handler.ts";
-import type { Wal } from "../wal/wal.ts";
-import type { Identity } from "./directory/identity.ts";
-import type { Heartbeats } from "./heartbeats.ts";
 import { MemberLags } from "./membership/member-lags.ts";
-import { Memory, type PeerMemory } from "./memory-limit.ts";
-import { type NodeEnvironment, type NodeOptions, TICK_MS } from "./node-environment.ts";
-import type { Peers } from "./peers.ts";
+import { Memory } from "./memory-limit.ts";
+import { TICK_MS } from "./node-environment.ts";
 import type { RecoveredShard } from "./directory/recovery.ts";
 import type { BornShard } from "./shard-list.ts";
 import type { ShardEntrance } from "./routing/entrance.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
-import type { TransferTurns } from "./transfers/transfer-turns.ts";
 import { Upkeep } from "./upkeep.ts";
 import { ShardValues } from "./values/shard-values.ts";
 import { isLeaderRequest } from "../commands/log/leader-requests.ts";
 import { encodedOperation } from "../commands/log/operation.ts";
+import type { KvorumNode } from "./node.ts";
 
 /** Entries applied without a look at anything else: some tens of milliseconds. */
 const APPLYING_BYTES_MAX = 2 * 1024 * 1024;
-
-/** The node around a shard. */
-export interface ShardHome {
-  readonly environment: NodeEnvironment;
-  readonly options: NodeOptions;
-  readonly identity: Identity;
-  readonly replicas: ReplicaSet;
-  readonly peers: Peers;
-  readonly wal: Wal;
-  /** The log has all that this node has ever promised. */
-  readonly isTrusted: boolean;
-  /** For who waits for keys, whatever shard has them. */
-  readonly signals: KeySignals;
-  /** What the other nodes say of their memory. */
-  readonly heartbeats: PeerMemory & Pick<Heartbeats, "ageMs" | "announceLongWork">;
-  /** False: there is no connection, or no room on it. */
-  send(to: number, message: MemberMessage): boolean;
-  /** Bytes of data in the node's other shards. */
-  dataBytesBeside(shard: Shard): number;
-  /** Any of the node's shards saves a snapshot. */
-  readonly isSaving: boolean;
-  /** Of states that other nodes need. */
-  readonly transferTurns: TransferTurns;
-  /** Where the numbers of this run begin: no other run's may pass for them. */
-  readonly countsFrom: number;
-  /** The protocol of a peer; 0: there is no connection to it. */
-  versionOf(id: number): number;
-  /** See `UpkeepEnvironment`. */
-  readonly isLogFull: boolean;
-  readonly hasRoomToSave: boolean;
-  readonly shards: ReadonlyMap<number, Shard>;
-  /** Any other shard here has keys that may go when memory is full. */
-  readonly shardSet: { hasVictimsBeside(shard: Shard): boolean };
-  /** Operations that the leader of a shard must run; they outlive the copy that is here. */
-  forwarderOf(shard: number): Forwarder;
-}
 
 /** What was found of a shard when the node started. */
 interface Found {
@@ -109,27 +66,27 @@ export class Shard implements ShardEntrance {
   /** What may have left memory; null: nothing has, or may. */
   readonly values: ValueFiles | null;
   readonly #valueUpkeep: ShardValues | null;
-  readonly #home: ShardHome;
+  readonly #node: KvorumNode;
 
   /** Reads the snapshot that the log begins behind, and makes a replica that goes on from there. */
   static async restore(
-    home: ShardHome,
+    node: KvorumNode,
     { id, voters, wasDropped }: BornShard,
     recovered: RecoveredShard,
     store: SnapshotStore,
   ): Promise<Shard> {
-    const values = await openValues(home, id);
-    const applier = newApplier(home, id, values);
+    const values = await openValues(node, id);
+    const applier = newApplier(node, id, values);
     let conf: ConfState = { ...EMPTY_CONF, voters };
     const index = recovered.snapshotIndex;
     const file = index === 0 ? null : await store.find(index);
     if (file !== null) {
-      const installer = new SnapshotInstaller(applier, cacheBytesOf(home));
+      const installer = new SnapshotInstaller(applier, cacheBytesOf(node));
       conf = (await store.read(file, installer)).conf;
     }
     const entries = recovered.tailAfter(index);
     if (values !== null) {
-      await loadAhead(applier.keyspace.store, bytesOf(entries), cacheBytesOf(home) / 2);
+      await loadAhead(applier.keyspace.store, bytesOf(entries), cacheBytesOf(node) / 2);
     }
     const initial = {
       hardState: recovered.hardState,
@@ -139,7 +96,7 @@ export class Shard implements ShardEntrance {
       snapshotTerm: recovered.snapshotTerm,
       appliedIndex: index,
     };
-    const shard = new Shard(home, id, { applier, initial, store, file, values });
+    const shard = new Shard(node, id, { applier, initial, store, file, values });
     // What an earlier copy at this node acknowledged is lost: its vote may not count again.
     if (wasDropped === true) shard.replica.raft.distrust();
     return shard;
@@ -149,22 +106,22 @@ export class Shard implements ShardEntrance {
   get ageMs(): number {
     const { serving, raft } = this.replica;
     if (raft.isStateLost) return Infinity;
-    return serving ? 0 : this.#home.heartbeats.ageMs(raft.leader);
+    return serving ? 0 : this.#node.heartbeats.ageMs(raft.leader);
   }
 
-  private constructor(home: ShardHome, id: number, found: Found) {
+  private constructor(node: KvorumNode, id: number, found: Found) {
     const { applier, initial, store, file, values } = found;
     this.values = values;
-    this.#home = home;
+    this.#node = node;
     this.id = id;
-    const { environment, replicas, options } = home;
+    const { environment, replicas, options } = node;
     const { clock, scheduler } = environment;
-    this.forwarder = home.forwarderOf(id);
+    this.forwarder = node.forwarderOf(id);
     this.receiver = new ForwardReceiver(
       {
-        answer: (to, ask, what) => home.peers.sendAnswer(to, ask, what, this.replica.raft.leader),
-        takesParts: (to) => home.peers.takesParts(to),
-        tellHeld: (to, sessions) => home.peers.tellHeld(id, to, sessions),
+        answer: (to, ask, what) => node.peers.sendAnswer(to, ask, what, this.replica.raft.leader),
+        takesParts: (to) => node.peers.takesParts(to),
+        tellHeld: (to, sessions) => node.peers.tellHeld(id, to, sessions),
       },
       (bytes, target, request) => this.longReads.takeEncoded(bytes, target, request),
     );
@@ -176,14 +133,14 @@ export class Shard implements ShardEntrance {
     );
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
     const others = {
-      dataBytes: () => home.dataBytesBeside(this),
-      hasVictims: () => home.shardSet.hasVictimsBeside(this),
+      dataBytes: () => node.dataBytesBeside(this),
+      hasVictims: () => node.shardSet.hasVictimsBeside(this),
     };
     const cacheBytes = options.engine === "disk" ? options.cacheBytes : 0;
     this.memory = new Memory(
       this.replica,
       replicas,
-      home.heartbeats,
+      node.heartbeats,
       others,
       environment,
       cacheBytes,
@@ -197,12 +154,12 @@ export class Shard implements ShardEntrance {
       ...environment,
       foundBytes: bytesOf(initial.entries),
       memory,
-      savesElsewhere: () => home.isSaving,
+      savesElsewhere: () => node.isSaving,
       isReceiving: () => this.transfers.isReceiving,
       isExpiring: () => this.expirer.isBehind,
-      isLogFull: () => home.isLogFull,
-      hasRoomToSave: () => home.hasRoomToSave,
-      shards: () => home.shards.size,
+      isLogFull: () => node.isLogFull,
+      hasRoomToSave: () => node.hasRoomToSave,
+      shards: () => node.shards.size,
       wantTurn: () => replicas.wantTurn(this.replica),
     };
     this.upkeep = new Upkeep(upkeep, this.replica, this.snapshots, options.snapshotLogBytes);
@@ -285,11 +242,11 @@ export class Shard implements ShardEntrance {
     const { observer } = before.context;
     applier.observe(observer);
     observer?.replaced(mark.index);
-    this.#home.signals.signalAll();
+    this.#node.signals.signalAll();
     this.#release(before);
     this.memory.attach(applier.keyspace);
     this.#valueUpkeep?.attach(applier.keyspace);
-    this.#home.environment.report("info", "snapshot installed", { index: mark.index });
+    this.#node.environment.report("info", "snapshot installed", { index: mark.index });
     return applier;
   }
 
@@ -315,7 +272,7 @@ export class Shard implements ShardEntrance {
   // ---- its parts
 
   #newReplica(applier: Applier, initial: InitialState): Replica {
-    const { environment, identity, isTrusted, options, replicas } = this.#home;
+    const { environment, identity, isTrusted, options, replicas } = this.#node;
     const { electionTicks, entryBytesPerMessageMax, inflightMessagesMax, sync } = options;
     const config = resolveRaftConfig({
       id: identity.nodeId,
@@ -338,7 +295,7 @@ export class Shard implements ShardEntrance {
   }
 
   #snapshotLog(): SnapshotLog {
-    const { replicas, wal } = this.#home;
+    const { replicas, wal } = this.#node;
     return {
       appendSnapshotMark: (shard, index, term) => wal.appendSnapshotMark(shard, index, term),
       setFloor: (shard, index) => wal.setFloor(shard, index),
@@ -347,24 +304,24 @@ export class Shard implements ShardEntrance {
   }
 
   #newTransfers(store: SnapshotStore): SnapshotTransfers {
-    const home = this.#home;
-    const { clock, report } = home.environment;
+    const node = this.#node;
+    const { clock, report } = node.environment;
     return new SnapshotTransfers({
       replica: this.replica,
       store,
       clock,
-      nodeId: home.identity.nodeId,
-      turns: home.transferTurns,
-      countsFrom: home.countsFrom,
+      nodeId: node.identity.nodeId,
+      turns: node.transferTurns,
+      countsFrom: node.countsFrom,
       stream: () => this.snapshots.stream(),
       stateBytes: () => this.memory.dataBytes,
-      versionOf: (id) => home.versionOf(id),
-      newApplier: () => newApplier(home, this.id, this.values),
+      versionOf: (id) => node.versionOf(id),
+      newApplier: () => newApplier(node, this.id, this.values),
       release: (applier) => this.#release(applier),
-      cacheBytes: cacheBytesOf(home),
-      send: (to, message) => home.send(to, message),
+      cacheBytes: cacheBytesOf(node),
+      send: (to, message) => node.send(to, message),
       adopt: (file) => this.snapshots.adopt(file),
-      wantTurn: () => home.replicas.wantTurn(this.replica),
+      wantTurn: () => node.replicas.wantTurn(this.replica),
       report,
     });
   }
@@ -372,7 +329,7 @@ export class Shard implements ShardEntrance {
 
 /** Files for values that leave memory; null where all stay. */
 async function openValues(
-  { environment, options }: ShardHome,
+  { environment, options }: KvorumNode,
   shard: number,
 ): Promise<ValueFiles | null> {
   if (options.engine === "memory") return null;
@@ -384,12 +341,12 @@ function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, { data }) => sum + data.length, 0);
 }
 
-function cacheBytesOf({ options }: ShardHome): number {
+function cacheBytesOf({ options }: KvorumNode): number {
   return options.engine === "disk" ? options.cacheBytes : Infinity;
 }
 
 function newApplier(
-  { environment, heartbeats, identity, signals }: ShardHome,
+  { environment, heartbeats, identity, signals }: KvorumNode,
   shard: number,
   values: ValueFiles | null,
 ): Applier {

@@ -3,8 +3,16 @@
 import { invariant } from "../base/invariant.ts";
 import { plantedBugs } from "../base/planted-bugs.ts";
 import type { CommandContext, DataCommand } from "../commands/command.ts";
-import { EntryType, type Message, Role } from "../raft/types.ts";
-import type { Entry, HardState, Raft, Ready, SnapshotMark } from "../raft/types.ts";
+import {
+  EntryType,
+  type Message,
+  Role,
+  type Entry,
+  type HardState,
+  type Raft,
+  type Ready,
+  type SnapshotMark,
+} from "../raft/types.ts";
 import type { Args } from "../resp/args.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
@@ -17,7 +25,7 @@ import { fetchEntries } from "./log/log-fetch.ts";
 import { Operations } from "./operations/operations.ts";
 import { Persister } from "./log/persister.ts";
 import { Proposer } from "./operations/proposer.ts";
-import { Reads, type ReadsOwner } from "./reads/reads.ts";
+import { Reads } from "./reads/reads.ts";
 import { ReadsNow } from "./reads/reads-now.ts";
 import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
@@ -30,7 +38,7 @@ import { dropStale } from "./operations/give-up.ts";
 const TURN_MS_MAX = 20;
 
 /** One replica. All methods run on the node's one loop; none waits. */
-export class Replica implements ReadsOwner {
+export class Replica {
   readonly options: ReplicaOptions;
   readonly raft: Raft;
   applier: Applier;

@@ -40,7 +40,7 @@ export interface BalanceChange {
 export type BalanceMode = "on" | "advise" | "off";
 
 /** The node around it. */
-export interface BalancingHome extends Sight {
+export interface BalancingHost extends Sight {
   readonly figures: Figures;
   readonly shards: ReadonlyMap<number, Shard>;
   readonly sharding: {
@@ -59,20 +59,20 @@ export class Balancing {
   mode: BalanceMode = "on";
   /** How long it waits to be sure, against what is right for a real cluster. */
   patience = 1;
-  readonly #home: BalancingHome;
+  readonly #host: BalancingHost;
   #lookedMs = 0;
   #kind: Advice["kind"] | null = null;
   #sinceMs = 0;
   #changedMs = Number.NEGATIVE_INFINITY;
   #isChanging = false;
 
-  constructor(home: BalancingHome) {
-    this.#home = home;
+  constructor(host: BalancingHost) {
+    this.#host = host;
   }
 
   /** What it would do now; a text when that is nothing: why. */
   advice(): Advice | string {
-    const { figures, shardSet, system, sharding, siteOf } = this.#home;
+    const { figures, shardSet, system, sharding, siteOf } = this.#host;
     if (!sharding.isOpen) return "slots do not move yet";
     const nodes = figures.nodes().filter(({ id }) => siteOf(id).isReplica !== true);
     if (this.#slotsLeft() > 0) return "slots are on their way";
@@ -82,12 +82,12 @@ export class Balancing {
     const hasWorkers = countHosts(ids, siteOf) < ids.length;
     const advice = adviceFor({ plan, nodes, voters, hasWorkers, demand: () => figures.demand() });
     if (typeof advice === "string") return advice;
-    return birthRefusal(this.#home, plan, advice.plan) ?? advice;
+    return birthRefusal(this.#host, plan, advice.plan) ?? advice;
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { system, environment } = this.#home;
+    const { system, environment } = this.#host;
     const nowMs = environment.clock.monotonicMs();
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#lookedMs < LOOK_MS) return;
@@ -114,7 +114,7 @@ export class Balancing {
   }
 
   async #act({ kind, reason, plan }: Advice): Promise<void> {
-    const { sharding, shardSet, environment, transactions } = this.#home;
+    const { sharding, shardSet, environment, transactions } = this.#host;
     invariant(plan.lastId >= shardSet.plan.lastId, "no number of a shard is given twice");
     const before = encodePlan(shardSet.plan);
     // Somebody else may have changed it meanwhile: then his word counts.
@@ -133,13 +133,13 @@ export class Balancing {
 
   /** What it has changed, the last one first. */
   changes(): readonly BalanceChange[] {
-    const { applier } = this.#home.system.replica;
+    const { applier } = this.#host.system.replica;
     const text = readSystemValue(applier.keyspace, CHANGES_NAME);
     return text === undefined ? [] : (JSON.parse(text) as BalanceChange[]);
   }
 
   #slotsLeft(): number {
-    const { shardSet, router, sharding, shards } = this.#home;
+    const { shardSet, router, sharding, shards } = this.#host;
     // It has them all: most clusters are never divided.
     if (shardSet.plan.shards.length === 1) return 0;
     const owners = plannedOwners(shardSet.plan);

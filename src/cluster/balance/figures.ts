@@ -1,11 +1,10 @@
 // What nodes that work tell each other of it. All hear it, so that each can say what the balancer
 // would do.
 import { SLOT_COUNT } from "../../base/slot.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { MemberMessage } from "../../transport/handler.ts";
 import type { NodeLoad } from "../../transport/peer-message.ts";
 import type { Demand, NodeFigures } from "./balancer.ts";
 import { addRates, SlotLoads, type SlotRates } from "./slot-loads.ts";
+import type { KvorumNode } from "../node.ts";
 
 const SECOND_MS = 1_000;
 /** Pause between what a node tells. */
@@ -18,15 +17,6 @@ const BUSY_MS = 10_000;
 const TOLD_PERMILLE_MIN = 50;
 /** The first version of the peer protocol that has this message. */
 const PROTOCOL_VERSION_MIN = 6;
-
-/** The node around it. */
-export interface FiguresHome {
-  readonly identity: { readonly nodeId: number };
-  readonly environment: { readonly clock: Clock };
-  members(): readonly number[];
-  send(to: number, message: MemberMessage): boolean;
-  versionOf(id: number): number;
-}
 
 interface Heard {
   readonly atMs: number;
@@ -43,20 +33,20 @@ export class Figures {
   /** The machine that a node stands on; set by whoever knows addresses. */
   machineOf: (id: number) => string = (id) => `${id}`;
   busyPermille = 0;
-  readonly #home: FiguresHome;
+  readonly #node: KvorumNode;
   readonly #heard = new Map<number, Heard>();
   #secondAtMs = 0;
   #toldAtMs = 0;
   /** How busy the loop was at some moments, the first of them `BUSY_MS` ago. */
   readonly #marks: { readonly atMs: number; readonly busyMs: number }[] = [];
 
-  constructor(home: FiguresHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** With the node's tick. */
   tick(): void {
-    const nowMs = this.#home.environment.clock.monotonicMs();
+    const nowMs = this.#node.environment.clock.monotonicMs();
     if (nowMs - this.#secondAtMs < SECOND_MS) return;
     this.#secondAtMs = nowMs;
     this.loads.tick();
@@ -79,10 +69,10 @@ export class Figures {
 
   #tell(): void {
     if (this.busyPermille < TOLD_PERMILLE_MIN) return;
-    const { identity } = this.#home;
-    const others = this.#home
+    const { identity } = this.#node;
+    const others = this.#node
       .members()
-      .filter((id) => id !== identity.nodeId && this.#home.versionOf(id) >= PROTOCOL_VERSION_MIN);
+      .filter((id) => id !== identity.nodeId && this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (others.length === 0) return;
     const { commands, parted, slots } = this.loads.rates();
     const message: NodeLoad = {
@@ -93,7 +83,7 @@ export class Figures {
       slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
       isMapped: this.loads.isMapped,
     };
-    for (const id of others) this.#home.send(id, message);
+    for (const id of others) this.#node.send(id, message);
   }
 
   onLoad(from: number, { busyPermille, commands, parted, slots, isMapped }: NodeLoad): void {
@@ -101,7 +91,7 @@ export class Figures {
     for (let at = 0; at + 1 < slots.length; at += 2) {
       if (slots[at]! < SLOT_COUNT) rates.set(slots[at]!, slots[at + 1]!);
     }
-    const atMs = this.#home.environment.clock.monotonicMs();
+    const atMs = this.#node.environment.clock.monotonicMs();
     this.#heard.set(from, {
       atMs,
       busyPermille,
@@ -112,8 +102,8 @@ export class Figures {
 
   /** Of the members that are up. */
   nodes(): readonly NodeFigures[] {
-    const { nodeId } = this.#home.identity;
-    const up = this.#home.members().filter((id) => id === nodeId || this.#home.versionOf(id) !== 0);
+    const { nodeId } = this.#node.identity;
+    const up = this.#node.members().filter((id) => id === nodeId || this.#node.versionOf(id) !== 0);
     return up.map((id) => {
       const machine = this.machineOf(id);
       if (id === nodeId) {
@@ -132,7 +122,7 @@ export class Figures {
   demand(): Demand {
     const loads = new Float64Array(SLOT_COUNT);
     let [commands, parted] = [0, 0];
-    const heard = this.#home.members().flatMap((id) => this.#fresh(id)?.rates ?? []);
+    const heard = this.#node.members().flatMap((id) => this.#fresh(id)?.rates ?? []);
     for (const rates of [this.loads.rates(), ...heard]) {
       addRates(loads, rates);
       commands += rates.commands;
@@ -144,7 +134,7 @@ export class Figures {
 
   #fresh(id: number): Heard | null {
     const heard = this.#heard.get(id);
-    const nowMs = this.#home.environment.clock.monotonicMs();
+    const nowMs = this.#node.environment.clock.monotonicMs();
     return heard !== undefined && nowMs - heard.atMs <= FRESH_MS ? heard : null;
   }
 }

@@ -22,7 +22,7 @@ import { Recovery } from "./recovery.ts";
 import { takeDirectory } from "./take-directory.ts";
 
 /** What a conversion stands on. */
-export interface ConversionHome {
+export interface ConversionHost {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -49,11 +49,11 @@ export interface Conversion {
  *   `NO_ROOM`; `EBUSY` when a server uses the directory. Nothing has changed then.
  */
 export async function convertDirectory(
-  home: ConversionHome,
+  host: ConversionHost,
   directory: string,
   to: Engine,
 ): Promise<Conversion> {
-  const { disk } = home;
+  const { disk } = host;
   const names = await disk.list(directory);
   // Nothing is written into a folder that is somebody else's, not even a lock.
   if (!names.includes(IDENTITY_FILE)) {
@@ -68,7 +68,7 @@ export async function convertDirectory(
     // kvorum.json was put back: snapshots may still refer to them, whatever that file says.
     if (from === to && valueFiles.length === 0) return { directory, from, to, writtenBytes: 0 };
     // The disk engine reads snapshots that hold all values; the other one reads no others.
-    const writtenBytes = to === "disk" ? 0 : await new Rewriting(home, directory, identity).run();
+    const writtenBytes = to === "disk" ? 0 : await new Rewriting(host, directory, identity).run();
     await saveIdentity(disk, directory, identity, to);
     if (to === "memory") {
       for (const path of await listValues(disk, directory)) await disk.remove(path);
@@ -91,13 +91,13 @@ async function listValues(disk: Disk, directory: string): Promise<string[]> {
 
 /** Writes the snapshots of all shards anew, with the values that they only refer to. */
 class Rewriting {
-  readonly #home: ConversionHome;
+  readonly #host: ConversionHost;
   readonly #directory: string;
   readonly #identity: Identity;
   readonly #writers: SnapshotWriter[] = [];
 
-  constructor(home: ConversionHome, directory: string, identity: Identity) {
-    this.#home = home;
+  constructor(host: ConversionHost, directory: string, identity: Identity) {
+    this.#host = host;
     this.#directory = directory;
     this.#identity = identity;
   }
@@ -109,7 +109,7 @@ class Rewriting {
       const indexes = await this.#snapshotIndexes();
       for (const [shard, index] of indexes) {
         await this.#write(shard, index, (done) => {
-          this.#home.onProgress((writers.length - 1 + done) / indexes.size);
+          this.#host.onProgress((writers.length - 1 + done) / indexes.size);
         });
       }
       invariant(writers.length === indexes.size, "no snapshot is replaced before all are written");
@@ -125,8 +125,8 @@ class Rewriting {
   /** By shard the snapshot that the log begins behind: there may be others, which do not count. */
   async #snapshotIndexes(): Promise<ReadonlyMap<number, number>> {
     const directory = `${this.#directory}/log`;
-    const log = await findLog(this.#home.disk, directory);
-    const snapshots = await this.#home.disk.list(`${this.#directory}/snapshots`);
+    const log = await findLog(this.#host.disk, directory);
+    const snapshots = await this.#host.disk.list(`${this.#directory}/snapshots`);
     if (log.segments.length === 0 && snapshots.length > 0) {
       throw new DbError("LOG_LOST", `nothing is left of the log in ${directory}`, { directory });
     }
@@ -137,7 +137,7 @@ class Rewriting {
   }
 
   async #write(shard: number, index: number, onProgress: (done: number) => void): Promise<void> {
-    const { disk, clock, scheduler, cacheBytes } = this.#home;
+    const { disk, clock, scheduler, cacheBytes } = this.#host;
     const store = new SnapshotStore(disk, scheduler, `${this.#directory}/snapshots/shard-${shard}`);
     invariant(index > 0, "only a shard that has a snapshot is written anew");
     const file = await store.find(index);
@@ -178,7 +178,7 @@ class Rewriting {
   }
 
   async #requireRoom(bytes: number): Promise<void> {
-    const freeBytes = await this.#home.disk.freeBytes(this.#directory);
+    const freeBytes = await this.#host.disk.freeBytes(this.#directory);
     if (bytes <= freeBytes) return;
     const mebibytes = [bytes, freeBytes].map((each) => Math.ceil(each / 1024 ** 2));
     const text = `a copy takes ${mebibytes[0]} MiB, and the disk has ${mebibytes[1]} MiB free`;

@@ -11,7 +11,7 @@ const ANSWER_MS_MAX = 1_000;
 const FRESH_MS = 3 * ASK_MS;
 
 /** The node around it. */
-export interface StartingNodesHome {
+export interface StartingNodesHost {
   readonly clock: Clock;
   readonly clusterId: string;
   readonly transport: Pick<PeerTransport, "isUp" | "call">;
@@ -27,27 +27,27 @@ interface Start {
 }
 
 export class StartingNodes {
-  readonly #home: StartingNodesHome;
+  readonly #host: StartingNodesHost;
   readonly #starts = new Map<number, Start>();
   /** Questions without an answer yet. */
   readonly #asked = new Set<number>();
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(home: StartingNodesHome) {
-    this.#home = home;
+  constructor(host: StartingNodesHost) {
+    this.#host = host;
   }
 
   /** It has said so just now, and reads on. */
   has(id: number): boolean {
     const start = this.#starts.get(id);
-    if (start === undefined || this.#home.transport.isUp(id)) return false;
-    const nowMs = this.#home.clock.monotonicMs();
-    return nowMs - start.heardMs < FRESH_MS && nowMs - start.movedMs < this.#home.stuckMs;
+    if (start === undefined || this.#host.transport.isUp(id)) return false;
+    const nowMs = this.#host.clock.monotonicMs();
+    return nowMs - start.heardMs < FRESH_MS && nowMs - start.movedMs < this.#host.stuckMs;
   }
 
   /** With the node's tick. */
   tick(others: readonly Member[]): void {
-    const { clock, transport } = this.#home;
+    const { clock, transport } = this.#host;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#askedMs < ASK_MS) return;
     this.#askedMs = nowMs;
@@ -58,7 +58,7 @@ export class StartingNodes {
   }
 
   async #ask({ id, host, peerPort }: Member): Promise<void> {
-    const { clock, clusterId, transport } = this.#home;
+    const { clock, clusterId, transport } = this.#host;
     this.#asked.add(id);
     const question = { kind: "statusRequest", withShards: false } as const;
     // Null: it is down, as far as anybody can see.

@@ -1,52 +1,27 @@
 // The shards that this node reaches only through their leaders, and all that is on its way to
 // leaders of any shard: it stays when a copy is made here, or dropped.
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Batch } from "../../replica/operations/batch.ts";
 import { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { type ForwardAnswer, RequestNumbers } from "../../replica/forwarding/leaders.ts";
-import type { ForwardedOperation } from "../../replica/forwarding/outstanding.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardNews } from "../../transport/peer-message.ts";
 import type { Shard } from "../shard.ts";
-import type { ShardPlan } from "../sharding/shard-plan.ts";
 import { FarShard } from "./far-shard.ts";
 import { type HeardNews, heardNews } from "./shard-news.ts";
+import type { KvorumNode } from "../node.ts";
 
 /** Who leads a shard tells others of it more often. */
 const NEWS_MS_MAX = 5_000;
 
-/** The node around them. */
-export interface FarShardsHome {
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly shardSet: { readonly plan: ShardPlan };
-  readonly environment: { readonly clock: Clock };
-  /** Where the numbers of this run begin: no other run's may pass for them. */
-  readonly countsFrom: number;
-  readonly peers: {
-    sendForward(shard: number, to: number, operation: ForwardedOperation): boolean;
-    tellLeft(shard: number, to: number, requests: readonly number[]): void;
-    takesParts(id: number): boolean;
-    knowsOutcomes(id: number): boolean;
-  };
-  /** Slots have left a shard since these operations were sent there. */
-  giveBack(batch: Batch): void;
-  /** Asks for a turn, at whose end `flush` is called. */
-  wantTurn(replica: Replica): void;
-  /** A shard is elsewhere than before, or has other slots. */
-  onNews(): void;
-}
-
 export class FarShards {
   readonly byId: Map<number, FarShard> = new Map();
-  readonly #home: FarShardsHome;
+  readonly #node: KvorumNode;
   readonly #forwarders = new Map<number, Forwarder>();
   readonly numbers: RequestNumbers;
 
-  constructor(home: FarShardsHome) {
-    this.#home = home;
-    this.numbers = new RequestNumbers(home.countsFrom);
+  constructor(node: KvorumNode) {
+    this.#node = node;
+    this.numbers = new RequestNumbers(node.countsFrom);
   }
 
   /** Of all shards to which this node has sent anything. */
@@ -58,7 +33,7 @@ export class FarShards {
   forwarderOf(id: number): Forwarder {
     const known = this.#forwarders.get(id);
     if (known !== undefined) return known;
-    const { environment, peers } = this.#home;
+    const { environment, peers } = this.#node;
     const made = new Forwarder(
       {
         forward: (to, operation) => peers.sendForward(id, to, operation),
@@ -70,7 +45,7 @@ export class FarShards {
       this.numbers,
       (batch) => {
         this.byId.get(id)?.onMoved(batch.epoch);
-        this.#home.giveBack(batch);
+        this.#node.giveBack(batch);
       },
     );
     this.#forwarders.set(id, made);
@@ -81,7 +56,7 @@ export class FarShards {
 
   /** The leader of a shard tells of it. */
   onNews(from: number, message: ShardNews): void {
-    const { environment, shards, shardSet } = this.#home;
+    const { environment, shards, shardSet } = this.#node;
     const { shard: id, term, index } = message;
     // The first shard is everywhere; others may have left the cluster meanwhile.
     if (id === FIRST_SHARD || shardSet.plan.shards.every((shard) => shard.id !== id)) return;
@@ -98,7 +73,7 @@ export class FarShards {
     const far = this.#farOf(id);
     far.hear(news);
     if (shard !== undefined) this.#empty(shard.replica, news.leader);
-    if (changes === undefined || !isSame(changes, news.ownership)) this.#home.onNews();
+    if (changes === undefined || !isSame(changes, news.ownership)) this.#node.onNews();
   }
 
   /** A request of this node was answered; returns the shard, 0 for none. */
@@ -129,11 +104,11 @@ export class FarShards {
 
   /** The plan has changed: what it does not name has left the cluster. */
   follow(): void {
-    const { shards, shardSet } = this.#home;
+    const { shards, shardSet } = this.#node;
     const planned = new Set(shardSet.plan.shards.map(({ id }) => id));
     for (const id of planned) if (!shards.has(id)) this.#farOf(id);
     for (const id of this.byId.keys()) if (!planned.has(id)) this.forget(id);
-    this.#home.onNews();
+    this.#node.onNews();
   }
 
   /** A shard has left the cluster: what waits for it goes where its slots are. */
@@ -142,7 +117,7 @@ export class FarShards {
     this.byId.get(id)?.flush();
     this.byId.delete(id);
     this.#forwarders.delete(id);
-    for (const batch of forwarder.comeBack()) this.#home.giveBack(batch);
+    for (const batch of forwarder.comeBack()) this.#node.giveBack(batch);
   }
 
   /** Whether the leader of a shard has said that this node has no part in it any more. */
@@ -164,15 +139,15 @@ export class FarShards {
   /** A copy that leads, or knows who does, needs no stand-in. */
   settle(): void {
     if (this.byId.size === 0) return;
-    const nowMs = this.#home.environment.clock.monotonicMs();
+    const nowMs = this.#node.environment.clock.monotonicMs();
     for (const [id, far] of this.byId) {
-      const replica = this.#home.shards.get(id)?.replica;
+      const replica = this.#node.shards.get(id)?.replica;
       if (replica === undefined || needsLeader(replica, far.news, nowMs)) continue;
       far.flush();
       this.byId.delete(id);
       if (replica.serving)
-        for (const batch of this.forwarderOf(id).comeBack()) this.#home.giveBack(batch);
-      this.#home.onNews();
+        for (const batch of this.forwarderOf(id).comeBack()) this.#node.giveBack(batch);
+      this.#node.onNews();
     }
   }
 
@@ -185,8 +160,8 @@ export class FarShards {
   tick(): boolean {
     if (this.byId.size === 0) return false;
     this.settle();
-    const nowMs = this.#home.environment.clock.monotonicMs();
-    const { isAlone } = this.#home.system.replica.raft;
+    const nowMs = this.#node.environment.clock.monotonicMs();
+    const { isAlone } = this.#node.system.replica.raft;
     let answered = false;
     for (const far of this.byId.values()) answered = far.tick(nowMs, isAlone) || answered;
     return answered;
@@ -196,7 +171,7 @@ export class FarShards {
   get pendingBytes(): number {
     let bytes = 0;
     for (const far of this.byId.values()) {
-      if (this.#home.shards.has(far.id)) continue;
+      if (this.#node.shards.has(far.id)) continue;
       bytes += far.openBytes + this.forwarderOf(far.id).pendingBytes;
     }
     return bytes;
@@ -205,7 +180,7 @@ export class FarShards {
   #farOf(id: number): FarShard {
     let far = this.byId.get(id);
     if (far === undefined) {
-      const wantFlush = (): void => this.#home.wantTurn(this.#home.system.replica);
+      const wantFlush = (): void => this.#node.wantTurn(this.#node.system.replica);
       far = new FarShard(id, this.forwarderOf(id), wantFlush);
       this.byId.set(id, far);
     }

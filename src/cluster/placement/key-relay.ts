@@ -5,25 +5,13 @@ import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { ChangeListener } from "../../replica/notifications/key-changes.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
 import type { KeyNews, ShardWatch } from "../../transport/peer-message.ts";
-import type { FarShard } from "./far-shard.ts";
-import { KeyTeller, type KeyTellerHome } from "./key-teller.ts";
+import { KeyTeller } from "./key-teller.ts";
 import { ShardEvents } from "./shard-events.ts";
+import type { KvorumNode } from "../node.ts";
 
 /** A leader that says nothing for so long is asked anew: it says that there is nothing, else. */
 const SILENT_TICKS_MAX = 30;
 const NO_BYTES = new Uint8Array(0);
-
-/** The node around it. */
-export interface KeyRelayHome extends KeyTellerHome {
-  readonly farShards: { readonly byId: ReadonlyMap<number, FarShard> };
-  readonly shardSet: { readonly isDivided: boolean };
-  readonly router: { observeAll(): void; readonly map: { ownerOf(slot: number): number } };
-  readonly identity: { readonly nodeId: number };
-  /** Where the numbers of this run begin. */
-  readonly countsFrom: number;
-  /** Clients may have been told something. */
-  onKeyNews(): void;
-}
 
 /** What is heard of one shard. */
 interface Hearing {
@@ -46,16 +34,16 @@ export class KeyRelay {
   #listener: ChangeListener | null = null;
   /** What clients here hear of keys; null: nothing. */
   #heard: KeyEvents | null = null;
-  readonly #home: KeyRelayHome;
+  readonly #node: KvorumNode;
   readonly #events = new Map<number, ShardEvents>();
   readonly #hearings = new Map<number, Hearing>();
   #streams = 0;
   /** Of all that wishes depend on, when they were last told. */
   #askedFor = "";
 
-  constructor(home: KeyRelayHome) {
-    this.#home = home;
-    this.teller = new KeyTeller(home, (shard) => this.#events.get(shard));
+  constructor(node: KvorumNode) {
+    this.#node = node;
+    this.teller = new KeyTeller(node, (shard) => this.#events.get(shard));
   }
 
   /**
@@ -74,13 +62,13 @@ export class KeyRelay {
     const events = this.#heard === null ? undefined : this.#eventsOf(shard, this.#heard);
     if (events === undefined) return this.teller.observerBeside(shard, other);
     events.other = other;
-    events.begin(this.#home.shards.get(shard)!.replica.applier.appliedIndex);
+    events.begin(this.#node.shards.get(shard)!.replica.applier.appliedIndex);
     return this.teller.observerBeside(shard, events);
   }
 
   /** The first shard is everywhere. */
   #eventsOf(shard: number, heard: KeyEvents): ShardEvents | undefined {
-    if (shard === FIRST_SHARD || !this.#home.shardSet.isDivided) return undefined;
+    if (shard === FIRST_SHARD || !this.#node.shardSet.isDivided) return undefined;
     const known = this.#events.get(shard) ?? new ShardEvents(heard);
     this.#events.set(shard, known);
     return known;
@@ -97,7 +85,7 @@ export class KeyRelay {
     }
     hearing.number++;
     hearing.silentTicks = 0;
-    const { signals } = this.#home;
+    const { signals } = this.#node;
     for (const slot of news.slots) signals.signal(slot);
     if (news.isAll) this.#listener?.changedAll();
     for (const { key, session } of news.writes) {
@@ -109,7 +97,7 @@ export class KeyRelay {
     });
     this.#events.get(shard)?.hear(events, { index: news.index, count: news.count });
     this.#events.get(shard)?.takeOver(false);
-    this.#home.onKeyNews();
+    this.#node.onKeyNews();
   }
 
   /** What comes next says what is missing, or that all is in doubt. */
@@ -122,17 +110,17 @@ export class KeyRelay {
   #far(): Map<number, readonly [leader: number, term: number]> {
     const far = new Map<number, readonly [number, number]>();
     for (const [id, events] of this.#events) {
-      const raft = this.#home.shards.get(id)?.replica.raft;
+      const raft = this.#node.shards.get(id)?.replica.raft;
       if (events.isBehind && raft !== undefined) far.set(id, [raft.leader, raft.term]);
     }
-    for (const { id, leader, news } of this.#home.farShards.byId.values()) {
+    for (const { id, leader, news } of this.#node.farShards.byId.values()) {
       far.set(id, [leader, news?.term ?? 0]);
     }
     return far;
   }
 
   #ask(): void {
-    const { signals, farShards } = this.#home;
+    const { signals, farShards } = this.#node;
     if (farShards.byId.size + this.#hearings.size + this.#events.size === 0) return;
     const far = this.#far();
     const who = `${[...far].join()} ${[...far.keys()].map((id) => this.#hearsEvents(id)).join()}`;
@@ -142,7 +130,7 @@ export class KeyRelay {
     const watched = signals.watchedSlots();
     let areAsked = true;
     for (const [id, [leader, term]] of far) {
-      const slots = watched.filter((slot) => this.#home.router.map.ownerOf(slot) === id);
+      const slots = watched.filter((slot) => this.#node.router.map.ownerOf(slot) === id);
       areAsked = this.#askOne(id, leader, term, slots) && areAsked;
     }
     for (const [id, hearing] of this.#hearings) if (!far.has(id)) this.#end(id, hearing);
@@ -155,7 +143,7 @@ export class KeyRelay {
   }
 
   #askOne(shard: number, leader: number, term: number, slots: readonly number[]): boolean {
-    if (leader === 0 || leader === this.#home.identity.nodeId) return true;
+    if (leader === 0 || leader === this.#node.identity.nodeId) return true;
     const events = this.#heard === null ? undefined : this.#eventsOf(shard, this.#heard);
     const hearsEvents = this.#hearsEvents(shard);
     const isTracked = this.#listener !== null;
@@ -168,14 +156,14 @@ export class KeyRelay {
     const isOver = hearing?.leader !== leader || hearing.term !== term || hearing.isBroken;
     // What is on its way for an earlier wish would come twice.
     if (hearing === undefined || isOver || (hearsEvents && !hearing.hearsEvents)) {
-      const stream = this.#home.countsFrom + ++this.#streams;
+      const stream = this.#node.countsFrom + ++this.#streams;
       const begun = { number: 0, wish: "", hearsEvents, silentTicks: 0, isBroken: false };
       hearing = { leader, term, stream, ...begun };
     } else if (hearing.wish === wish) return true;
     const { stream } = hearing;
     const place = events?.place ?? { index: 0, count: 0 };
     const message = { shard, slots, isTracked, stream, hearsEvents, ...place };
-    if (!this.#home.send(leader, { kind: "shardWatch", ...message })) return false;
+    if (!this.#node.send(leader, { kind: "shardWatch", ...message })) return false;
     this.#hearings.set(shard, { ...hearing, wish, hearsEvents });
     return true;
   }
@@ -183,7 +171,7 @@ export class KeyRelay {
   /** What is applied here is enough, or nobody wants to hear more. */
   #end(shard: number, { leader, stream }: Hearing): void {
     const nothing = { slots: [], isTracked: false, hearsEvents: false, index: 0, count: 0 };
-    this.#home.send(leader, { kind: "shardWatch", shard, stream, ...nothing });
+    this.#node.send(leader, { kind: "shardWatch", shard, stream, ...nothing });
     this.#hearings.delete(shard);
   }
 
@@ -209,7 +197,7 @@ export class KeyRelay {
   /** With the node's tick. */
   tick(): void {
     this.teller.tick();
-    const { shards, farShards } = this.#home;
+    const { shards, farShards } = this.#node;
     for (const [id, events] of this.#events) {
       const replica = shards.get(id)?.replica;
       if (replica !== undefined) events.takeOver(replica.isLeader);

@@ -1,12 +1,10 @@
 // At the leader of a shard: tells nodes without a copy which keys change there, and what events
 // that makes, each as it has asked for it.
 import type { CommandObserver, Writer } from "../../commands/command.ts";
-import type { KeySignals } from "../../keyspace/key-signals.ts";
 import { type ChangeListener, KeyChanges } from "../../replica/notifications/key-changes.ts";
-import type { MemberMessage } from "../../transport/handler.ts";
 import type { ShardWatch } from "../../transport/peer-message.ts";
-import type { Shard } from "../shard.ts";
 import type { EventPlace, ShardEvents } from "./shard-events.ts";
+import type { KvorumNode } from "../node.ts";
 
 /** More keys than so many at once, or bytes of them, are told as "perhaps all". */
 const WRITES_MAX = 4_096;
@@ -17,14 +15,6 @@ const EVENT_BYTES_MAX = 256 * 1024;
 const QUIET_TICKS_MAX = 10;
 /** Who cannot be told anything for so long asks anew. */
 const GONE_TICKS = 50;
-
-/** The node around it. */
-export interface KeyTellerHome {
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly signals: KeySignals;
-  readonly router: { observeAll(): void };
-  send(to: number, message: MemberMessage): boolean;
-}
 
 /** What one node wants to hear of one shard, and has not been told yet. */
 interface Watcher {
@@ -65,12 +55,12 @@ class Watched implements ChangeListener {
 }
 
 export class KeyTeller {
-  readonly #home: KeyTellerHome;
+  readonly #node: KvorumNode;
   readonly #eventsOf: (shard: number) => ShardEvents | undefined;
   readonly #watched = new Map<number, Watched>();
 
-  constructor(home: KeyTellerHome, eventsOf: (shard: number) => ShardEvents | undefined) {
-    this.#home = home;
+  constructor(node: KvorumNode, eventsOf: (shard: number) => ShardEvents | undefined) {
+    this.#node = node;
     this.#eventsOf = eventsOf;
   }
 
@@ -84,7 +74,7 @@ export class KeyTeller {
 
   onWatch(from: number, wish: ShardWatch): void {
     const { shard, slots, isTracked, hearsEvents, stream } = wish;
-    const isLed = this.#home.shards.get(shard)?.replica.isLeader === true;
+    const isLed = this.#node.shards.get(shard)?.replica.isLeader === true;
     const watched = this.#watched.get(shard) ?? new Watched();
     const known = watched.watchers.get(from);
     const watcher = known?.stream === stream ? known : this.#begin(wish);
@@ -98,7 +88,7 @@ export class KeyTeller {
       watcher.isTracked = isTracked;
       watcher.hearsEvents = hearsEvents;
       watched.watchers.set(from, watcher);
-      for (const slot of slots) this.#home.signals.watch(slot);
+      for (const slot of slots) this.#node.signals.watch(slot);
     }
     this.#keep(shard, watched);
   }
@@ -125,7 +115,7 @@ export class KeyTeller {
   }
 
   #forget(watched: Watched, node: number): void {
-    for (const slot of watched.watchers.get(node)?.slots ?? []) this.#home.signals.unwatch(slot);
+    for (const slot of watched.watchers.get(node)?.slots ?? []) this.#node.signals.unwatch(slot);
     watched.watchers.delete(node);
   }
 
@@ -134,8 +124,8 @@ export class KeyTeller {
     if (isNeeded === this.#watched.has(shard)) return;
     if (isNeeded) this.#watched.set(shard, watched);
     else this.#watched.delete(shard);
-    this.#home.signals.relay = this.#watched.size === 0 ? null : (slot) => this.#signal(slot);
-    this.#home.router.observeAll();
+    this.#node.signals.relay = this.#watched.size === 0 ? null : (slot) => this.#signal(slot);
+    this.#node.router.observeAll();
   }
 
   /** Something happened in a slot. */
@@ -166,7 +156,7 @@ export class KeyTeller {
     const told = events.map(({ name, database, key }) => ({ name, database, key }));
     const slots = [...signalled];
     const message = { shard, slots, isAll, writes, stream, number, events: told, ...place };
-    if (!this.#home.send(node, { kind: "keyNews", ...message })) return false;
+    if (!this.#node.send(node, { kind: "keyNews", ...message })) return false;
     signalled.clear();
     watcher.number++;
     watcher.writes = [];
@@ -180,7 +170,7 @@ export class KeyTeller {
   /** With the node's tick: who does not lead any more tells nothing. */
   tick(): void {
     for (const [shard, watched] of this.#watched) {
-      const isLed = this.#home.shards.get(shard)?.replica.isLeader === true;
+      const isLed = this.#node.shards.get(shard)?.replica.isLeader === true;
       for (const [node, watcher] of watched.watchers) {
         if (!isLed || watcher.quietTicks++ > GONE_TICKS) this.#forget(watched, node);
       }

@@ -4,13 +4,10 @@
 import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
-import type { Heartbeats } from "../heartbeats.ts";
 import { lacksTooMuch } from "../membership/member-lags.ts";
 import { hasCaughtUp } from "../membership/membership-rules.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
 import type { Shard } from "../shard.ts";
-import type { ShardPlan } from "../sharding/shard-plan.ts";
-import type { FarShards } from "./far-shards.ts";
+import type { KvorumNode } from "../node.ts";
 
 const LOOK_MS = 250;
 /** Leaders must have been the same for so long: after a failure they change several times. */
@@ -19,19 +16,6 @@ const STEADY_MS = 3_000;
 const TURN_MS = 1_000;
 /** After a hand-over that came to nothing. */
 const FAILED_MS = 60_000;
-
-/** The node around it. */
-export interface LeaderSpreadHome {
-  readonly identity: { readonly nodeId: number };
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly farShards: Pick<FarShards, "byId">;
-  readonly sharding: { isIdle(shard: Shard): boolean };
-  readonly heartbeats: Pick<Heartbeats, "mayLead">;
-  readonly shardSet: { readonly plan: ShardPlan };
-  readonly environment: Pick<NodeEnvironment, "clock" | "report">;
-  wantTurn(replica: Shard["replica"]): void;
-}
 
 /** A shard that this node leads, and who can take it over at once. */
 export interface Offer<S> {
@@ -64,20 +48,20 @@ export function chooseHandOver<S>(
 }
 
 export class LeaderSpread {
-  readonly #home: LeaderSpreadHome;
+  readonly #node: KvorumNode;
   #lookedMs = Number.NEGATIVE_INFINITY;
   #leaders = "";
   #steadySinceMs = Number.NEGATIVE_INFINITY;
   /** What was handed over last, to be seen when leaders change. */
   #triedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(home: LeaderSpreadHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** With the node's tick. */
   run(): void {
-    const { shards, farShards, environment } = this.#home;
+    const { shards, farShards, environment } = this.#node;
     if (shards.size + farShards.byId.size === 1 && !this.#isDrained) return;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
@@ -92,7 +76,7 @@ export class LeaderSpread {
     if (leaders.includes(0) || nowMs - this.#triedMs < FAILED_MS) return;
     const counts = this.#countsOf(leaders);
     if (nowMs - this.#steadySinceMs < STEADY_MS + this.#turnIn(counts) * TURN_MS) return;
-    const next = chooseHandOver(this.#home.identity.nodeId, counts, this.#offers());
+    const next = chooseHandOver(this.#node.identity.nodeId, counts, this.#offers());
     if (next === null) return;
     const { replica, id } = next.shard;
     this.#triedMs = nowMs;
@@ -102,12 +86,12 @@ export class LeaderSpread {
     const facts = { shard: id, to: next.heir };
     const why = this.#isDrained ? "is emptied" : "leads more shards than others";
     environment.report("info", `this node ${why}: one goes`, facts);
-    this.#home.wantTurn(replica);
+    this.#node.wantTurn(replica);
   }
 
   /** By shard, in the order of their numbers; 0: nobody is known to lead it. */
   #leadersNow(): number[] {
-    const { shards, farShards } = this.#home;
+    const { shards, farShards } = this.#node;
     const ids = new Set([...shards.keys(), ...farShards.byId.keys()]);
     return [...ids]
       .toSorted((left, right) => left - right)
@@ -115,22 +99,22 @@ export class LeaderSpread {
   }
 
   #countsOf(leaders: readonly number[]): ReadonlyMap<number, number> {
-    const { conf } = this.#home.system.replica.raft;
+    const { conf } = this.#node.system.replica.raft;
     const counts = new Map([...membersOf(conf)].map((id) => [id, 0]));
     for (const id of leaders) counts.set(id, (counts.get(id) ?? 0) + 1);
     // Nobody hands anything to these, and they hand over all they have.
-    for (const id of this.#home.shardSet.plan.drained ?? []) counts.set(id, Infinity);
+    for (const id of this.#node.shardSet.plan.drained ?? []) counts.set(id, Infinity);
     return counts;
   }
 
   get #isDrained(): boolean {
-    const { shardSet, identity } = this.#home;
+    const { shardSet, identity } = this.#node;
     return shardSet.plan.drained?.includes(identity.nodeId) === true;
   }
 
   /** How many nodes lead more; of equal ones the lower number goes first. */
   #turnIn(counts: ReadonlyMap<number, number>): number {
-    const { nodeId } = this.#home.identity;
+    const { nodeId } = this.#node.identity;
     const own = counts.get(nodeId) ?? 0;
     let before = 0;
     for (const [id, count] of counts) if (count > own || (count === own && id < nodeId)) before++;
@@ -139,7 +123,7 @@ export class LeaderSpread {
 
   /** The first shard stays where it can: its leader has work for all of them. */
   *#offers(): Generator<Offer<Shard>> {
-    const { shards, sharding, heartbeats } = this.#home;
+    const { shards, sharding, heartbeats } = this.#node;
     for (const shard of shards.values()) {
       const { replica, lags, id } = shard;
       const { raft } = replica;

@@ -6,10 +6,9 @@ import { isEmptyShard } from "../../commands/log/end-shard.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { FIRST_SHARD, Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { MemberMessage } from "../../transport/handler.ts";
 import type { ShardNews } from "../../transport/peer-message.ts";
 import type { Shard } from "../shard.ts";
+import type { KvorumNode } from "../node.ts";
 
 /** The first version of the peer protocol that has this message. */
 const PROTOCOL_VERSION_MIN = 6;
@@ -34,29 +33,19 @@ export interface HeardNews {
   readonly atMs: number;
 }
 
-/** The node that leads shards. */
-export interface TellerHome {
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly environment: { readonly clock: Clock };
-  send(to: number, message: MemberMessage): boolean;
-  /** The version of the protocol that a peer speaks; 0: it is not there. */
-  versionOf(id: number): number;
-}
-
 /** Tells of the shards that this node leads. */
 export class ShardNewsTeller {
-  readonly #home: TellerHome;
+  readonly #node: KvorumNode;
   /** By shard: what was told last, and when. */
   readonly #told = new Map<number, { readonly state: string; readonly atMs: number }>();
 
-  constructor(home: TellerHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** With the node's tick: tells what has changed, and all of it now and then. */
   tick(): void {
-    const { shards } = this.#home;
+    const { shards } = this.#node;
     if (shards.size === 1) return;
     for (const shard of shards.values()) this.look(shard);
   }
@@ -64,7 +53,7 @@ export class ShardNewsTeller {
   /** Something has changed, perhaps. */
   look(shard: Shard): void {
     if (shard.id === FIRST_SHARD || !shard.replica.serving) return;
-    const { system, environment } = this.#home;
+    const { system, environment } = this.#node;
     const { raft, applier } = shard.replica;
     const { voters } = raft.conf;
     const others = [...membersOf(system.replica.raft.conf)].filter((id) => !voters.includes(id));
@@ -86,11 +75,11 @@ export class ShardNewsTeller {
   }
 
   #tell(shard: Shard, others: readonly number[]): void {
-    const reached = others.filter((id) => this.#home.versionOf(id) >= PROTOCOL_VERSION_MIN);
+    const reached = others.filter((id) => this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (reached.length === 0) return;
     invariant(shard.replica.serving, "only the leader of a shard tells of it");
     const news = newsOf(shard);
-    for (const id of reached) this.#home.send(id, news);
+    for (const id of reached) this.#node.send(id, news);
   }
 }
 

@@ -14,7 +14,7 @@ const FRAME_BYTES = 3 * 1024 * 1024;
 const ADDED_BYTES = 1024 * 1024;
 
 /** The node around it. */
-export interface JointTurnHome {
+export interface JointTurnHost {
   readonly replicas: ReadonlyMap<number, { readonly replica: Replica }>;
   /** Bytes that wait for the log's next frame. */
   logPendingBytes(): number;
@@ -25,18 +25,18 @@ export interface JointTurnHome {
 export class JointTurn {
   /** This node is alone: all of what it takes is in its own log first. */
   isAlone = false;
-  readonly #home: JointTurnHome;
+  readonly #host: JointTurnHost;
   /** Who has operations in several shards that are not in the log yet. */
   readonly #sessions = new Set<number>();
 
-  constructor(home: JointTurnHome) {
-    this.#home = home;
+  constructor(host: JointTurnHost) {
+    this.#host = host;
   }
 
   /** Whether nobody else decides anything, nor is about to. */
   look(): void {
     this.isAlone = false;
-    for (const { replica } of this.#home.replicas.values()) {
+    for (const { replica } of this.#host.replicas.values()) {
       const { conf, id } = replica.raft;
       if (!standsAlone(conf, id) || conf.learners.length > 0 || !replica.serving) return;
     }
@@ -75,8 +75,8 @@ export class JointTurn {
 
   #isReady(): boolean {
     if (!this.isAlone) return false;
-    let bytes = this.#home.logPendingBytes();
-    for (const { replica } of this.#home.replicas.values()) {
+    let bytes = this.#host.logPendingBytes();
+    for (const { replica } of this.#host.replicas.values()) {
       const { open } = replica.operations;
       bytes += open.bytes;
       if (open.isJoint && !takesAll(replica)) return false;
@@ -86,7 +86,7 @@ export class JointTurn {
 
   #giveBack(): void {
     failpoints.reached?.("lanes.joint.apart");
-    for (const { replica } of this.#home.replicas.values()) {
+    for (const { replica } of this.#host.replicas.values()) {
       const { operations } = replica;
       if (!operations.open.isJoint) continue;
       const batch = operations.takeOpen();
@@ -94,7 +94,7 @@ export class JointTurn {
       divide(batch, joint, others, ({ sessionId }) => this.#sessions.has(sessionId));
       if (others.count > 0) operations.putFirst([others]);
       operations.recycle(batch);
-      if (joint.count > 0) this.#home.takeBack(joint);
+      if (joint.count > 0) this.#host.takeBack(joint);
     }
   }
 }

@@ -1,6 +1,6 @@
 // The database behind the sessions of one node: finds the shard of each command. While one shard
 // has all slots, which is the rule, that costs nothing.
-import { type RefusalsOwner, WriteRefusals } from "./write-refusals.ts";
+import { WriteRefusals } from "./write-refusals.ts";
 import type {
   CommandContext,
   CommandObserver,
@@ -13,7 +13,6 @@ import { isScripted } from "../../commands/log/script.ts";
 import type { KeySignals } from "../../keyspace/key-signals.ts";
 import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
-import type { Clock } from "../../platform/clock.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { ChangeListener } from "../../replica/notifications/key-changes.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
@@ -22,14 +21,12 @@ import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { BatchObserver } from "../../replica/operations/stage-times.ts";
 import { timedFrom } from "../../replica/apply/timed-from.ts";
 import type { Args } from "../../resp/args.ts";
-import type { Figures } from "../balance/figures.ts";
 import type { SlotLoads } from "../balance/slot-loads.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { FarShards } from "../placement/far-shards.ts";
 import type { KeyRelay } from "../placement/key-relay.ts";
 import { SharedData } from "../shared-data.ts";
 import type { Shard } from "../shard.ts";
-import type { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { JointTurn } from "./joint-turn.ts";
 import { type Route, Routes } from "./routes.ts";
 import type { WaitingOperation } from "./lane.ts";
@@ -38,18 +35,7 @@ import { visitKeys } from "../../commands/key-positions.ts";
 import { runBurst, runShared } from "./shared-operations.ts";
 import { SlotMap } from "./slot-map.ts";
 import { refused } from "../../replica/outcome.ts";
-
-/** The shards of a node. */
-export interface RouterOwner extends RefusalsOwner {
-  readonly transactions: { readonly coordinator: TransactionCoordinator };
-  readonly environment: { readonly clock: Clock };
-  /** Shards that have no copy here, or none that could serve. */
-  readonly farShards: FarShards;
-  readonly keyRelay: KeyRelay;
-  readonly heartbeats: Heartbeats;
-  readonly wal: { readonly pendingBytes: number };
-  readonly figures: Pick<Figures, "loads">;
-}
+import type { KvorumNode } from "../node.ts";
 
 export class Router {
   readonly map: SlotMap;
@@ -70,31 +56,31 @@ export class Router {
   #openMax: number | null = null;
   #isMuted = false;
 
-  constructor(owner: RouterOwner) {
-    const { shards, system, environment } = owner;
-    this.refusals = new WriteRefusals(owner);
+  constructor(node: KvorumNode) {
+    const { shards, system, environment } = node;
+    this.refusals = new WriteRefusals(node);
     this.#shards = shards;
     this.#first = system;
     this.#sharedData = new SharedData(system.replica);
-    this.#far = owner.farShards;
-    this.#loads = owner.figures.loads;
-    this.#heartbeats = owner.heartbeats;
-    this.#relay = owner.keyRelay;
+    this.#far = node.farShards;
+    this.#loads = node.figures.loads;
+    this.#heartbeats = node.heartbeats;
+    this.#relay = node.keyRelay;
     this.map = new SlotMap(shards, this.#far.byId);
     this.#routes = new Routes(this.map);
     this.#joint = new JointTurn({
       replicas: shards,
-      logPendingBytes: () => owner.wal.pendingBytes,
+      logPendingBytes: () => node.wal.pendingBytes,
       takeBack: (batch) => this.#lanes.takeBack(batch),
     });
     const ends = {
       route: (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#first),
       runShared: (operations: readonly WaitingOperation[]) => {
         const route = this.#routes.ofEncoded(operations[0]!.bytes, this.#first);
-        return runShared(owner.transactions.coordinator, this.map, route, operations);
+        return runShared(node.transactions.coordinator, this.map, route, operations);
       },
       runBurst: (operations: readonly WaitingOperation[]) =>
-        runBurst(owner.transactions.coordinator, this.map, operations),
+        runBurst(node.transactions.coordinator, this.map, operations),
       onAnswered: () => system.replica.onAnswered(),
       joint: this.#joint,
     };

@@ -1,7 +1,8 @@
 // Why a write is refused: which node has reached which limit, and what to do about it.
 import { bytesText } from "../../base/sizes.ts";
-import type { FullMemory, Heartbeats } from "../heartbeats.ts";
+import type { FullMemory } from "../heartbeats.ts";
 import type { Shard } from "../shard.ts";
+import type { KvorumNode } from "../node.ts";
 
 const LOG_FULL = "writes are refused until there is room again; reads go on";
 const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
@@ -11,29 +12,16 @@ const ALL_ADDRESSED =
 /** A node that uses less of its memory, in thousandths, is not the reason. */
 const FULL_PERMILLE_MIN = 900;
 
-/** What is known of the nodes. */
-export interface RefusalsOwner {
-  readonly shards: ReadonlyMap<number, Shard>;
-  /** The first shard. */
-  readonly system: Shard;
-  readonly heartbeats: Pick<Heartbeats, "fullest" | "hasFullLogs" | "isLogFull">;
-  /** `node 3 (10.0.0.3:6379)`. */
-  readonly nameOf: (id: number) => string;
-  readonly identity: { readonly nodeId: number };
-  /** Ids of all nodes. */
-  members(): readonly number[];
-}
-
 /** Refusals of one node. */
 export class WriteRefusals {
-  readonly #owner: RefusalsOwner;
+  readonly #node: KvorumNode;
   /** The log cannot grow. */
   isLogFull = false;
   /** The error for reads, too, at a node that is no member any more; null: it is one. */
   removal: string | null = null;
 
-  constructor(owner: RefusalsOwner) {
-    this.#owner = owner;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /**
@@ -43,7 +31,7 @@ export class WriteRefusals {
    */
   of(growsMemory: boolean, bytesTaken: (() => number) | undefined): string | null {
     if (this.removal !== null) return this.removal;
-    if (this.isLogFull || this.#owner.heartbeats.hasFullLogs) {
+    if (this.isLogFull || this.#node.heartbeats.hasFullLogs) {
       const refusal = this.#ofLogs();
       if (refusal !== null) return refusal;
     }
@@ -55,7 +43,7 @@ export class WriteRefusals {
    * room itself and at a majority.
    */
   #ofLogs(): string | null {
-    const { shards, heartbeats, nameOf } = this.#owner;
+    const { shards, heartbeats, nameOf } = this.#node;
     for (const { replica } of shards.values()) {
       if (!replica.isLeader) continue;
       const { voters } = replica.raft.conf;
@@ -68,11 +56,11 @@ export class WriteRefusals {
   }
 
   get #isAlone(): boolean {
-    return this.#owner.members().length < 2;
+    return this.#node.members().length < 2;
   }
 
   #ofMemory(bytesTaken: (() => number) | undefined): string | null {
-    const { system, shards } = this.#owner;
+    const { system, shards } = this.#node;
     const { isLimited } = system.memory;
     const bytes = isLimited ? (bytesTaken?.() ?? 0) : 0;
     for (const shard of shards.values()) {
@@ -87,7 +75,7 @@ export class WriteRefusals {
   /** The node with the least room: all others wait for it. */
   #reason({ memory, replica }: Shard): string {
     if (this.#isAlone) return "";
-    const { heartbeats, identity, nameOf } = this.#owner;
+    const { heartbeats, identity, nameOf } = this.#node;
     const own: FullMemory = {
       nodeId: identity.nodeId,
       permille: memory.pressurePermille,

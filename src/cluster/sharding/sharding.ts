@@ -5,20 +5,13 @@ import { failpoints } from "../../base/failpoints.ts";
 import { isEmptyShard } from "../../commands/log/end-shard.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { ReplicaSet } from "../../replica/replica-set.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { ConfState } from "../../raft/types.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import type { Heartbeats } from "../heartbeats.ts";
 import type { Shard } from "../shard.ts";
-import type { FarShards } from "../placement/far-shards.ts";
 import { placeCopies } from "../placement/place-copies.ts";
 import { countHosts, type SiteOf } from "../placement/sites.ts";
-import type { SlotMap } from "../routing/slot-map.ts";
-import type { ShardSet } from "../shard-set.ts";
 import { numberOf } from "../transactions/log-port.ts";
-import type { Transactions } from "../transactions/transactions.ts";
 import {
   checkChange,
   decodePlan,
@@ -36,22 +29,7 @@ import { type SlotPlan, SlotTaker } from "./slot-taker.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
 import type { Replica } from "../../replica/replica.ts";
-
-/** The node around it. */
-export interface ShardingHome {
-  readonly shardSet: ShardSet;
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly system: Shard;
-  readonly farShards: FarShards;
-  readonly transactions: Pick<Transactions, "logs" | "coordinator" | "homeOf">;
-  readonly heartbeats: Pick<Heartbeats, "silentMs">;
-  /** For how long a member is not there; -1: never heard from. */
-  awayMs(id: number): number;
-  readonly router: { readonly map: SlotMap; writeRefusal(growsMemory: boolean): string | null };
-  readonly replicas: Pick<ReplicaSet, "isTicked" | "tickAll">;
-  readonly environment: { readonly clock: Clock; readonly onFatal: (error: Error) => void };
-  readonly siteOf: SiteOf;
-}
+import type { KvorumNode } from "../node.ts";
 
 /** Makes another plan out of the present one, or says why not. */
 export type PlanChange = (plan: ShardPlan) => ShardPlan | string;
@@ -65,7 +43,7 @@ export class Sharding {
   mayPlace = false;
   /** A member that is silent for so long is lost; its copies are made elsewhere. */
   downAfterMs: number = Infinity;
-  readonly #home: ShardingHome;
+  readonly #node: KvorumNode;
   readonly #movers = new Map<Replica, { readonly giver: SlotGiver; readonly taker: SlotTaker }>();
   #planned: (SlotPlan & { readonly plan: ShardPlan }) | null = null;
   /** What the shards go by; null: nothing moves. */
@@ -84,13 +62,13 @@ export class Sharding {
   /** When no shard seemed ready to end, for the last time. */
   #neededMs = 0;
 
-  constructor(home: ShardingHome) {
-    this.#home = home;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** Slots may go now, or as soon as there is a plan for them. */
   get isOpen(): boolean {
-    return this.mayMove || this.#home.environment.clock.wallMs() >= this.movesFromMs;
+    return this.mayMove || this.#node.environment.clock.wallMs() >= this.movesFromMs;
   }
 
   /** Knows what is too large to go. */
@@ -106,7 +84,7 @@ export class Sharding {
   #moversOf(replica: Replica): { readonly giver: SlotGiver; readonly taker: SlotTaker } {
     const known = this.#movers.get(replica);
     if (known !== undefined) return known;
-    const { transactions, shardSet, router } = this.#home;
+    const { transactions, shardSet, router } = this.#node;
     const places = {
       answers: (id: number) => this.#leaderOf(id) !== 0 || shardSet.isGone(id),
       ownerOf: (slot: number) => router.map.ownerOf(slot),
@@ -122,7 +100,7 @@ export class Sharding {
 
   /** With the node's tick. */
   tick(): void {
-    const { shards, shardSet, environment, system, replicas, transactions } = this.#home;
+    const { shards, shardSet, environment, system, replicas, transactions } = this.#node;
     if (this.#behind.length > 0) this.#tellReached();
     if (!shardSet.isDivided && this.#movers.size === 0) return;
     this.mayMove ||= this.isOpen;
@@ -153,7 +131,7 @@ export class Sharding {
 
   /** 0: none is known. */
   #leaderOf(id: number): number {
-    const { shards, farShards } = this.#home;
+    const { shards, farShards } = this.#node;
     return farShards.byId.get(id)?.leader ?? shards.get(id)?.replica.raft.leader ?? 0;
   }
 
@@ -170,7 +148,7 @@ export class Sharding {
    */
   async change(update: PlanChange): Promise<string | null> {
     for (;;) {
-      const { applier } = this.#home.system.replica;
+      const { applier } = this.#node.system.replica;
       const before = readSystemValue(applier.keyspace, PLAN_NAME) ?? "";
       const present = decodePlan(before);
       const plan = update(present);
@@ -181,28 +159,28 @@ export class Sharding {
       checkChange(present, placed);
       const text = encodePlan({ ...placed, version: version + 1 });
       const args = argsOf(["", PLAN_NAME, text, before]);
-      const { logs } = this.#home.transactions;
+      const { logs } = this.#node.transactions;
       const answer = await logs.run(FIRST_SHARD, systemSetCommand, args, SYSTEM_DATABASE);
       if (answer.outcome !== "done") return answer.error;
       const index = numberOf(answer);
       invariant(index !== null, "a change of shared data replies with its place");
       await this.#reach(Math.abs(index));
       // A negative number: somebody else was quicker, or an earlier sending of this very change.
-      const { keyspace } = this.#home.system.replica.applier;
+      const { keyspace } = this.#node.system.replica.applier;
       if (index > 0 || readSystemValue(keyspace, PLAN_NAME) === text) return null;
     }
   }
 
   #place(plan: ShardPlan, { lastId }: ShardPlan): ShardPlan {
-    const { conf } = this.#home.system.replica.raft;
+    const { conf } = this.#node.system.replica.raft;
     return this.mayPlace
-      ? placeCopies(plan, [...membersOf(conf)], lastId, this.#home.siteOf)
+      ? placeCopies(plan, [...membersOf(conf)], lastId, this.#node.siteOf)
       : plan;
   }
 
   /** Notes who is silent for long, and who is back: then the copies are placed anew. */
   #noteLost(): void {
-    const { system, shardSet, heartbeats, environment, siteOf } = this.#home;
+    const { system, shardSet, heartbeats, environment, siteOf } = this.#node;
     const { copies, lost: noted = [] } = shardSet.plan;
     if (!this.mayPlace || this.#isChanging) return;
     const members = [...membersOf(system.replica.raft.conf)];
@@ -213,7 +191,7 @@ export class Sharding {
       if (id === system.replica.raft.id) return false;
       const isNoted = noted.includes(id);
       // Who was lost is back when it serves, not when it starts.
-      const silentMs = isNoted ? heartbeats.silentMs(id) : this.#home.awayMs(id);
+      const silentMs = isNoted ? heartbeats.silentMs(id) : this.#node.awayMs(id);
       // A leader that has just begun may not have heard of anybody yet.
       if (silentMs === -1 || leaderMs < this.downAfterMs) return isNoted;
       // Never more than what makes it lost: else it would be lost and back by turns.
@@ -227,7 +205,7 @@ export class Sharding {
 
   /** Who has joined gets its share of the copies, who has left is replaced. */
   #followMembers(): void {
-    const { system, shardSet, siteOf } = this.#home;
+    const { system, shardSet, siteOf } = this.#node;
     const { conf } = system.replica.raft;
     const { plan } = shardSet;
     if (!this.mayPlace || this.#isChanging) return;
@@ -243,7 +221,7 @@ export class Sharding {
    * have no copy any more, will never have one. It has nothing either: another one takes its place.
    */
   #replaceStillborn(): void {
-    const { system, shardSet, environment } = this.#home;
+    const { system, shardSet, environment } = this.#node;
     const { conf } = system.replica.raft;
     const members = membersOf(conf);
     const isHopeless = (shard: PlannedShard): boolean => {
@@ -269,7 +247,7 @@ export class Sharding {
 
   /** No slot was ever on its way to a shard, as far as all others know. */
   #isUntouched(id: number): boolean {
-    const { shards, farShards, router } = this.#home;
+    const { shards, farShards, router } = this.#node;
     if ((shards.get(id)?.replica.raft.lastIndex ?? 0) > 0 || router.map.owners.includes(id)) {
       return false;
     }
@@ -285,7 +263,7 @@ export class Sharding {
       .finally(() => {
         this.#isChanging = false;
       })
-      .catch(this.#home.environment.onFatal);
+      .catch(this.#node.environment.onFatal);
   }
 
   /** Resolves when this node has applied an entry of the first shard. */
@@ -297,14 +275,14 @@ export class Sharding {
   }
 
   #tellReached(): void {
-    const { appliedIndex } = this.#home.system.replica.applier;
+    const { appliedIndex } = this.#node.system.replica.applier;
     for (const { index, resolve } of this.#behind) if (index <= appliedIndex) resolve();
     this.#behind = this.#behind.filter(({ index }) => index > appliedIndex);
   }
 
   /** Shards that shall go, and seem to have nothing any more, are asked to end. */
   #endEmpty(): void {
-    const { shardSet, transactions, environment } = this.#home;
+    const { shardSet, transactions, environment } = this.#node;
     const nowMs = environment.clock.monotonicMs();
     if (this.#told === null || nowMs < this.#endsFromMs) return;
     const { plan } = shardSet;
@@ -327,7 +305,7 @@ export class Sharding {
   }
 
   #seemsEmpty(id: number): boolean {
-    const { shards, farShards } = this.#home;
+    const { shards, farShards } = this.#node;
     const far = farShards.byId.get(id);
     if (far !== undefined) return far.news?.isEmpty === true;
     const copy = shards.get(id)?.replica;

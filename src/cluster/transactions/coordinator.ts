@@ -28,7 +28,7 @@ import { AllKeys, BUSY } from "./all-keys.ts";
 import { tooLarge } from "./borrowing.ts";
 import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
-import { KeyReads, type ReadHome } from "./key-reads.ts";
+import { KeyReads, type KeyReadsHost } from "./key-reads.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import type { Returns } from "./returns.ts";
 import { readVersions } from "./watched-versions.ts";
@@ -93,12 +93,12 @@ export class TransactionCoordinator implements LoanNumbers {
   readonly #allKeys: AllKeys;
 
   /** @param identity Of this start of this node, from `WriterIdentities`. */
-  constructor(port: LogPort, returns: Returns, identity: number, home: ReadHome) {
+  constructor(port: LogPort, returns: Returns, identity: number, host: KeyReadsHost) {
     this.#port = port;
     this.#identity = identity;
     this.earlier = new EarlierLoans(port, returns, this);
-    this.#keyReads = new KeyReads(port, home);
-    this.#allKeys = new AllKeys(port, home.random);
+    this.#keyReads = new KeyReads(port, host);
+    this.#allKeys = new AllKeys(port, host.random);
   }
 
   open(): Loan {

@@ -25,7 +25,7 @@ import { bytesOf, type LogPort } from "./log-port.ts";
 const LOOKS_MAX = 2;
 
 /** What reads need of the node. */
-export interface ReadHome {
+export interface KeyReadsHost {
   /** Of the cluster: keys have the same hashes here as in the shards. */
   readonly hashSeed: readonly [number, number];
   readonly random: Random;
@@ -53,15 +53,15 @@ export interface ShardKeys {
 
 export class KeyReads {
   readonly #port: LogPort;
-  readonly #home: ReadHome;
+  readonly #host: KeyReadsHost;
   #bench: MemoryWorkbench | null = null;
   readonly #writer = new RespWriter(4096);
   /** How long the last read ran, once its keys were there. */
   usec = 0;
 
-  constructor(port: LogPort, home: ReadHome) {
+  constructor(port: LogPort, host: KeyReadsHost) {
     this.#port = port;
-    this.#home = home;
+    this.#host = host;
   }
 
   /** The reply; null: the keys changed all the time, or are not for a read like this. */
@@ -114,9 +114,9 @@ export class KeyReads {
     found: readonly ReadKeys[],
     nowMs: number,
   ): Uint8Array | null {
-    const { hashSeed, random, workMax, reading } = this.#home;
+    const { hashSeed, random, workMax, reading } = this.#host;
     const [seed0, seed1] = hashSeed;
-    const startMs = this.#home.clock.monotonicMs();
+    const startMs = this.#host.clock.monotonicMs();
     this.#bench ??= new MemoryWorkbench(new MemoryKeyspace({ seed0, seed1 }));
     const bench = this.#bench;
     try {
@@ -136,7 +136,7 @@ export class KeyReads {
       return bench.isAstray ? null : reply;
     } finally {
       bench.clear();
-      this.usec = (this.#home.clock.monotonicMs() - startMs) * 1000;
+      this.usec = (this.#host.clock.monotonicMs() - startMs) * 1000;
     }
   }
 }

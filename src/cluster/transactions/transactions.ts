@@ -6,17 +6,12 @@ import { CommandId } from "../../commands/ids.ts";
 import {
   readSlotsWanted,
   readTransaction,
-  type SlotsWanted,
   transactCommand,
 } from "../../commands/log/leader-requests.ts";
 import { keptLoans } from "../../commands/log/loan-book.ts";
 import { forgetArguments, forgetLoansCommand, readQuestion } from "../../commands/log/loans.ts";
 import { decodeOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Random } from "../../platform/random.ts";
-import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
-import type { OperationLimit } from "../../replica/operations/operation-limit.ts";
 import { refused, REFUSED_LATER } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
@@ -25,40 +20,22 @@ import { TransactionCoordinator } from "./coordinator.ts";
 import { Home } from "./home.ts";
 import { Returns } from "./returns.ts";
 import { LoanSettler } from "./settler.ts";
-import { ShardLogs, type ShardPlaces } from "./shard-logs.ts";
+import { ShardLogs } from "./shard-logs.ts";
 import { termOf } from "../../commands/log/loan-format.ts";
+import type { KvorumNode } from "../node.ts";
 
 const LOOK_MS = 250;
-
-/** The node around them. */
-export interface TransactionsHome {
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly shardSet: ShardPlaces & { readonly isDivided: boolean };
-  readonly sharding: { give(replica: Replica, wanted: SlotsWanted): Promise<Uint8Array | null> };
-  readonly environment: {
-    readonly clock: Clock;
-    readonly random: Random;
-    readonly onFatal: (error: Error) => void;
-  };
-  readonly router: { readonly operationLimit: OperationLimit };
-  readonly identity: { readonly hashSeed: readonly [number, number] };
-  readonly replicas: {
-    readonly identities: WriterIdentities;
-    readonly workMax: number;
-    isTicked(replica: Replica): boolean;
-  };
-}
 
 export class Transactions {
   readonly coordinator: TransactionCoordinator;
   readonly logs: ShardLogs;
-  readonly #node: TransactionsHome;
+  readonly #node: KvorumNode;
   readonly #returns: Returns;
   readonly #settler: LoanSettler;
   readonly #homes = new WeakMap<Replica, Home>();
   #lookedMs = 0;
 
-  constructor(node: TransactionsHome) {
+  constructor(node: KvorumNode) {
     const { shardSet, environment, replicas } = node;
     const { identities } = replicas;
     this.#node = node;

@@ -11,7 +11,7 @@ import { StateRepair } from "./state-repair.ts";
 import { ValueRewriting } from "./value-rewriting.ts";
 
 /** The shard around them. */
-export interface ShardValuesHome {
+export interface ShardValuesHost {
   readonly replica: Replica;
   readonly transfers: SnapshotTransfers;
   readonly upkeep: Upkeep;
@@ -24,7 +24,7 @@ export class ShardValues {
 
   constructor(
     files: ValueFiles,
-    { replica, transfers, upkeep }: ShardValuesHome,
+    { replica, transfers, upkeep }: ShardValuesHost,
     { clock, report, scheduler }: NodeEnvironment,
   ) {
     this.#files = files;

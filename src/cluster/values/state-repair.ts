@@ -11,7 +11,7 @@ import type { NodeEnvironment } from "../node-environment.ts";
 const ASK_AGAIN_MS = 5_000;
 
 /** What it stands in. */
-export interface StateRepairHome {
+export interface StateRepairHost {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly report: NodeEnvironment["report"];
@@ -22,21 +22,21 @@ export interface StateRepairHome {
 }
 
 export class StateRepair {
-  readonly #home: StateRepairHome;
+  readonly #host: StateRepairHost;
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(home: StateRepairHome) {
-    this.#home = home;
-    home.replica.onApplyFailed = (error) => this.#onApplyFailed(error);
+  constructor(host: StateRepairHost) {
+    this.#host = host;
+    host.replica.onApplyFailed = (error) => this.#onApplyFailed(error);
   }
 
   get isIdle(): boolean {
-    return !this.#home.replica.raft.isStateLost;
+    return !this.#host.replica.raft.isStateLost;
   }
 
   /** A value was read and is damaged. Without another copy that can lead, all others are served. */
   onDamaged(error: DbError): void {
-    const { raft } = this.#home.replica;
+    const { raft } = this.#host.replica;
     if (raft.isStateLost) return;
     const isHelped = raft.leader === raft.id ? this.#canResign() : raft.leader !== 0;
     this.#say(error, isHelped);
@@ -45,7 +45,7 @@ export class StateRepair {
 
   /** What entries have changed so far is void: there is no way on but another state. */
   #onApplyFailed(error: unknown): boolean {
-    const { raft } = this.#home.replica;
+    const { raft } = this.#host.replica;
     if (!isValueDamage(error) || standsAlone(raft.conf, raft.id)) return false;
     if (!raft.isStateLost) this.#say(error, true);
     raft.loseState();
@@ -54,7 +54,7 @@ export class StateRepair {
 
   /** Others can choose a leader among themselves. */
   #canResign(): boolean {
-    const { raft } = this.#home.replica;
+    const { raft } = this.#host.replica;
     const { voters, votersOutgoing } = raft.conf;
     const isActive = (id: number): boolean => id !== raft.id && raft.progress(id)?.active === true;
     return [voters, votersOutgoing].every(
@@ -63,16 +63,16 @@ export class StateRepair {
   }
 
   #say({ message, facts }: DbError, isHelped: boolean): void {
-    const { shard } = this.#home.replica.options;
+    const { shard } = this.#host.replica.options;
     const outcome = isHelped
       ? "damaged data: another copy takes the place of this one"
       : "damaged data: no other copy can help, and commands that need it are refused";
-    this.#home.report("error", outcome, { shard, why: message, ...facts });
+    this.#host.report("error", outcome, { shard, why: message, ...facts });
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { ask, clock, isReceiving, replica } = this.#home;
+    const { ask, clock, isReceiving, replica } = this.#host;
     const { isStateLost, leader, id } = replica.raft;
     if (!isStateLost || leader === 0 || leader === id || isReceiving()) return;
     const nowMs = clock.monotonicMs();

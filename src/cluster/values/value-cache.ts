@@ -14,7 +14,7 @@ const STUCK_MS_MAX = 2_000;
 const TURNS_MAX = 2;
 
 /** What the cache of a shard stands in. */
-export interface ValueCacheHome {
+export interface ValueCacheHost {
   readonly keyspace: () => MemoryKeyspace;
   /** Bytes of data in memory, of this shard and of all at this node. */
   readonly ownBytes: () => number;
@@ -29,24 +29,24 @@ export interface ValueCacheHome {
 export class ValueCache {
   /** What has to be in memory is more than the limit. */
   isStuck = false;
-  readonly #home: ValueCacheHome;
+  readonly #host: ValueCacheHost;
   #isRunning = false;
   #isClosed = false;
   #hasFailed = false;
   #stuckMs = STUCK_MS_MIN;
 
-  constructor(home: ValueCacheHome) {
-    this.#home = home;
+  constructor(host: ValueCacheHost) {
+    this.#host = host;
   }
 
   /** Bytes of all shards above the limit; negative below it. */
   get allExcessBytes(): number {
-    return this.#home.allBytes() - this.#home.limitBytes();
+    return this.#host.allBytes() - this.#host.limitBytes();
   }
 
   /** This shard's part of them. */
   get excessBytes(): number {
-    const { allBytes, ownBytes } = this.#home;
+    const { allBytes, ownBytes } = this.#host;
     const all = allBytes();
     return all === 0 ? 0 : (this.allExcessBytes * ownBytes()) / all;
   }
@@ -68,7 +68,7 @@ export class ValueCache {
   }
 
   #rest(ms: number): void {
-    this.#home.scheduler.after(ms, () => {
+    this.#host.scheduler.after(ms, () => {
       this.#isRunning = false;
     });
   }
@@ -78,8 +78,8 @@ export class ValueCache {
     const hasFailed = error !== null && !this.#isClosed;
     if (hasFailed === this.#hasFailed) return;
     this.#hasFailed = hasFailed;
-    if (hasFailed) this.#home.onFailed(error);
-    else if (!this.#isClosed) this.#home.onWell();
+    if (hasFailed) this.#host.onFailed(error);
+    else if (!this.#isClosed) this.#host.onWell();
   }
 
   close(): void {
@@ -87,7 +87,7 @@ export class ValueCache {
   }
 
   async #run(): Promise<void> {
-    const { keyspace, limitBytes, scheduler } = this.#home;
+    const { keyspace, limitBytes, scheduler } = this.#host;
     const slackBytes = limitBytes() * SLACK_PART;
     let turns = keyspace().cooler!.turns;
     for (;;) {

@@ -16,7 +16,7 @@ const QUIET = { usedPartMin: 4 / 5, unusedPartMax: 1 / 10 };
 const REST_MS = 10_000;
 
 /** What it stands in. */
-export interface ValueRewritingHome {
+export interface ValueRewritingHost {
   readonly values: ValueFiles;
   readonly keyspace: () => MemoryKeyspace;
   readonly clock: Clock;
@@ -27,22 +27,22 @@ export interface ValueRewritingHome {
 }
 
 export class ValueRewriting {
-  readonly #home: ValueRewritingHome;
+  readonly #host: ValueRewritingHost;
   #isRunning = false;
   #isClosed = false;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(home: ValueRewritingHome) {
-    this.#home = home;
+  constructor(host: ValueRewritingHost) {
+    this.#host = host;
   }
 
   get isIdle(): boolean {
-    return !this.#isRunning && this.#home.values.wasteful(QUIET.usedPartMin).size === 0;
+    return !this.#isRunning && this.#host.values.wasteful(QUIET.usedPartMin).size === 0;
   }
 
   /** There may be something to do. */
   look(): void {
-    const { clock, keyspace, onFailed, saveSnapshot, values } = this.#home;
+    const { clock, keyspace, onFailed, saveSnapshot, values } = this.#host;
     if (this.#isRunning || this.#isClosed || clock.monotonicMs() < this.#restsUntilMs) return;
     const { isQuiet } = keyspace().store.arena.segments;
     const { usedPartMin, unusedPartMax } = isQuiet ? QUIET : BUSY;
@@ -69,7 +69,7 @@ export class ValueRewriting {
   }
 
   async #run(files: ReadonlySet<number>): Promise<void> {
-    const { clock, keyspace, scheduler } = this.#home;
+    const { clock, keyspace, scheduler } = this.#host;
     const { store } = keyspace();
     const rewriter = new Rewriter(store);
     let damaged = 0;

@@ -1,27 +1,8 @@
 // Reads that could not run at once: under a lease when their turn comes, or else confirmed by a
 // quorum before anybody sees their replies.
 import { failpoints } from "../../base/failpoints.ts";
-import type { Raft } from "../../raft/types.ts";
-import type { Applier } from "../apply/applier.ts";
 import type { Batch } from "../operations/batch.ts";
-import type { Operations } from "../operations/operations.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { SlotGate } from "../operations/slot-gate.ts";
-
-/** What waiting reads need of their replica. */
-export interface ReadsOwner {
-  readonly raft: Raft;
-  readonly serving: boolean;
-  readonly applier: Applier;
-  readonly clock: ShardClock;
-  readonly operations: Operations;
-  readonly slots: SlotGate;
-  readable(): boolean;
-  /** Replies were written. */
-  onAnswered(): void;
-  /** They cannot be answered here any more. */
-  retryReads(batches: readonly Batch[]): void;
-}
+import type { Replica } from "../replica.ts";
 
 interface WaitingReads {
   readonly batch: Batch;
@@ -30,13 +11,13 @@ interface WaitingReads {
 
 /** Batches of reads by the context they asked the core with. */
 export class Reads {
-  readonly #owner: ReadsOwner;
+  readonly #replica: Replica;
   readonly #waiting = new Map<number, WaitingReads>();
   #nextContext: number;
 
   /** @param firstContext Unlike the contexts of this node's earlier lives. */
-  constructor(owner: ReadsOwner, firstContext: number) {
-    this.#owner = owner;
+  constructor(replica: Replica, firstContext: number) {
+    this.#replica = replica;
     this.#nextContext = firstContext;
   }
 
@@ -47,21 +28,21 @@ export class Reads {
    * A quorum that follows this leader afterwards proves that the state they saw was the latest.
    */
   take(given: Batch): void {
-    const owner = this.#owner;
-    const batch = owner.slots.admitReads(given);
+    const replica = this.#replica;
+    const batch = replica.slots.admitReads(given);
     if (batch === null) return;
-    if (owner.readable()) {
-      owner.applier.runLocal(batch, owner.clock.readMs());
+    if (replica.readable()) {
+      replica.applier.runLocal(batch, replica.clock.readMs());
       this.#answered(batch);
       return;
     }
     const context = this.#nextContext;
-    if (!owner.serving || !owner.raft.readIndex(context)) {
-      owner.retryReads([batch]);
+    if (!replica.serving || !replica.raft.readIndex(context)) {
+      replica.retryReads([batch]);
       return;
     }
     this.#nextContext++;
-    const replies = owner.applier.captureLocal(batch, owner.clock.readMs());
+    const replies = replica.applier.captureLocal(batch, replica.clock.readMs());
     this.#waiting.set(context, { batch, replies });
     failpoints.reached?.("reads.captured");
   }
@@ -81,8 +62,8 @@ export class Reads {
   }
 
   #answered(batch: Batch): void {
-    this.#owner.operations.recycle(batch);
-    this.#owner.onAnswered();
+    this.#replica.operations.recycle(batch);
+    this.#replica.onAnswered();
   }
 
   /** Role or term has changed: earlier questions get no answer. */
@@ -90,6 +71,6 @@ export class Reads {
     if (this.#waiting.size === 0) return;
     const batches = [...this.#waiting.values()].map(({ batch }) => batch);
     this.#waiting.clear();
-    this.#owner.retryReads(batches);
+    this.#replica.retryReads(batches);
   }
 }
