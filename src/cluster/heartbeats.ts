@@ -4,8 +4,7 @@ import { failpoints } from "../base/failpoints.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { NodeUsage } from "../transport/generated/messages.ts";
-import { LagWatch } from "./membership/lag-watch.ts";
-import type { MemberLag } from "./membership/member-lags.ts";
+import { type MemberLag, LagWatch } from "./membership/member-lags.ts";
 
 /** Pause between heartbeats, milliseconds. */
 export const HEARTBEAT_MS = 1_000;

@@ -33,7 +33,7 @@ import { Recovery } from "./directory/recovery.ts";
 import { FarShards } from "./placement/far-shards.ts";
 import { KeyRelay } from "./placement/key-relay.ts";
 import { ShardNewsTeller } from "./placement/shard-news.ts";
-import { apart, type SiteOf } from "./placement/sites.ts";
+import { unknownSite, type SiteOf } from "./placement/sites.ts";
 import { Router } from "./routing/router.ts";
 import type { Shard } from "./shard.ts";
 import { Sharding } from "./sharding/sharding.ts";
@@ -58,7 +58,7 @@ export class KvorumNode {
   /** Hear that members or roles may have changed, and each tick; set by the membership. */
   onChange: () => void = () => {};
   /** Where members stand; set by whoever has the address book. */
-  siteOf: SiteOf = apart;
+  siteOf: SiteOf = unknownSite;
   /** What a member is called where somebody must find it; set with the address book. */
   nameOf: (id: number) => string = (id) => `node ${id}`;
   onTick: () => void = () => {};

@@ -6,10 +6,10 @@ import {
   type NumberPair,
 } from "../commands/log/end-sessions.ts";
 import type { Forwarder } from "../replica/forwarding/forwarder.ts";
-import type { Writer } from "../replica/forwarding/writers.ts";
 import { numberOf } from "./transactions/log-port.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KvorumNode } from "./node.ts";
+import type { Writer } from "../replica/forwarding/outstanding.ts";
 
 /** So often shards are told. */
 const LOOK_MS = 1_000;

@@ -14,7 +14,6 @@ import { RaftCore } from "../raft/raft-core.ts";
 import type { ConfState, Entry, InitialState, SnapshotMark } from "../raft/types.ts";
 import { Applier } from "../replica/apply/applier.ts";
 import { Expirer } from "../replica/removals/expirer.ts";
-import { isIdle } from "../replica/idle.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
 import type { Forwarder } from "../replica/forwarding/forwarder.ts";
 import { LongReads } from "../replica/reads/long-reads.ts";
@@ -195,7 +194,7 @@ export class Shard implements ShardEntrance {
 
   /** It needs no ticks until something happens to it. The first shard is always looked after. */
   get isIdle(): boolean {
-    if (this.id === FIRST_SHARD || !this.upkeep.isIdle || !isIdle(this.replica)) return false;
+    if (this.id === FIRST_SHARD || !this.upkeep.isIdle || !this.replica.isIdle) return false;
     if (this.#valueUpkeep?.isIdle === false) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
   }

@@ -3,7 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { decodeConf, encodeConf } from "./conf-codec.ts";
-import { isJoint, nextConf } from "./conf-change.ts";
+import { sharesFrame, nextConf } from "./conf-change.ts";
 import { appendOwn, flushAppends, maybeCommit, updateOwnProgress } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
@@ -85,7 +85,7 @@ export function resign(raft: RaftState): void {
  */
 export function maybeLeaveJoint(raft: RaftState): void {
   const { conf } = raft.members;
-  if (raft.role !== Role.leader || !conf.autoLeave || !isJoint(conf)) return;
+  if (raft.role !== Role.leader || !conf.autoLeave || !sharesFrame(conf)) return;
   if (raft.confBarrier > raft.applied) return;
   if (!raft.members.staysVoter(raft.id)) {
     // One who does not know the joint configuration to be committed might not stand yet.

@@ -1,6 +1,6 @@
 // The configuration in force and the leader's progress of each member: who counts, and what a
 // quorum has.
-import { isJoint } from "./conf-change.ts";
+import { sharesFrame } from "./conf-change.ts";
 import { Progress } from "./progress.ts";
 import type { ConfState, Index, NodeId, RaftConfig, Vote } from "./types.ts";
 
@@ -89,7 +89,7 @@ export class Membership {
 
   tally(votes: ReadonlyMap<NodeId, Vote>): Tally {
     const incoming = tallyOf(this.conf.voters, votes);
-    if (!isJoint(this.conf)) return incoming;
+    if (!sharesFrame(this.conf)) return incoming;
     const outgoing = tallyOf(this.conf.votersOutgoing, votes);
     if (incoming === "lost" || outgoing === "lost") return "lost";
     return incoming === "won" && outgoing === "won" ? "won" : "pending";

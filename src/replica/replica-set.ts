@@ -13,8 +13,7 @@ import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import { DiskPace } from "../platform/disk-pace.ts";
 import { workMaxOfEntries } from "./apply/entry-header.ts";
-import { LogTimes } from "./log/log-times.ts";
-import { LogView } from "./log/log-view.ts";
+import { LogView, LogTimes } from "./log/log-view.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplicaHost, ReplicaLog } from "./replica-host.ts";
 import { WriterIdentities } from "./forwarding/writer-identities.ts";
@@ -369,7 +368,6 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   }
 
   onLeadership(replica: Replica): void {
-    replica.roles.note(replica.raft);
     this.#environment.onLeadership(replica);
   }
 

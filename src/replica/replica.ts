@@ -12,27 +12,26 @@ import {
   type Raft,
   type Ready,
   type SnapshotMark,
+  type EntriesRequest,
 } from "../raft/types.ts";
 import type { Args } from "../resp/args.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/intake.ts";
-import { Lease } from "./reads/lease.ts";
-import { LeaseGuard } from "./reads/lease-guard.ts";
+import { Lease, LeaseGuard } from "./reads/lease.ts";
 import { trimLog } from "./log/log-cache.ts";
-import { fetchEntries } from "./log/log-fetch.ts";
 import { Operations } from "./operations/operations.ts";
 import { Persister } from "./log/persister.ts";
 import { Proposer } from "./operations/proposer.ts";
 import { Reads } from "./reads/reads.ts";
-import { ReadsNow } from "./reads/reads-now.ts";
 import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
-import { RoleCounts } from "./role-counts.ts";
-import { dropStale } from "./operations/give-up.ts";
+import { hasOneVoter, membersOf } from "../raft/conf-change.ts";
+import { limits } from "../base/limits/limits.ts";
+import { patienceMs } from "./outcome.ts";
 
 /** A turn that has taken so long takes up nothing more: heartbeats come between. */
 const TURN_MS_MAX = 20;
@@ -44,7 +43,8 @@ export class Replica {
   applier: Applier;
   readonly lease: Lease;
   readonly clock: ShardClock;
-  readonly roles: RoleCounts = new RoleCounts();
+  /** For metrics: how often this node has stood for election, and has known a new leader. */
+  readonly roles: { elections: number; leaderChanges: number } = { elections: 0, leaderChanges: 0 };
   /** Called before writes go into the log: the node may submit some of its own with them. */
   beforeWrites: () => void = () => {};
   /** An entry could not be applied: true when this copy waits for the state of another one. */
@@ -56,7 +56,6 @@ export class Replica {
   readonly operations: Operations;
   readonly slots: SlotGate;
   readonly #reads: Reads;
-  readonly #readsNow: ReadsNow;
   readonly persister: Persister;
   readonly proposer: Proposer;
   readonly #leaseGuard: LeaseGuard;
@@ -67,6 +66,10 @@ export class Replica {
   #ready: Ready | null = null;
   /** The core took no proposal at the last try: wait for something to be applied. */
   #refused = false;
+  /** Time of the reads of the present batch of input. */
+  #readMs = 0;
+  #electionTerm = 0;
+  #lastLeader = 0;
 
   constructor(
     options: ReplicaOptions,
@@ -87,7 +90,6 @@ export class Replica {
     this.clock = new ShardClock(host.clock, () => this.applier);
     this.proposer = new Proposer(raft, this.clock, host);
     this.slots = new SlotGate(this);
-    this.#readsNow = new ReadsNow(this, host);
     this.#reads = new Reads(this, host.incarnation * 2 ** 20);
     this.#leaseGuard = new LeaseGuard(host.clock, options.electionTimeoutMs, host.restarted);
   }
@@ -118,16 +120,29 @@ export class Replica {
 
   // ---- clients
 
+  /** Whether a read may run at once, now. */
   readable(): boolean {
-    return this.#readsNow.readable();
+    if (!this.#serving) return false;
+    const { applier, clock, lease, raft } = this;
+    if (!hasOneVoter(raft.conf) && !lease.holds(this.#host.clock.monotonicMs())) return false;
+    // Reads of one batch of input share a time: asking the clock for each costs two percent.
+    this.#readMs = applier.holdsExpiries ? clock.readMs() : applier.timeMs;
+    if (clock.wantsTick) this.#host.wantTurn(this);
+    return true;
   }
 
+  /** The context of a read that runs at once, after `readable`. */
   readContext(database: number): CommandContext {
-    return this.#readsNow.context(database);
+    const { reading, keyspace } = this.applier;
+    reading.beginRead(database, this.#readMs, this.#host.workMax);
+    keyspace.nowMs = this.#readMs;
+    return reading;
   }
 
+  /** The context of what looks at the state as it is applied here. */
   localContext(database: number): CommandContext {
-    return this.#readsNow.localContext(database);
+    this.#readMs = this.applier.timeMs;
+    return this.readContext(database);
   }
 
   /** Takes an operation; see `Backend.submit`. */
@@ -170,7 +185,7 @@ export class Replica {
   collect(): void {
     if (!this.#host.log.writing || this.options.relaxedSync) {
       const hasLeader = this.#serving || this.#canForward();
-      if (this.operations.dropLeft(hasLeader)) this.#host.onApplied(this);
+      if (this.operations.dropAbandoned(hasLeader)) this.#host.onApplied(this);
       if (!this.proposer.holds(this.operations)) {
         if (this.#serving && this.operations.hasWrites) this.beforeWrites();
         this.#closeBatch();
@@ -193,6 +208,19 @@ export class Replica {
   get rests(): boolean {
     const { open, proposed } = this.operations;
     return this.persister.isIdle && open.count === 0 && proposed.first === null;
+  }
+
+  /**
+   * It can do without ticks: a leader without other members that has nothing under way. Others have
+   * to hear from their leader, and to notice when they do not.
+   */
+  get isIdle(): boolean {
+    const { raft, operations, proposer, slots, clock, applier } = this;
+    if (this.isAwake || !this.#serving || !this.rests || this.hasWork) return false;
+    if (raft.appliedIndex < raft.lastIndex || slots.bytes > 0 || operations.hasReads) return false;
+    if (proposer.long !== null || !proposer.scripts.spare.isEmpty) return false;
+    if (clock.wantsTick || applier.holdsExpiries) return false;
+    return membersOf(raft.conf).size === 1;
   }
 
   /** What was proposed here goes before what came later, so its fate must be known. */
@@ -229,10 +257,24 @@ export class Replica {
   tick(): void {
     // Before the core asks for votes again: the answers to the last time are in.
     const nowMs = this.#host.clock.monotonicMs();
-    if (dropStale(nowMs, this, this.#forwarder)) this.#host.onApplied(this);
+    if (this.#dropStale(nowMs)) this.#host.onApplied(this);
     this.raft.tick();
     this.proposer.scripts.spare.drop(nowMs);
     if (this.#awaitsTime || this.clock.wantsTick) this.#host.wantTurn(this);
+  }
+
+  /** Gives up what has waited too long. True when replies were written. */
+  #dropStale(nowMs: number): boolean {
+    const { raft, operations } = this;
+    const aloneMs = raft.isAlone ? limits.aloneMsMax : undefined;
+    let failed = this.#forwarder.tick(nowMs, raft.leader !== 0, aloneMs);
+    failed = this.slots.dropStale(nowMs) || failed;
+    if (raft.leader === 0 || (this.isLeader && !this.#serving)) {
+      failed = operations.failOpen(nowMs - (aloneMs ?? patienceMs("leader"))) || failed;
+    }
+    if (this.isLeader) return failed;
+    const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > patienceMs("majority");
+    return operations.failProposed(isLost) || failed;
   }
 
   /** Answers of other nodes were handed to sessions. */
@@ -302,8 +344,15 @@ export class Replica {
     if (mark !== null) this.#install(mark);
     if (ready.committed.length > 0) this.#apply(ready.committed);
     for (const state of ready.readStates) this.#reads.onReadState(state.context);
-    for (const request of ready.entriesRequests) void fetchEntries(this, this.#host, request);
+    for (const request of ready.entriesRequests) void this.#fetchEntries(request);
     for (const request of ready.snapshotRequests) this.#host.sendSnapshot(this, request);
+  }
+
+  /** For a member that is behind: from the log's files, while everything else goes on. */
+  async #fetchEntries(request: EntriesRequest): Promise<void> {
+    const { from, bytesMax } = request;
+    this.raft.supply(request, await this.#host.log.readEntries(this.options.shard, from, bytesMax));
+    this.#host.wantTurn(this);
   }
 
   #install(mark: SnapshotMark): void {
@@ -383,7 +432,20 @@ export class Replica {
     this.#host.onLeadership(this);
   }
 
+  #countRole(): void {
+    const { role, term, leader } = this.raft;
+    const stands = role === Role.candidate || role === Role.leader;
+    if (stands && term !== this.#electionTerm) {
+      this.#electionTerm = term;
+      this.roles.elections++;
+    }
+    if (leader === 0 || leader === this.#lastLeader) return;
+    this.#lastLeader = leader;
+    this.roles.leaderChanges++;
+  }
+
   #onRoleChanged(): void {
+    this.#countRole();
     this.lease.reset();
     this.proposer.dropLong();
     this.slots.onRoleChanged();

@@ -4,12 +4,21 @@ import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
-import { decodeCopy, encodeCopy } from "./address-copy.ts";
-import { type AddressBook, EMPTY_BOOK, type Member, memberOf } from "./membership-types.ts";
+import {
+  type AddressBook,
+  EMPTY_BOOK,
+  type Member,
+  memberOf,
+  decodeBook,
+  encodeBook,
+} from "./membership-types.ts";
 import { readWhole, replaceFile } from "../directory/small-file.ts";
+import { crc32OfText } from "../../base/checksum.ts";
 
 /** Name of the copy in the data directory. Only a hint: it may be old or missing. */
 const COPY_FILE = "addresses.json";
+/** Stands before the fields of the book. */
+const CHECKSUM = /^\{"checksum":(\d+),/;
 
 /** The newest book that is known, with corrections. */
 export class AddressList {
@@ -94,4 +103,39 @@ export class AddressList {
 
 function samePlace(left: Member, right: Member): boolean {
   return left.host === right.host && left.peerPort === right.peerPort;
+}
+
+/** Files of the first release have no checksum. */
+const FIRST_RELEASE = '{"format":';
+
+/** The file for a book. It has a checksum: a wrong version alone would keep newer books out. */
+export function encodeCopy(book: AddressBook): Uint8Array {
+  const text = encodeBook(book);
+  return Buffer.from(`{"checksum":${crc32OfText(text)},${text.slice(1)}\n`);
+}
+
+/** @throws Error for a file that is damaged or of a later release. */
+export function decodeCopy(bytes: Uint8Array): AddressBook {
+  const file = Buffer.from(bytes).toString("utf8").trimEnd();
+  const checksum = CHECKSUM.exec(file);
+  const text = checksum === null ? file : `{${file.slice(checksum[0].length)}`;
+  const isGood =
+    checksum === null ? text.startsWith(FIRST_RELEASE) : Number(checksum[1]) === crc32OfText(text);
+  const book = isGood ? decodeBook(text) : null;
+  if (book === null || (checksum === null && !isWhole(book))) throw damaged();
+  return book;
+}
+
+function damaged(): Error {
+  return new Error("the copy of the address book is damaged, and will be made again");
+}
+
+function isWhole({ version, lastId, members }: AddressBook): boolean {
+  const isMember = ({ id, host, peerPort }: Member): boolean =>
+    isCount(id) && id <= lastId && typeof host === "string" && isCount(peerPort);
+  return isCount(version) && isCount(lastId) && Array.isArray(members) && members.every(isMember);
+}
+
+function isCount(value: unknown): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
 }

@@ -1,6 +1,6 @@
 // Who comes no closer to the end of the log is told of; who does is not.
 import { expect, test } from "vitest";
-import { LagWatch } from "./lag-watch.ts";
+import { LagWatch } from "./member-lags.ts";
 
 const MINUTE_MS = 60_000;
 

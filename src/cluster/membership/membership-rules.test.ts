@@ -8,7 +8,7 @@ import {
   planRemoval,
   votersWanted,
 } from "./membership-rules.ts";
-import { apart, type Site } from "../placement/sites.ts";
+import { unknownSite, type Site } from "../placement/sites.ts";
 
 const LAST = 10_000;
 
@@ -260,7 +260,7 @@ describe("nextSteps", () => {
       silent: new Set(silent),
       behind: new Set(behind),
       replaced: new Set(replaced),
-      siteOf: sites === undefined ? apart : (id: number) => sites[id - 1]!,
+      siteOf: sites === undefined ? unknownSite : (id: number) => sites[id - 1]!,
     };
     expect(show(nextSteps(facts))).toBe(steps);
   });
@@ -318,7 +318,7 @@ describe("planRemoval", () => {
       silent: nobody,
       behind: nobody,
       replaced: nobody,
-      siteOf: apart,
+      siteOf: unknownSite,
     };
     const found = planRemoval(facts, id);
     const text = found.kind === "refused" ? `!${found.reason}` : show(found.steps);

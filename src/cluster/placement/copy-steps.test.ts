@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { ProgressView } from "../../raft/types.ts";
 import type { MembershipFacts } from "../membership/membership-rules.ts";
 import { nextCopyStep } from "./copy-steps.ts";
-import { apart } from "./sites.ts";
+import { unknownSite } from "./sites.ts";
 
 const LAST_INDEX = 100;
 
@@ -27,7 +27,7 @@ function facts(up: readonly number[], learners: readonly number[] = []): Members
     silent: new Set(),
     behind: new Set(),
     replaced: new Set(),
-    siteOf: apart,
+    siteOf: unknownSite,
   };
 }
 

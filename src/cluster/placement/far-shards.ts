@@ -206,7 +206,8 @@ function needsLeader(
   if (raft.leader === 0) return true;
   if (news === null) return false;
   if (applier.keyspace.ownership.epoch < news.ownership.epoch) return true;
-  // From before this node was taken in: leaders tell members nothing that could replace such news.
+  // This news may be older than this node's membership. Leaders send members no newer news, so it
+  // expires by time.
   const isOld = raft.term > news.term || applier.appliedIndex > news.index;
   return !isIn(raft.id, news) && !(isOld && nowMs - news.atMs > NEWS_MS_MAX);
 }

@@ -3,7 +3,7 @@
 import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { PlannedShard, ShardPlan } from "../sharding/shard-plan.ts";
-import { apart, chooseApart, closeness, countHosts, type SiteOf } from "./sites.ts";
+import { unknownSite, chooseApart, closeness, countHosts, type SiteOf } from "./sites.ts";
 
 /** A shard's nodes while they are chosen. */
 type Places = Map<number, number[]>;
@@ -12,7 +12,7 @@ type Places = Map<number, number[]>;
 export function takersOf(
   { copies = Infinity, drained, lost }: ShardPlan,
   members: readonly number[],
-  siteOf: SiteOf = apart,
+  siteOf: SiteOf = unknownSite,
 ): number[] {
   const staying = members.filter(
     (id) => drained?.includes(id) !== true && siteOf(id).isReplica !== true,
@@ -34,7 +34,7 @@ export function placeCopies(
   plan: ShardPlan,
   members: readonly number[],
   lastBornId: number = plan.lastId,
-  siteOf: SiteOf = apart,
+  siteOf: SiteOf = unknownSite,
 ): ShardPlan {
   const nodes = takersOf(plan, members, siteOf);
   const replicas = members.filter((id) => siteOf(id).isReplica === true);

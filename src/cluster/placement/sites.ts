@@ -15,18 +15,18 @@ export interface Site {
 export type SiteOf = (id: number) => Site;
 
 /** For whoever knows of no sites. */
-export const apart: SiteOf = (id) => ({ zone: "", host: `node ${id}` });
+export const unknownSite: SiteOf = (id) => ({ zone: "", host: `node ${id}` });
 
 /** As the address book has it. */
 export function siteIn(members: readonly Member[]): SiteOf {
   const sites = new Map(
     members.map(({ id, zone, hostLabel, isReplica }) => {
-      const { host } = apart(id);
+      const { host } = unknownSite(id);
       const site = { zone: zone ?? "", host: hostLabel ? `host ${hostLabel}` : host };
       return [id, isReplica === true ? { ...site, isReplica } : site];
     }),
   );
-  return (id) => sites.get(id) ?? apart(id);
+  return (id) => sites.get(id) ?? unknownSite(id);
 }
 
 /** A shared host counts more than any number of shared zones. */

@@ -1,10 +1,22 @@
-// What one session has open in shards, and its one list of operations that cannot go yet.
-import type { Wait } from "../../replica/outcome.ts";
+// What one session has open in shards, its one list of operations that cannot go yet, and where
+// the first of these goes.
+import { type Wait, isTooOld } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEntrance } from "./entrance.ts";
+import { viewOf } from "../../base/bytes.ts";
+import { hasOrigin, operationCommandId, operationFlags } from "../../commands/log/operation.ts";
+import { isScripted } from "../../commands/log/script.ts";
+import { readsAllKeys } from "../../commands/log/operation-slots.ts";
+import { dataCommands } from "../../commands/table.ts";
+import type { Route } from "./slot-map.ts";
 
 /** Shards that answer within this do: a long pipeline to and fro may take its time. */
 const ANSWER_MS_MAX = 1_000;
+const COUNT_MAX = 100;
+/** Longer values are not sent from shard to shard without need. */
+const BYTES_MAX = 256 * 1024;
+/** So many times a connection goes to another shard before a transaction is the shorter way. */
+const TURNS_MIN = 4;
 
 /** An operation that waits, encoded. */
 export interface WaitingOperation {
@@ -23,7 +35,7 @@ export class Lane {
   epoch = 0;
   last: number;
   /** All of them go into the log in the same turn, or have done so in order. */
-  isJoint = false;
+  sharesFrame = false;
   target: ReplyTarget;
   /** The newest that was ever sent, and what that was when one came back: more may follow it. */
   sent = -1;
@@ -33,7 +45,7 @@ export class Lane {
   /** By sequence. */
   readonly waiting: WaitingOperation[] = [];
   /** Those could not happen together: each goes by itself. */
-  isApart = false;
+  runsSingly = false;
   /** When the last one went, or the first one came. */
   movedMs = 0;
   /** For how long shards have not answered, in all, since somebody waits. */
@@ -74,4 +86,78 @@ export class Lane {
     this.shard = shard;
     this.epoch = shard?.epoch ?? 0;
   }
+}
+
+export type Place =
+  | { readonly kind: "waits"; readonly wait: Wait }
+  /** It may have run, and the shard may have forgotten that. */
+  | { readonly kind: "nowhere" }
+  | { readonly kind: "shard"; readonly shard: ShardEntrance }
+  | { readonly kind: "several" }
+  /** With those behind it: it may turn out to use keys of other shards than these. */
+  | { readonly kind: "scripts"; readonly route: Route }
+  /** So many happen as one transaction. */
+  | { readonly kind: "pipeline"; readonly count: number };
+
+const TURN: Place = { kind: "waits", wait: "turn" };
+const SHARD_UNKNOWN: Place = { kind: "waits", wait: "shard" };
+
+/** Where the first operation goes that waits in a lane, or what it waits for. It only looks. */
+export function nextPlace(
+  lane: Readonly<Lane>,
+  routeOf: (operation: Uint8Array) => Route,
+  nowMs: number,
+): Place {
+  const { bytes, target, sequence, sinceMs } = lane.waiting[0]!;
+  if (lane.overtakes(sequence, target)) return TURN;
+  if (hasOrigin(bytes, 0) && isTooOld(sinceMs, nowMs)) return { kind: "nowhere" };
+  const isAlone = target.acknowledged > Math.max(lane.last, lane.back);
+  const count = isAlone && !lane.runsSingly ? pipelineAt(lane.waiting, routeOf) : 0;
+  if (count > 0) return { kind: "pipeline", count };
+  const route = routeOf(bytes);
+  if (route === "unknown") return SHARD_UNKNOWN;
+  const isScript = isScripted(operationCommandId(viewOf(bytes), 0));
+  const shard = route === "several" || isScript ? null : route;
+  if (!lane.mayGoTo(shard, target)) return TURN;
+  if (isScript) return { kind: "scripts", route };
+  return shard === null ? { kind: "several" } : { kind: "shard", shard };
+}
+
+/** Commands that do the same in a transaction as by themselves. */
+const plainIds: ReadonlySet<number> = new Set(
+  dataCommands
+    .filter(
+      ({ flags, long, id }) =>
+        !flags.includes("blocking") && long === undefined && !readsAllKeys(id),
+    )
+    .map(({ id }) => id),
+);
+
+/**
+ * How many of the first waiting operations happen as one transaction; 0: the first one by itself.
+ * What a connection has sent for several shards to and fro then takes as long as one or two turns
+ * from shard to shard, not one for each.
+ */
+function pipelineAt(
+  waiting: readonly WaitingOperation[],
+  route: (operation: Uint8Array) => Route,
+): number {
+  if (waiting.length < TURNS_MIN) return 0;
+  let [count, turns, bytes] = [0, 0, 0];
+  let before: Route | null = null;
+  for (const operation of waiting) {
+    bytes += operation.bytes.length;
+    if (count === COUNT_MAX || bytes > BYTES_MAX || !isPlain(operation)) break;
+    const next = route(operation.bytes);
+    if (next === "unknown") break;
+    if (next !== before || next === "several") turns++;
+    before = next;
+    count++;
+  }
+  return turns < TURNS_MIN ? 0 : count;
+}
+
+/** It was sent nowhere yet: else it would have to be known again. */
+function isPlain({ bytes }: WaitingOperation): boolean {
+  return plainIds.has(operationCommandId(viewOf(bytes), 0)) && operationFlags(bytes, 0) === 0;
 }

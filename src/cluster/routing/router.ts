@@ -1,6 +1,6 @@
 // The database behind the sessions of one node: finds the shard of each command. While one shard
 // has all slots, which is the rule, that costs nothing.
-import { WriteRefusals } from "./write-refusals.ts";
+import { WriteRefusals, OperationLimit } from "./write-refusals.ts";
 import type {
   CommandContext,
   CommandObserver,
@@ -16,7 +16,6 @@ import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { ChangeListener } from "../../replica/notifications/key-changes.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
-import { OperationLimit } from "../../replica/operations/operation-limit.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { BatchObserver } from "../../replica/operations/stage-times.ts";
 import { timedFrom } from "../../replica/apply/timed-from.ts";
@@ -27,13 +26,12 @@ import type { FarShards } from "../placement/far-shards.ts";
 import type { KeyRelay } from "../placement/key-relay.ts";
 import { SharedData } from "../shared-data.ts";
 import type { Shard } from "../shard.ts";
-import { JointTurn } from "./joint-turn.ts";
-import { type Route, Routes } from "./routes.ts";
+import { SharedLogFrame } from "./shared-log-frame.ts";
 import type { WaitingOperation } from "./lane.ts";
 import { SessionLanes } from "./session-lanes.ts";
 import { visitKeys } from "../../commands/key-positions.ts";
-import { runBurst, runShared } from "./shared-operations.ts";
-import { SlotMap } from "./slot-map.ts";
+import { runPipeline, runShared } from "./shared-operations.ts";
+import { SlotMap, type Route, Routes } from "./slot-map.ts";
 import { refused } from "../../replica/outcome.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -48,7 +46,7 @@ export class Router {
   readonly #sharedData: SharedData;
   readonly #routes: Routes;
   readonly #lanes: SessionLanes;
-  readonly #joint: JointTurn;
+  readonly #frame: SharedLogFrame;
   readonly #loads: SlotLoads;
   readonly #heartbeats: Heartbeats;
   #observer: CommandObserver | null = null;
@@ -68,23 +66,23 @@ export class Router {
     this.#relay = node.keyRelay;
     this.map = new SlotMap(shards, this.#far.byId);
     this.#routes = new Routes(this.map);
-    this.#joint = new JointTurn({
+    this.#frame = new SharedLogFrame({
       replicas: shards,
       logPendingBytes: () => node.wal.pendingBytes,
       takeBack: (batch) => this.#lanes.takeBack(batch),
     });
-    const ends = {
+    const host = {
       route: (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#first),
       runShared: (operations: readonly WaitingOperation[]) => {
         const route = this.#routes.ofEncoded(operations[0]!.bytes, this.#first);
         return runShared(node.transactions.coordinator, this.map, route, operations);
       },
-      runBurst: (operations: readonly WaitingOperation[]) =>
-        runBurst(node.transactions.coordinator, this.map, operations),
+      runPipeline: (operations: readonly WaitingOperation[]) =>
+        runPipeline(node.transactions.coordinator, this.map, operations),
       onAnswered: () => system.replica.onAnswered(),
-      joint: this.#joint,
+      frame: this.#frame,
     };
-    this.#lanes = new SessionLanes(ends, () => environment.clock.monotonicMs());
+    this.#lanes = new SessionLanes(host, () => environment.clock.monotonicMs());
   }
 
   /** Several shards have keys. */
@@ -175,12 +173,12 @@ export class Router {
     }
     const isSystem = database === SYSTEM_DATABASE;
     const route = isSystem ? this.#first : this.#routes.of(command, args, this.#first);
-    const isFree = isSystem || target.isUnordered === true;
+    const mayReorder = isSystem || target.isUnordered === true;
     const mayStray = isScripted(command.id);
     if (
       typeof route !== "string" &&
       !mayStray &&
-      (isFree || this.#lanes.enter(route, isWrite, target, sequence))
+      (mayReorder || this.#lanes.enter(route, isWrite, target, sequence))
     ) {
       route.submit(command, isWrite, database, args, target, sequence);
       return;
@@ -281,7 +279,7 @@ export class Router {
   }
 
   tick(): void {
-    if (this.isDivided) this.#joint.look();
+    if (this.isDivided) this.#frame.look();
     this.#lanes.tick();
   }
 
@@ -291,8 +289,8 @@ export class Router {
    */
   beforeTurn(isClosing: boolean): boolean {
     this.#openMax = null;
-    if (isClosing) this.#joint.beforeTurn();
-    return this.#joint.isAlone;
+    if (isClosing) this.#frame.beforeTurn();
+    return this.#frame.isAlone;
   }
 
   // ---- the data of all shards

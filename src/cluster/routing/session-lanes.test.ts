@@ -6,8 +6,8 @@ import { Batch, LOGGED } from "../../replica/operations/batch.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { ShardEntrance } from "./entrance.ts";
-import type { JointTurn } from "./joint-turn.ts";
-import { type LaneEnds, SessionLanes } from "./session-lanes.ts";
+import type { SharedLogFrame } from "./shared-log-frame.ts";
+import { type LaneHost, SessionLanes } from "./session-lanes.ts";
 
 const COMMANDS = 100;
 const TICK_MS = 50;
@@ -36,16 +36,16 @@ async function play(
     };
     return { submitEncoded } as unknown as ShardEntrance;
   });
-  const ends = {
+  const host = {
     route: (operation: Uint8Array) => shards[Buffer.from(operation).includes("left") ? 0 : 1]!,
     runShared: () => Promise.resolve([]),
-    runBurst: () => Promise.resolve(false),
+    runPipeline: () => Promise.resolve(false),
     onAnswered: () => {
       // Ticks look often enough.
     },
-    joint: { enter: () => false } as unknown as JointTurn,
+    frame: { enter: () => false } as unknown as SharedLogFrame,
   };
-  const lanes = new SessionLanes(ends, () => nowMs);
+  const lanes = new SessionLanes(host, () => nowMs);
   const set = appliedCommands.byName("set")!;
   for (let sequence = 1; sequence <= COMMANDS; sequence++) {
     const args = argsOf(["SET", sequence % 2 === 0 ? "left" : "right", "value"]);
@@ -86,11 +86,11 @@ test("scripts for one shard go together, as long as nothing else stands between 
         answered = operations.at(-1)!.sequence;
         return Promise.resolve([]);
       },
-      runBurst: () => Promise.resolve(false),
+      runPipeline: () => Promise.resolve(false),
       onAnswered: () => {
         // The tick looks.
       },
-      joint: { enter: () => false } as unknown as JointTurn,
+      frame: { enter: () => false } as unknown as SharedLogFrame,
     },
     () => 0,
   );
@@ -117,14 +117,14 @@ test("nothing overtakes what is still on its way back from a shard", () => {
     void sent.push(args.at(-1) as number);
   const old = { epoch: 1 } as unknown as ShardEntrance;
   const next = { epoch: 1, submitEncoded } as unknown as ShardEntrance;
-  const ends = {
+  const host = {
     route: () => next,
     runShared: () => Promise.resolve([]),
-    runBurst: () => Promise.resolve(false),
+    runPipeline: () => Promise.resolve(false),
     onAnswered: () => lanes.proceed(),
-    joint: { enter: () => false } as unknown as JointTurn,
+    frame: { enter: () => false } as unknown as SharedLogFrame,
   };
-  const lanes: SessionLanes = new SessionLanes(ends, () => 0);
+  const lanes: SessionLanes = new SessionLanes(host, () => 0);
   const target = { sessionId: 1, acknowledged: 1 } as unknown as ReplyTarget;
   for (const sequence of [1, 2]) expect(lanes.enter(old, true, target, sequence)).toBe(true);
   const set = appliedCommands.byName("set")!;
@@ -139,8 +139,8 @@ test("nothing overtakes what is still on its way back from a shard", () => {
 test("what is sent when slots have left the shard passes nothing that was sent before", () => {
   const shard = { epoch: 1 };
   const entrance = shard as unknown as ShardEntrance;
-  const ends = { onAnswered: () => {}, joint: { enter: () => false } as unknown as JointTurn };
-  const lanes = new SessionLanes(ends as unknown as LaneEnds, () => 0);
+  const host = { onAnswered: () => {}, frame: { enter: () => false } as unknown as SharedLogFrame };
+  const lanes = new SessionLanes(host as unknown as LaneHost, () => 0);
   const target = { sessionId: 1, acknowledged: 0 };
   const enter = (sequence: number): boolean =>
     lanes.enter(entrance, true, target as unknown as ReplyTarget, sequence);

@@ -1,6 +1,6 @@
 // Commands of one connection take effect in the order in which they were sent, whatever shards have
 // their keys: a session has operations open in one shard at a time, and what is for another one
-// waits here until those are answered. What makes that quick: `bursts.ts` and `joint-turn.ts`.
+// waits here until those are answered. Two shortcuts: `lane.ts`, `shared-log-frame.ts`.
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -11,20 +11,19 @@ import { type Batch, LOGGED } from "../../replica/operations/batch.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ShardEntrance } from "./entrance.ts";
-import type { JointTurn } from "./joint-turn.ts";
-import type { Route } from "./routes.ts";
+import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { ScriptRequest } from "./script-request.ts";
 import { gaveUp, patienceMs } from "../../replica/outcome.ts";
-import { Lane, type WaitingOperation } from "./lane.ts";
-import { nextPlace, type Place } from "./next-place.ts";
+import { Lane, type WaitingOperation, nextPlace, type Place } from "./lane.ts";
 import { invariant } from "../../base/invariant.ts";
+import type { Route } from "./slot-map.ts";
 
 /** So many scripts go to their shard together. */
 const SCRIPTS_MAX = 64;
 const SCRIPTS_BYTES_MAX = 1024 * 1024;
 
 /** What the lanes lead to. */
-export interface LaneEnds {
+export interface LaneHost {
   readonly route: (operation: Uint8Array) => Route;
   /**
    * Runs an operation on keys of several shards, or scripts with keys of one; returns those that
@@ -32,10 +31,10 @@ export interface LaneEnds {
    */
   runShared(operations: readonly WaitingOperation[]): Promise<readonly WaitingOperation[]>;
   /** Runs operations as one transaction; false: none has happened. */
-  runBurst(operations: readonly WaitingOperation[]): Promise<boolean>;
+  runPipeline(operations: readonly WaitingOperation[]): Promise<boolean>;
   /** Something was answered, or may go now. */
   onAnswered(): void;
-  readonly joint: JointTurn;
+  readonly frame: SharedLogFrame;
 }
 
 /** The lanes of all sessions of a node. */
@@ -46,12 +45,12 @@ export class SessionLanes {
   readonly #waiting = new Set<Lane>();
   /** Lanes that were left when idle ones were last forgotten. */
   #sizeKept = 0;
-  readonly #ends: LaneEnds;
+  readonly #host: LaneHost;
   readonly #now: () => number;
 
   /** @param now Monotonic milliseconds. */
-  constructor(ends: LaneEnds, now: () => number) {
-    this.#ends = ends;
+  constructor(host: LaneHost, now: () => number) {
+    this.#host = host;
     this.#now = now;
   }
 
@@ -69,13 +68,13 @@ export class SessionLanes {
     if (lane.waiting.length > 0 || lane.overtakes(sequence, target)) return false;
     if (this.isRelaxed || lane.mayGoTo(shard, target)) {
       lane.goTo(shard);
-      lane.isJoint = false;
+      lane.sharesFrame = false;
     } else {
-      const isKnown = lane.isJoint || lane.shard !== null;
-      const { joint } = this.#ends;
-      if (!isKnown || !joint.enter(shard, isWrite, target.sessionId, lane.shard)) return false;
+      const isKnown = lane.sharesFrame || lane.shard !== null;
+      const { frame } = this.#host;
+      if (!isKnown || !frame.enter(shard, isWrite, target.sessionId, lane.shard)) return false;
       lane.goTo(null);
-      lane.isJoint = true;
+      lane.sharesFrame = true;
     }
     lane.last = lane.sent = sequence;
     lane.target = target;
@@ -93,7 +92,7 @@ export class SessionLanes {
   ): void {
     const bytes = encodedOperation(command.id, database, args);
     this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now() });
-    this.#ends.onAnswered();
+    this.#host.onAnswered();
   }
 
   /** Takes operations back that were sent to a shard from which slots have left. */
@@ -109,7 +108,7 @@ export class SessionLanes {
       // All that the session sent behind it comes back, too.
       this.#comesBack({ isWrite: kind === LOGGED, bytes, target, sequence, sinceMs });
     });
-    this.#ends.onAnswered();
+    this.#host.onAnswered();
   }
 
   /** Something was answered, or slots have moved: whose turn it is goes. */
@@ -135,14 +134,14 @@ export class SessionLanes {
   #proceed(lane: Lane): void {
     const nowMs = this.#now();
     while (lane.waiting.length > 0) {
-      const place = nextPlace(lane, this.#ends.route, nowMs);
+      const place = nextPlace(lane, this.#host.route, nowMs);
       if (place.kind === "waits") {
         lane.wait = place.wait;
         return;
       }
       this.#go(lane, place);
     }
-    lane.isApart = false;
+    lane.runsSingly = false;
     this.#waiting.delete(lane);
   }
 
@@ -151,7 +150,7 @@ export class SessionLanes {
       this.#giveUp(lane);
       return;
     }
-    const count = place.kind === "burst" ? place.count : 1;
+    const count = place.kind === "pipeline" ? place.count : 1;
     const operations =
       place.kind === "scripts"
         ? this.#takeScripts(lane, place.route)
@@ -159,16 +158,16 @@ export class SessionLanes {
     this.#noteGone(lane, place.kind === "shard" ? place.shard : null, operations.at(-1)!);
     const { isWrite, bytes, target, sequence } = operations[0]!;
     if (place.kind === "shard") place.shard.submitEncoded(isWrite, bytes, target, sequence);
-    else if (place.kind === "burst") void this.#runBurst(operations);
+    else if (place.kind === "pipeline") void this.#runPipeline(operations);
     else void this.#runShared(operations);
   }
 
-  async #runBurst(burst: readonly WaitingOperation[]): Promise<void> {
-    if (!(await this.#ends.runBurst(burst))) {
+  async #runPipeline(pipeline: readonly WaitingOperation[]): Promise<void> {
+    if (!(await this.#host.runPipeline(pipeline))) {
       failpoints.reached?.("lanes.burst.apart");
-      for (const operation of burst) this.#comesBack(operation).isApart = true;
+      for (const operation of pipeline) this.#comesBack(operation).runsSingly = true;
     }
-    this.#ends.onAnswered();
+    this.#host.onAnswered();
   }
 
   /** Operations have left the lane, for a shard or (null) for several; this is the newest. */
@@ -177,7 +176,7 @@ export class SessionLanes {
     lane.stillMs = lane.stillAt(nowMs);
     lane.movedMs = nowMs;
     lane.goTo(shard);
-    lane.isJoint = false;
+    lane.sharesFrame = false;
     // One that came back may stand for several.
     lane.last = Math.max(lane.last, target instanceof ScriptRequest ? target.last : sequence);
     lane.sent = Math.max(lane.sent, lane.last);
@@ -204,7 +203,7 @@ export class SessionLanes {
       const next = lane.waiting[0];
       if (next === undefined || next.target !== target || !mayJoin(next.bytes)) break;
       bytes += next.bytes.length;
-      if (bytes > SCRIPTS_BYTES_MAX || this.#ends.route(next.bytes) !== route) break;
+      if (bytes > SCRIPTS_BYTES_MAX || this.#host.route(next.bytes) !== route) break;
       scripts.push(this.#drop(lane));
     }
     return scripts;
@@ -214,11 +213,11 @@ export class SessionLanes {
     const { bytes, target, sequence } = operations[0]!;
     const lane = this.#laneOf(target, sequence);
     lane.isReadingAll = readsAllKeys(operationCommandId(viewOf(bytes), 0));
-    const again = await this.#ends.runShared(operations);
+    const again = await this.#host.runShared(operations);
     if (lane.isReadingAll && again.length === 0) lane.movedMs = this.#now();
     lane.isReadingAll = false;
     for (const operation of again) this.#comesBack(operation);
-    this.#ends.onAnswered();
+    this.#host.onAnswered();
   }
 
   #giveUp(lane: Lane): void {

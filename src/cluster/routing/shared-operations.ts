@@ -8,6 +8,7 @@ import {
   decodeOperation,
   operationCommandId,
   operationDatabase,
+  hasOrigin,
 } from "../../commands/log/operation.ts";
 import { readsAllKeys } from "../../commands/log/operation-slots.ts";
 import { execCommand } from "../../commands/log/transaction.ts";
@@ -15,20 +16,18 @@ import { readStrays } from "../../commands/log/strays.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
-import { wasSent } from "../transactions/earlier-replies.ts";
 import type { SlotMap as SlotPlaces, TransactionCoordinator } from "../transactions/coordinator.ts";
 import { itemsOf } from "../transactions/reply-parts.ts";
 import type { Strays } from "../../keyspace/loans.ts";
-import type { Route } from "./routes.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
 import type { WaitingOperation } from "./lane.ts";
-import type { SlotMap } from "./slot-map.ts";
+import type { SlotMap, Route } from "./slot-map.ts";
 import { gaveUp } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 
 /** Runs some as one transaction and answers each; false: none has happened. */
-export async function runBurst(
+export async function runPipeline(
   coordinator: TransactionCoordinator,
   map: SlotMap,
   operations: readonly WaitingOperation[],
@@ -81,7 +80,7 @@ export async function runShared(
   const isOfAll = readsAllKeys(operationCommandId(viewOf(bytes), 0));
   const places = placesOf(map, isOfAll ? target.shardsMeant : null);
   let strays: Strays | null = null;
-  if (typeof route === "string" && isWrite && wasSent(bytes)) {
+  if (typeof route === "string" && isWrite && hasOrigin(bytes, 0)) {
     const earlier = await coordinator.recall(bytes, places);
     if (earlier.kind === "elsewhere") return operations;
     // One that only asked for more keys has not happened.

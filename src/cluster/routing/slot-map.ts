@@ -1,10 +1,18 @@
-// Which shard has which slot, as far as this node's copies know, and the leaders of other shards
-// have told. Where two disagree, the one is right that knows of more moves of the slot.
-import { SLOT_COUNT } from "../../base/slot.ts";
+// Which shard has which slot, and so where a command goes: as far as this node's copies know, and
+// the leaders of other shards have told. Where two disagree, the one is right that knows of more
+// moves of the slot.
+import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { FIRST_SHARD, type SlotOwnership } from "../../keyspace/ownership.ts";
 import type { FarShard } from "../placement/far-shard.ts";
 import type { Shard } from "../shard.ts";
 import type { ShardEntrance } from "./entrance.ts";
+import { viewOf } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
+import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-slots.ts";
+import { Args } from "../../resp/args.ts";
 
 export class SlotMap {
   /** The shard that has all slots; null: they are spread over several. */
@@ -86,4 +94,69 @@ export class SlotMap {
     this.only = isOne && !this.#far.has(this.ownerOf(0)) ? this.shardAt(0) : null;
     this.version++;
   }
+}
+
+/**
+ * Where a command goes: to the shard of all its keys, or to several; `unknown` while this node does
+ * not know where one of them is.
+ */
+export type Route = ShardEntrance | "several" | "unknown";
+
+/** Finds the shard of a command from the slots of all its keys. */
+export class Routes {
+  readonly map: SlotMap;
+  readonly #args = new Args();
+  /** What the visitor has found. */
+  #found: Route | null = null;
+  readonly #visit = (slot: number): boolean => {
+    const route = this.map.entranceAt(slot) ?? "unknown";
+    if (this.#found === null || route === "unknown") this.#found = route;
+    else if (route !== this.#found) this.#found = "several";
+    return this.#found !== "unknown";
+  };
+
+  constructor(map: SlotMap) {
+    this.map = map;
+  }
+
+  /** @param first For a command that names no key. */
+  of(command: DataCommand, args: Args, first: ShardEntrance): Route {
+    const { keys } = command;
+    if (keys.first > 0 && keys.last === keys.first && args.count > keys.first && isPlain(command)) {
+      const slot = slotOf(args.view, args.offset(keys.first), args.length(keys.first));
+      return this.map.entranceAt(slot) ?? "unknown";
+    }
+    if (isOfOtherKeys(command, args)) return "several";
+    this.#found = null;
+    visitSlots(command, args, this.#visit);
+    return this.#found ?? first;
+  }
+
+  /** The same for an operation. */
+  ofEncoded(bytes: Uint8Array, first: ShardEntrance): Route {
+    const view = viewOf(bytes);
+    decodeOperation(bytes, view, 0, this.#args);
+    const command = appliedCommands.byId(operationCommandId(view, 0))!;
+    return this.of(command, this.#args, first);
+  }
+
+  /** Numbers of all shards that a command concerns. */
+  shardsOf(command: DataCommand, args: Args, first: ShardEntrance): readonly number[] {
+    if (isOfOtherKeys(command, args)) return this.map.owners;
+    const found = new Set<number>();
+    visitSlots(command, args, (slot) => {
+      found.add(this.map.ownerOf(slot));
+      return true;
+    });
+    return found.size === 0 ? [first.id] : [...found];
+  }
+}
+
+/** Its keys stand at fixed places alone; those of SORT_RO also come from patterns. */
+function isPlain({ keys, id }: DataCommand): boolean {
+  if (id === CommandId.sortRo) return false;
+  const { countAt, keyword, namedBy, storeAt } = keys;
+  return (
+    countAt === undefined && keyword === undefined && namedBy === undefined && storeAt === undefined
+  );
 }

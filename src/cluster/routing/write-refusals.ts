@@ -3,6 +3,9 @@ import { bytesText } from "../../base/sizes.ts";
 import type { FullMemory } from "../heartbeats.ts";
 import type { Shard } from "../shard.ts";
 import type { KvorumNode } from "../node.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { operationBytes } from "../../commands/log/operation.ts";
+import type { Args } from "../../resp/args.ts";
 
 const LOG_FULL = "writes are refused until there is room again; reads go on";
 const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
@@ -87,5 +90,30 @@ export class WriteRefusals {
     // Older nodes do not tell their limit.
     const limit = fullest.maxMemoryBytes === 0 ? "" : ` (${bytesText(fullest.maxMemoryBytes)})`;
     return ` The reason: ${nameOf(fullest.nodeId)} is at its maxmemory${limit}`;
+  }
+}
+
+/** How long an operation may be: it goes to the leader in one message, and from there to all. */
+export class OperationLimit {
+  /** All members take messages of any length. */
+  isRaised = false;
+
+  get #bytesMax(): number {
+    const { operationBytesMax, earlierOperationBytesMax } = limits;
+    return this.isRaised ? operationBytesMax : earlierOperationBytesMax;
+  }
+
+  /** Null, or the error for an operation of so many bytes. */
+  refusalOf(bytes: number): string | null {
+    const bytesMax = this.#bytesMax;
+    if (bytes <= bytesMax) return null;
+    return `ERR the command has ${bytes} bytes, and the log takes ${bytesMax} at most`;
+  }
+
+  /** The same for an operation that is not encoded yet. */
+  refusalOfArgs(args: Args): string | null {
+    // Most often the memory that they are in tells enough.
+    if (args.bytes.length <= limits.earlierOperationBytesMax / 2) return null;
+    return this.refusalOf(operationBytes(args));
   }
 }

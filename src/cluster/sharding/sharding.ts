@@ -2,7 +2,7 @@
 // that the plan gives them, and the first shard's leader lets go of shards that are empty.
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { isEmptyShard } from "../../commands/log/end-shard.ts";
+import { isEmptyShard, endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import { membersOf } from "../../raft/conf-change.ts";
@@ -11,7 +11,7 @@ import { argsOf } from "../../resp/argument-words.ts";
 import type { Shard } from "../shard.ts";
 import { placeCopies } from "../placement/place-copies.ts";
 import { countHosts, type SiteOf } from "../placement/sites.ts";
-import { numberOf } from "../transactions/log-port.ts";
+import { numberOf, type LogPort } from "../transactions/log-port.ts";
 import {
   checkChange,
   decodePlan,
@@ -23,7 +23,6 @@ import {
   type ShardPlan,
   slotVersionOf,
 } from "./shard-plan.ts";
-import { endShard } from "./shard-ends.ts";
 import { SlotGiver } from "./slot-giver.ts";
 import { type SlotPlan, SlotTaker } from "./slot-taker.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -321,3 +320,32 @@ const HOPELESS_MS = 30_000;
 const END_AGAIN_MS = 1_000;
 /** Until then nodes have their answers from one that is empty: else these would be UNCERTAIN. */
 const END_AFTER_MS = 2_000;
+
+/**
+ * Ends a shard, and waits for those that may have given it slots: until one of them has heard what
+ * became of these, only the shard that ends can tell it. Nothing that a copy or a message says is
+ * enough, since both may be old: the logs themselves are asked.
+ *
+ * @returns What takes it out of the plan; null: it is too early for that.
+ */
+async function endShard(
+  logs: LogPort,
+  id: number,
+  { shards, lastId }: ShardPlan,
+): Promise<((present: ShardPlan) => ShardPlan) | null> {
+  invariant(
+    shards.some((shard) => shard.id === id && shard.leaves === true),
+    "only a shard that shall go is ended",
+  );
+  const agrees = async (shard: number): Promise<boolean> =>
+    numberOf(await logs.run(shard, endShardCommand, endShardArguments(id))) === 1;
+  if (!(await agrees(id))) return null;
+  failpoints.reached?.("shard.empty");
+  const others = shards.filter((shard) => shard.id !== id);
+  if ((await Promise.all(others.map((shard) => agrees(shard.id)))).includes(false)) return null;
+  return (present) => {
+    // Shards that were born meanwhile have not been asked.
+    if (present.lastId !== lastId) return present;
+    return { ...present, shards: present.shards.filter((shard) => shard.id !== id) };
+  };
+}

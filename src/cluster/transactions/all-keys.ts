@@ -5,7 +5,7 @@ import { argsOfParts } from "../../resp/argument-words.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { cursorAt, parseCursor, partOfCursor } from "../../commands/keys/scan.ts";
+import { cursorAt, parseCursor, partOfCursor, PARTS_MAX } from "../../commands/keys/scan.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import {
   areSettled,
@@ -18,7 +18,6 @@ import type { Args } from "../../resp/args.ts";
 import { bulkOf, isError, type LogPort } from "./log-port.ts";
 import { numberAt, type ReplyString, stringAt, stringsAt } from "./reply-parts.ts";
 import type { SharedOperation, SlotMap } from "./coordinator.ts";
-import { type Part, WalkedParts } from "./walked-parts.ts";
 
 const HASH_RANGE = 2 ** 32;
 /** A cursor behind all keys. */
@@ -242,4 +241,38 @@ function withoutDoubles(lists: readonly Buffer[]): Buffer {
   const keys = lists.flatMap((reply) => stringsAt(reply));
   const byName = new Map(keys.map((key) => [Buffer.from(key.content).toString("latin1"), key]));
   return arrayOf([...byName.values()]);
+}
+
+/** By slot whether it is in the part. */
+export type Part = Uint8Array;
+
+const ALL: Part = new Uint8Array(SLOT_COUNT).fill(1);
+
+/**
+ * The parts of walks that may be under way, by the numbers that their cursors have. Cluster clients
+ * walk at every master, and put together what they find: a walk ends with the slots with which it
+ * began, wherever those are by then.
+ */
+export class WalkedParts {
+  readonly #parts: (Part | undefined)[] = [];
+  #last: number;
+
+  /** @param random Where numbers begin: cursors of an earlier run are hardly taken for others. */
+  constructor(random: number) {
+    this.#last = random % PARTS_MAX;
+  }
+
+  /** The number of a part for a walk that begins. */
+  numberOf(part: Part): number {
+    const known = this.#parts.findIndex((each) => each && Buffer.compare(each, part) === 0);
+    if (known > 0) return known;
+    this.#last = (this.#last % PARTS_MAX) + 1;
+    this.#parts[this.#last] = part;
+    return this.#last;
+  }
+
+  /** All slots, when the number is not known any more: too much is found, never too little. */
+  partOf(number: number): Part {
+    return this.#parts[number] ?? ALL;
+  }
 }

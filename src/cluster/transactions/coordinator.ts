@@ -22,16 +22,17 @@ import { markOf } from "../../commands/log/slot-tokens.ts";
 import { readStrays } from "../../commands/log/strays.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
-import { type Outcome, refused } from "../../replica/outcome.ts";
+import { type Outcome, refused, replyOf } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 import { AllKeys, BUSY } from "./all-keys.ts";
 import { tooLarge } from "./borrowing.ts";
 import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
 import { KeyReads, type KeyReadsHost } from "./key-reads.ts";
-import { bytesOf, GONE, type LogPort } from "./log-port.ts";
+import { bytesOf, GONE, type LogPort, bulkOf } from "./log-port.ts";
 import type { Returns } from "./returns.ts";
-import { readVersions } from "./watched-versions.ts";
+import { WATCH_VERSION_BYTES } from "../../commands/log/watch-versions.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 
 /** Commands that look at no value: those stay where they are, however large. */
 const NEED_NO_VALUES: ReadonlySet<number> = new Set([
@@ -249,4 +250,25 @@ function transactionOf(operation: Encoded, isWhole: boolean): Omit<Transaction, 
   if (lendsNoKey && !isWhole) return transactionOf(operation, true);
   const flags = { isWhole, isBrief, hasAllKeys: named.readsAll, isHasty: false };
   return { flags, isScript, protocol, shards, operation: bytes };
+}
+
+/** `WATCH` over shards: each key's version is that of its own log, and comparable only there. */
+async function readVersions(
+  port: LogPort,
+  { command, args, database }: SharedOperation,
+  map: SlotMap,
+): Promise<Uint8Array> {
+  const answers = await Promise.all(
+    Array.from({ length: args.count - 1 }, (_, place) => {
+      const key = Uint8Array.from(args.look(place + 1));
+      const shard = map.shardOf(slotOf(viewOf(key), 0, key.length));
+      return port.run(shard, command, argsOf(["", key]), database);
+    }),
+  );
+  const replies = answers.map((answer) => ("reply" in answer ? answer.reply : replyOf(answer)));
+  const versions = replies.map((reply) => bulkOf(reply));
+  const failed = versions.findIndex((version) => version?.length !== WATCH_VERSION_BYTES);
+  if (failed !== -1) return replies[failed]!;
+  const bytes = Buffer.concat(versions.map((version) => version!));
+  return Buffer.concat([Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from("\r\n")]);
 }

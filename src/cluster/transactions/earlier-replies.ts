@@ -3,7 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { NO_SLOT } from "../../base/slot.ts";
 import { firstSlotOfEncoded } from "../../commands/log/first-slot.ts";
-import { hasOrigin, readOrigin, type OperationOrigin } from "../../commands/log/operation.ts";
+import { readOrigin, type OperationOrigin } from "../../commands/log/operation.ts";
 import {
   type Recalled,
   readRecalled,
@@ -18,13 +18,8 @@ interface Places {
   readonly shards: readonly number[];
 }
 
-/** Whether an encoded operation was sent before. */
-export function wasSent(operation: Uint8Array): boolean {
-  return hasOrigin(operation, 0);
-}
-
 /**
- * What became of a write that {@link wasSent}; `elsewhere`: not to be said now.
+ * What became of a write that was sent before; `elsewhere`: not to be said now.
  *
  * Those that were sent and have not arrived are no danger: their route is older than the move that
  * parted the keys.

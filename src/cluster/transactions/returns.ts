@@ -1,5 +1,5 @@
 // Gives lenders back what is theirs, and has a home forget what all of them have. Nothing is sent
-// twice here: what gets lost stands in a record, which `settler.ts` finds.
+// twice here: what gets lost stands in a record, which `AbandonedLoans` finds.
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import { askHomeCommand } from "../../commands/log/leader-requests.ts";
 import { isLed, type Loan, type LoanId, type LoanOutcome } from "../../commands/log/loan-format.ts";
@@ -15,6 +15,8 @@ import {
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { givenLoans, keptLoans } from "../../commands/log/loan-book.ts";
+import type { Keyspace } from "../../keyspace/keyspace.ts";
 
 const NOTHING = new Uint8Array(0);
 
@@ -86,5 +88,68 @@ export class Returns {
   async #forgetAt(home: number, loans = this.#over.get(home)): Promise<void> {
     this.#over.delete(home);
     if (loans !== undefined) await this.#port.run(home, forgetLoansCommand, forgetArguments(loans));
+  }
+}
+
+/** A shard that this node leads. */
+export interface LedShard {
+  readonly id: number;
+  readonly keyspace: Keyspace;
+}
+
+interface Seen {
+  /** When its record was found first. */
+  readonly sinceMs: number;
+  isEnding: boolean;
+}
+
+/**
+ * The one timer of loans: the leader of each shard walks over its records, asks for what is lent
+ * there for long, and sends again what it keeps for others.
+ */
+export class AbandonedLoans {
+  readonly #returns: Returns;
+  /** Records that the last look has found, by shard, coordinator and number. */
+  #seen = new Map<string, Seen>();
+
+  constructor(returns: Returns) {
+    this.#returns = returns;
+  }
+
+  /**
+   * Looks at all shards; now and then.
+   *
+   * @param nowMs Monotonic: shard time stands still after it has followed a clock that is ahead.
+   */
+  look(shards: readonly LedShard[], nowMs: number): void {
+    const before = this.#seen;
+    this.#seen = new Map();
+    const end = (
+      shard: number,
+      loan: LoanId,
+      afterMs: number,
+      run: () => Promise<unknown>,
+    ): void => {
+      const name = `${shard}/${loan.coordinator}/${loan.number}`;
+      const seen = before.get(name) ?? { sinceMs: nowMs, isEnding: false };
+      this.#seen.set(name, seen);
+      if (seen.isEnding || nowMs - seen.sinceMs < afterMs) return;
+      seen.isEnding = true;
+      void run().finally(() => {
+        seen.isEnding = false;
+      });
+    };
+    for (const { id, keyspace } of shards) {
+      for (const given of keyspace.ownership.hasLocks ? givenLoans(keyspace) : []) {
+        end(id, given, limits.lenderAsksMs, () => this.#returns.settle(given, given.home, id));
+      }
+      for (const { coordinator, number, sinceMs: timeMs, outcomes } of keptLoans(keyspace)) {
+        const loan = { coordinator, number, below: 0 };
+        const lenders = outcomes.map(({ shard }) => shard);
+        end(id, loan, limits.homeSendsMs, () =>
+          this.#returns.giveBack(loan, id, lenders, { timeMs, outcomes }),
+        );
+      }
+    }
   }
 }

@@ -18,8 +18,7 @@ import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { Args } from "../../resp/args.ts";
 import { TransactionCoordinator } from "./coordinator.ts";
 import { Home } from "./home.ts";
-import { Returns } from "./returns.ts";
-import { LoanSettler } from "./settler.ts";
+import { Returns, AbandonedLoans } from "./returns.ts";
 import { ShardLogs } from "./shard-logs.ts";
 import { termOf } from "../../commands/log/loan-format.ts";
 import type { KvorumNode } from "../node.ts";
@@ -31,7 +30,7 @@ export class Transactions {
   readonly logs: ShardLogs;
   readonly #node: KvorumNode;
   readonly #returns: Returns;
-  readonly #settler: LoanSettler;
+  readonly #settler: AbandonedLoans;
   readonly #homes = new WeakMap<Replica, Home>();
   #lookedMs = 0;
 
@@ -56,7 +55,7 @@ export class Transactions {
     const own = identities.take("coordinator");
     this.#returns = new Returns(this.logs);
     this.coordinator = new TransactionCoordinator(this.logs, this.#returns, own, reads);
-    this.#settler = new LoanSettler(this.#returns);
+    this.#settler = new AbandonedLoans(this.#returns);
   }
 
   /** A shard as the home of loans; null: it is not served here. */

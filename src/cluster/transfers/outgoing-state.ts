@@ -4,7 +4,7 @@ import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { SnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
 import type { SnapshotChunk } from "../../transport/peer-message.ts";
-import { TransferSpeed } from "./transfer-speed.ts";
+import { TransferSpeed } from "./transfer-view.ts";
 
 /** Bytes of one chunk. */
 const CHUNK_BYTES = 256 * 1024;

@@ -18,8 +18,7 @@ import { SnapshotInstaller } from "../../replica/snapshots/snapshots.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
 import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
 import { emptyStatus } from "./state-sender.ts";
-import { TransferSpeed } from "./transfer-speed.ts";
-import type { TransferView } from "./transfer-view.ts";
+import { type TransferView, TransferSpeed } from "./transfer-view.ts";
 
 /** Who has work with what came says so, at least so often. */
 const TELL_MS = 1_000;

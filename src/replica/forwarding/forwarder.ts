@@ -5,10 +5,8 @@ import { failpoints } from "../../base/failpoints.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/log/operation.ts";
 import { withoutStraysText } from "../../commands/log/strays-in-text.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
-import type { ForwardAnswer, Leaders, RequestNumbers } from "./leaders.ts";
-import { Outstanding, type ReplyPart, Waits } from "./outstanding.ts";
-import { isRefusal } from "./refusals.ts";
-import { Writers } from "./writers.ts";
+import { type ForwardAnswer, type Leaders, type RequestNumbers, isRefusal } from "./leaders.ts";
+import { Outstanding, type ReplyPart, Waits, Writers } from "./outstanding.ts";
 import { type Failure, gaveUp, isTooOld, patienceMs, refused, REFUSED_LATER } from "../outcome.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 

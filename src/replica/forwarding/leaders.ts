@@ -1,6 +1,11 @@
 // The way from a node to the leaders that run the operations of its clients, and back.
 import type { ForwardedOperation, ReplyPart } from "./outstanding.ts";
 
+/** Leaders before level 8 send what they refuse as if it were a reply: so these errors begin. */
+const REFUSALS = ["-BUSY ", "-EXECABORT ", "-MISCONF ", "-OOM ", "-TRYAGAIN "].map((start) =>
+  Buffer.from(start),
+);
+
 /** Numbers operations on their way to other nodes: one for all shards of a node. */
 export class RequestNumbers {
   /** Unlike the numbers of this node's earlier lives: an answer may still be on its way. */
@@ -40,4 +45,9 @@ export interface Leaders {
   refusesInText(node: number): boolean;
   /** Says that nobody waits any more for the replies of reads. */
   leave(to: number, requests: readonly number[]): void;
+}
+
+/** Whether a leader has refused a write; an earlier one may have run it all the same. */
+export function isRefusal(reply: Uint8Array): boolean {
+  return REFUSALS.some((start) => start.equals(reply.subarray(0, start.length)));
 }

@@ -1,7 +1,8 @@
-// The node's log as its replicas see it: they append to it, and say when somebody waits.
+// The node's log as its replicas see it: they append to it, say when somebody waits, and time it.
 import type { FoundEntries } from "../../raft/types.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { ReplicaLog } from "../replica-host.ts";
+import { LatencyHistogram } from "../../observe/latency-histogram.ts";
 
 /** Bytes that may wait for the disk before relaxed sync stops calling entries persisted early. */
 const BEHIND_BYTES = 16 * 1024 * 1024;
@@ -51,5 +52,38 @@ export class LogView implements ReplicaLog {
 
   requireSync(): void {
     this.#wal.requireSync();
+  }
+}
+
+/** All writes of the log, and the longest since somebody asked. */
+export class LogTimes {
+  readonly all: LatencyHistogram = new LatencyHistogram();
+  /** When the write under way was issued; 0: none is. */
+  #startedMs = 0;
+  #longestMs = 0;
+
+  /** A write may have been issued. */
+  issued(nowMs: number): void {
+    if (this.#startedMs === 0) this.#startedMs = nowMs;
+  }
+
+  /** The write under way is durable. */
+  ended(nowMs: number): void {
+    if (this.#startedMs === 0) return;
+    this.took(nowMs - this.#startedMs);
+    this.#startedMs = 0;
+  }
+
+  /** A write that was waited for took so long. */
+  took(ms: number): void {
+    this.all.record(ms * 1000);
+    if (ms > this.#longestMs) this.#longestMs = ms;
+  }
+
+  /** The longest since the last call, in milliseconds. */
+  take(): number {
+    const longestMs = this.#longestMs;
+    this.#longestMs = 0;
+    return longestMs;
   }
 }

@@ -1,9 +1,9 @@
 // Puts what the core wants on disk into the log, and tells the core when it is durable.
 import { failpoints } from "../../base/failpoints.ts";
-import { EntryType } from "../../raft/types.ts";
-import type { Entry, HardState, Raft, Ready } from "../../raft/types.ts";
-import { PersistQueue } from "./persist-queue.ts";
+import { EntryType, type Entry, type HardState, type Raft, type Ready } from "../../raft/types.ts";
 import type { ReplicaLog } from "../replica-host.ts";
+
+const COMPACT_AT = 1024;
 
 /** The writes of one replica. */
 export class Persister {
@@ -94,5 +94,40 @@ export class Persister {
     if (write === 0) return;
     failpoints.reached?.("persist.write.durable");
     this.#raft.persisted(write);
+  }
+}
+
+/** Pairs of (frame, write), both rising. */
+export class PersistQueue {
+  readonly #frames: number[] = [];
+  readonly #writes: number[] = [];
+  #head = 0;
+
+  get empty(): boolean {
+    return this.#head === this.#frames.length;
+  }
+
+  push(frame: number, write: number): void {
+    this.#frames.push(frame);
+    this.#writes.push(write);
+  }
+
+  /** Takes all pairs up to a frame; returns the newest write among them, 0 when there is none. */
+  take(frame: number): number {
+    let write = 0;
+    while (this.#head < this.#frames.length && this.#frames[this.#head]! <= frame) {
+      write = this.#writes[this.#head]!;
+      this.#head++;
+    }
+    if (this.#head === this.#frames.length) {
+      this.#frames.length = 0;
+      this.#writes.length = 0;
+      this.#head = 0;
+    } else if (this.#head >= COMPACT_AT) {
+      this.#frames.splice(0, this.#head);
+      this.#writes.splice(0, this.#head);
+      this.#head = 0;
+    }
+    return write;
   }
 }

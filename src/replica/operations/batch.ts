@@ -17,12 +17,13 @@ import type { Args } from "../../resp/args.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import type { ScriptMessage } from "../scripts/script-services.ts";
-import { Askers } from "./askers.ts";
 import type { BatchObserver } from "./stage-times.ts";
 import { type Failure, gaveUp, refused, REFUSED_LATER, type Wait } from "../outcome.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import { comesFromOtherShard } from "../../commands/log/before-log.ts";
 import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
+
+const RUNS_FIRST = 64;
 
 /** Operation is in the entry, and runs on every replica. */
 export const LOGGED = 0;
@@ -53,7 +54,7 @@ export class Batch {
   /** It holds one operation, whose scripts take long. */
   isLong = false;
   /** It has operations of connections that have others in other shards. */
-  isJoint = false;
+  sharesFrame = false;
   /** Operations that lock slots, or let go of some. */
   locks = 0;
   /** Operations that bring something from other shards, and those for the leader itself. */
@@ -62,7 +63,7 @@ export class Batch {
   /** What scripts have said, to be published when the batch has been applied. */
   messages: readonly ScriptMessage[] = [];
   /** Who gets the reply of each operation. */
-  readonly askers: Askers = new Askers();
+  readonly askers: ReplyTargets = new ReplyTargets();
   /** Where the entry stands in the log; 0 until it is proposed. */
   term = 0;
   index = 0;
@@ -204,6 +205,33 @@ export class Batch {
     });
   }
 
+  /** Adds its chosen operations to an empty batch, all others to another one, in their order. */
+  divide(chosen: Batch, others: Batch, isChosen: Choice): void {
+    for (const part of [chosen, others]) {
+      part.sinceMs = this.sinceMs;
+      part.epoch = this.epoch;
+      part.isLong = this.isLong;
+    }
+    others.observers.push(...this.observers);
+    this.forEach((kind, buffer, at, length, target, sequence) => {
+      const to = isChosen(target, sequence, buffer, at) ? chosen : others;
+      to.addEncoded(kind, buffer.bytes, buffer.view, at, length, target, sequence);
+    });
+  }
+
+  /** Adds the operations of another batch behind its own. */
+  append(from: Batch): void {
+    if (this.count === 0) {
+      this.sinceMs = from.sinceMs;
+      this.epoch = from.epoch;
+    }
+    // The older routes count: what is newer only goes round once more.
+    this.epoch = Math.min(this.epoch, from.epoch);
+    from.forEach((kind, buffer, at, length, target, sequence) => {
+      this.addEncoded(kind, buffer.bytes, buffer.view, at, length, target, sequence);
+    });
+  }
+
   /** Its operations, which are not in the log, wait no longer. */
   giveUp(wait: Wait): void {
     const failure = gaveUp(wait, false);
@@ -253,7 +281,7 @@ export class Batch {
     this.steps = 0;
     this.requests = 0;
     this.isLong = false;
-    this.isJoint = false;
+    this.sharesFrame = false;
     this.messages = [];
     this.term = 0;
     this.index = 0;
@@ -263,3 +291,86 @@ export class Batch {
     this.observers.length = 0;
   }
 }
+
+/** Runs of operations in a row: of one kind and one target, whose sequences rise by one. */
+export class ReplyTargets {
+  /** How many runs there are. */
+  runs = 0;
+  kinds: Uint8Array = new Uint8Array(RUNS_FIRST);
+  /** Operations of each run. */
+  counts: Uint32Array = new Uint32Array(RUNS_FIRST);
+  /** Of the first `runs` runs; they keep their length, since growing them costs. */
+  readonly targets: (ReplyTarget | null)[] = [];
+  /** Of the first operation of each run. */
+  readonly sequences: number[] = [];
+
+  /** An operation was added behind the others. */
+  add(kind: number, target: ReplyTarget, sequence: number): void {
+    const last = this.runs - 1;
+    if (
+      last >= 0 &&
+      this.targets[last] === target &&
+      this.kinds[last] === kind &&
+      sequence === this.sequences[last]! + this.counts[last]!
+    ) {
+      this.counts[last]!++;
+      return;
+    }
+    const run = this.runs++;
+    if (run === this.kinds.length) this.#grow();
+    this.kinds[run] = kind;
+    this.counts[run] = 1;
+    this.targets[run] = target;
+    this.sequences[run] = sequence;
+  }
+
+  /** Whether this operation was added last. */
+  isLast(target: ReplyTarget, sequence: number): boolean {
+    const last = this.runs - 1;
+    if (last < 0 || this.targets[last] !== target) return false;
+    return this.sequences[last]! + this.counts[last]! - 1 === sequence;
+  }
+
+  /** Who has asked for the first operation. */
+  get first(): readonly [target: ReplyTarget | null, sequence: number] {
+    return [this.targets[0] ?? null, this.sequences[0] ?? 0];
+  }
+
+  /** Whether all operations are of this session. */
+  areOf(sessionId: number | undefined): boolean {
+    return this.targets.every((target) => target === null || target.sessionId === sessionId);
+  }
+
+  /** Visits each operation, in order. */
+  forEach(visit: (kind: number, target: ReplyTarget, sequence: number) => void): void {
+    for (let run = 0; run < this.runs; run++) {
+      const first = this.sequences[run]!;
+      const end = first + this.counts[run]!;
+      for (let sequence = first; sequence < end; sequence++) {
+        visit(this.kinds[run]!, this.targets[run]!, sequence);
+      }
+    }
+  }
+
+  clear(): void {
+    // A session that is gone is not held by a batch that waits to be used again.
+    this.targets.fill(null, 0, this.runs);
+    this.runs = 0;
+  }
+
+  #grow(): void {
+    const [kinds, counts] = [this.kinds, this.counts];
+    this.kinds = new Uint8Array(kinds.length * 2);
+    this.kinds.set(kinds);
+    this.counts = new Uint32Array(counts.length * 2);
+    this.counts.set(counts);
+  }
+}
+
+/** Says of each operation of a batch, in order, whether it is chosen. */
+export type Choice = (
+  target: ReplyTarget,
+  sequence: number,
+  buffer: OperationBuffer,
+  at: number,
+) => boolean;

@@ -4,10 +4,10 @@ import type { DataCommand } from "../../commands/command.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import type { Batch } from "./batch.ts";
-import { holdMsOf } from "./batch-hold.ts";
 import { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import type { Failure } from "../outcome.ts";
+import { holdMsOf } from "./proposer.ts";
 
 /** A position in an entry has 16 bits. */
 const POSITIONS_MAX = 65_535;

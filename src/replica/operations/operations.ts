@@ -4,13 +4,13 @@ import { plantedBugs } from "../../base/planted-bugs.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
-import { Batch, LOCAL, LOGGED } from "./batch.ts";
-import { append, type Choice, divide } from "./batch-parts.ts";
-import { BatchQueue } from "./batch-queue.ts";
+import { Batch, type Choice, LOCAL, LOGGED } from "./batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { type BatchObserver, StageTimes } from "./stage-times.ts";
+import { invariant } from "../../base/invariant.ts";
 
 const SPARE_BATCHES = 8;
+const COMPACT_AT = 1024;
 
 /**
  * Three places, in the order that operations pass them: `open` (not in the log), `proposed` (in the
@@ -72,7 +72,7 @@ export class Operations {
 
   /** The open batch should be proposed without waiting for the disk. */
   get full(): boolean {
-    return this.open.isFull && !this.open.isLong && !this.open.isJoint;
+    return this.open.isFull && !this.open.isLong && !this.open.sharesFrame;
   }
 
   /** All that waits is in the open batch. */
@@ -160,7 +160,7 @@ export class Operations {
     const batch = this.takeOpen();
     if (last.behind === null) last.behind = batch;
     else {
-      append(last.behind, batch);
+      last.behind.append(batch);
       this.recycle(batch);
     }
   }
@@ -306,7 +306,7 @@ export class Operations {
     this.putFirst(again);
   }
 
-  /** Reads that cannot be answered here any more go where the open batch goes. */
+  /** This node has stopped leading: these reads are forwarded with the next batch. */
   retryReads(batches: readonly Batch[]): void {
     failpoints.reached?.("reads.retried");
     for (const batch of batches) batch.sinceMs = this.#clock.monotonicMs();
@@ -349,18 +349,18 @@ export class Operations {
    * The open batch is about to go to the log or to the leader, if there is one. Drops what had to
    * wait for a leader and has lost its client meanwhile. True when replies were written.
    */
-  dropLeft(hasLeader: boolean): boolean {
+  dropAbandoned(hasLeader: boolean): boolean {
     if (!hasLeader) this.#leaderlessMs = this.#clock.monotonicMs();
     const { count, sinceMs } = this.open;
     if (!hasLeader || count === 0 || sinceMs > this.#leaderlessMs) return false;
     if (!this.open.hasLeft()) return false;
-    this.#dropLeft();
+    this.#failAbandoned();
     // Nothing may be left of that batch: then the next one is about to go.
-    this.dropLeft(true);
+    this.dropAbandoned(true);
     return true;
   }
 
-  #dropLeft(): void {
+  #failAbandoned(): void {
     failpoints.reached?.("batch.left");
     const batch = this.takeOpen();
     const hasLeft = (target: ReplyTarget, sequence: number): boolean =>
@@ -375,7 +375,7 @@ export class Operations {
   /** Two batches: operations of which something is true, and the others. */
   divide(batch: Batch, isChosen: Choice): [Batch, Batch] {
     const parts: [Batch, Batch] = [this.fresh(), this.fresh()];
-    divide(batch, ...parts, isChosen);
+    batch.divide(...parts, isChosen);
     return parts;
   }
 
@@ -404,5 +404,89 @@ export class Operations {
     if (this.#spare.length >= SPARE_BATCHES) return;
     batch.clear();
     this.#spare.push(batch);
+  }
+}
+
+/** A queue with a moving head; nothing is shifted per batch. */
+export class BatchQueue {
+  readonly #batches: Batch[] = [];
+  #head = 0;
+  #bytes = 0;
+  #operations = 0;
+
+  /** Bytes of all operations in the queue. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Operations in it. */
+  get operations(): number {
+    return this.#operations;
+  }
+
+  get first(): Batch | null {
+    return this.#batches[this.#head] ?? null;
+  }
+
+  get last(): Batch | null {
+    return this.#head < this.#batches.length ? this.#batches[this.#batches.length - 1]! : null;
+  }
+
+  /** Reads stand behind any of the batches. */
+  get hasReads(): boolean {
+    for (let place = this.#head; place < this.#batches.length; place++) {
+      if (this.#batches[place]!.behind !== null) return true;
+    }
+    return false;
+  }
+
+  /** From the oldest to the newest. */
+  [Symbol.iterator](): Iterator<Batch> {
+    return this.#batches.slice(this.#head).values();
+  }
+
+  push(batch: Batch): void {
+    const last = this.last;
+    invariant(last === null || last.index < batch.index, "proposals have rising indexes");
+    this.#batches.push(batch);
+    this.#bytes += batch.bytes;
+    this.#operations += batch.count;
+  }
+
+  /** The log is durable here up to an index, since just now. */
+  noteDurable(index: number, nowMs: number): void {
+    for (let place = this.#head; place < this.#batches.length; place++) {
+      const batch = this.#batches[place]!;
+      if (batch.index > index) return;
+      if (batch.durableMs === 0) batch.durableMs = nowMs;
+    }
+  }
+
+  /** Takes the oldest batch. */
+  shift(): Batch {
+    const batch = this.#batches[this.#head]!;
+    this.#head++;
+    this.#bytes -= batch.bytes;
+    this.#operations -= batch.count;
+    if (this.#head === this.#batches.length) {
+      this.#batches.length = 0;
+      this.#head = 0;
+    } else if (this.#head >= COMPACT_AT) {
+      this.#batches.splice(0, this.#head);
+      this.#head = 0;
+    }
+    return batch;
+  }
+
+  /** Takes the oldest batches, as long as `isTaken` says so. */
+  dropWhile(isTaken: (batch: Batch) => boolean, take: (batch: Batch) => void): void {
+    for (let first = this.first; first !== null && isTaken(first); first = this.first) {
+      take(this.shift());
+    }
+  }
+
+  /** Takes all batches. */
+  drain(take: (batch: Batch) => void): void {
+    while (this.first !== null) take(this.shift());
   }
 }

@@ -2,11 +2,10 @@
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { hasOneVoter } from "../../raft/conf-change.ts";
-import { type Entry, EntryType, type Raft } from "../../raft/types.ts";
+import { type Entry, EntryType, type Raft, type ConfState } from "../../raft/types.ts";
 import { scriptEngine } from "../../scripts/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { Batch } from "./batch.ts";
-import { holdMsOf } from "./batch-hold.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, type EntryHeader } from "../apply/entry-header.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplicaHost } from "../replica-host.ts";
@@ -14,6 +13,7 @@ import { LongScript } from "../scripts/long-script.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
 import type { WorkingRules } from "../scripts/working-entry.ts";
 import type { ShardClock } from "../shard-clock.ts";
+import { limits } from "../../base/limits/limits.ts";
 
 /** A script that takes longer goes on beside the loop. */
 const SCRIPT_MS_MAX = 50;
@@ -25,6 +25,8 @@ const SILENT_MS_MAX = 300;
 const REPEAT_MS_MAX = 200;
 /** With more under way, scripts wait until it is applied. */
 const AHEAD_BYTES_MAX = 256 * 1024;
+/** So long after the last entry the next one follows whatever it has: others may be far away. */
+const HOLD_MS_MAX = 2;
 
 type ProposerHost = Pick<
   ReplicaHost,
@@ -220,4 +222,19 @@ export class Proposer {
     failpoints.reached?.("tick.proposed");
     return true;
   }
+}
+
+/**
+ * For how many milliseconds the open batch should wait; 0: it goes now. An entry costs each node
+ * messages, a write and turns of its loop, however few operations it has. While the batch has fewer
+ * operations than are under way, more clients will send the next ones when those are answered than
+ * wait for these.
+ */
+export function holdMsOf({ open, proposed }: Operations, conf: ConfState, nowMs: number): number {
+  const { last } = proposed;
+  if (last === null || hasOneVoter(conf)) return 0;
+  if (open.loggedCount === 0 || open.isLong || open.sharesFrame) return 0;
+  const isOfSteps = open.steps + open.locks >= open.count;
+  if (!isOfSteps && open.count >= proposed.operations) return 0;
+  return Math.max(0, last.proposedMs + (isOfSteps ? limits.stepsHoldMsMax : HOLD_MS_MAX) - nowMs);
 }

@@ -203,7 +203,7 @@ export class SlotGate {
     return null;
   }
 
-  /** Whether an operation must wait. One that may go and locks slots holds those behind it. */
+  /** Whether an operation must wait. When one passes that locks slots, later ones on these wait. */
   #holds(bytes: Uint8Array, view: DataView, at: number, { sessionId }: ReplyTarget): boolean {
     const id = operationCommandId(view, at);
     if (isSlotStep(id)) {

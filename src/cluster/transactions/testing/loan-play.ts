@@ -21,12 +21,10 @@ import {
 import type { Keyspace } from "../../../keyspace/keyspace.ts";
 import { scriptedBorrowCommand } from "../../../commands/log/script.ts";
 import { same } from "../../../keyspace/testing/same.ts";
-
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { moveSlots } from "../../../replica/testing/slot-play.ts";
 import { Args } from "../../../resp/args.ts";
 import { bulkOf, type LogPort } from "../log-port.ts";
-import { LoanSettler } from "../settler.ts";
 import { type SharedOutcome, type SlotMap, TransactionCoordinator } from "../coordinator.ts";
 import { checkBeforeLog, comesFromOtherShard } from "../../../commands/log/before-log.ts";
 import {
@@ -36,7 +34,7 @@ import {
 } from "../../../commands/log/leader-requests.ts";
 import { type Outcome, unknown } from "../../../replica/outcome.ts";
 import { Home } from "../home.ts";
-import { Returns } from "../returns.ts";
+import { Returns, AbandonedLoans } from "../returns.ts";
 
 const LOOKS_MAX = 100;
 const MOVED = Buffer.from("-MOVED\r\n");
@@ -191,7 +189,7 @@ export class LoanPlay implements LogPort {
 
   /** Leaders find all their records overdue. */
   look(): void {
-    const settler = new LoanSettler(this.#returns);
+    const settler = new AbandonedLoans(this.#returns);
     const led = this.shards.map(({ shard, leader }) => ({ id: shard, keyspace: leader.keyspace }));
     for (const nowMs of [0, 10_000]) settler.look(led, nowMs);
   }

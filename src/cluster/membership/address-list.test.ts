@@ -1,7 +1,7 @@
 // The address book on disk: whole, or not taken.
 import { describe, expect, test } from "vitest";
-import { decodeCopy, encodeCopy } from "./address-copy.ts";
 import { type AddressBook, encodeBook } from "./membership-types.ts";
+import { decodeCopy, encodeCopy } from "./address-list.ts";
 
 const address = {
   host: "kvorum-1",

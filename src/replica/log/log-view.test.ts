@@ -1,6 +1,6 @@
 // The longest write of the log.
 import { expect, test } from "vitest";
-import { LogTimes } from "./log-times.ts";
+import { LogTimes } from "./log-view.ts";
 
 test("the longest write since the last question is told", () => {
   const times = new LogTimes();

@@ -3,8 +3,7 @@
 // as long as all of them are ready for the same turn; else they go back, and one after the other.
 import { failpoints } from "../../base/failpoints.ts";
 import { standsAlone } from "../../raft/conf-change.ts";
-import { Batch } from "../../replica/operations/batch.ts";
-import { divide } from "../../replica/operations/batch-parts.ts";
+import type { Batch } from "../../replica/operations/batch.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardEntrance } from "./entrance.ts";
 
@@ -14,7 +13,7 @@ const FRAME_BYTES = 3 * 1024 * 1024;
 const ADDED_BYTES = 1024 * 1024;
 
 /** The node around it. */
-export interface JointTurnHost {
+export interface SharedLogFrameHost {
   readonly replicas: ReadonlyMap<number, { readonly replica: Replica }>;
   /** Bytes that wait for the log's next frame. */
   logPendingBytes(): number;
@@ -22,14 +21,14 @@ export interface JointTurnHost {
   takeBack(batch: Batch): void;
 }
 
-export class JointTurn {
+export class SharedLogFrame {
   /** This node is alone: all of what it takes is in its own log first. */
   isAlone = false;
-  readonly #host: JointTurnHost;
+  readonly #host: SharedLogFrameHost;
   /** Who has operations in several shards that are not in the log yet. */
   readonly #sessions = new Set<number>();
 
-  constructor(host: JointTurnHost) {
+  constructor(host: SharedLogFrameHost) {
     this.#host = host;
   }
 
@@ -60,8 +59,8 @@ export class JointTurn {
     // A read takes its place among writes: alone it would run before those of other shards.
     if (!isWrite && open.loggedCount === 0) return false;
     if (open.isFull || open.scripts > 0 || !operations.isOneBatch || !slots.isOpen) return false;
-    open.isJoint = true;
-    if (before !== null) before.replica!.operations.open.isJoint = true;
+    open.sharesFrame = true;
+    if (before !== null) before.replica!.operations.open.sharesFrame = true;
     this.#sessions.add(session);
     return true;
   }
@@ -79,7 +78,7 @@ export class JointTurn {
     for (const { replica } of this.#host.replicas.values()) {
       const { open } = replica.operations;
       bytes += open.bytes;
-      if (open.isJoint && !takesAll(replica)) return false;
+      if (open.sharesFrame && !takesAll(replica)) return false;
     }
     return bytes <= FRAME_BYTES;
   }
@@ -88,10 +87,11 @@ export class JointTurn {
     failpoints.reached?.("lanes.joint.apart");
     for (const { replica } of this.#host.replicas.values()) {
       const { operations } = replica;
-      if (!operations.open.isJoint) continue;
+      if (!operations.open.sharesFrame) continue;
       const batch = operations.takeOpen();
-      const [joint, others] = [new Batch(), new Batch()];
-      divide(batch, joint, others, ({ sessionId }) => this.#sessions.has(sessionId));
+      const [joint, others] = operations.divide(batch, ({ sessionId }) =>
+        this.#sessions.has(sessionId),
+      );
       if (others.count > 0) operations.putFirst([others]);
       operations.recycle(batch);
       if (joint.count > 0) this.#host.takeBack(joint);
