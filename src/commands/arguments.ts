@@ -1,7 +1,8 @@
 // What every family of commands needs: finding a key's record, reading numbers, the common
 // refusals.
-import { viewOf } from "../base/bytes.ts";
-import { RecordType, type Ref } from "../keyspace/keyspace.ts";
+import { equalBytes, viewOf } from "../base/bytes.ts";
+import { type Keyspace, RecordType, type Ref } from "../keyspace/keyspace.ts";
+import type { CollectionValue, ValuePool } from "../keyspace/values.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
 import type { CommandContext, KeySpecification } from "./command.ts";
@@ -102,16 +103,16 @@ export function storeArgument(
   );
 }
 
-/** Stores a text of ASCII characters as the string value of the key in an argument. */
-export function storeText(
+/** Stores the first bytes of a memory as the string value of the key in an argument. */
+export function storeBytes(
   context: CommandContext,
   args: Args,
   keyIndex: number,
-  text: string,
+  bytes: Uint8Array,
+  view: DataView,
+  length: number,
   expireAtMs: number,
 ): void {
-  const bytes = new Uint8Array(text.length);
-  const length = writeAscii(bytes, text);
   context.keyspace.putString(
     context.database,
     args.bytes,
@@ -119,11 +120,57 @@ export function storeText(
     args.offset(keyIndex),
     args.length(keyIndex),
     bytes,
-    viewOf(bytes),
+    view,
     0,
     length,
     expireAtMs,
   );
+}
+
+/** Stores a text of ASCII characters as the string value of the key in argument 1. */
+export function storeText(
+  context: CommandContext,
+  args: Args,
+  text: string,
+  expireAtMs: number,
+): void {
+  const bytes = new Uint8Array(text.length);
+  storeBytes(context, args, 1, bytes, viewOf(bytes), writeAscii(bytes, text), expireAtMs);
+}
+
+/** Sets, or with `NO_EXPIRY` takes away, the expiry of the key in argument 1. */
+export function setKeyExpiry(context: CommandContext, args: Args, expireAtMs: number): void {
+  const { database, keyspace } = context;
+  keyspace.setExpiry(database, args.bytes, args.view, args.offset(1), args.length(1), expireAtMs);
+}
+
+/**
+ * Opens the value of the key in an argument, whose record is of the pool's type or 0. For rare
+ * commands: frequent ones open their type in its own folder, where V8 sees one class only.
+ */
+export function openValue<Value extends CollectionValue>(
+  pool: ValuePool<Value>,
+  { database }: CommandContext,
+  args: Args,
+  index: number,
+  ref: Ref,
+): Value {
+  const value = pool.get(0);
+  value.open(database, args.bytes, args.view, args.offset(index), args.length(index), ref);
+  return value;
+}
+
+/** Replies with the key of a record. */
+export function replyKey(keyspace: Keyspace, ref: Ref, reply: Reply): void {
+  const offset = keyspace.keyOffsetOf(ref);
+  reply.bulk(keyspace.bytesOf(ref), keyspace.viewOf(ref), offset, keyspace.keyLengthOf(ref));
+}
+
+/** Whether two arguments have the same bytes. */
+export function sameArguments(args: Args, left: number, right: number): boolean {
+  const length = args.length(left);
+  if (length !== args.length(right)) return false;
+  return equalBytes(args.bytes, args.offset(left), args.bytes, args.offset(right), length);
 }
 
 /** Removes the key in an argument; false when there is none. */
@@ -140,4 +187,17 @@ export function removeKey(context: CommandContext, args: Args, index: number): b
 /** An argument as 64-bit integer, rounded to a double beyond 2^53; NaN when it is none. */
 export function integerArgument(args: Args, index: number): number {
   return parseRoundedInteger(args.bytes, args.offset(index), args.length(index));
+}
+
+/** Opens the value of the key in argument 1 to read it; null after replying WRONGTYPE. */
+export type ReadValue<Value> = (context: CommandContext, args: Args, reply: Reply) => Value | null;
+
+/** The first of `total` units in a range, negative ones counted from the end. */
+export function rangeStart(start: number, total: number): number {
+  return start < 0 ? Math.max(0, total + start) : start;
+}
+
+/** The last of `total` units of a string's range; below the first when there are none. */
+export function rangeEnd(end: number, total: number): number {
+  return Math.min(end < 0 ? Math.max(0, total + end) : end, total - 1);
 }

@@ -175,7 +175,7 @@ export interface CommandDescription {
    */
   readonly keyAccess?: readonly string[] | undefined;
   /**
-   * The same for keys whose places the table does not tell: those that SORT derives from values.
+   * As `keyAccess`, for keys that SORT derives from values: the table cannot tell their places.
    */
   readonly derivedKeyAccess?: readonly string[] | undefined;
   /** Hints of `COMMAND` for clients and proxies: `request_policy:multi_shard`. */

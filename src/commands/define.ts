@@ -9,8 +9,9 @@ import { CommandId } from "./ids.ts";
  * A record without what follows from the rest. `arity` and `keys` are given only where the syntax
  * does not tell them, `complexity` only where it is not O(1).
  */
-export type RowOf<Command extends CommandDescription> = Omit<Command, "id" | Derived> &
-  Partial<Pick<Command, Derived>>;
+export type RowOf<Command extends CommandDescription> = Omit<Command, "id" | Derived> & {
+  readonly [Field in Derived]?: Command[Field] | undefined;
+};
 type Derived = "arity" | "keys" | "complexity" | "group";
 
 /** A data command as it is written down. Without `keyAccess`, a read reads its keys' values. */
@@ -87,7 +88,7 @@ function namesKeys({ first, countAt, keyword }: KeySpecification): boolean {
   return first > 0 || countAt !== undefined || keyword !== undefined;
 }
 
-/** The keys that stand before the first argument whose length varies, and those `numkeys` counts. */
+/** The keys before the first argument whose length varies, and those that `numkeys` counts. */
 function keysOf(parts: readonly SyntaxArgument[], nameWords: number): KeySpecification {
   let keys = { first: 0, last: 0, step: 0 };
   let index = nameWords;

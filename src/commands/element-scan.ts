@@ -3,9 +3,11 @@
 import type { HashedValue } from "../keyspace/values.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
-import { integerArgument } from "./arguments.ts";
-import { NOT_AN_INTEGER, SYNTAX_ERROR } from "./errors.ts";
+import { integerArgument, type ReadValue } from "./arguments.ts";
+import type { CommandContext } from "./command.ts";
+import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "./errors.ts";
 import { globMatches, isMatchAll } from "./glob.ts";
+import { parseCursor } from "./keys/scan.ts";
 import { LONG_READ_KEYS, patternWorkOf } from "./long-reads.ts";
 
 const DEFAULT_COUNT = 10;
@@ -44,19 +46,25 @@ const options = {
 };
 
 /**
- * Replies to a scan over an opened value, with the options from argument 3 on.
+ * Replies to `key cursor [options]` with elements of the key's value.
  *
- * @param cursor From argument 2, see `parseCursor`.
  * @remarks Looks at COUNT elements (fewer when that takes long, and whole hashes), twice: to count
  *   what matches, and to write it.
  */
 export function replyScan<Value extends HashedValue>(
-  value: Value,
-  cursor: number,
+  context: CommandContext,
   args: Args,
-  shape: ScanShape<Value>,
   reply: Reply,
+  read: ReadValue<Value>,
+  shape: ScanShape<Value>,
 ): void {
+  const cursor = parseCursor(args, 2);
+  if (Number.isNaN(cursor)) {
+    reply.error(BAD_CURSOR);
+    return;
+  }
+  const value = read(context, args, reply);
+  if (value === null) return;
   const error = value.count === 0 ? undefined : parseOptions(args, shape.option?.word);
   if (error !== undefined) {
     reply.error(error);

@@ -27,7 +27,7 @@ export const EXPIRE_GT_AND_LT = "ERR GT and LT options at the same time are not 
 
 /** How many bytes of a client's words an error repeats. */
 const ECHO_BYTES_MAX = 128;
-/** The same for options, which Redis repeats whole. */
+/** How many bytes of an option an error repeats; Redis repeats all. */
 const OPTION_ECHO_BYTES_MAX = 1024;
 
 /** The error for an expiry that is not positive or does not fit in 64 bits. */

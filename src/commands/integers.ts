@@ -75,12 +75,12 @@ export function parseRoundedInteger(bytes: Uint8Array, offset: number, length: n
 }
 
 /**
- * Writes an integer within +-(2^53 - 1) in decimal at the start of `target` (20 bytes are enough).
+ * Writes an integer within +-(2^53 - 1) in decimal from `start` on (20 bytes are enough).
  *
- * @returns How many bytes were written.
+ * @returns Where the next byte goes.
  */
-export function writeInteger(target: Uint8Array, value: number): number {
-  let at = 0;
+export function writeInteger(target: Uint8Array, value: number, start: number = 0): number {
+  let at = start;
   let rest = value;
   if (rest < 0) {
     target[at++] = MINUS;

@@ -51,7 +51,7 @@ export function parseLongDouble(text: string): LongDouble | Infinite | undefined
   return hexadecimal === null ? undefined : fromHexadecimal(hexadecimal);
 }
 
-/** The same from bytes; a text too long for a number is not even built. */
+/** As {@link parseLongDouble}, from bytes; a text too long for a number is not even built. */
 export function parseLongDoubleBytes(
   bytes: Uint8Array,
   offset: number,

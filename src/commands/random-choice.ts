@@ -2,8 +2,9 @@
 import type { CollectionValue } from "../keyspace/values.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
+import type { ReadValue } from "./arguments.ts";
 import type { CommandContext } from "./command.ts";
-import { NOT_AN_INTEGER, OUT_OF_RANGE } from "./errors.ts";
+import { NOT_AN_INTEGER, OUT_OF_RANGE, SYNTAX_ERROR } from "./errors.ts";
 import { INT64_MIN, parseInt64 } from "./integers.ts";
 import { expectWork } from "./work.ts";
 
@@ -68,6 +69,34 @@ export function replyRandomElements<Value extends CollectionValue>(
     shape.announce(reply, value.count);
     for (let more = value.first(); more; more = value.next()) shape.write(value, reply);
   }
+}
+
+/**
+ * Replies to `key [count [WORD]]` with elements chosen at random: HRANDFIELD and ZRANDMEMBER.
+ *
+ * @param pairs The word that asks for values or scores too, and how those are replied.
+ */
+export function replyRandomOrPairs<Value extends CollectionValue>(
+  context: CommandContext,
+  args: Args,
+  reply: Reply,
+  read: ReadValue<Value>,
+  shape: ElementReply<Value>,
+  pairs: { readonly word: string; readonly shape: ElementReply<Value> },
+): void {
+  const hasCount = args.count > 2;
+  const isPairs = args.count === 4 && args.is(3, pairs.word);
+  const count = hasCount ? parseRandomCount(args, 2, isPairs, reply) : 1;
+  if (Number.isNaN(count)) return;
+  if (args.count > 3 && !isPairs) {
+    reply.error(SYNTAX_ERROR);
+    return;
+  }
+  const value = read(context, args, reply);
+  if (value === null) return;
+  if (hasCount) replyRandomElements(context, value, count, isPairs ? pairs.shape : shape, reply);
+  else if (value.seekIndex(randomIndex(context, value.count))) shape.write(value, reply);
+  else reply.nil();
 }
 
 function replyRepeated<Value extends CollectionValue>(

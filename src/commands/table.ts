@@ -6,7 +6,8 @@ import { hashCommands } from "./hashes/hash-commands.ts";
 import { listCommands } from "./lists/list-commands.ts";
 import { setCommands } from "./sets/set-commands.ts";
 import { sortedSetCommands } from "./sorted-sets/sorted-set-commands.ts";
-import { geoCommands } from "./geo/geo-commands.ts";
+import { positionCommands } from "./geo/positions.ts";
+import { searchCommands } from "./geo/search.ts";
 import { streamCommands } from "./streams/stream-commands.ts";
 import { bitmapCommands } from "./bitmaps/bitmap-commands.ts";
 import { hyperLogLogCommands } from "./hyperloglog/hyperloglog-commands.ts";
@@ -43,7 +44,8 @@ export const dataCommands: readonly DataCommand[] = [
   ...listCommands,
   ...setCommands,
   ...sortedSetCommands,
-  ...geoCommands,
+  ...positionCommands,
+  ...searchCommands,
   ...streamCommands,
   ...bitmapCommands,
   ...hyperLogLogCommands,

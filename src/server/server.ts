@@ -1,6 +1,6 @@
 // Every command that clients can call, in one list.
 import type { DataCommand } from "../commands/command.ts";
-import { recordCommand } from "../commands/keys/kv-record.ts";
+import { recordCommand } from "../commands/keys/keys.ts";
 import { dataCommands } from "../commands/table.ts";
 import type { SessionCommand } from "./core/command-entry.ts";
 import { sessionCommands } from "./commands/table.ts";

@@ -33,13 +33,3 @@ export function unitArgument(args: Args, index: number): number {
   if (args.is(index, "BIT")) return 1;
   return args.is(index, "BYTE") ? 8 : 0;
 }
-
-/** The first of `total` units in a range, negative ones counted from the end. */
-export function rangeStart(start: number, total: number): number {
-  return start < 0 ? Math.max(0, total + start) : start;
-}
-
-/** The last of `total` units in a range; below the first when there are none. */
-export function rangeEnd(end: number, total: number): number {
-  return Math.min(end < 0 ? Math.max(0, total + end) : end, total - 1);
-}

@@ -9,7 +9,6 @@ import { SYNTAX_ERROR } from "../errors.ts";
 import { ELEMENT_BYTES, refuseWork } from "../work.ts";
 import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
-/** Commands that combine bits of strings. */
 export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "bitop",

@@ -1,16 +1,15 @@
 // BITCOUNT and BITPOS: how many bits are set, and where the first one is.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument, readKey, refuseWrongType } from "../arguments.ts";
+import { integerArgument, rangeEnd, rangeStart, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { rangeEnd, rangeStart, unitArgument } from "./bit-arguments.ts";
+import { unitArgument } from "./bit-arguments.ts";
 import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
 const NOT_A_BIT = "ERR The bit argument must be 1 or 0.";
 
-/** Commands that look through bits. */
 export const bitSearchCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "bitcount",

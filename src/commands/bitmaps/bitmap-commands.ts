@@ -5,7 +5,6 @@ import { bitOperationCommands } from "./bit-operation.ts";
 import { bitSearchCommands } from "./bit-search.ts";
 import { singleBitCommands } from "./single-bits.ts";
 
-/** Commands on the bits of strings. */
 export const bitmapCommands: readonly DataCommand[] = [
   ...singleBitCommands,
   ...bitSearchCommands,

@@ -4,12 +4,11 @@ import type { Reply } from "../../resp/reply.ts";
 import { findKey, integerArgument, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
-import { editString } from "../strings/string-room.ts";
+import { editString } from "../strings/string-edit.ts";
 import { BAD_BIT_OFFSET, bitOffsetArgument } from "./bit-arguments.ts";
 
 const BAD_BIT = "ERR bit is not an integer or out of range";
 
-/** Commands on one bit. */
 export const singleBitCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "setbit",

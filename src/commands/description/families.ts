@@ -8,7 +8,6 @@ for (const { id, group } of appliedCommands.all) groupsById[id] = group;
 /** Names of the families: `string`, `sorted-set`. */
 export const FAMILIES: readonly string[] = [...new Set(Object.values(groupsById))].toSorted();
 
-/** The place in {@link FAMILIES} of each command, by its id. */
 export const familyOfCommand: Uint8Array = Uint8Array.from(groupsById, (group) =>
   Math.max(0, FAMILIES.indexOf(group)),
 );

@@ -22,7 +22,6 @@ const READ = {
   complexity: "O(log N) per member, N members in the set",
 } as const;
 
-/** Commands on single positions. */
 export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     name: "geoadd",
@@ -48,14 +47,17 @@ export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
     name: "geohash",
     summary: "The positions of members as geohash texts.",
     syntax: "key [member [member ...]]",
-    ...forMembers(replyGeohash, replyNil),
+    ...forMembers(
+      (at, reply) => reply.bulkText(geohashText(at)),
+      (reply) => reply.nil(),
+    ),
   },
   {
     ...READ,
     name: "geopos",
     summary: "The longitudes and latitudes of members.",
     syntax: "key [member [member ...]]",
-    ...forMembers(replyPosition, replyNilArray),
+    ...forMembers(replyPosition, (reply) => reply.nilArray()),
   },
 ]);
 
@@ -136,16 +138,4 @@ function forMembers(
     },
     long: longMembers(replyFound, replyNone),
   };
-}
-
-function replyGeohash(at: Position, reply: Reply): void {
-  reply.bulkText(geohashText(at));
-}
-
-function replyNil(reply: Reply): void {
-  reply.nil();
-}
-
-function replyNilArray(reply: Reply): void {
-  reply.nilArray();
 }

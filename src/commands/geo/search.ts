@@ -7,8 +7,7 @@ import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { MemberList } from "../sorted-sets/member-list.ts";
-import { readSortedSet } from "../sorted-sets/open-sorted-set.ts";
-import { storeMembers } from "../sorted-sets/store.ts";
+import { readSortedSet, storeMembers } from "../sorted-sets/open-sorted-set.ts";
 import { expectWork } from "../work.ts";
 import { replyDistance, replyPosition } from "./geo-arguments.ts";
 import { cellScore, decodeScore, type Position } from "./geohash.ts";
@@ -37,7 +36,6 @@ const READ_OR_STORE = {
 } as const;
 const STORE_WORDS = ["STORE", "STOREDIST"];
 
-/** Commands that find positions in an area. */
 export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
@@ -181,6 +179,6 @@ function store(
     const score = storesDistance ? meters[place]! / shape.unitMeters : found.score(place);
     chosen.add(score, found.bytes, found.view, found.offset(place), found.length(place));
   }
-  storeMembers(context, args, storeAt, chosen, chosen.count);
+  storeMembers(context, args, storeAt, chosen);
   reply.integer(chosen.count);
 }

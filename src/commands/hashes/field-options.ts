@@ -108,7 +108,7 @@ export function parseExpireOptions(args: Args): FieldOptions | string {
   return isOne ? options : MANY_CONDITIONS;
 }
 
-/** The same for HGETEX and HSETEX, from argument 2 on. */
+/** Reads the arguments of HGETEX or HSETEX behind the key: an error's text, or what they say. */
 export function parseTimedOptions(
   args: Args,
   command: "hgetex" | "hsetex",

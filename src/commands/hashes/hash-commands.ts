@@ -3,16 +3,13 @@ import type { DataCommand } from "../command.ts";
 import { hashCounterCommands } from "./hash-counters.ts";
 import { hashExpiryCommands } from "./hash-expiry.ts";
 import { hashReadCommands } from "./hash-read.ts";
-import { hashTimedCommands } from "./hash-timed.ts";
 import { hashWalkCommands } from "./hash-walk.ts";
 import { hashWriteCommands } from "./hash-write.ts";
 
-/** Commands on hashes. */
 export const hashCommands: readonly DataCommand[] = [
   ...hashWriteCommands,
   ...hashReadCommands,
   ...hashCounterCommands,
   ...hashWalkCommands,
   ...hashExpiryCommands,
-  ...hashTimedCommands,
 ];

@@ -23,7 +23,6 @@ const FIELD_NOT_AN_INTEGER = "ERR hash value is not an integer";
 const FIELD_NOT_A_FLOAT = "ERR hash value is not a float";
 const INFINITE_INCREMENT = "ERR value is NaN or Infinity";
 
-/** Commands that count in fields. */
 export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hincrby",

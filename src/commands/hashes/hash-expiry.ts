@@ -1,18 +1,29 @@
-// Commands on the expiry of fields: HEXPIRE and its forms, HTTL and its forms, HPERSIST.
+// Commands on the expiry of fields: HEXPIRE and HTTL with their forms, HPERSIST, HGETEX, HSETEX.
 import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
 import { allowsExpiry } from "../keys/expiry.ts";
 import {
   announceFields,
+  type FieldOptions,
   FIRST_FIELD,
+  IF_ALL_EXIST,
   parseExpireOptions,
   parseFieldExpiry,
+  parseTimedOptions,
 } from "./field-options.ts";
-import { findField, openHash, readHash, setFieldExpiry } from "./open-hash.ts";
+import {
+  findField,
+  openHash,
+  putField,
+  readHash,
+  replyFieldValue,
+  setFieldExpiry,
+} from "./open-hash.ts";
 
 /** What is replied for a field. */
 const NO_FIELD = -2;
@@ -23,7 +34,6 @@ const EXPIRED_AT_ONCE = 2;
 
 const FIELDS = "FIELDS numfields:integer field [field ...]";
 
-/** Commands on the expiry of fields. */
 export const hashExpiryCommands: readonly DataCommand[] = defineCommands("hash", [
   expireCommand("hexpire", 1000, true),
   expireCommand("hpexpire", 1, true),
@@ -42,6 +52,28 @@ export const hashExpiryCommands: readonly DataCommand[] = defineCommands("hash",
     since: "7.4.0",
     complexity: "O(N) in the fields given",
     apply: hpersist,
+  },
+  {
+    name: "hgetex",
+    flags: ["write", "fast"],
+    keyAccess: ["RW access update"],
+    summary: "The values of fields, whose expiry is set or taken away.",
+    syntax: `key [expiration=${EXPIRY_SYNTAX} | PERSIST] ${FIELDS}`,
+    since: "8.0.0",
+    complexity: "O(N) in the fields given",
+    apply: hgetex,
+  },
+  {
+    name: "hsetex",
+    flags: ["write", "denyoom", "fast"],
+    keyAccess: ["RW update"],
+    summary: "Sets fields of a hash with an expiry, all or none: 1 if they were set, else 0.",
+    syntax:
+      `key [condition=FNX|FXX] [expiration=${EXPIRY_SYNTAX} | KEEPTTL] ` +
+      "FIELDS numfields:integer field value [field value ...]",
+    since: "8.0.0",
+    complexity: "O(N) in the fields given",
+    apply: hsetex,
   },
 ]);
 
@@ -113,7 +145,7 @@ function hexpire(
  * Gives the current field, named by an argument, an expiry; or removes it, and says false, when
  * that time has come.
  */
-export function expireField(
+function expireField(
   context: CommandContext,
   hash: HashValue,
   args: Args,
@@ -155,4 +187,58 @@ function hpersist(context: CommandContext, args: Args, reply: Reply): void {
       reply.integer(DONE);
     }
   }
+}
+
+function hgetex(context: CommandContext, args: Args, reply: Reply): void {
+  const hash = openHash(context, args, reply);
+  if (hash === null) return;
+  const options = parseTimedOptions(args, "hgetex", context.nowMs);
+  if (typeof options === "string") {
+    reply.error(options);
+    return;
+  }
+  const { first, count, hasExpiry, expireAtMs } = options;
+  reply.array(count);
+  for (let index = first; index < first + count; index++) {
+    if (!findField(hash, args, index)) {
+      reply.nil();
+      continue;
+    }
+    replyFieldValue(hash, reply);
+    if (!hasExpiry) continue;
+    if (expireAtMs !== NO_EXPIRY) expireField(context, hash, args, index, expireAtMs);
+    else if (hash.expireAt !== NO_EXPIRY) setFieldExpiry(hash, args, index, NO_EXPIRY);
+  }
+}
+
+function hsetex(context: CommandContext, args: Args, reply: Reply): void {
+  const options = parseTimedOptions(args, "hsetex", context.nowMs);
+  if (typeof options === "string") {
+    reply.error(options);
+    return;
+  }
+  const hash = openHash(context, args, reply);
+  if (hash === null) return;
+  if (!meetsCondition(hash, args, options)) {
+    reply.integer(0);
+    return;
+  }
+  const { first, count, expireAtMs } = options;
+  // A time that has passed: what is set would be gone at once.
+  const isOver = expireAtMs > 0 && expireAtMs <= context.nowMs;
+  for (let index = first; index < first + count * 2; index += 2) {
+    if (!isOver) putField(hash, args, index, index + 1, expireAtMs);
+    else if (findField(hash, args, index)) hash.remove();
+  }
+  reply.integer(1);
+}
+
+function meetsCondition(hash: HashValue, args: Args, options: FieldOptions): boolean {
+  const { first, count, condition } = options;
+  if (condition === 0) return true;
+  const wanted = condition === IF_ALL_EXIST;
+  for (let index = first; index < first + count * 2; index += 2) {
+    if (findField(hash, args, index) !== wanted) return false;
+  }
+  return true;
 }

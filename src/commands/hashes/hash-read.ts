@@ -7,9 +7,16 @@ import type { CommandContext, DataCommand, LongForm } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
-import { findField, readFields, readHash, replyField, replyFieldValue } from "./open-hash.ts";
+import {
+  FIELDS,
+  findField,
+  readFields,
+  readHash,
+  replyField,
+  replyFieldValue,
+  replyPair,
+} from "./open-hash.ts";
 
-/** Commands that read fields. */
 export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hget",
@@ -60,11 +67,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
     complexity: "O(N) in the fields of the hash",
     costsByValue: true,
     apply: hkeys,
-    long: longHash({
-      announce: (reply, count) => reply.array(count),
-      write: replyField,
-      bytesOf: (hash) => hash.fieldLength,
-    }),
+    long: longHash(FIELDS),
   },
   {
     name: "hvals",
@@ -140,11 +143,6 @@ function hgetall(context: CommandContext, args: Args, reply: Reply): void {
   if (hash === null) return;
   reply.map(hash.count);
   for (let more = hash.first(); more; more = hash.next()) replyPair(hash, reply);
-}
-
-function replyPair(hash: HashValue, reply: Reply): void {
-  replyField(hash, reply);
-  replyFieldValue(hash, reply);
 }
 
 function hkeys(context: CommandContext, args: Args, reply: Reply): void {

@@ -1,21 +1,11 @@
 // Commands that show a part of a hash: HRANDFIELD, HSCAN.
 import { type HashValue, LISTED_FIELDS_MAX } from "../../keyspace/values.ts";
-import type { Args } from "../../resp/args.ts";
-import type { Reply } from "../../resp/reply.ts";
-import type { CommandContext, DataCommand } from "../command.ts";
+import type { DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { replyScan, type ScanShape } from "../element-scan.ts";
-import { BAD_CURSOR, SYNTAX_ERROR } from "../errors.ts";
-import {
-  type ElementReply,
-  parseRandomCount,
-  randomIndex,
-  replyRandomElements,
-} from "../random-choice.ts";
-import { parseCursor } from "../keys/scan.ts";
-import { readFields, readHash, replyField, replyFieldValue } from "./open-hash.ts";
+import { type ElementReply, replyRandomOrPairs } from "../random-choice.ts";
+import { FIELDS, readFields, readHash, replyField, replyPair } from "./open-hash.ts";
 
-/** Commands that show a part of a hash. */
 export const hashWalkCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hrandfield",
@@ -26,7 +16,8 @@ export const hashWalkCommands: readonly DataCommand[] = defineCommands("hash", [
     since: "6.2.0",
     complexity: "O(N log M) for N fields out of M",
     costsByValue: true,
-    apply: hrandfield,
+    apply: (context, args, reply) =>
+      replyRandomOrPairs(context, args, reply, readFields, FIELDS, WITH_VALUES),
   },
   {
     name: "hscan",
@@ -37,25 +28,20 @@ export const hashWalkCommands: readonly DataCommand[] = defineCommands("hash", [
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a whole walk",
     costsByValue: true,
-    apply: hscan,
+    apply: (context, args, reply) => replyScan(context, args, reply, readHash, SCANNED_PAIRS),
   },
 ]);
-
-const FIELDS: ElementReply<HashValue> = {
-  announce: (reply, count) => reply.array(count),
-  write: replyField,
-  bytesOf: (hash) => hash.fieldLength,
-};
 
 const PAIRS: ElementReply<HashValue> = {
   announce: (reply, count) => reply.array(reply.protocol === 3 ? count : count * 2),
   write(hash, reply) {
     if (reply.protocol === 3) reply.array(2);
-    replyField(hash, reply);
-    replyFieldValue(hash, reply);
+    replyPair(hash, reply);
   },
   bytesOf: (hash) => hash.fieldLength + hash.valueLength,
 };
+
+const WITH_VALUES = { word: "WITHVALUES", shape: PAIRS };
 
 const nameOffset = (hash: HashValue): number => hash.fieldOffset;
 const nameLength = (hash: HashValue): number => hash.fieldLength;
@@ -74,44 +60,6 @@ const SCANNED_PAIRS: ScanShape<HashValue> = {
   nameOffset,
   nameLength,
   isOver,
-  write(hash, reply) {
-    replyField(hash, reply);
-    replyFieldValue(hash, reply);
-  },
+  write: replyPair,
   option: { word: "NOVALUES", shape: SCANNED_FIELDS },
 };
-
-function hrandfield(context: CommandContext, args: Args, reply: Reply): void {
-  if (args.count === 2) {
-    replyOne(context, args, reply);
-    return;
-  }
-  const isPairs = args.count === 4 && args.is(3, "WITHVALUES");
-  const count = parseRandomCount(args, 2, isPairs, reply);
-  if (Number.isNaN(count)) return;
-  if (args.count > 3 && !isPairs) {
-    reply.error(SYNTAX_ERROR);
-    return;
-  }
-  const hash = readFields(context, args, reply);
-  if (hash === null) return;
-  replyRandomElements(context, hash, count, isPairs ? PAIRS : FIELDS, reply);
-}
-
-function replyOne(context: CommandContext, args: Args, reply: Reply): void {
-  const hash = readFields(context, args, reply);
-  if (hash === null) return;
-  if (hash.seekIndex(randomIndex(context, hash.count))) replyField(hash, reply);
-  else reply.nil();
-}
-
-function hscan(context: CommandContext, args: Args, reply: Reply): void {
-  const cursor = parseCursor(args, 2);
-  if (Number.isNaN(cursor)) {
-    reply.error(BAD_CURSOR);
-    return;
-  }
-  const hash = readHash(context, args, reply);
-  if (hash === null) return;
-  replyScan(hash, cursor, args, SCANNED_PAIRS, reply);
-}

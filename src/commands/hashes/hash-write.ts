@@ -7,7 +7,6 @@ import { wrongArity } from "../errors.ts";
 import { announceFields, FIRST_FIELD } from "./field-options.ts";
 import { findField, openHash, putField, replyFieldValue } from "./open-hash.ts";
 
-/** Commands that set and remove fields. */
 export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hset",

@@ -6,6 +6,7 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
+import type { ElementReply } from "../random-choice.ts";
 
 const SCRATCH_BYTES = 1024;
 /** Where a value lies while its field is written anew; used within one call only. */
@@ -92,6 +93,19 @@ export function replyField(hash: HashValue, reply: Reply): void {
 export function replyFieldValue(hash: HashValue, reply: Reply): void {
   reply.bulk(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
 }
+
+/** Replies with the name and the value of the current field. */
+export function replyPair(hash: HashValue, reply: Reply): void {
+  replyField(hash, reply);
+  replyFieldValue(hash, reply);
+}
+
+/** Names of fields, as an array. */
+export const FIELDS: ElementReply<HashValue> = {
+  announce: (reply, count) => reply.array(count),
+  write: replyField,
+  bytesOf: (hash) => hash.fieldLength,
+};
 
 function open(context: CommandContext, args: Args, ref: Ref, reply: Reply): HashValue | null {
   if (refuseWrongType(context, ref, reply, RecordType.hash)) return null;

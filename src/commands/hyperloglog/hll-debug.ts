@@ -5,14 +5,13 @@ import type { Reply } from "../../resp/reply.ts";
 import { findKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
-import { ElementPlace } from "./elements.ts";
 import { RegisterSet } from "./hll-count.ts";
 import { denseRegister, HEADER_BYTES, REGISTERS } from "./hll-format.ts";
 import { HyperLogLog } from "./hyper-log-log.ts";
+import { ElementPlace } from "./murmur-hash.ts";
 import { CORRUPT, loadRecord, refuseOther, store } from "./open-hll.ts";
 import { isLongZeros, isValues, runBytes, runLength, runValue } from "./sparse-runs.ts";
 
-/** Commands for tests of HyperLogLogs. */
 export const debugCommands: readonly DataCommand[] = defineCommands("hyperloglog", [
   {
     name: "pfdebug",

@@ -5,9 +5,8 @@ import type { Reply } from "../../resp/reply.ts";
 import { findKey, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
-import { editString } from "../strings/string-room.ts";
+import { editString } from "../strings/string-edit.ts";
 import { refuseWork } from "../work.ts";
-import { ElementPlace } from "./elements.ts";
 import { RegisterSet } from "./hll-count.ts";
 import { debugCommands } from "./hll-debug.ts";
 import {
@@ -20,12 +19,12 @@ import {
   storedCountLow,
 } from "./hll-format.ts";
 import { HyperLogLog, SET_CHANGED, SET_CORRUPT } from "./hyper-log-log.ts";
+import { ElementPlace } from "./murmur-hash.ts";
 import { CORRUPT, encodingOfRecord, loadRecord, refuseOther, store } from "./open-hll.ts";
 
 /** To merge one counter takes as long as to look at so many elements of a set. */
 const MERGE_ELEMENTS = 50;
 
-/** Commands that count distinct elements. */
 export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyperloglog", [
   {
     name: "pfadd",
@@ -114,7 +113,6 @@ function addDense(context: CommandContext, args: Args, found: Ref): boolean {
 }
 
 function pfcount(context: CommandContext, args: Args, reply: Reply): void {
-  const { keyspace } = context;
   if (refuseWork(context, (args.count - 1) * MERGE_ELEMENTS, reply)) return;
   registers.clear();
   for (let index = 1; index < args.count; index++) {
@@ -122,11 +120,7 @@ function pfcount(context: CommandContext, args: Args, reply: Reply): void {
     if (refuseOther(context, ref, reply)) return;
     if (ref === 0) continue;
     if (args.count === 2 && replyStoredCount(context, ref, reply)) return;
-    const at = keyspace.valueOffsetOf(ref);
-    if (!registers.merge(keyspace.bytesOf(ref), at, keyspace.valueLengthOf(ref))) {
-      reply.error(CORRUPT);
-      return;
-    }
+    if (!mergeRecord(context, ref, reply)) return;
   }
   const estimate = registers.estimate();
   if (Number.isSafeInteger(estimate)) reply.integer(estimate);
@@ -146,7 +140,6 @@ function replyStoredCount({ keyspace }: CommandContext, ref: Ref, reply: Reply):
 }
 
 function pfmerge(context: CommandContext, args: Args, reply: Reply): void {
-  const { keyspace } = context;
   let isDense = false;
   if (refuseWork(context, (args.count - 1) * MERGE_ELEMENTS, reply)) return;
   registers.clear();
@@ -155,11 +148,7 @@ function pfmerge(context: CommandContext, args: Args, reply: Reply): void {
     if (refuseOther(context, ref, reply)) return;
     if (ref === 0) continue;
     isDense ||= encodingOfRecord(context, ref) === ENCODING_DENSE;
-    const at = keyspace.valueOffsetOf(ref);
-    if (!registers.merge(keyspace.bytesOf(ref), at, keyspace.valueLengthOf(ref))) {
-      reply.error(CORRUPT);
-      return;
-    }
+    if (!mergeRecord(context, ref, reply)) return;
   }
   const target = findKey(context, args, 1);
   if (!loadRecord(context, target, edited) || (isDense && !edited.toDense())) {
@@ -173,4 +162,12 @@ function pfmerge(context: CommandContext, args: Args, reply: Reply): void {
   markStale(edited.bytes, 0);
   store(context, args, 1, target, edited);
   reply.ok();
+}
+
+/** Raises `registers` to those of a record; false after replying that it is corrupt. */
+function mergeRecord({ keyspace }: CommandContext, ref: Ref, reply: Reply): boolean {
+  const at = keyspace.valueOffsetOf(ref);
+  if (registers.merge(keyspace.bytesOf(ref), at, keyspace.valueLengthOf(ref))) return true;
+  reply.error(CORRUPT);
+  return false;
 }

@@ -1,5 +1,7 @@
-// MurmurHash64A in 32-bit words: the hash of the elements of a HyperLogLog.
+// Which register of a HyperLogLog an element belongs to, and what value it asks for there: by
+// MurmurHash64A in 32-bit words.
 import { highProduct } from "../strings/high-product.ts";
+import { REGISTER_MAX, REGISTERS } from "./hll-format.ts";
 
 /** Redis's seed. */
 const SEED = 0xadc83b19 | 0;
@@ -59,4 +61,31 @@ export class MurmurHash {
     this.high = (highProduct(low, FACTOR_LOW) + fromHigh) | 0;
     this.low = Math.imul(low, FACTOR_LOW);
   }
+}
+
+/** Bits of a hash that choose a register. */
+const INDEX_BITS = 14;
+
+const hash = new MurmurHash();
+
+/** An element's place; one object is used again and again. */
+export class ElementPlace {
+  /** Number of the register. */
+  index = 0;
+  /** 1 and the zeros at the end of the rest of the hash. */
+  value = 0;
+
+  find(view: DataView, offset: number, length: number): void {
+    hash.hash(view, offset, length);
+    const { high, low } = hash;
+    this.index = low & (REGISTERS - 1);
+    const rest = low >>> INDEX_BITS;
+    if (rest !== 0) this.value = lowestBit(rest) + 1;
+    else if (high !== 0) this.value = 32 - INDEX_BITS + lowestBit(high) + 1;
+    else this.value = REGISTER_MAX;
+  }
+}
+
+function lowestBit(word: number): number {
+  return 31 - Math.clz32(word & -word);
 }

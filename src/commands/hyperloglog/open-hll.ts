@@ -2,7 +2,7 @@
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { refuseWrongType } from "../arguments.ts";
+import { refuseWrongType, storeBytes } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { encodingOf } from "./hll-format.ts";
 import type { HyperLogLog } from "./hyper-log-log.ts";
@@ -43,16 +43,6 @@ export function store(
   ref: Ref,
   value: HyperLogLog,
 ): void {
-  context.keyspace.putString(
-    context.database,
-    args.bytes,
-    args.view,
-    args.offset(index),
-    args.length(index),
-    value.bytes,
-    value.view,
-    0,
-    value.length,
-    ref === 0 ? NO_EXPIRY : KEEP_EXPIRY,
-  );
+  const expireAtMs = ref === 0 ? NO_EXPIRY : KEEP_EXPIRY;
+  storeBytes(context, args, index, value.bytes, value.view, value.length, expireAtMs);
 }

@@ -1,22 +1,28 @@
 // DUMP: a value as bytes that RESTORE takes, here and in Redis.
-import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
-import type { HashedValue } from "../../keyspace/values.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../../keyspace/keyspace.ts";
+import type { HashedValue, HashValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { readKey } from "../arguments.ts";
+import { openValue, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR, TOO_LONG } from "../errors.ts";
-import { writeHash } from "./dump-hash.ts";
+import { Int64 } from "../streams/int64.ts";
 import { listpackEntryBytes } from "./listpack-writer.ts";
 import { PayloadWriter } from "./payload-writer.ts";
-import { type DumpReader, NODE_PACKED, RDB_VERSION_WRITTEN, RdbType } from "./rdb-format.ts";
+import {
+  type DumpReader,
+  NODE_PACKED,
+  RDB_VERSION_VALKEY,
+  RDB_VERSION_WRITTEN,
+  RdbHashType,
+  RdbType,
+} from "./rdb-format.ts";
 import { writeStream } from "./stream-writer.ts";
 
 /** Bytes of a listpack's elements from which a list goes on in another one. */
 const NODE_BYTES_MAX = 8192;
 
-/** DUMP. */
 export const dumpCommand: DataCommand = defineCommand("generic", {
   name: "dump",
   flags: ["readonly"],
@@ -70,20 +76,17 @@ function writeValue(
       writeList(context, args, ref, out);
       break;
     case RecordType.set: {
-      const set = keyspace.sets.get(0);
-      writeNamed(context, args, ref, out, RdbType.set, set, () =>
+      const set = openValue(keyspace.sets, context, args, 1, ref);
+      writeNamed(out, RdbType.set, set, () =>
         out.string(set.bytes, set.view, set.memberOffset, set.memberLength),
       );
       break;
     }
-    case RecordType.hash: {
-      const hash = keyspace.hashes.get(0);
-      hash.open(context.database, args.bytes, args.view, args.offset(1), args.length(1), ref);
-      return writeHash(hash, out, reader);
-    }
+    case RecordType.hash:
+      return writeHash(openValue(keyspace.hashes, context, args, 1, ref), out, reader);
     case RecordType.zset: {
-      const sortedSet = keyspace.sortedSets.get(0);
-      writeNamed(context, args, ref, out, RdbType.sortedSet, sortedSet, () => {
+      const sortedSet = openValue(keyspace.sortedSets, context, args, 1, ref);
+      writeNamed(out, RdbType.sortedSet, sortedSet, () => {
         const { bytes, view, memberOffset, memberLength } = sortedSet;
         out.string(bytes, view, memberOffset, memberLength);
         out.double(sortedSet.score);
@@ -105,8 +108,7 @@ function writeValue(
 }
 
 function writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadWriter): void {
-  const list = context.keyspace.lists.get(0);
-  list.open(context.database, args.bytes, args.view, args.offset(1), args.length(1), ref);
+  const list = openValue(context.keyspace.lists, context, args, 1, ref);
   out.byte(RdbType.list);
   const nodesAt = out.lateCount();
   let nodes = 0;
@@ -126,17 +128,52 @@ function writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadWr
 }
 
 /** Writes a value whose elements have names, each by `write`. */
-function writeNamed(
-  context: CommandContext,
-  args: Args,
-  ref: Ref,
-  out: PayloadWriter,
-  type: number,
-  value: HashedValue,
-  write: () => void,
-): void {
-  value.open(context.database, args.bytes, args.view, args.offset(1), args.length(1), ref);
+function writeNamed(out: PayloadWriter, type: number, value: HashedValue, write: () => void): void {
   out.byte(type);
   out.count(value.count);
   for (let more = value.first(); more && !out.isFull; more = value.next()) write();
+}
+
+/**
+ * Writes an opened hash in the oldest form that holds it; returns the version that the form needs.
+ * Redis 7.0 knows no expiries of fields, and gets none.
+ */
+function writeHash(hash: HashValue, out: PayloadWriter, reader: DumpReader): number {
+  hash.hideExpired();
+  const distance = new Int64();
+  let first = Infinity;
+  for (let more = hash.first(); more; more = hash.next()) {
+    if (hash.expireAt !== NO_EXPIRY) first = Math.min(first, hash.expireAt);
+  }
+  const hasTimes = first !== Infinity && reader !== "redis7";
+  if (hasTimes && reader === "valkey9") {
+    writeForValkey(hash, out);
+    return RDB_VERSION_VALKEY;
+  }
+  out.byte(hasTimes ? RdbHashType.timed : RdbHashType.plain);
+  if (hasTimes) out.milliseconds(first);
+  out.count(hash.count);
+  for (let more = hash.first(); more && !out.isFull; more = hash.next()) {
+    if (hasTimes) {
+      // From the first expiry, and one more, since 0 says that there is none.
+      distance.setNumber(hash.expireAt === NO_EXPIRY ? 0 : hash.expireAt - first + 1);
+      out.integer(distance);
+    }
+    writeField(hash, out);
+  }
+  return RDB_VERSION_WRITTEN;
+}
+
+function writeForValkey(hash: HashValue, out: PayloadWriter): void {
+  out.byte(RdbHashType.timedOfValkey);
+  out.count(hash.count);
+  for (let more = hash.first(); more && !out.isFull; more = hash.next()) {
+    writeField(hash, out);
+    out.milliseconds(hash.expireAt === NO_EXPIRY ? -1 : hash.expireAt);
+  }
+}
+
+function writeField(hash: HashValue, out: PayloadWriter): void {
+  out.string(hash.bytes, hash.view, hash.fieldOffset, hash.fieldLength);
+  out.string(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
 }

@@ -5,7 +5,7 @@ import { parseDouble } from "../sorting/double.ts";
 import { ByteRange } from "./byte-range.ts";
 import { IntsetReader } from "./intset-reader.ts";
 import { ListpackReader } from "./listpack-reader.ts";
-import type { PackedReader } from "./packed-reader.ts";
+import type { PackedString } from "./packed-reader.ts";
 import { COUNT_MAX, NODE_PACKED, NODE_PLAIN, rdbForm, type RdbForm } from "./rdb-format.ts";
 import { RdbReader } from "./rdb-reader.ts";
 import { ZiplistReader } from "./ziplist-reader.ts";
@@ -44,13 +44,13 @@ export class ElementReader {
   readonly #time = new ByteRange();
   #form: RdbForm = UNKNOWN;
   readonly #rdb = new RdbReader();
-  readonly #packings: Readonly<Record<NonNullable<RdbForm["packing"]>, PackedReader>> = {
+  readonly #packings: Readonly<Record<NonNullable<RdbForm["packing"]>, PackedString>> = {
     listpack: new ListpackReader(),
     ziplist: new ZiplistReader(),
     intset: new IntsetReader(),
     zipmap: new ZipmapReader(),
   };
-  #packed: PackedReader | null = null;
+  #packed: PackedString | null = null;
   /** A packed string is open. */
   #isInside = false;
   readonly #node = new ByteRange();

@@ -10,6 +10,7 @@ import {
   type SortedSetValue,
 } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
+import { openValue } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { parseRoundedInteger } from "../integers.ts";
 import {
@@ -37,31 +38,16 @@ const PACKED_LENGTH_MAX = 64;
  * @remarks Looks at 512 elements or 8 KiB of them at most.
  */
 export function encodingOf(context: CommandContext, args: Args, index: number, ref: Ref): string {
-  const { keyspace, database } = context;
-  const { bytes, view } = args;
-  const offset = args.offset(index);
-  const length = args.length(index);
+  const { keyspace } = context;
   switch (keyspace.typeOf(ref)) {
-    case RecordType.list: {
-      const list = keyspace.lists.get(0);
-      list.open(database, bytes, view, offset, length, ref);
-      return listEncoding(list);
-    }
-    case RecordType.set: {
-      const set = keyspace.sets.get(0);
-      set.open(database, bytes, view, offset, length, ref);
-      return setEncoding(set);
-    }
-    case RecordType.hash: {
-      const hash = keyspace.hashes.get(0);
-      hash.open(database, bytes, view, offset, length, ref);
-      return hashEncoding(hash);
-    }
-    case RecordType.zset: {
-      const sortedSet = keyspace.sortedSets.get(0);
-      sortedSet.open(database, bytes, view, offset, length, ref);
-      return sortedSetEncoding(sortedSet);
-    }
+    case RecordType.list:
+      return listEncoding(openValue(keyspace.lists, context, args, index, ref));
+    case RecordType.set:
+      return setEncoding(openValue(keyspace.sets, context, args, index, ref));
+    case RecordType.hash:
+      return hashEncoding(openValue(keyspace.hashes, context, args, index, ref));
+    case RecordType.zset:
+      return sortedSetEncoding(openValue(keyspace.sortedSets, context, args, index, ref));
     case RecordType.stream:
       return "stream";
     default:

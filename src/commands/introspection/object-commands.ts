@@ -1,11 +1,9 @@
 // Commands on what a key is made of: OBJECT, DUMP, RESTORE, MEMORY USAGE.
 import type { DataCommand } from "../command.ts";
 import { dumpCommand } from "./dump.ts";
-import { memoryUsageCommand } from "./memory-usage.ts";
-import { objectSubcommands } from "./object.ts";
+import { memoryUsageCommand, objectSubcommands } from "./object.ts";
 import { restoreCommand } from "./restore.ts";
 
-/** Commands on what a key is made of: OBJECT, DUMP, RESTORE, MEMORY USAGE. */
 export const objectCommands: readonly DataCommand[] = [
   ...objectSubcommands,
   dumpCommand,

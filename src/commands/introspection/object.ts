@@ -1,10 +1,12 @@
-// OBJECT ENCODING, FREQ, IDLETIME and REFCOUNT.
+// OBJECT ENCODING, FREQ, IDLETIME and REFCOUNT, and MEMORY USAGE. The other subcommands of both are
+// the server's.
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { lookAtKey } from "../arguments.ts";
+import { findKey, integerArgument, lookAtKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { defineCommands } from "../define.ts";
+import { defineCommand, defineCommands } from "../define.ts";
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { encodingOf } from "./encoding.ts";
 
 const ADJUSTS =
@@ -14,7 +16,6 @@ const NO_FREQUENCY =
   "ERR An LFU maxmemory policy is not selected, access frequency not tracked. " + ADJUSTS;
 const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${ADJUSTS}`;
 
-/** What all of them have in common. */
 const shared = {
   flags: ["readonly"],
   keyAccess: ["RO"],
@@ -70,4 +71,39 @@ function ofKey(context: CommandContext, args: Args, reply: Reply, tell: (ref: Re
   const ref = lookAtKey(context, args, 2);
   if (ref === 0) reply.nil();
   else tell(ref);
+}
+
+/** How many parts of a page of parts are looked at, unless SAMPLES says. */
+const SAMPLES = 5;
+const OPTIONS_AT = 3;
+
+export const memoryUsageCommand: DataCommand = defineCommand("generic", {
+  name: "memory|usage",
+  flags: ["readonly"],
+  keyAccess: ["RO"],
+  group: "server",
+  summary: "Bytes that a key takes with its value; of big values a part is looked at.",
+  syntax: "key [SAMPLES count:integer]",
+  since: "4.0.0",
+  complexity: "O(N) in the samples",
+  costsByValue: true,
+  apply: memoryUsage,
+});
+
+function memoryUsage(context: CommandContext, args: Args, reply: Reply): void {
+  let samples = SAMPLES;
+  for (let at = OPTIONS_AT; at < args.count; at++) {
+    if (!args.is(at, "SAMPLES") || at + 1 === args.count) {
+      reply.error(SYNTAX_ERROR);
+      return;
+    }
+    samples = integerArgument(args, ++at);
+    if (!(samples >= 0)) {
+      reply.error(Number.isNaN(samples) ? NOT_AN_INTEGER : SYNTAX_ERROR);
+      return;
+    }
+  }
+  const ref = findKey(context, args, 2);
+  if (ref === 0) reply.nil();
+  else reply.integer(context.keyspace.bytesOfKey(ref, samples === 0 ? Infinity : samples));
 }

@@ -2,17 +2,8 @@
 import type { ByteRange } from "./byte-range.ts";
 
 /** Reads the elements of one packed string after another. Nothing outside of it is read. */
-export interface PackedReader {
+export abstract class PackedString {
   /** The string is not what it should be: there are no more elements. */
-  readonly isDamaged: boolean;
-  /** Begins with a string; `next` says whether it is in order. */
-  open(bytes: Uint8Array, view: DataView, offset: number, size: number): void;
-  /** Reads the next element; false at the end, or when it is damaged. */
-  next(element: ByteRange): boolean;
-}
-
-/** A place in a packed string. */
-export abstract class PackedString implements PackedReader {
   isDamaged = false;
   protected bytes: Uint8Array = new Uint8Array(0);
   protected view: DataView = new DataView(this.bytes.buffer);
@@ -29,6 +20,7 @@ export abstract class PackedString implements PackedReader {
     this.isDamaged = !this.begin(size);
   }
 
+  /** Reads the next element; false at the end, or when it is damaged. */
   next(element: ByteRange): boolean {
     if (this.isDamaged || this.isAtEnd()) return false;
     this.isDamaged = !this.read(element);

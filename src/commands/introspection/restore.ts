@@ -1,18 +1,19 @@
 // RESTORE: makes a key from what DUMP gave, here or in Redis. Payloads are not trusted: all is read
 // and checked before anything changes.
+import { compareBytes } from "../../base/bytes.ts";
 import { NO_EXPIRY, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, integerArgument, removeKey } from "../arguments.ts";
+import { findKey, integerArgument, openValue, removeKey, setKeyExpiry } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry-time.ts";
 import { Semantics } from "../semantics.ts";
+import { MemberList } from "../sets/member-list.ts";
+import { sortPlaces } from "../sorting/merge-sort.ts";
 import { crc64 } from "./crc64.ts";
 import { ElementReader } from "./element-reader.ts";
-import { NameList } from "./name-list.ts";
-import { putValue } from "./put-value.ts";
 import { FOOTER_BYTES, foreignTypeOf, isRdbStream, isRdbVersionRead } from "./rdb-format.ts";
 import { RdbReader } from "./rdb-reader.ts";
 import { StreamMaker } from "./stream-maker.ts";
@@ -30,7 +31,6 @@ const TTL = 2;
 const PAYLOAD = 3;
 const FREQUENCY_MAX = 255;
 
-/** RESTORE. */
 export const restoreCommand: DataCommand = defineCommand("generic", {
   name: "restore",
   flags: ["write", "denyoom"],
@@ -96,7 +96,7 @@ function restore(context: CommandContext, args: Args, reply: Reply): void {
   else if (isStream(args)) putStream(context, args, expireAtMs);
   else {
     begin(args, reader);
-    putValue(context, args, KEY, reader, expireAtMs);
+    putValue(context, args, reader, expireAtMs);
   }
   reply.ok();
 }
@@ -125,13 +125,11 @@ function restoreOptions(args: Args): RestoreOptions | string {
 
 /** Unix ms or `NO_EXPIRY`, or an error. A time too far away becomes the last one that is kept. */
 function expiryOf(args: Args, baseMs: number): number | string {
-  const offset = args.offset(TTL);
-  const length = args.length(TTL);
   const amount = integerArgument(args, TTL);
   if (Number.isNaN(amount)) return NOT_AN_INTEGER;
   if (amount < 0) return BAD_TTL;
   if (amount === 0) return NO_EXPIRY;
-  return Math.min(EXPIRY_MS_MAX, resolveExpiry(args.bytes, offset, length, 1, baseMs));
+  return Math.min(EXPIRY_MS_MAX, resolveExpiry(args, TTL, 1, baseMs));
 }
 
 /** An error when version or checksum are not right, else null. */
@@ -165,9 +163,22 @@ function valueError(
   begin(args, reader);
   const { record, isDistinct } = reader;
   const hasNames = record !== RecordType.string && record !== RecordType.list && !isDistinct;
-  const names = new NameList();
-  while (reader.next()) if (hasNames) names.add(reader.name);
-  return reader.isDamaged || names.hasTwice() ? BAD_FORMAT : null;
+  const names = new MemberList();
+  const { name } = reader;
+  while (reader.next()) if (hasNames) names.append(name.bytes, name.view, name.offset, name.length);
+  return reader.isDamaged || hasTwice(names) ? BAD_FORMAT : null;
+}
+
+/** Whether a name comes twice. By sorting, as hostile names could be made to collide in a hash. */
+function hasTwice(names: MemberList): boolean {
+  const { bytes } = names;
+  const compare = (left: number, right: number): number => {
+    const at = names.offsetOf(left);
+    const otherAt = names.offsetOf(right);
+    return compareBytes(bytes, at, names.lengthOf(left), bytes, otherAt, names.lengthOf(right));
+  };
+  const order = sortPlaces(names.count, compare);
+  return order.some((place, at) => at > 0 && compare(order[at - 1]!, place) === 0);
 }
 
 /** Where the value ends and the footer begins. */
@@ -201,8 +212,76 @@ function readStream(args: Args, parts: StreamParts | null): boolean {
 function putStream(context: CommandContext, args: Args, expireAtMs: number): void {
   removeKey(context, args, KEY);
   readStream(args, new StreamMaker(context, args, KEY));
-  if (expireAtMs === NO_EXPIRY) return;
-  const { database, keyspace } = context;
-  const [offset, length] = [args.offset(KEY), args.length(KEY)];
-  keyspace.setExpiry(database, args.bytes, args.view, offset, length, expireAtMs);
+  if (expireAtMs !== NO_EXPIRY) setKeyExpiry(context, args, expireAtMs);
+}
+
+/**
+ * Puts the value of a payload in the place of what the key holds.
+ *
+ * @param reader Before the first element; no name comes twice.
+ * @param expireAtMs Unix ms or `NO_EXPIRY`.
+ */
+function putValue(
+  context: CommandContext,
+  args: Args,
+  reader: ElementReader,
+  expireAtMs: number,
+): void {
+  if (reader.record !== RecordType.string) {
+    removeKey(context, args, KEY);
+    putElements(context, args, reader);
+    if (expireAtMs !== NO_EXPIRY) setKeyExpiry(context, args, expireAtMs);
+    return;
+  }
+  reader.next();
+  const { name } = reader;
+  context.keyspace.putString(
+    context.database,
+    args.bytes,
+    args.view,
+    args.offset(KEY),
+    args.length(KEY),
+    name.bytes,
+    name.view,
+    name.offset,
+    name.length,
+    expireAtMs,
+  );
+}
+
+function putElements(context: CommandContext, args: Args, reader: ElementReader): void {
+  const { keyspace } = context;
+  const { name, value } = reader;
+  if (reader.record === RecordType.list) {
+    const list = openValue(keyspace.lists, context, args, KEY, 0);
+    while (reader.next()) {
+      list.seekEnd();
+      list.insert(name.bytes, name.view, name.offset, name.length);
+    }
+  } else if (reader.record === RecordType.set) {
+    const set = openValue(keyspace.sets, context, args, KEY, 0);
+    while (reader.next()) set.add(name.bytes, name.view, name.offset, name.length);
+  } else if (reader.record === RecordType.hash) {
+    const hash = openValue(keyspace.hashes, context, args, KEY, 0);
+    while (reader.next()) {
+      const { expireAt } = reader;
+      if (expireAt !== NO_EXPIRY && expireAt <= context.nowMs) continue;
+      hash.put(
+        name.bytes,
+        name.view,
+        name.offset,
+        name.length,
+        value.bytes,
+        value.view,
+        value.offset,
+        value.length,
+        expireAt,
+      );
+    }
+  } else {
+    const sortedSet = openValue(keyspace.sortedSets, context, args, KEY, 0);
+    while (reader.next()) {
+      sortedSet.put(reader.score, name.bytes, name.view, name.offset, name.length);
+    }
+  }
 }

@@ -2,7 +2,7 @@
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument } from "../arguments.ts";
+import { integerArgument, replyKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_DATABASE, NOT_AN_INT32, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
@@ -11,7 +11,6 @@ const INT32_MIN = -(2 ** 31);
 const INT32_MAX = 2 ** 31 - 1;
 const ALL_SHARDS = "request_policy:all_shards";
 
-/** Commands on whole databases. */
 export const databaseCommands: readonly DataCommand[] = defineCommands("generic", [
   {
     name: "swapdb",
@@ -99,16 +98,8 @@ function randomkey(context: CommandContext, _args: Args, reply: Reply): void {
   const random1 = context.random32();
   const random2 = context.random32();
   const ref = keyspace.randomKey(context.database, random1, random2);
-  if (ref === 0) {
-    reply.nil();
-    return;
-  }
-  reply.bulk(
-    keyspace.bytesOf(ref),
-    keyspace.viewOf(ref),
-    keyspace.keyOffsetOf(ref),
-    keyspace.keyLengthOf(ref),
-  );
+  if (ref === 0) reply.nil();
+  else replyKey(keyspace, ref, reply);
 }
 
 function flushdb(context: CommandContext, args: Args, reply: Reply): void {

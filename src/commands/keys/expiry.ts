@@ -2,7 +2,7 @@
 import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, lookAtKey, removeKey } from "../arguments.ts";
+import { findKey, lookAtKey, removeKey, setKeyExpiry } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import {
@@ -22,7 +22,6 @@ export const IF_LESS = 8;
 
 const CONDITIONS = "[condition=NX|XX|GT|LT]";
 
-/** Commands on the expiry of keys. */
 export const expiryCommands: readonly DataCommand[] = defineCommands("generic", [
   expireCommand("expire", 1000, true, "1.0.0"),
   expireCommand("pexpire", 1, true, "2.6.0"),
@@ -42,23 +41,6 @@ export const expiryCommands: readonly DataCommand[] = defineCommands("generic", 
     apply: persist,
   },
 ]);
-
-/** Sets, or with `NO_EXPIRY` takes away, the expiry of the key in an argument. */
-export function setKeyExpiry(
-  context: CommandContext,
-  args: Args,
-  index: number,
-  expireAtMs: number,
-): void {
-  context.keyspace.setExpiry(
-    context.database,
-    args.bytes,
-    args.view,
-    args.offset(index),
-    args.length(index),
-    expireAtMs,
-  );
-}
 
 function expireCommand(name: string, unitMs: number, relative: boolean, since: string): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
@@ -103,13 +85,7 @@ function expire(
 ): void {
   const conditions = args.count === 3 ? 0 : parseConditions(args, reply);
   if (conditions < 0) return;
-  const expireAtMs = resolveExpiry(
-    args.bytes,
-    args.offset(2),
-    args.length(2),
-    unitMs,
-    relative ? context.nowMs : 0,
-  );
+  const expireAtMs = resolveExpiry(args, 2, unitMs, relative ? context.nowMs : 0);
   if (Number.isNaN(expireAtMs)) {
     reply.error(NOT_AN_INTEGER);
     return;
@@ -124,7 +100,7 @@ function expire(
     return;
   }
   if (expireAtMs <= context.nowMs) removeKey(context, args, 1);
-  else setKeyExpiry(context, args, 1, expireAtMs);
+  else setKeyExpiry(context, args, expireAtMs);
   reply.integer(1);
 }
 
@@ -188,6 +164,6 @@ function replyExpiry(
 function persist(context: CommandContext, args: Args, reply: Reply): void {
   const ref = findKey(context, args, 1);
   const expires = ref !== 0 && context.keyspace.expireAtOf(ref) !== NO_EXPIRY;
-  if (expires) setKeyExpiry(context, args, 1, NO_EXPIRY);
+  if (expires) setKeyExpiry(context, args, NO_EXPIRY);
   reply.integer(expires ? 1 : 0);
 }

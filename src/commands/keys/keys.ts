@@ -1,10 +1,19 @@
-// Commands on keys whatever their type: DEL, EXISTS, TYPE, RENAME, COPY, MOVE and their kin.
-import { equalBytes } from "../../base/bytes.ts";
+// Commands on keys whatever their type: DEL, EXISTS, TYPE, RENAME, COPY, MOVE and their kin, and
+// KV.RECORD.
+import { NO_EXPIRY, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, integerArgument, lookAtKey, readKey, removeKey } from "../arguments.ts";
+import {
+  findKey,
+  integerArgument,
+  lookAtKey,
+  readKey,
+  removeKey,
+  replyValue,
+  sameArguments,
+} from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { defineCommands } from "../define.ts";
+import { defineCommand, defineCommands } from "../define.ts";
 import { databaseError } from "./databases.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, SYNTAX_ERROR } from "../errors.ts";
 import { longCount } from "../long-reads.ts";
@@ -77,7 +86,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     summary: "The type of a key's value, or none.",
     syntax: "key",
     since: "1.0.0",
-    apply: type,
+    apply: replyType,
   },
   {
     name: "rename",
@@ -149,7 +158,7 @@ function touch(context: CommandContext, args: Args, reply: Reply): void {
   reply.integer(found);
 }
 
-function type(context: CommandContext, args: Args, reply: Reply): void {
+function replyType(context: CommandContext, args: Args, reply: Reply): void {
   const ref = lookAtKey(context, args, 1);
   reply.simple(ref === 0 ? "none" : TYPE_NAMES[context.keyspace.typeOf(ref)]!);
 }
@@ -244,8 +253,30 @@ function transfer(
   );
 }
 
-function sameArguments(args: Args, left: number, right: number): boolean {
-  const length = args.length(left);
-  if (length !== args.length(right)) return false;
-  return equalBytes(args.bytes, args.offset(left), args.bytes, args.offset(right), length);
+/** What is known of a key at one moment, for HTTP's headers and conditions. */
+export const recordCommand: DataCommand = defineCommand("generic", {
+  name: "kv.record",
+  flags: ["readonly", "fast"],
+  tips: ["nondeterministic_output"],
+  summary:
+    "Type, milliseconds left (-1: no expiry), version and, of a string, value of a key; or null.",
+  syntax: "key",
+  since: "0.1.0",
+  apply: record,
+});
+
+function record(context: CommandContext, args: Args, reply: Reply): void {
+  const { keyspace } = context;
+  const ref = readKey(context, args, 1);
+  if (ref === 0) {
+    reply.nil();
+    return;
+  }
+  const type = keyspace.typeOf(ref);
+  const expireAtMs = keyspace.expireAtOf(ref);
+  reply.array(4);
+  reply.bulkText(TYPE_NAMES[type]!);
+  reply.integer(expireAtMs === NO_EXPIRY ? -1 : Math.max(0, expireAtMs - context.nowMs));
+  reply.bulkText(`${keyspace.versionIndexOf(ref)}.${keyspace.versionPositionOf(ref)}`);
+  replyValue(context, type === RecordType.string ? ref : 0, reply);
 }

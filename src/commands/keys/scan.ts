@@ -3,7 +3,7 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import type { Keyspace, Ref, ScanPosition } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument } from "../arguments.ts";
+import { integerArgument, replyKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
@@ -30,7 +30,6 @@ const REFS_KEPT_MAX = 65536;
 /** Bytes of a key that are compared with a pattern for one key's share of the work. */
 const KEY_BYTES = 1024;
 
-/** Commands that walk a database. */
 export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
   {
     name: "keys",
@@ -104,15 +103,7 @@ class KeyWalk {
   /** Replies with the keys found and lets go of a list that grew large. */
   replyKeys(keyspace: Keyspace, reply: Reply): void {
     reply.array(this.found);
-    for (let index = 0; index < this.found; index++) {
-      const ref = this.refs[index]!;
-      reply.bulk(
-        keyspace.bytesOf(ref),
-        keyspace.viewOf(ref),
-        keyspace.keyOffsetOf(ref),
-        keyspace.keyLengthOf(ref),
-      );
-    }
+    for (let index = 0; index < this.found; index++) replyKey(keyspace, this.refs[index]!, reply);
     if (this.refs.length > REFS_KEPT_MAX) this.refs = new Uint32Array(64);
   }
 

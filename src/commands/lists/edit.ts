@@ -2,13 +2,12 @@
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, integerArgument } from "../arguments.ts";
+import { findKey, integerArgument, rangeStart, setKeyExpiry } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_INDEX, NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { isElement, openList, rangeFrom, rangeTo } from "./open-list.ts";
+import { isElement, openList, rangeTo } from "./open-list.ts";
 
-/** Commands that change a list within. */
 export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
   {
     name: "lset",
@@ -126,7 +125,7 @@ function removeForwards(list: ListValue, args: Args, countMax: number): number {
   return removed;
 }
 
-/** The same for the last elements. */
+/** Removes the last elements that are equal to argument 3, so many at most: how many. */
 function removeBackwards(list: ListValue, args: Args, countMax: number): number {
   let removed = 0;
   let more = list.last();
@@ -151,23 +150,19 @@ function ltrim(context: CommandContext, args: Args, reply: Reply): void {
   const list = openList(context, args, 1, reply);
   if (list === undefined) return;
   const { count } = list;
-  const from = rangeFrom(start, count);
+  const from = rangeStart(start, count);
   const to = rangeTo(stop, count);
   if (count > 0 && from > to) {
     list.removeKey();
   } else if (count > 0) {
     removeRange(list, to + 1, count - 1 - to);
     removeRange(list, 0, from);
-    if (list.count === count) touch(context, args);
+    if (list.count === count) {
+      // To WATCH, an LTRIM that keeps all elements is a change: the key gets a new version.
+      setKeyExpiry(context, args, context.keyspace.expireAtOf(findKey(context, args, 1)));
+    }
   }
   reply.ok();
-}
-
-/** Gives the key in argument 1 a new version: to WATCH, an LTRIM of all elements is a change. */
-function touch(context: CommandContext, args: Args): void {
-  const { database, keyspace } = context;
-  const expireAtMs = keyspace.expireAtOf(findKey(context, args, 1));
-  keyspace.setExpiry(database, args.bytes, args.view, args.offset(1), args.length(1), expireAtMs);
 }
 
 /** Removes so many elements, which the list has, from an index on. */

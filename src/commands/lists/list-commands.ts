@@ -2,13 +2,11 @@
 import type { DataCommand } from "../command.ts";
 import { listEditCommands } from "./edit.ts";
 import { listMoveCommands } from "./move.ts";
-import { listMultiPopCommands } from "./multi-pop.ts";
-import { listPopCommands } from "./pop.ts";
+import { listMultiPopCommands, listPopCommands } from "./pop.ts";
 import { listPushCommands } from "./push.ts";
 import { listReadCommands } from "./read.ts";
 import { listSearchCommands } from "./search.ts";
 
-/** Commands on lists. */
 export const listCommands: readonly DataCommand[] = [
   ...listPushCommands,
   ...listPopCommands,

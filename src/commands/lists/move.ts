@@ -1,18 +1,17 @@
 // Commands that move an element from an end of a list to an end of another or the same one: LMOVE,
 // RPOPLPUSH, BLMOVE, BRPOPLPUSH.
 import { RecordType } from "../../keyspace/keyspace.ts";
-import { copyBytes, equalBytes, viewOf } from "../../base/bytes.ts";
+import { copyBytes, viewOf } from "../../base/bytes.ts";
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, refuseWrongType } from "../arguments.ts";
+import { findKey, refuseWrongType, sameArguments } from "../arguments.ts";
 import { parseTimeout, timeoutMsOf } from "../blocking-timeout.ts";
 import type { CommandContext, DataCommand, WaitForm } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { endArgument, goTo, type ListEnd, openList, push } from "./open-list.ts";
 
-/** What all of them have in common. */
 const shared = {
   keyAccess: ["RW access delete", "RW insert"],
 } as const satisfies Partial<DataRow>;
@@ -20,7 +19,6 @@ const shared = {
 const BLMOVE_TIMEOUT_AT = 5;
 const BRPOPLPUSH_TIMEOUT_AT = 3;
 
-/** Commands that move an element from one list to another. */
 export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
@@ -115,7 +113,7 @@ function move(context: CommandContext, args: Args, reply: Reply, from: ListEnd, 
   if (refuseWrongType(context, findKey(context, args, 2), reply, RecordType.list)) return;
   goTo(source, from);
   element.copy(source);
-  if (isSameKey(args)) {
+  if (sameArguments(args, 1, 2)) {
     // First added, then taken away: the key never goes, and its expiry stays.
     element.pushTo(source, to);
     goTo(source, from);
@@ -129,12 +127,6 @@ function move(context: CommandContext, args: Args, reply: Reply, from: ListEnd, 
   }
   reply.bulk(element.bytes, element.view, 0, element.length);
   element.forget();
-}
-
-function isSameKey(args: Args): boolean {
-  const length = args.length(1);
-  if (args.length(2) !== length) return false;
-  return equalBytes(args.bytes, args.offset(1), args.bytes, args.offset(2), length);
 }
 
 /** Bytes that are kept for elements; a longer one gets memory of its own. */

@@ -24,7 +24,7 @@ export function openList(
   return openRecord(context, args, index, findKey(context, args, index), reply);
 }
 
-/** The same for a command that only reads: counts the hit or miss. */
+/** As {@link openList}, for a command that only reads: counts the hit or miss. */
 export function readList(
   context: CommandContext,
   args: Args,
@@ -91,11 +91,6 @@ export function isElement(list: ListValue, args: Args, index: number): boolean {
   const length = args.length(index);
   if (list.elementLength !== length) return false;
   return equalBytes(list.bytes, list.elementOffset, args.bytes, args.offset(index), length);
-}
-
-/** The first index of a range, from an argument: negative ones count from the end. */
-export function rangeFrom(start: number, count: number): number {
-  return start < 0 ? Math.max(0, count + start) : start;
 }
 
 /** The last index of a range, below the first one when the range has no elements. */

@@ -1,12 +1,12 @@
-// Commands that take elements from the ends of a list: LPOP, RPOP, and BLPOP, BRPOP, which take
-// from the first of some lists that has elements.
+// Commands that take elements from the ends of a list: LPOP and RPOP, and BLPOP, BRPOP, LMPOP and
+// BLMPOP, which take from the first of some lists that has elements.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import { NOT_POSITIVE, wrongArity } from "../errors.ts";
-import { keysAndTimeoutWaits, takeFromFirst } from "../first-of-keys.ts";
+import { keysAndTimeoutWaits, multiPopForms, takeFromFirst } from "../first-of-keys.ts";
 import { expectWork } from "../work.ts";
 import { type ListEnd, openList, popElements } from "./open-list.ts";
 
@@ -91,3 +91,39 @@ function popFirst(end: ListEnd): DataCommand["apply"] {
     popElements(list, end, 1, reply);
   });
 }
+
+const MULTI_POP = {
+  keyAccess: ["RW access delete"],
+  since: "7.0.0",
+  complexity: "O(N+M) in the keys and the elements returned",
+  costsByValue: true,
+} as const;
+
+const forms = multiPopForms(["LEFT", "RIGHT"], (context, args, index, request, reply) => {
+  const list = openList(context, args, index, reply);
+  if (list === undefined) return;
+  const count = Math.min(request.count, list.count);
+  reply.array(2);
+  reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
+  reply.array(count);
+  expectWork(context, count);
+  popElements(list, request.isSecond ? "right" : "left", count, reply);
+});
+
+/** Commands that take elements from the first of some lists that has any. */
+export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list", [
+  {
+    ...MULTI_POP,
+    ...forms.plain,
+    name: "lmpop",
+    summary: "Takes elements from an end of the first list that has any.",
+    syntax: "numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
+  },
+  {
+    ...MULTI_POP,
+    ...forms.blocking,
+    name: "blmpop",
+    summary: "Takes elements from an end of the first list that has any; waits until one has.",
+    syntax: "timeout:double numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
+  },
+]);

@@ -5,7 +5,6 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import { type ListEnd, openList, push } from "./open-list.ts";
 
-/** What the four have in common. */
 const shared = {
   flags: ["write", "denyoom", "fast"],
   keyAccess: ["RW insert"],
@@ -13,7 +12,6 @@ const shared = {
   complexity: "O(1) for each element",
 } as const satisfies Partial<DataRow>;
 
-/** Commands that add elements at the ends of a list. */
 export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,

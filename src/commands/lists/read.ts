@@ -3,15 +3,14 @@ import { RecordType } from "../../keyspace/keyspace.ts";
 import type { ListValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument } from "../arguments.ts";
+import { integerArgument, rangeStart } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
 import { type ElementRange, isShortSpan, longElements } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
-import { rangeFrom, rangeTo, readList, replyElement } from "./open-list.ts";
+import { rangeTo, readList, replyElement } from "./open-list.ts";
 
-/** Commands that read lists. */
 export const listReadCommands: readonly DataCommand[] = defineCommands("list", [
   {
     name: "llen",
@@ -82,7 +81,7 @@ function lrange(context: CommandContext, args: Args, reply: Reply): void {
   }
   const list = readList(context, args, 1, reply);
   if (list === undefined) return;
-  const from = rangeFrom(start, list.count);
+  const from = rangeStart(start, list.count);
   const length = Math.max(0, rangeTo(stop, list.count) - from + 1);
   reply.array(length);
   replyElements(list, from, length, reply);
@@ -93,7 +92,7 @@ function rangeOf({ count }: ListValue, args: Args): ElementRange<ListValue> | nu
   const start = integerArgument(args, 2);
   const stop = integerArgument(args, 3);
   if (Number.isNaN(start) || Number.isNaN(stop)) return null;
-  const first = rangeFrom(start, count);
+  const first = rangeStart(start, count);
   const length = Math.max(0, rangeTo(stop, count) - first + 1);
   return { first, count: length, isBackward: false, shape: ELEMENTS };
 }

@@ -17,7 +17,6 @@ const RANK_ZERO =
 const COUNT_NEGATIVE = "ERR COUNT can't be negative";
 const LENGTH_NEGATIVE = "ERR MAXLEN can't be negative";
 
-/** Commands that find elements in a list. */
 export const listSearchCommands: readonly DataCommand[] = defineCommands("list", [
   {
     name: "lpos",

@@ -1,5 +1,6 @@
 // Everything that the bytes of a log entry or of a leader's batch may ask for, by id.
 import type { DataCommand } from "../command.ts";
+import { recordCommand } from "../keys/keys.ts";
 import { borrowCommand } from "./borrow.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
 import { endShardCommand } from "./end-shard.ts";
@@ -15,7 +16,6 @@ import { recallCommand } from "./recall.ts";
 import { readKeysCommand } from "./read-keys.ts";
 import { effectsCommand, rawReplyCommand } from "./steps.ts";
 import { execCommand } from "./transaction.ts";
-import { recordCommand } from "../keys/kv-record.ts";
 import { countKeysCommand } from "./count-keys.ts";
 import { watchVersionsCommand } from "./watch-versions.ts";
 import { leaderRequests } from "./leader-requests.ts";

@@ -8,9 +8,9 @@ import type { Reply } from "../../resp/reply.ts";
 import { takesCount } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
+import { recordCommand } from "../keys/keys.ts";
 import { applyObserved } from "../observed.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
-import { recordCommand } from "../keys/kv-record.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 
 /** Argument that is the first step; each further one is a step, too. */

@@ -35,7 +35,6 @@ const DIFFERENCE: Combination = {
   gather: (_context, sources, list) => subtract(sources, list),
 };
 
-/** Commands on several sets. */
 export const setCombinationCommands: readonly DataCommand[] = defineCommands("set", [
   {
     name: "sinter",

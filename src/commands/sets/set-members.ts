@@ -10,7 +10,6 @@ import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { addMember, findMember, openSet, openSetAt, readSet, replyMember } from "./open-set.ts";
 
-/** Commands on the members of one set. */
 export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
   {
     name: "sadd",

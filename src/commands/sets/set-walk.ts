@@ -6,7 +6,7 @@ import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { replyScan, type ScanShape } from "../element-scan.ts";
-import { BAD_CURSOR, NOT_POSITIVE, SYNTAX_ERROR } from "../errors.ts";
+import { NOT_POSITIVE, SYNTAX_ERROR } from "../errors.ts";
 import {
   chooseIndexes,
   type ElementReply,
@@ -14,11 +14,9 @@ import {
   randomIndex,
   replyRandomElements,
 } from "../random-choice.ts";
-import { parseCursor } from "../keys/scan.ts";
 import { expectWork } from "../work.ts";
 import { openSet, readSet, replyMember } from "./open-set.ts";
 
-/** Commands that show or take a part of a set. */
 export const setWalkCommands: readonly DataCommand[] = defineCommands("set", [
   {
     name: "spop",
@@ -52,7 +50,7 @@ export const setWalkCommands: readonly DataCommand[] = defineCommands("set", [
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a whole walk",
     costsByValue: true,
-    apply: sscan,
+    apply: (context, args, reply) => replyScan(context, args, reply, readSet, SCANNED_MEMBERS),
   },
 ]);
 
@@ -128,14 +126,4 @@ function srandmember(context: CommandContext, args: Args, reply: Reply): void {
   if (hasCount) replyRandomElements(context, set, count, MEMBERS, reply);
   else if (set.seekIndex(randomIndex(context, set.count))) replyMember(set, reply);
   else reply.nil();
-}
-
-function sscan(context: CommandContext, args: Args, reply: Reply): void {
-  const cursor = parseCursor(args, 2);
-  if (Number.isNaN(cursor)) {
-    reply.error(BAD_CURSOR);
-    return;
-  }
-  const set = readSet(context, args, reply);
-  if (set !== null) replyScan(set, cursor, args, SCANNED_MEMBERS, reply);
 }

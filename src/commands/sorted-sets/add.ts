@@ -40,7 +40,6 @@ const WORDS: AddWords = [
   ["INCR", "incr"],
 ];
 
-/** Commands that give members scores. */
 export const addCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     name: "zadd",

@@ -6,12 +6,11 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../errors.ts";
 import { Semantics } from "../semantics.ts";
-import { type Aggregate, combine, type CombineOperation } from "./combine.ts";
+import { type Aggregate, combine, type CombineOperation, isSourceType } from "./combine.ts";
 import type { MemberList } from "./member-list.ts";
+import { storeMembers } from "./open-sorted-set.ts";
 import { announceMembers, replyScore } from "./replies.ts";
 import { scoreArgument } from "./scores.ts";
-import { isSourceType } from "./source.ts";
-import { storeMembers } from "./store.ts";
 
 const BAD_WEIGHT = "ERR weight value is not a float";
 const BAD_LIMIT = "ERR LIMIT can't be negative";
@@ -34,7 +33,6 @@ const INTERSECTION_COST =
   "O(N K log N + M log M), N members in the smallest of K sets, M in the result";
 const DIFFERENCE_COST = "O(N K log N + M log M), N members in the first of K sets, M in the result";
 
-/** Commands that combine sorted sets and sets. */
 export const combineCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...READ,
@@ -146,7 +144,7 @@ function combined(
       replyMembers(members, options.withScores, reply);
       return;
     }
-    storeMembers(context, args, 1, members, members.count);
+    storeMembers(context, args, 1, members);
     reply.integer(members.count);
   };
 }

@@ -11,13 +11,11 @@ import { replyScore } from "./replies.ts";
 
 type ApplyCommand = DataCommand["apply"];
 
-/** What these commands have in common. */
 const COMMON = {
   flags: ["readonly", "fast"],
   complexity: "O(log N), N members in the set",
 } as const;
 
-/** Commands that look at a sorted set. */
 export const lookCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,

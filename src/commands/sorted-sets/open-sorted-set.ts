@@ -1,11 +1,12 @@
-// The sorted set of a key, opened for a command.
+// The sorted set of a key: opened for a command, or made of a command's result.
 import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, readKey, refuseWrongType } from "../arguments.ts";
+import { findKey, readKey, refuseWrongType, removeKey } from "../arguments.ts";
 import type { CommandContext, LongForm } from "../command.ts";
 import { longLookups } from "../long-elements.ts";
+import type { MemberList } from "./member-list.ts";
 
 /**
  * Opens the sorted set of the key in an argument, to read it: counts the hit or miss.
@@ -75,4 +76,23 @@ export function longMembers(
       return 0;
     },
   });
+}
+
+/**
+ * Makes the members of a list the sorted set of the key in an argument, without expiry. An empty
+ * list removes the key.
+ */
+export function storeMembers(
+  context: CommandContext,
+  args: Args,
+  index: number,
+  members: MemberList,
+): void {
+  removeKey(context, args, index);
+  const { bytes, view, count } = members;
+  if (count === 0) return;
+  const set = openSortedSet(context, args, index, 0);
+  for (let place = 0; place < count; place++) {
+    set.put(members.score(place), bytes, view, members.offset(place), members.length(place));
+  }
 }

@@ -1,5 +1,5 @@
-// Commands that take the lowest or highest members out: ZPOPMIN, ZPOPMAX, and what BZPOPMIN and
-// BZPOPMAX do, which take from the first of some keys.
+// Commands that take the lowest or highest members out: ZPOPMIN and ZPOPMAX, and BZPOPMIN,
+// BZPOPMAX, ZMPOP and BZMPOP, which take from the first of some keys.
 import type { SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
@@ -7,14 +7,13 @@ import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_POSITIVE, SYNTAX_ERROR } from "../errors.ts";
-import { keysAndTimeoutWaits, takeFromFirst } from "../first-of-keys.ts";
+import { keysAndTimeoutWaits, multiPopForms, takeFromFirst } from "../first-of-keys.ts";
 import { expectWork } from "../work.ts";
 import { editSortedSet } from "./open-sorted-set.ts";
 import { announceMembers, replyMemberAndScore } from "./replies.ts";
 
 type ApplyCommand = DataCommand["apply"];
 
-/** What these commands have in common. */
 const COMMON = { keyAccess: ["RW access delete"] } as const;
 const POP = {
   ...COMMON,
@@ -32,7 +31,24 @@ const BLOCKING_POP = {
   waits: keysAndTimeoutWaits,
 } as const;
 
-/** Commands that take the lowest or highest members out. */
+const MULTI_POP = {
+  keyAccess: ["RW access delete"],
+  since: "7.0.0",
+  complexity: "O(K + M log N), K keys, N members in the set, M removed",
+  costsByValue: true,
+} as const;
+
+const forms = multiPopForms(["MIN", "MAX"], (context, args, index, request, reply) => {
+  const set = editSortedSet(context, args, index, reply);
+  if (set === undefined) return;
+  const count = Math.min(request.count, set.count);
+  reply.array(2);
+  reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
+  reply.array(count);
+  expectWork(context, count);
+  takeOut(set, count, request.isSecond, true, reply);
+});
+
 export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...POP,
@@ -61,6 +77,20 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     summary: "Takes out the member with the highest score, and waits for one.",
     syntax: "key [key ...] timeout:double",
     apply: popOrWait(true),
+  },
+  {
+    ...MULTI_POP,
+    ...forms.plain,
+    name: "zmpop",
+    summary: "Takes the lowest or highest members out of the first sorted set that has any.",
+    syntax: "numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
+  },
+  {
+    ...MULTI_POP,
+    ...forms.blocking,
+    name: "bzmpop",
+    summary: "Takes members out of the first sorted set that has any; waits until one has.",
+    syntax: "timeout:double numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
   },
 ]);
 

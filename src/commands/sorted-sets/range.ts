@@ -1,23 +1,24 @@
-// Commands that reply with a range of members: ZRANGE and what came before it.
+// Commands on a range of members: ZRANGE, what came before it, and ZRANGESTORE.
 import { RecordType } from "../../keyspace/keyspace.ts";
-import type { DataCommand } from "../command.ts";
+import type { Args } from "../../resp/args.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { isShortSpan, longElements } from "../long-elements.ts";
-import { readSortedSet } from "./open-sorted-set.ts";
+import { MemberList } from "./member-list.ts";
+import { readSortedSet, storeMembers } from "./open-sorted-set.ts";
 import { locateListed } from "./listed-members.ts";
 import { locateQuery, type RangeForm, rangeQuery } from "./range-query.ts";
 import { MEMBERS, MEMBERS_AND_SCORES, replySpan } from "./replies.ts";
 
 const COMPLEXITY = "O(log N + M), N members in the set, M in the reply";
 
-/** What these commands have in common. */
 const COMMON = {
   flags: ["readonly"],
   complexity: COMPLEXITY,
   costsByValue: true,
 } as const;
 
-/** Commands that reply with a range of members. */
 export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
@@ -69,6 +70,18 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
     since: "2.8.9",
     ...inRange({ kind: "member", direction: "backward", takesScores: true }),
   },
+  {
+    name: "zrangestore",
+    flags: ["write", "denyoom"],
+    keyAccess: ["OW update", "RO access"],
+    summary: "Stores a range of members of a sorted set in another key.",
+    syntax:
+      "dst:key src:key min max [sortby=BYSCORE|BYLEX] [REV] [LIMIT offset:integer count:integer]",
+    since: "6.2.0",
+    complexity: "O(log N + M log M), N members in the set, M stored",
+    costsByValue: true,
+    apply: zrangestore,
+  },
 ]);
 
 /** How a command with such a range runs. */
@@ -99,4 +112,28 @@ function inRange(form: RangeForm): Pick<DataCommand, "apply" | "long"> {
       },
     }),
   };
+}
+
+const STORED_FORM: RangeForm = { kind: "any", direction: "any", takesScores: false };
+
+/** Members of the range; used within one call only. */
+const members: MemberList = new MemberList();
+
+function zrangestore(context: CommandContext, args: Args, reply: Reply): void {
+  const query = rangeQuery(args, 3, STORED_FORM);
+  if (typeof query === "string") {
+    reply.error(query);
+    return;
+  }
+  const set = readSortedSet(context, args, 2, reply);
+  if (set === undefined) return;
+  const { from, to } = locateListed(context, set, query, args);
+  members.clear();
+  if (to > from) set.seekIndex(from);
+  for (let left = to - from; left > 0; left--) {
+    members.add(set.score, set.bytes, set.view, set.memberOffset, set.memberLength);
+    set.next();
+  }
+  storeMembers(context, args, 1, members);
+  reply.integer(members.count);
 }

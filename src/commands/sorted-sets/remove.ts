@@ -7,7 +7,6 @@ import { locateListed, wholeOf } from "./listed-members.ts";
 import { editSortedSet, findMember } from "./open-sorted-set.ts";
 import { rangeArguments, type RangeKind } from "./ranges.ts";
 
-/** What these commands have in common. */
 const COMMON = {
   flags: ["write"],
   keyAccess: ["RW delete"],
@@ -20,7 +19,6 @@ const RANGE = {
   costsByValue: true,
 } as const;
 
-/** Commands that remove members. */
 export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,

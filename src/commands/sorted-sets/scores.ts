@@ -31,7 +31,7 @@ export function scoreArgument(args: Args, index: number): number {
   return parseScore(args.bytes, args.offset(index), args.length(index));
 }
 
-/** The same for any bytes. */
+/** As {@link scoreArgument}, from any bytes. */
 export function parseScore(bytes: Uint8Array, offset: number, length: number): number {
   const short = parseShortDecimal(bytes, offset, length);
   if (!Number.isNaN(short)) return short + 0;

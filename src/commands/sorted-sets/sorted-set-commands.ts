@@ -3,22 +3,17 @@ import type { DataCommand } from "../command.ts";
 import { addCommands } from "./add.ts";
 import { combineCommands } from "./combine-commands.ts";
 import { lookCommands } from "./look.ts";
-import { multiPopCommands } from "./multi-pop.ts";
 import { popCommands } from "./pop.ts";
 import { rangeCommands } from "./range.ts";
-import { rangeStoreCommands } from "./range-store.ts";
 import { removeCommands } from "./remove.ts";
 import { walkCommands } from "./walk.ts";
 
-/** Commands on sorted sets. */
 export const sortedSetCommands: readonly DataCommand[] = [
   ...addCommands,
   ...removeCommands,
   ...lookCommands,
   ...rangeCommands,
-  ...rangeStoreCommands,
   ...popCommands,
-  ...multiPopCommands,
   ...walkCommands,
   ...combineCommands,
 ];

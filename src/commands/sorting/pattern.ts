@@ -67,7 +67,7 @@ export class Pattern {
     );
   }
 
-  /** The same for any element. */
+  /** Looks up what the pattern says of an element; false when there is nothing. */
   find(bytes: Uint8Array, view: DataView, offset: number, length: number): boolean {
     if (this.#isElement) {
       this.#found(bytes, view, offset, length);

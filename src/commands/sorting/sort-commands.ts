@@ -1,15 +1,15 @@
 // SORT and SORT_RO.
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes, viewOf } from "../../base/bytes.ts";
-import { RecordType } from "../../keyspace/keyspace.ts";
+import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
+import type { SetValue, SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { FIRST_KEY, readKey, removeKey } from "../arguments.ts";
+import { FIRST_KEY, openValue, readKey, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { TOO_LONG, WRONG_TYPE } from "../errors.ts";
 import { expectWork } from "../work.ts";
-import { elementsOf, isSortable } from "./elements.ts";
 import { placesTo } from "./merge-sort.ts";
 import { sortOptions, type SortOptions, storeKeyAt } from "./options.ts";
 import { sortedByBytes, sortedByNumber } from "./order.ts";
@@ -26,7 +26,6 @@ const SYNTAX =
   "[GET get-pattern:pattern [GET get-pattern:pattern ...]] [order=ASC|DESC] [ALPHA]";
 const CATEGORIES = ["set", "sortedset", "list", "dangerous"];
 
-/** SORT and SORT_RO. */
 export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
   {
     name: "sort",
@@ -159,8 +158,7 @@ function store(
   const copy = copyOf(results);
   const view = viewOf(copy);
   removeKey(context, args, index);
-  const list = context.keyspace.lists.get(0);
-  list.open(context.database, args.bytes, args.view, args.offset(index), args.length(index), 0);
+  const list = openValue(context.keyspace.lists, context, args, index, 0);
   let from = 0;
   for (let place = 0; place < results.count; place++) {
     // What GET does not find is stored as no bytes.
@@ -185,4 +183,40 @@ function copyOf(ranges: RangeList): Uint8Array {
     at += length;
   }
   return copy;
+}
+
+/** Whether SORT takes values of a type. */
+function isSortable(type: number): boolean {
+  return type === RecordType.list || type === RecordType.set || type === RecordType.zset;
+}
+
+/**
+ * All elements of the key in argument 1, none without a record; null when they are more than
+ * `countMax`.
+ */
+function elementsOf(
+  context: CommandContext,
+  args: Args,
+  ref: Ref,
+  countMax: number,
+): RangeList | null {
+  const elements = new RangeList();
+  if (ref === 0) return elements;
+  const { keyspace } = context;
+  const type = keyspace.typeOf(ref);
+  if (type === RecordType.list) {
+    const list = openValue(keyspace.lists, context, args, 1, ref);
+    if (list.count > countMax) return null;
+    for (let more = list.first(); more; more = list.next()) {
+      elements.add(list.bytes, list.view, list.elementOffset, list.elementLength);
+    }
+    return elements;
+  }
+  const pool = type === RecordType.set ? keyspace.sets : keyspace.sortedSets;
+  const value = openValue<SetValue | SortedSetValue>(pool, context, args, 1, ref);
+  if (value.count > countMax) return null;
+  for (let more = value.first(); more; more = value.next()) {
+    elements.add(value.bytes, value.view, value.memberOffset, value.memberLength);
+  }
+  return elements;
 }

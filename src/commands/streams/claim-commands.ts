@@ -13,7 +13,6 @@ import { INVALID_ID, noGroup, shown } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XCLAIM and XAUTOCLAIM. */
 export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xclaim",

@@ -15,7 +15,6 @@ import { INVALID_ID } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XDELEX and XACKDEL. */
 export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xdelex",

@@ -15,7 +15,6 @@ import { trim, TrimOptions } from "./trim.ts";
 /** Bytes of all fields and values of an entry, at most. */
 const ENTRY_BYTES_MAX = 1024 * 1024 * 1024;
 
-/** Commands that add entries and take them away. */
 export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xadd",

@@ -2,7 +2,7 @@
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey } from "../arguments.ts";
-import type { CommandContext, DataCommand, KeySpecification } from "../command.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
@@ -13,14 +13,11 @@ import { noGroupOfKey, wrongSubcommand } from "./stream-errors.ts";
 import { StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** The key of a subcommand stands behind its name. */
-export const SUBCOMMAND_KEY: KeySpecification = { first: 2, last: 2, step: 1 };
 const KEY = 2;
 const GROUP = 3;
 const CONSUMER = 4;
 const OPTIONS = 5;
 
-/** Subcommands of XGROUP. */
 export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xgroup|create",
@@ -123,7 +120,7 @@ function open(context: CommandContext, args: Args, reply: Reply): boolean {
   return false;
 }
 
-/** The same, and finds the group, which must be there. */
+/** Opens the key's stream and finds the group; both must be there. */
 function openGroup(context: CommandContext, args: Args, reply: Reply): boolean {
   makesStream = false;
   if (!open(context, args, reply)) return false;

@@ -2,6 +2,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
+import { writeInteger } from "../integers.ts";
 import { INVALID_ID } from "./stream-errors.ts";
 import type { StreamId } from "./stream-id.ts";
 
@@ -11,7 +12,6 @@ const ZERO = 0x30;
 const STAR = 0x2a;
 const OPEN = 0x28;
 const WORD = 0x1_0000_0000;
-const BILLION = 1e9;
 /** So many digits are a safe integer for sure. */
 const SAFE_DIGITS_MAX = 15;
 /** Upper words below this make safe integers. */
@@ -152,7 +152,7 @@ const STRICT_NEGATIVE = /^-[1-9]/;
 const INT64_END = 2n ** 63n;
 
 /**
- * The same for long numbers, and for what C's `strtoull` takes besides: space in front, a sign.
+ * Reads long numbers, and what C's `strtoull` takes besides: space in front, a sign.
  * Negative ones count from 2^64 down, but those that are plain 64-bit integers are refused.
  */
 function readOddNumber(bytes: Uint8Array, offset: number, end: number): boolean {
@@ -198,25 +198,5 @@ function writeNumber(start: number, high: number, low: number): number {
     for (let at = 0; at < digits.length; at++) text[start + at] = digits.charCodeAt(at);
     return start + digits.length;
   }
-  const value = high * WORD + low;
-  if (value < BILLION) return writeDigits(start, value, digitsOf(value));
-  const upper = Math.floor(value / BILLION);
-  const middle = writeDigits(start, upper, digitsOf(upper));
-  return writeDigits(middle, value - upper * BILLION, 9);
-}
-
-function writeDigits(start: number, value: number, count: number): number {
-  let rest = value | 0;
-  for (let at = start + count - 1; at >= start; at--) {
-    const next = (rest / 10) | 0;
-    text[at] = ZERO + rest - next * 10;
-    rest = next;
-  }
-  return start + count;
-}
-
-function digitsOf(value: number): number {
-  let count = 1;
-  for (let bound = 10; count < 9 && value >= bound; bound *= 10) count++;
-  return count;
+  return writeInteger(text, high * WORD + low, start);
 }

@@ -77,7 +77,7 @@ export class Int64 {
     return this.parseBytes(args.bytes, args.offset(index), args.length(index));
   }
 
-  /** The same for any bytes. */
+  /** As {@link parse}, from any bytes. */
   parseBytes(bytes: Uint8Array, offset: number, length: number): boolean {
     const value = parseSafeInteger(bytes, offset, length);
     if (value === value) {

@@ -42,12 +42,6 @@ export class MapKey {
     return this.#id(id);
   }
 
-  /** Before all entries. */
-  entriesStart(): this {
-    this.length = 0;
-    return this.#byte(ID);
-  }
-
   /** Of a group's facts, by its name. */
   groupName(bytes: Uint8Array, view: DataView, offset: number, length: number): this {
     this.length = 0;

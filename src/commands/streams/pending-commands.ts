@@ -13,7 +13,6 @@ import { noGroup } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XACK and XPENDING. */
 export const pendingCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xack",
@@ -187,7 +186,7 @@ function findByGroup(nowMs: number): void {
   }
 }
 
-/** The same, of one consumer. */
+/** Notes the ids of one consumer's pending entries that were asked for. */
 function findByConsumer(nowMs: number): void {
   ids.clear();
   const { number } = group.consumer;

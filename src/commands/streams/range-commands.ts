@@ -15,7 +15,6 @@ import { replyEntries } from "./read-options.ts";
 import { StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XRANGE and XREVRANGE. */
 export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xrange",

@@ -10,7 +10,6 @@ import { rangeCommands } from "./range-commands.ts";
 import { xreadCommand } from "./xread.ts";
 import { xreadgroupCommand } from "./xreadgroup.ts";
 
-/** Commands on streams. */
 export const streamCommands: readonly DataCommand[] = [
   ...entryCommands,
   ...deleteCommands,

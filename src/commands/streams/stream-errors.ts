@@ -24,7 +24,7 @@ export function noGroup(args: Args, keyIndex: number, groupIndex: number): strin
   );
 }
 
-/** The same from XGROUP and XINFO, whose key is there. */
+/** The error of XGROUP and XINFO for a group that the key does not have. */
 export function noGroupOfKey(args: Args, keyIndex: number, groupIndex: number): string {
   return (
     `NOGROUP No such consumer group '${shown(args, groupIndex)}' ` +

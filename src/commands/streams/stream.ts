@@ -146,7 +146,7 @@ export class Stream {
     return Math.max(0, until - from);
   }
 
-  /** The same, and goes behind the last of them. */
+  /** As {@link countRange}, but goes behind the last of them. */
   countRangeBack(start: StreamId, end: StreamId): number {
     const { value } = this;
     const from = this.key.entry(start).rank(value);

@@ -1,6 +1,7 @@
 // XREAD: what is new in streams.
 import { slotOf } from "../../base/slot.ts";
-import { Args } from "../../resp/args.ts";
+import type { Args } from "../../resp/args.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { ReplyReader } from "../../resp/reply-reader.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
@@ -13,7 +14,6 @@ import { beginStream, beginStreams, noReply, ReadOptions, replyEntries } from ".
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XREAD. */
 export const xreadCommand: DataCommand = defineCommand("stream", {
   name: "xread",
   flags: ["readonly", "blocking", "movablekeys"],
@@ -180,8 +180,7 @@ function nextInquiry(args: Args): ReturnType<MomentInquiry["next"]> {
   const index = openAt(args);
   if (index === 0) return null;
   const key = args.look(index - options.streamCount);
-  const parts = [Buffer.from("xinfo"), Buffer.from("stream"), key];
-  return { command: xinfoStreamCommand, args: argsOf(parts) };
+  return { command: xinfoStreamCommand, args: argsOf(["xinfo", "stream", key]) };
 }
 
 /** What is no stream is told by the command itself. */
@@ -201,18 +200,4 @@ function learn(args: Args, reply: Uint8Array): Args | null {
   const parts = Array.from({ length: args.count }, (_, each) => args.look(each));
   parts[index] = Buffer.from(last);
   return argsOf(parts);
-}
-
-function argsOf(parts: readonly Uint8Array[]): Args {
-  const args = new Args(parts.length);
-  args.count = parts.length;
-  args.bytes = new Uint8Array(Buffer.concat(parts));
-  args.view = new DataView(args.bytes.buffer);
-  let at = 0;
-  parts.forEach((part, index) => {
-    args.offsets[index] = at;
-    args.lengths[index] = part.length;
-    at += part.length;
-  });
-  return args;
 }

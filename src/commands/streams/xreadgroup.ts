@@ -14,7 +14,6 @@ import { noGroup } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
 
-/** XREADGROUP. */
 export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   name: "xreadgroup",
   flags: ["write", "blocking", "movablekeys"],
@@ -197,7 +196,7 @@ function deliver(from: number, nowMs: number): void {
   }
 }
 
-/** The same for pending entries: once more, if the stream still has them. */
+/** Delivers pending entries once more, if the stream still has them. */
 function deliverAgain(from: number, nowMs: number): void {
   for (let at = from; at < delivered.count; at++) {
     delivered.get(at, id);

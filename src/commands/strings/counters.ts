@@ -3,7 +3,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { findKey, refuseWrongType, storeText } from "../arguments.ts";
+import { findKey, refuseWrongType, storeBytes, storeText } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import {
@@ -29,7 +29,6 @@ import {
   parseLongDoubleBytes,
 } from "../long-double.ts";
 
-/** Commands that count in strings. */
 export const counterCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "incr",
@@ -151,18 +150,7 @@ function addExact(context: CommandContext, args: Args, reply: Reply, increment: 
 
 function storeDigits(context: CommandContext, args: Args, ref: Ref, length: number): void {
   if (ref !== 0 && context.keyspace.overwriteString(ref, digits, digitsView, 0, length)) return;
-  context.keyspace.putString(
-    context.database,
-    args.bytes,
-    args.view,
-    args.offset(1),
-    args.length(1),
-    digits,
-    digitsView,
-    0,
-    length,
-    ref === 0 ? NO_EXPIRY : KEEP_EXPIRY,
-  );
+  storeBytes(context, args, 1, digits, digitsView, length, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
 }
 
 /** Not a hot path: works on text and big integers, see `long-double.ts`. */
@@ -190,6 +178,6 @@ function incrbyfloat(context: CommandContext, args: Args, reply: Reply): void {
     return;
   }
   const text = formatLongDouble(sum);
-  storeText(context, args, 1, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
+  storeText(context, args, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
   reply.bulkText(text);
 }

@@ -6,11 +6,20 @@ import { findKey, refuseWrongType, removeKey, storeText } from "../arguments.ts"
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import type { LongDouble } from "../long-double.ts";
-import { FLOATS, INTEGERS, type NumberKind } from "./number-kind.ts";
+import { INT64_MAX, INT64_MIN, parseInt64 } from "../integers.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
+import {
+  addLongDoubles,
+  compareLongDoubles,
+  formatLongDouble,
+  INFINITY,
+  LONG_DOUBLE_MAX,
+  type LongDouble,
+  negateLongDouble,
+  parseLongDoubleBytes,
+} from "../long-double.ts";
 import { positiveExpiry } from "./string-options.ts";
 
-/** INCREX, of Redis 8.8. */
 export const increxCommand: DataCommand = defineCommand("string", {
   name: "increx",
   flags: ["write", "denyoom", "fast"],
@@ -19,8 +28,7 @@ export const increxCommand: DataCommand = defineCommand("string", {
   syntax:
     "key [increment=BYFLOAT float:double | BYINT integer:integer] [SATURATE] " +
     "[LBOUND lowerbound:string] [UBOUND upperbound:string] " +
-    "[expiration=EX seconds:integer | PX milliseconds:integer | " +
-    "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | PERSIST] [ENX]",
+    `[expiration=${EXPIRY_SYNTAX} | PERSIST] [ENX]`,
   since: "8.8.0",
   apply: increx,
 });
@@ -199,8 +207,72 @@ function store(
   const { keyspace, nowMs } = context;
   const hasExpiry = ref !== 0 && keyspace.expireAtOf(ref) !== NO_EXPIRY;
   if (!options.has("expiry") || (hasExpiry && options.has("ENX"))) {
-    storeText(context, args, 1, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
+    storeText(context, args, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
   } else if (options.persists || expireAtMs > nowMs) {
-    storeText(context, args, 1, text, expireAtMs);
+    storeText(context, args, text, expireAtMs);
   } else removeKey(context, args, 1);
 }
+
+const MINUS = 0x2d;
+
+/** How to count with numbers of a kind. */
+interface NumberKind<Value extends bigint | LongDouble> {
+  readonly zero: Value;
+  readonly one: Value;
+  readonly min: Value;
+  readonly max: Value;
+  /** What an error says of a text that is none, behind its name. */
+  readonly isNone: string;
+  /** The error when two numbers are too far apart to say by how much. */
+  readonly farError: string;
+  /** The number in some bytes, which may be infinite; undefined when they are none. */
+  parse(bytes: Uint8Array, offset: number, length: number): Value | undefined;
+  /** Null when the sum is too large. */
+  add(left: Value, right: Value): Value | null;
+  negate(value: Value): Value;
+  compare(left: Value, right: Value): number;
+  text(value: Value): string;
+  reply(value: Value, reply: Reply): void;
+}
+
+/** 64-bit integers. */
+const INTEGERS: NumberKind<bigint> = {
+  zero: 0n,
+  one: 1n,
+  min: INT64_MIN,
+  max: INT64_MAX,
+  isNone: "is not an integer or out of range",
+  farError: "ERR applied increment would overflow",
+  parse: parseInt64,
+  add(left, right) {
+    const sum = left + right;
+    return sum === BigInt.asIntN(64, sum) ? sum : null;
+  },
+  negate: (value) => -value,
+  compare: (left, right) => (left < right ? -1 : left > right ? 1 : 0),
+  text: String,
+  reply: (value, reply) => reply.integerText(String(value)),
+};
+
+/** Long doubles, as INCRBYFLOAT has them. */
+const FLOATS: NumberKind<LongDouble> = {
+  zero: { mantissa: 0n, exponent: 0 },
+  one: { mantissa: 1n, exponent: 0 },
+  min: negateLongDouble(LONG_DOUBLE_MAX),
+  max: LONG_DOUBLE_MAX,
+  isNone: "is not a valid float",
+  farError: "ERR applied increment would be Infinity",
+  parse(bytes, offset, length) {
+    const value = parseLongDoubleBytes(bytes, offset, length);
+    if (value !== "infinite") return value;
+    return bytes[offset] === MINUS ? negateLongDouble(INFINITY) : INFINITY;
+  },
+  add(left, right) {
+    const sum = addLongDoubles(left, right);
+    return sum === "infinite" ? null : sum;
+  },
+  negate: negateLongDouble,
+  compare: compareLongDoubles,
+  text: formatLongDouble,
+  reply: (value, reply) => reply.double(formatLongDouble(value)),
+};

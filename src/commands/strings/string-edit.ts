@@ -1,16 +1,15 @@
-// Commands that change part of a string: APPEND, SETRANGE.
+// Commands that change part of a string, APPEND and SETRANGE, and how they and commands on bits get
+// room within a value: where it stands, when that is possible.
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
-import type { Ref } from "../../keyspace/keyspace.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey, integerArgument, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_OFFSET, NOT_AN_INTEGER, TOO_LONG } from "../errors.ts";
-import { editString, extend, remakeString } from "./string-room.ts";
 
-/** Commands that change part of a string. */
 export const stringEditCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "append",
@@ -93,5 +92,56 @@ function putArgument(
     keyspace.viewOf(ref),
     keyspace.valueOffsetOf(ref) + at,
     args.length(index),
+  );
+}
+
+/**
+ * The record of the string key in argument 1, to be changed by the caller at once: at least
+ * `length` bytes long, new bytes zero. It keeps its expiry and gets a new version.
+ *
+ * @param ref The key's record, or 0 to make the key.
+ * @param length Bytes that it must have; a longer value stays as long as it is.
+ * @remarks Copies nothing where the record has room for the length and nobody reads its old state.
+ */
+export function editString(context: CommandContext, args: Args, ref: Ref, length: number): Ref {
+  const { keyspace } = context;
+  const oldLength = ref === 0 ? 0 : keyspace.valueLengthOf(ref);
+  const added = Math.max(0, length - oldLength);
+  const edited =
+    ref === 0 ? remakeString(context, args, length) : extend(context, args, ref, added);
+  if (added > 0) {
+    const end = keyspace.valueOffsetOf(edited) + length;
+    keyspace.bytesOf(edited).fill(0, end - added, end);
+  }
+  return edited;
+}
+
+/** A string record in place of what the key in argument 1 has, `length` bytes to be filled. */
+function remakeString(context: CommandContext, args: Args, length: number): Ref {
+  return context.keyspace.create(
+    context.database,
+    args.bytes,
+    args.view,
+    args.offset(1),
+    args.length(1),
+    RecordType.string,
+    length,
+    NO_EXPIRY,
+  );
+}
+
+/** Room for `added` bytes at the end of a string, for the caller to fill. */
+function extend(context: CommandContext, args: Args, ref: Ref, added: number): Ref {
+  const { keyspace } = context;
+  return keyspace.splice(
+    context.database,
+    args.bytes,
+    args.view,
+    args.offset(1),
+    args.length(1),
+    ref,
+    keyspace.valueLengthOf(ref),
+    0,
+    added,
   );
 }

@@ -10,7 +10,6 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { ELEMENT_BYTES, expectWork } from "../work.ts";
 import { Subsequence } from "./subsequence.ts";
 
-/** Commands that compare strings. */
 export const stringLcsCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "lcs",

@@ -7,6 +7,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { forEachKey } from "../key-run.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
 import {
   expiryOfOptions,
   OPTION_KEEPTTL,
@@ -16,7 +17,6 @@ import {
   parseStringOptions,
 } from "./string-options.ts";
 
-/** Commands that set several strings. */
 export const stringManyCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "mset",
@@ -47,8 +47,7 @@ export const stringManyCommands: readonly DataCommand[] = defineCommands("string
     summary: "Sets several keys to strings with one expiry, if all of them exist, or none does.",
     syntax:
       "numkeys:integer key value [key value ...] [condition=NX|XX] " +
-      "[expiration=EX seconds:integer | PX milliseconds:integer | " +
-      "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | KEEPTTL]",
+      `[expiration=${EXPIRY_SYNTAX} | KEEPTTL]`,
     since: "8.4.0",
     complexity: "O(N) in the keys",
     apply: msetex,

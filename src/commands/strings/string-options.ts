@@ -102,13 +102,7 @@ export function positiveExpiry(
   reply: Reply,
   command: string,
 ): number {
-  const expireAtMs = resolveExpiry(
-    args.bytes,
-    args.offset(index),
-    args.length(index),
-    unitMs,
-    baseMs,
-  );
+  const expireAtMs = resolveExpiry(args, index, unitMs, baseMs);
   if (Number.isNaN(expireAtMs)) {
     reply.error(NOT_AN_INTEGER);
     return NaN;

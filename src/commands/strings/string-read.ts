@@ -2,7 +2,7 @@
 import { RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument, readKey, refuseWrongType } from "../arguments.ts";
+import { integerArgument, rangeEnd, rangeStart, readKey, refuseWrongType } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE } from "../errors.ts";
@@ -10,7 +10,6 @@ import { forEachKey } from "../key-run.ts";
 import { longValues, replyElement } from "../long-reads.ts";
 import { noteMiss } from "../observed.ts";
 
-/** Commands that read strings. */
 export const stringReadCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "get",
@@ -86,10 +85,10 @@ function get(context: CommandContext, args: Args, reply: Reply): void {
 
 function mget(context: CommandContext, args: Args, reply: Reply): void {
   reply.array(args.count - 1);
-  forEachKey(context, args, 1, args.count, 1, replyKey, reply);
+  forEachKey(context, args, 1, args.count, 1, replyValueOf, reply);
 }
 
-function replyKey(context: CommandContext, args: Args, index: number, reply: Reply): void {
+function replyValueOf(context: CommandContext, args: Args, index: number, reply: Reply): void {
   replyElement(context, readKey(context, args, index), reply);
 }
 
@@ -100,8 +99,8 @@ function strlen(context: CommandContext, args: Args, reply: Reply): void {
 }
 
 function getrange(context: CommandContext, args: Args, reply: Reply): void {
-  let start = integerArgument(args, 2);
-  let end = integerArgument(args, 3);
+  const start = integerArgument(args, 2);
+  const end = integerArgument(args, 3);
   if (Number.isNaN(start) || Number.isNaN(end)) {
     reply.error(NOT_AN_INTEGER);
     return;
@@ -112,13 +111,12 @@ function getrange(context: CommandContext, args: Args, reply: Reply): void {
   const length = ref === 0 ? 0 : keyspace.valueLengthOf(ref);
   // Two offsets from the end in the wrong order give nothing, even where both would be cut to 0.
   const crossed = start < 0 && end < 0 && start > end;
-  if (start < 0) start = Math.max(0, length + start);
-  if (end < 0) end = Math.max(0, length + end);
-  if (end >= length) end = length - 1;
-  if (ref === 0 || crossed || start > end) {
+  const first = rangeStart(start, length);
+  const last = rangeEnd(end, length);
+  if (ref === 0 || crossed || first > last) {
     reply.bulk(args.bytes, args.view, 0, 0);
     return;
   }
-  const offset = keyspace.valueOffsetOf(ref) + start;
-  reply.bulk(keyspace.bytesOf(ref), keyspace.viewOf(ref), offset, end - start + 1);
+  const offset = keyspace.valueOffsetOf(ref) + first;
+  reply.bulk(keyspace.bytesOf(ref), keyspace.viewOf(ref), offset, last - first + 1);
 }

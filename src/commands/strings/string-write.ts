@@ -8,13 +8,14 @@ import {
   refuseWrongType,
   removeKey,
   replyValue,
+  setKeyExpiry,
   storeArgument,
 } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { setKeyExpiry } from "../keys/expiry.ts";
-import { matches, refuseDigest } from "./string-match.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
+import { matches, refuseDigest } from "./string-digest.ts";
 import {
   expiryOfOptions,
   OPTION_ABSOLUTE,
@@ -32,7 +33,6 @@ import {
   positiveExpiry,
 } from "./string-options.ts";
 
-/** Commands that set one string whole. */
 export const stringWriteCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "set",
@@ -42,8 +42,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     syntax:
       "key value [condition=NX | XX | IFEQ ifeq-value | IFNE ifne-value | " +
       "IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] " +
-      "[expiration=EX seconds:integer | PX milliseconds:integer | " +
-      "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | KEEPTTL]",
+      `[expiration=${EXPIRY_SYNTAX} | KEEPTTL]`,
     since: "1.0.0",
     apply: set,
   },
@@ -70,9 +69,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     flags: ["write", "fast"],
     keyAccess: ["RW access update"],
     summary: "Returns the value of a key and sets or takes away its expiry.",
-    syntax:
-      "key [expiration=EX seconds:integer | PX milliseconds:integer | " +
-      "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | PERSIST]",
+    syntax: `key [expiration=${EXPIRY_SYNTAX} | PERSIST]`,
     since: "6.2.0",
     apply: getex,
   },
@@ -203,8 +200,8 @@ function getex(context: CommandContext, args: Args, reply: Reply): void {
   if ((options & OPTION_ABSOLUTE) !== 0 && expireAtMs <= context.nowMs) {
     removeKey(context, args, 1);
   } else if ((options & OPTION_TIMED) !== 0) {
-    setKeyExpiry(context, args, 1, expireAtMs);
+    setKeyExpiry(context, args, expireAtMs);
   } else if ((options & OPTION_PERSIST) !== 0 && context.keyspace.expireAtOf(ref) !== NO_EXPIRY) {
-    setKeyExpiry(context, args, 1, NO_EXPIRY);
+    setKeyExpiry(context, args, NO_EXPIRY);
   }
 }

@@ -235,7 +235,7 @@ const refusedRows = refused.map(([name, syntax, instead]): Row => {
   const error = `ERR CLUSTER ${name.toUpperCase()} is not used in Kvorum: ${instead}`;
   return {
     name,
-    ...(TAKE_MORE.has(name) ? { arity: -4 } : {}),
+    arity: TAKE_MORE.has(name) ? -4 : undefined,
     flags: ["admin", "stale"],
     summary: `Refused: ${instead}.`,
     syntax,

@@ -33,7 +33,7 @@ const subcommands: readonly About[] = [
 const rows = subcommands.map(([name, syntax, summary]): Row => ({
   name: `command|${name}`,
   // As in Redis 7.0, which wants an argument behind the command.
-  ...(name.startsWith("getkeys") ? { arity: -4 } : {}),
+  arity: name.startsWith("getkeys") ? -4 : undefined,
   flags: ["loading", "stale"],
   categories: ["connection"],
   tips: ["nondeterministic_output_order"],

@@ -1,7 +1,7 @@
 // The keys that a command line may touch and what happens to them, as permissions need to know it:
 // in doubt one too many, never one too few.
-import { keyAccessOf } from "../../commands/description/docs-keys.ts";
 import type { CommandDescription } from "../../commands/command.ts";
+import { keyAccessOf } from "../../commands/description/docs.ts";
 import { STORED_BY_RULE, visitKeys } from "../../commands/key-positions.ts";
 import type { Args } from "../../resp/args.ts";
 import { KeyAccess } from "../features/users/selector.ts";
