@@ -328,6 +328,7 @@ class Opening implements PeerHandler {
   }
 
   onPeerUp(id: number, incarnation: number): void {
+    this.#joins.onPeerUp();
     this.#node?.peers.onPeerUp(id, incarnation);
   }
 

@@ -17,6 +17,11 @@ export class JoinsUnderWay {
     this.#clock = clock;
   }
 
+  /** A member has come up: when it starts anew it has no cluster for a moment, as the first time. */
+  onPeerUp(): void {
+    this.#refusedMs.clear();
+  }
+
   /** Whether a join may be all there is to an event. */
   explains({ kind, reason, remote }: TransportEvent, isMember: boolean): boolean {
     if (reason !== HANDSHAKE_FAULTS.cluster) return false;

@@ -1,0 +1,26 @@
+// "Another cluster" is worth a warning when it lasts, not when a member joins or starts anew.
+import { expect, test } from "vitest";
+import type { TransportEvent } from "../../transport/event-reporter.ts";
+import { HANDSHAKE_FAULTS } from "../../transport/peer-connection.ts";
+import { JoinsUnderWay } from "./joins-under-way.ts";
+
+const REFUSED: TransportEvent = {
+  kind: "refusedByPeer",
+  reason: HANDSHAKE_FAULTS.cluster,
+  remote: "10.0.0.2:16379",
+  nodeId: 2,
+  direction: "out",
+  link: null,
+  suppressed: 0,
+};
+
+test("each start of a member has its time", () => {
+  let nowMs = 0;
+  const joins = new JoinsUnderWay({ monotonicMs: () => nowMs, wallMs: () => nowMs });
+  expect(joins.explains(REFUSED, true)).toBe(true);
+  joins.onPeerUp();
+  nowMs += 3_600_000;
+  expect(joins.explains(REFUSED, true)).toBe(true);
+  nowMs += 10_000;
+  expect(joins.explains(REFUSED, true)).toBe(false);
+});
