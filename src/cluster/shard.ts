@@ -28,7 +28,7 @@ import { TICK_MS } from "./node-environment.ts";
 import type { RecoveredShard } from "./directory/recovery.ts";
 import type { BornShard } from "./shard-list.ts";
 import type { ShardEntrance } from "./routing/entrance.ts";
-import { SnapshotTransfers } from "./snapshot-transfers.ts";
+import { SnapshotTransfers } from "./transfers/snapshot-transfers.ts";
 import { Upkeep } from "./upkeep.ts";
 import { ShardValues } from "./values/shard-values.ts";
 import { isLeaderRequest } from "../commands/log/leader-requests.ts";

@@ -5,17 +5,12 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
-import type { Clock } from "../../platform/clock.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import { birthRefusal, type Sight } from "../membership/refusals.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import { birthRefusal } from "../membership/refusals.ts";
 import { countHosts } from "../placement/sites.ts";
-import type { Shard } from "../shard.ts";
-import type { PlanChange } from "../sharding/sharding.ts";
-import { encodePlan, plannedOwners, type ShardPlan } from "../sharding/shard-plan.ts";
-import type { LogPort } from "../transactions/log-port.ts";
+import { encodePlan, plannedOwners } from "../sharding/shard-plan.ts";
 import { type Advice, adviceFor } from "./balancer.ts";
-import type { Figures } from "./figures.ts";
+import type { KvorumNode } from "../node.ts";
 
 const LOOK_MS = 1_000;
 /** How long advice must have been the same: what is undone again costs twice. */
@@ -39,40 +34,24 @@ export interface BalanceChange {
 /** What the balancer may do: act, only say what it would do, or nothing. */
 export type BalanceMode = "on" | "advise" | "off";
 
-/** The node around it. */
-export interface BalancingHost extends Sight {
-  readonly figures: Figures;
-  readonly shards: ReadonlyMap<number, Shard>;
-  readonly sharding: {
-    readonly isOpen: boolean;
-    readonly mayPlace: boolean;
-    giverOf(shard: Shard): { readonly stuck: readonly number[] };
-    change(update: PlanChange): Promise<string | null>;
-  };
-  readonly transactions: { readonly logs: LogPort };
-  readonly shardSet: { readonly plan: ShardPlan };
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
-  readonly environment: Pick<NodeEnvironment, "report" | "onFatal"> & { readonly clock: Clock };
-}
-
 export class Balancing {
   mode: BalanceMode = "on";
   /** How long it waits to be sure, against what is right for a real cluster. */
   patience = 1;
-  readonly #host: BalancingHost;
+  readonly #node: KvorumNode;
   #lookedMs = 0;
   #kind: Advice["kind"] | null = null;
   #sinceMs = 0;
   #changedMs = Number.NEGATIVE_INFINITY;
   #isChanging = false;
 
-  constructor(host: BalancingHost) {
-    this.#host = host;
+  constructor(node: KvorumNode) {
+    this.#node = node;
   }
 
   /** What it would do now; a text when that is nothing: why. */
   advice(): Advice | string {
-    const { figures, shardSet, system, sharding, siteOf } = this.#host;
+    const { figures, shardSet, system, sharding, siteOf } = this.#node;
     if (!sharding.isOpen) return "slots do not move yet";
     const nodes = figures.nodes().filter(({ id }) => siteOf(id).isReplica !== true);
     if (this.#slotsLeft() > 0) return "slots are on their way";
@@ -82,12 +61,12 @@ export class Balancing {
     const hasWorkers = countHosts(ids, siteOf) < ids.length;
     const advice = adviceFor({ plan, nodes, voters, hasWorkers, demand: () => figures.demand() });
     if (typeof advice === "string") return advice;
-    return birthRefusal(this.#host, plan, advice.plan) ?? advice;
+    return birthRefusal(this.#node, plan, advice.plan) ?? advice;
   }
 
   /** With the node's tick. */
   tick(): void {
-    const { system, environment } = this.#host;
+    const { system, environment } = this.#node;
     const nowMs = environment.clock.monotonicMs();
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#lookedMs < LOOK_MS) return;
@@ -114,7 +93,7 @@ export class Balancing {
   }
 
   async #act({ kind, reason, plan }: Advice): Promise<void> {
-    const { sharding, shardSet, environment, transactions } = this.#host;
+    const { sharding, shardSet, environment, transactions } = this.#node;
     invariant(plan.lastId >= shardSet.plan.lastId, "no number of a shard is given twice");
     const before = encodePlan(shardSet.plan);
     // Somebody else may have changed it meanwhile: then his word counts.
@@ -133,13 +112,13 @@ export class Balancing {
 
   /** What it has changed, the last one first. */
   changes(): readonly BalanceChange[] {
-    const { applier } = this.#host.system.replica;
+    const { applier } = this.#node.system.replica;
     const text = readSystemValue(applier.keyspace, CHANGES_NAME);
     return text === undefined ? [] : (JSON.parse(text) as BalanceChange[]);
   }
 
   #slotsLeft(): number {
-    const { shardSet, router, sharding, shards } = this.#host;
+    const { shardSet, router, sharding, shards } = this.#node;
     // It has them all: most clusters are never divided.
     if (shardSet.plan.shards.length === 1) return 0;
     const owners = plannedOwners(shardSet.plan);

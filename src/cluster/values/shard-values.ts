@@ -3,19 +3,10 @@
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import type { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
 import { fetchAhead } from "../../replica/apply/fetch-ahead.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { SnapshotTransfers } from "../snapshot-transfers.ts";
-import type { Upkeep } from "../upkeep.ts";
 import { StateRepair } from "./state-repair.ts";
 import { ValueRewriting } from "./value-rewriting.ts";
-
-/** The shard around them. */
-export interface ShardValuesHost {
-  readonly replica: Replica;
-  readonly transfers: SnapshotTransfers;
-  readonly upkeep: Upkeep;
-}
+import type { Shard } from "../shard.ts";
 
 export class ShardValues {
   readonly #files: ValueFiles;
@@ -24,7 +15,7 @@ export class ShardValues {
 
   constructor(
     files: ValueFiles,
-    { replica, transfers, upkeep }: ShardValuesHost,
+    { replica, transfers, upkeep }: Shard,
     { clock, report, scheduler }: NodeEnvironment,
   ) {
     this.#files = files;

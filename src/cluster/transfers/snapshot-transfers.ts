@@ -1,12 +1,12 @@
 // Whole states on their way between nodes, of one shard: those that others need of this node, and
 // the one that comes here.
-import { SnapshotOutcome } from "../transport/generated/messages.ts";
-import type { SnapshotChunk, SnapshotStatus } from "../transport/peer-message.ts";
-import type { SnapshotMark, SnapshotRequest } from "../raft/types.ts";
-import type { Applier } from "../replica/apply/applier.ts";
-import { type ReceiverOwner, StateReceiver } from "./transfers/state-receiver.ts";
-import { type SenderOwner, StateSender } from "./transfers/state-sender.ts";
-import type { TransferView } from "./transfers/transfer-view.ts";
+import { SnapshotOutcome } from "../../transport/generated/messages.ts";
+import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
+import type { SnapshotMark, SnapshotRequest } from "../../raft/types.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
+import { type ReceiverOwner, StateReceiver } from "./state-receiver.ts";
+import { type SenderOwner, StateSender } from "./state-sender.ts";
+import type { TransferView } from "./transfer-view.ts";
 
 /** What transfers need of their node. */
 export interface TransfersOwner extends SenderOwner, ReceiverOwner {}

@@ -1,18 +1,18 @@
 // Transfers go on through what happens around them; what comes is installed or released.
 import { setImmediate as pause } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { changeLimits, limits } from "../base/limits/limits.ts";
-import { appliedCommands } from "../commands/log/applied-commands.ts";
-import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
-import { Role, type SnapshotMark } from "../raft/types.ts";
-import { Applier } from "../replica/apply/applier.ts";
-import { encodeEnd, magicOf, type SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
-import type { SnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
-import type { SnapshotChunk, SnapshotStatus } from "../transport/peer-message.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { Role, type SnapshotMark } from "../../raft/types.ts";
+import { Applier } from "../../replica/apply/applier.ts";
+import { encodeEnd, magicOf, type SnapshotMeta } from "../../replica/snapshots/snapshot-file.ts";
+import type { SnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
+import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
 import { SnapshotTransfers, type TransfersOwner } from "./snapshot-transfers.ts";
-import { emptyStatus } from "./transfers/state-sender.ts";
-import { TransferTurns } from "./transfers/transfer-turns.ts";
-import { SimCluster } from "./testing/sim-cluster.ts";
+import { emptyStatus } from "./state-sender.ts";
+import { TransferTurns } from "./transfer-turns.ts";
+import { SimCluster } from "../testing/sim-cluster.ts";
 
 // Four chunks.
 beforeEach(() => changeLimits({ transferWindowBytes: 1024 * 1024 }));
