@@ -84,7 +84,8 @@ function idOf(name: string): number {
   return id;
 }
 
-function namesKeys({ first, countAt, keyword }: KeySpecification): boolean {
+/** Whether a command has keys among its arguments. */
+export function namesKeys({ first, countAt, keyword }: KeySpecification): boolean {
   return first > 0 || countAt !== undefined || keyword !== undefined;
 }
 

@@ -63,7 +63,7 @@ export function longElements<Value extends CollectionValue>(
     begin(context, args) {
       const pinned = poolOf(context.keyspace).pin();
       open(pinned.value, context.database, args, readKey(context, args, 1));
-      return new ElementsRead(pinned, rangeOf(pinned.value, args)!);
+      return beginElements(pinned, rangeOf(pinned.value, args)!);
     },
   };
 }
@@ -115,37 +115,25 @@ function open(value: CollectionValue, database: number, args: Args, ref: Ref): v
 }
 
 /** One such command under way. */
-class ElementsRead<Value extends CollectionValue> implements LongRead {
-  readonly #pinned: PinnedValue<Value>;
-  readonly #range: ElementRange<Value>;
-  #left: number;
-
-  constructor(pinned: PinnedValue<Value>, range: ElementRange<Value>) {
-    this.#pinned = pinned;
-    this.#range = range;
-    this.#left = range.count;
-    pinned.value.seekIndex(range.first);
-  }
-
-  step(reply: Reply): boolean {
-    const { isBackward, shape } = this.#range;
-    const { value } = this.#pinned;
-    const end = Math.max(0, this.#left - STEP_KEYS);
-    let room = STEP_BYTES;
-    for (; this.#left > end && room > 0; this.#left--) {
-      shape.write(value, reply);
-      room -= shape.bytesOf(value);
-      if (isBackward) value.previous();
-      else value.next();
-    }
-    return this.#left > 0;
-  }
-
-  head(reply: Reply): void {
-    this.#range.shape.announce(reply, this.#range.count);
-  }
-
-  release(): void {
-    this.#pinned.release();
-  }
+function beginElements<Value extends CollectionValue>(
+  pinned: PinnedValue<Value>,
+  { first, count, isBackward, shape }: ElementRange<Value>,
+): LongRead {
+  const { value } = pinned;
+  let left = count;
+  value.seekIndex(first);
+  return {
+    step(reply) {
+      const end = Math.max(0, left - STEP_KEYS);
+      for (let room = STEP_BYTES; left > end && room > 0; left--) {
+        shape.write(value, reply);
+        room -= shape.bytesOf(value);
+        if (isBackward) value.previous();
+        else value.next();
+      }
+      return left > 0;
+    },
+    head: (reply) => shape.announce(reply, count),
+    release: () => pinned.release(),
+  };
 }

@@ -1,5 +1,5 @@
 // Reads that may take long: of very many keys (MGET, EXISTS, TOUCH), over a whole database (KEYS).
-import { type DatabaseView, RecordType, type Ref } from "../keyspace/keyspace.ts";
+import { RecordType, type Ref } from "../keyspace/keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
 import { replyValue } from "./arguments.ts";
@@ -34,96 +34,57 @@ interface ManyKeysReply {
   head(reply: Reply, keys: number, found: number): void;
 }
 
-/** MGET, EXISTS, TOUCH. */
-class ManyKeysRead implements LongRead {
-  readonly #context: CommandContext;
-  readonly #args: Args;
-  readonly #view: DatabaseView;
-  readonly #reply: ManyKeysReply;
-  #next = 1;
-  #found = 0;
-
-  constructor(context: CommandContext, args: Args, reply: ManyKeysReply) {
-    this.#context = context;
-    this.#args = args;
-    this.#view = context.keyspace.view(context.database);
-    this.#reply = reply;
-  }
-
-  step(reply: Reply): boolean {
-    const context = this.#context;
-    const args = this.#args;
-    const end = Math.min(this.#next + STEP_KEYS, args.count);
-    let room = STEP_BYTES;
-    for (; this.#next < end && room > 0; this.#next++) {
-      const offset = args.offset(this.#next);
-      const ref = this.#view.find(args.bytes, args.view, offset, args.length(this.#next));
-      if (ref !== 0) this.#found++;
-      room -= this.#reply.element(context, ref, reply);
-    }
-    return this.#next < args.count;
-  }
-
-  head(reply: Reply): void {
-    const keys = this.#args.count - 1;
-    this.#context.hits += this.#found;
-    this.#context.misses += keys - this.#found;
-    this.#reply.head(reply, keys, this.#found);
-  }
-
-  release(): void {
-    this.#view.release();
-  }
+/** KEYS under way: the keys that match a pattern. */
+function beginKeys({ keyspace, database }: CommandContext, args: Args): LongRead {
+  const pinned = keyspace.view(database);
+  const [patternAt, patternLength] = [args.offset(1), args.length(1)];
+  const isAll = isMatchAll(args.bytes, patternAt, patternLength);
+  const patternWork = patternWorkOf(patternLength);
+  let found = 0;
+  return {
+    prepare: () => pinned.prepare(),
+    step(reply) {
+      let room = STEP_BYTES;
+      return pinned.walk(STEP_KEYS, (ref) => {
+        const bytes = keyspace.bytesOf(ref);
+        const offset = keyspace.keyOffsetOf(ref);
+        const length = keyspace.keyLengthOf(ref);
+        room -= length * patternWork;
+        if (isAll || globMatches(args.bytes, patternAt, patternLength, bytes, offset, length)) {
+          reply.bulk(bytes, keyspace.viewOf(ref), offset, length);
+          found++;
+        }
+        return room > 0;
+      });
+    },
+    head: (reply) => reply.array(found),
+    release: () => pinned.release(),
+  };
 }
 
-/** KEYS: the keys that match a pattern. */
-class KeysRead implements LongRead {
-  readonly #context: CommandContext;
-  readonly #args: Args;
-  readonly #view: DatabaseView;
-  readonly #all: boolean;
-  #found = 0;
-
-  constructor(context: CommandContext, args: Args) {
-    this.#context = context;
-    this.#args = args;
-    this.#all = isMatchAll(args.bytes, args.offset(1), args.length(1));
-    this.#view = context.keyspace.view(context.database);
-  }
-
-  prepare(): Promise<void> | null {
-    return this.#view.prepare();
-  }
-
-  step(reply: Reply): boolean {
-    const { keyspace } = this.#context;
-    const patternWork = patternWorkOf(this.#args.length(1));
-    let room = STEP_BYTES;
-    return this.#view.walk(STEP_KEYS, (ref) => {
-      const bytes = keyspace.bytesOf(ref);
-      const offset = keyspace.keyOffsetOf(ref);
-      const length = keyspace.keyLengthOf(ref);
-      room -= length * patternWork;
-      if (!this.#matches(bytes, offset, length)) return room > 0;
-      reply.bulk(bytes, keyspace.viewOf(ref), offset, length);
-      this.#found++;
-      return room > 0;
-    });
-  }
-
-  head(reply: Reply): void {
-    reply.array(this.#found);
-  }
-
-  release(): void {
-    this.#view.release();
-  }
-
-  #matches(bytes: Uint8Array, offset: number, length: number): boolean {
-    const args = this.#args;
-    if (this.#all) return true;
-    return globMatches(args.bytes, args.offset(1), args.length(1), bytes, offset, length);
-  }
+/** MGET, EXISTS or TOUCH under way. */
+function beginManyKeys(context: CommandContext, args: Args, shape: ManyKeysReply): LongRead {
+  const pinned = context.keyspace.view(context.database);
+  let next = 1;
+  let found = 0;
+  return {
+    step(reply) {
+      const end = Math.min(next + STEP_KEYS, args.count);
+      for (let room = STEP_BYTES; next < end && room > 0; next++) {
+        const ref = pinned.find(args.bytes, args.view, args.offset(next), args.length(next));
+        if (ref !== 0) found++;
+        room -= shape.element(context, ref, reply);
+      }
+      return next < args.count;
+    },
+    head(reply) {
+      const keys = args.count - 1;
+      context.hits += found;
+      context.misses += keys - found;
+      shape.head(reply, keys, found);
+    },
+    release: () => pinned.release(),
+  };
 }
 
 /** Values that are looked at to tell whether MGET is long: one in so many. */
@@ -156,12 +117,12 @@ export const longCount: LongForm = manyKeys({
 /** KEYS. */
 export const longKeys: LongForm = {
   isLong: (args, keys) => keys * patternWorkOf(args.length(1)) > LONG_READ_KEYS,
-  begin: (context, args) => new KeysRead(context, args),
+  begin: beginKeys,
 };
 
 function manyKeys(reply: ManyKeysReply): LongForm {
   return {
     isLong: (args) => args.count > LONG_READ_KEYS,
-    begin: (context, args) => new ManyKeysRead(context, args, reply),
+    begin: (context, args) => beginManyKeys(context, args, reply),
   };
 }

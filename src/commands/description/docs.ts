@@ -4,6 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { takesCount } from "../arguments.ts";
+import { namesKeys } from "../define.ts";
 import { CATEGORIES, categoriesOf } from "./categories.ts";
 import type { CommandDescription, CommandFlag } from "../command.ts";
 import { SYNTAX_ERROR, unknownSubcommand, wrongArity } from "../errors.ts";
@@ -382,9 +383,7 @@ export function keyAccessOf(command: CommandDescription): readonly string[] {
 
 /** How many specifications a command's keys have. */
 function keySpecificationCount(command: CommandDescription): number {
-  const { first, countAt, keyword } = command.keys;
-  const hasKeys = first > 0 || countAt !== undefined || keyword !== undefined;
-  return hasKeys ? keyAccessOf(command).length : 0;
+  return namesKeys(command.keys) ? keyAccessOf(command).length : 0;
 }
 
 /** Writes them, in the words of `COMMAND`. */

@@ -5,8 +5,7 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
-import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
-import { allowsExpiry } from "../keys/expiry.ts";
+import { allowsExpiry, EXPIRY_SYNTAX } from "../keys/expiry.ts";
 import {
   announceFields,
   type FieldOptions,

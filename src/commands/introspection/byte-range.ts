@@ -1,4 +1,5 @@
-// A string read from a payload: bytes where they stand, or an integer written out.
+// A string that was read from a payload or found by SORT: bytes where they stand, or an integer
+// written out.
 import { viewOf } from "../../base/bytes.ts";
 import { INTEGER_TEXT_BYTES_MAX, writeAscii, writeInteger } from "../integers.ts";
 

@@ -1,4 +1,4 @@
-// What readers of packed strings have in common: one element after another, or it is damaged.
+// What readers of packed strings have in common, and the simplest of them: that of the intset.
 import type { ByteRange } from "./byte-range.ts";
 
 /** Reads the elements of one packed string after another. Nothing outside of it is read. */
@@ -47,6 +47,38 @@ export abstract class PackedString {
   protected put(element: ByteRange, at: number, length: number): boolean {
     if (length > this.end - at) return false;
     element.set(this.bytes, this.view, at, length);
+    return true;
+  }
+}
+
+/** Bytes of one integer, and how many there are. */
+const INTSET_HEADER_BYTES = 8;
+
+/** A {@link PackedString} that is an intset: integers of one size, ascending, each once. */
+export class IntsetReader extends PackedString {
+  #size = 0;
+  #last: number | bigint | null = null;
+
+  protected begin(size: number): boolean {
+    if (size < INTSET_HEADER_BYTES) return false;
+    this.#size = this.view.getUint32(this.start, true);
+    this.#last = null;
+    this.at += INTSET_HEADER_BYTES;
+    const count = this.view.getUint32(this.start + 4, true);
+    const isKnown = this.#size === 2 || this.#size === 4 || this.#size === 8;
+    return isKnown && count * this.#size === size - INTSET_HEADER_BYTES;
+  }
+
+  protected isAtEnd(): boolean {
+    return this.at >= this.end;
+  }
+
+  protected read(element: ByteRange): boolean {
+    const value = this.integerAt(this.at, this.#size);
+    if (this.#last !== null && value <= this.#last) return false;
+    this.#last = value;
+    element.setInteger(value);
+    this.at += this.#size;
     return true;
   }
 }

@@ -43,9 +43,8 @@ export class PayloadWriter {
 
   byte(value: number): void {
     if (!this.#hasRoom(1)) return;
-    const at = this.#out.reserve(1);
+    const at = this.#append(1);
     this.#out.bytes[at] = value;
-    this.#out.length = at + 1;
   }
 
   count(value: number): void {
@@ -56,50 +55,43 @@ export class PayloadWriter {
     if (!this.#hasRoom(LATE_LENGTH_BYTES + length)) return;
     const out = this.#out;
     this.#putLength(length);
-    const at = out.reserve(length);
+    const at = this.#append(length);
     copyBytes(bytes, view, offset, out.bytes, out.view, at, length);
-    out.length = at + length;
   }
 
   double(value: number): void {
     if (!this.#hasRoom(8)) return;
-    const at = this.#out.reserve(8);
+    const at = this.#append(8);
     this.#out.view.setFloat64(at, value, true);
-    this.#out.length = at + 8;
   }
 
   /** A length of up to 64 bits. */
   integer(value: Int64): void {
     if (value.high === 0) this.count(value.low);
     else if (this.#hasRoom(1 + 8)) {
-      const at = this.#out.reserve(1 + 8);
+      const at = this.#append(1 + 8);
       this.#out.bytes[at] = LENGTH_64;
       value.write(this.#out.view, at + 1);
-      this.#out.length = at + 1 + 8;
     }
   }
 
   /** Unix ms, or -1 for never. */
   milliseconds(value: number): void {
     if (!this.#hasRoom(8)) return;
-    const at = this.#out.reserve(8);
+    const at = this.#append(8);
     this.#out.view.setBigInt64(at, BigInt(value), true);
-    this.#out.length = at + 8;
   }
 
   /** An id of a stream as sixteen bytes, without a length. */
   id(value: StreamId): void {
     if (!this.#hasRoom(ID_BYTES)) return;
-    const at = this.#out.reserve(ID_BYTES);
+    const at = this.#append(ID_BYTES);
     value.write(this.#out.view, at);
-    this.#out.length = at + ID_BYTES;
   }
 
   /** Leaves room for a count that is known later; returns its place, for {@link setLateCount}. */
   lateCount(): number {
-    const at = this.#out.length;
-    this.#out.skip(LATE_LENGTH_BYTES);
-    return at;
+    return this.#append(LATE_LENGTH_BYTES);
   }
 
   setLateCount(at: number, value: number): void {
@@ -143,9 +135,8 @@ export class PayloadWriter {
   endPack(): void {
     const out = this.#out;
     const packAt = this.#packAt;
-    const at = out.reserve(LISTPACK_END_BYTES);
+    const at = this.#append(LISTPACK_END_BYTES);
     out.bytes[at] = LISTPACK_END;
-    out.length = at + LISTPACK_END_BYTES;
     this.setLateCount(packAt - LATE_LENGTH_BYTES, out.length - packAt);
     out.view.setUint32(packAt, out.length - packAt, true);
     out.view.setUint16(packAt + 4, Math.min(this.#packCount, LISTPACK_COUNT_UNKNOWN), true);
@@ -154,12 +145,17 @@ export class PayloadWriter {
   /** Ends the payload with the version of its format and a checksum. */
   end(version: number): void {
     const out = this.#out;
-    const at = out.reserve(FOOTER_BYTES);
+    const at = this.#append(FOOTER_BYTES);
     out.view.setUint16(at, version, true);
     const { high, low } = crc64(out.bytes, 0, at + 2);
     out.view.setInt32(at + 2, low, true);
     out.view.setInt32(at + 6, high, true);
-    out.length = at + FOOTER_BYTES;
+  }
+
+  /** Adds bytes to be filled, perhaps in another memory; returns where they begin. */
+  #append(byteCount: number): number {
+    this.#out.skip(byteCount);
+    return this.#out.length - byteCount;
   }
 
   #hasRoom(byteCount: number): boolean {

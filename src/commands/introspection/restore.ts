@@ -8,7 +8,7 @@ import { findKey, integerArgument, openValue, removeKey, setKeyExpiry } from "..
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry-time.ts";
+import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry.ts";
 import { Semantics } from "../semantics.ts";
 import { MemberList } from "../sets/member-list.ts";
 import { sortPlaces } from "../sorting/merge-sort.ts";

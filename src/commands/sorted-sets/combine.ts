@@ -6,8 +6,7 @@ import type { Reply } from "../../resp/reply.ts";
 import { findKey } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { refuseWork } from "../work.ts";
-import { MemberIndex } from "./member-index.ts";
-import { MemberList } from "./member-list.ts";
+import { MemberIndex, MemberList } from "./member-list.ts";
 
 /** How many members are copied before those are left out that do not belong. */
 const CHUNK_MEMBERS = 1024;

@@ -4,8 +4,8 @@ import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
-import { locateListed, wholeOf } from "./listed-members.ts";
 import { findMember, longMembers, readSortedSet } from "./open-sorted-set.ts";
+import { locateListed, wholeOf } from "./range-query.ts";
 import { rangeArguments, type RangeKind } from "./ranges.ts";
 import { replyScore } from "./replies.ts";
 

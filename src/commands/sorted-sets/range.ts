@@ -7,8 +7,7 @@ import { defineCommands } from "../define.ts";
 import { isShortSpan, longElements } from "../long-elements.ts";
 import { MemberList } from "./member-list.ts";
 import { readSortedSet, storeMembers } from "./open-sorted-set.ts";
-import { locateListed } from "./listed-members.ts";
-import { locateQuery, type RangeForm, rangeQuery } from "./range-query.ts";
+import { locateListed, locateQuery, type RangeForm, rangeQuery } from "./range-query.ts";
 import { MEMBERS, MEMBERS_AND_SCORES, replySpan } from "./replies.ts";
 
 const COMPLEXITY = "O(log N + M), N members in the set, M in the reply";

@@ -3,8 +3,8 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
-import { locateListed, wholeOf } from "./listed-members.ts";
 import { editSortedSet, findMember } from "./open-sorted-set.ts";
+import { locateListed, wholeOf } from "./range-query.ts";
 import { rangeArguments, type RangeKind } from "./ranges.ts";
 
 const COMMON = {

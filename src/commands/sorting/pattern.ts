@@ -4,6 +4,7 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandContext } from "../command.ts";
+import { ByteRange } from "../introspection/byte-range.ts";
 import { noteMiss } from "../observed.ts";
 import type { RangeList } from "./range-list.ts";
 
@@ -12,13 +13,8 @@ const STAR = 0x2a;
 const ARROW = Buffer.from("->");
 const NAME_BYTES_FIRST = 256;
 
-/** A pattern, and what it found last. */
-export class Pattern {
-  /** The value found, in the keyspace's memory: good until the next change. */
-  bytes: Uint8Array;
-  view: DataView;
-  offset = 0;
-  length = 0;
+/** A pattern. Its range is the value it found last: good until the keyspace changes. */
+export class Pattern extends ByteRange {
   /** Without a star there is nothing to look up. */
   readonly hasStar: boolean;
   readonly #context: CommandContext;
@@ -35,10 +31,9 @@ export class Pattern {
 
   /** @param index The argument that is the pattern; the arguments stay as they are. */
   constructor(context: CommandContext, args: Args, index: number) {
+    super();
     this.#context = context;
     this.#args = args;
-    this.bytes = args.bytes;
-    this.view = args.view;
     const pattern = args.look(index);
     // Redis looks at a pattern as C does: up to a NUL byte. Only the last part keeps what follows.
     const nul = pattern.indexOf(0);
@@ -70,7 +65,7 @@ export class Pattern {
   /** Looks up what the pattern says of an element; false when there is nothing. */
   find(bytes: Uint8Array, view: DataView, offset: number, length: number): boolean {
     if (this.#isElement) {
-      this.#found(bytes, view, offset, length);
+      this.set(bytes, view, offset, length);
       return true;
     }
     if (!this.hasStar) return false;
@@ -88,7 +83,7 @@ export class Pattern {
   #findString(ref: Ref): boolean {
     const { keyspace } = this.#context;
     if (keyspace.typeOf(ref) !== RecordType.string) return false;
-    this.#found(
+    this.set(
       keyspace.bytesOf(ref),
       keyspace.viewOf(ref),
       keyspace.valueOffsetOf(ref),
@@ -104,15 +99,8 @@ export class Pattern {
     hash.open(database, this.#name, this.#nameView, 0, nameLength, ref);
     const { bytes, view } = this.#args;
     if (!hash.find(bytes, view, this.#fieldAt, this.#fieldLength)) return false;
-    this.#found(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
+    this.set(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
     return true;
-  }
-
-  #found(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    this.bytes = bytes;
-    this.view = view;
-    this.offset = offset;
-    this.length = length;
   }
 
   /** Puts an element in the star's place; returns the bytes of the key's name. */

@@ -1,5 +1,6 @@
 // Ids of entries: as text, as numbers, as keys of the map; 64-bit counts.
 import * as fc from "fast-check";
+import { readVarint, varintBytes, varintEnd, writeVarint } from "./stream.ts";
 import { beforeEach, describe, expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { argsOf } from "../testing/command-tester.ts";
@@ -8,7 +9,6 @@ import { IdForm, idText, parseId, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { idAt, MapKey, shortAt } from "./map-key.ts";
 import { IdList, StreamId } from "./stream-id.ts";
-import { readVarint, varintBytes, varintEnd, writeVarint } from "./varint.ts";
 
 const MAX = 2n ** 64n - 1n;
 const word = fc.oneof(

@@ -7,7 +7,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { INT64_MAX, INT64_MIN, parseInt64 } from "../integers.ts";
-import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry.ts";
 import {
   addLongDoubles,
   compareLongDoubles,

@@ -1,4 +1,6 @@
-// LCS: the longest common subsequence of two strings.
+// LCS: the longest common subsequence of two strings, found by dynamic programming. Among several
+// it is the one that Redis finds.
+import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { type Ref, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
@@ -8,7 +10,6 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { ELEMENT_BYTES, expectWork } from "../work.ts";
-import { Subsequence } from "./subsequence.ts";
 
 export const stringLcsCommands: readonly DataCommand[] = defineCommands("string", [
   {
@@ -45,33 +46,30 @@ function lcs(context: CommandContext, args: Args, reply: Reply): void {
     reply.error("ERR If you want both the length and indexes, please just use IDX.");
     return;
   }
-  const firstLength = lengthOf(context, first);
-  const secondLength = lengthOf(context, second);
-  if ((firstLength + 1) * (secondLength + 1) * PAIR_BYTES > limits.stringBytesMax) {
+  const [one, other] = [valueOf(context, first), valueOf(context, second)];
+  if ((one.length + 1) * (other.length + 1) * PAIR_BYTES > limits.stringBytesMax) {
     reply.error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
     return;
   }
-  expectWork(context, (firstLength * secondLength * PAIR_BYTES) / ELEMENT_BYTES);
-  const { keyspace } = context;
-  const found = new Subsequence(
-    first === 0 ? args.bytes : keyspace.bytesOf(first),
-    first === 0 ? 0 : keyspace.valueOffsetOf(first),
-    firstLength,
-    second === 0 ? args.bytes : keyspace.bytesOf(second),
-    second === 0 ? 0 : keyspace.valueOffsetOf(second),
-    secondLength,
-  );
+  expectWork(context, (one.length * other.length * PAIR_BYTES) / ELEMENT_BYTES);
+  const found = new Subsequence(one, other);
   if (wanted.length) reply.integer(found.length);
   else if (wanted.ranges) replyRanges(found, reply);
-  else reply.bulk(found.bytes(), found.view, 0, found.length);
+  else {
+    const bytes = found.bytes();
+    reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
+  }
 }
 
 function isOther({ keyspace }: CommandContext, ref: Ref): boolean {
   return ref !== 0 && keyspace.typeOf(ref) !== RecordType.string;
 }
 
-function lengthOf({ keyspace }: CommandContext, ref: Ref): number {
-  return ref === 0 ? 0 : keyspace.valueLengthOf(ref);
+/** The value of a string record where it stands; no bytes for no record. */
+function valueOf({ keyspace }: CommandContext, ref: Ref): Uint8Array {
+  if (ref === 0) return new Uint8Array(0);
+  const at = keyspace.valueOffsetOf(ref);
+  return keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
 }
 
 /** Fills `wanted`; the error, or an empty text. */
@@ -108,4 +106,105 @@ function replyRanges(found: Subsequence, reply: Reply): void {
   }
   reply.bulkText("len");
   reply.integer(found.length);
+}
+
+/** A piece that stands in both strings: where it starts, and its bytes. */
+interface CommonRange {
+  readonly first: number;
+  readonly second: number;
+  readonly length: number;
+}
+
+/**
+ * Compares two strings of bytes, which must not change as long as this is used; the shorter one has less
+ * than 65536 bytes.
+ *
+ * Of the table of lengths, for each pair of prefixes, only two rows are kept; of the way back
+ * through it one bit per pair, where Redis needs four bytes.
+ */
+class Subsequence {
+  readonly length: number;
+  readonly #first: Uint8Array;
+  readonly #second: Uint8Array;
+  /** For each pair of places: the way back shortens the first string. Rows are whole bytes. */
+  readonly #shortensFirst: Uint8Array;
+  readonly #rowBytes: number;
+
+  /** O(N*M) time. */
+  constructor(first: Uint8Array, second: Uint8Array) {
+    this.#first = first;
+    this.#second = second;
+    this.#rowBytes = (second.length >>> 3) + 1;
+    this.#shortensFirst = new Uint8Array(first.length * this.#rowBytes);
+    this.length = this.#fill();
+  }
+
+  /** The subsequence itself. */
+  bytes(): Uint8Array {
+    const bytes = new Uint8Array(this.length);
+    let end = this.length;
+    for (const { first, length } of this.ranges()) {
+      end -= length;
+      bytes.set(this.#first.subarray(first, first + length), end);
+    }
+    return bytes;
+  }
+
+  /** The pieces that it is made of, the last one first. */
+  ranges(): CommonRange[] {
+    const ranges: CommonRange[] = [];
+    let first = this.#first.length;
+    let second = this.#second.length;
+    let length = 0;
+    while (first > 0 && second > 0) {
+      if (this.#isEqual(first - 1, second - 1)) {
+        first--;
+        second--;
+        length++;
+        continue;
+      }
+      if (length > 0) ranges.push({ first, second, length });
+      length = 0;
+      if (this.#readBit(first - 1, second - 1)) first--;
+      else second--;
+    }
+    if (length > 0) ranges.push({ first, second, length });
+    return ranges;
+  }
+
+  #isEqual(first: number, second: number): boolean {
+    return this.#first[first] === this.#second[second];
+  }
+
+  #readBit(first: number, second: number): boolean {
+    const byte = this.#shortensFirst[first * this.#rowBytes + (second >>> 3)]!;
+    return ((byte >>> (second & 7)) & 1) === 1;
+  }
+
+  /** Works through all pairs; returns the length. */
+  #fill(): number {
+    const bits = this.#shortensFirst;
+    const second = this.#second;
+    const length = this.#second.length;
+    // The lengths for one prefix of the first string and each of the second: updated in place.
+    const row = new Uint16Array(length + 1);
+    for (let place = 0; place < this.#first.length; place++) {
+      const byte = this.#first[place]!;
+      const rowAt = place * this.#rowBytes;
+      let diagonal = 0;
+      let left = 0;
+      for (let column = 0; column < length; column++) {
+        const above = row[column + 1]!;
+        if (second[column] === byte) {
+          left = diagonal + 1;
+        } else if (above > left) {
+          left = above;
+          bits[rowAt + (column >>> 3)]! |= 1 << (column & 7);
+        }
+        row[column + 1] = left;
+        diagonal = above;
+      }
+    }
+    return row[length]!;
+  }
 }

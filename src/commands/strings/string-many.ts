@@ -7,7 +7,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { forEachKey } from "../key-run.ts";
-import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry.ts";
 import {
   expiryOfOptions,
   OPTION_KEEPTTL,

@@ -2,7 +2,7 @@
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { invalidExpireTime, NOT_AN_INTEGER } from "../errors.ts";
-import { resolveExpiry } from "../keys/expiry-time.ts";
+import { resolveExpiry } from "../keys/expiry.ts";
 
 /** Bits of parsed options. */
 export const OPTION_NX = 1;

@@ -14,7 +14,7 @@ import {
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { EXPIRY_SYNTAX } from "../keys/expiry-time.ts";
+import { EXPIRY_SYNTAX } from "../keys/expiry.ts";
 import { matches, refuseDigest } from "./string-digest.ts";
 import {
   expiryOfOptions,

@@ -1,6 +1,6 @@
 // Which events each command makes: the one table, in Redis's words.
 import { CommandId } from "../../commands/ids.ts";
-import { storeKeyAt } from "../../commands/sorting/options.ts";
+import { storeKeyAt } from "../../commands/sorting/sort-commands.ts";
 import type { Args } from "../../resp/args.ts";
 import {
   addsEntry,
