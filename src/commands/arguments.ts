@@ -1,14 +1,13 @@
 // What every family of commands needs: finding a key's record, reading numbers, the common
-// refusals.
+// refusals, and telling an observer what is done to keys.
 import { equalBytes, viewOf } from "../base/bytes.ts";
 import { type Keyspace, RecordType, type Ref } from "../keyspace/keyspace.ts";
 import type { CollectionValue, ValuePool } from "../keyspace/values.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
-import type { CommandContext, KeySpecification } from "./command.ts";
+import type { CommandContext, DataCommand, KeySpecification } from "./command.ts";
 import { WRONG_TYPE } from "./errors.ts";
 import { parseRoundedInteger, writeAscii } from "./integers.ts";
-import { noteMiss } from "./observed.ts";
 
 export const NO_KEYS: KeySpecification = { first: 0, last: 0, step: 0 };
 export const FIRST_KEY: KeySpecification = { first: 1, last: 1, step: 1 };
@@ -200,4 +199,27 @@ export function rangeStart(start: number, total: number): number {
 /** The last of `total` units of a string's range; below the first when there are none. */
 export function rangeEnd(end: number, total: number): number {
   return Math.min(end < 0 ? Math.max(0, total + end) : end, total - 1);
+}
+
+/** Runs a command from the log, before the eyes of the observer if there is one. */
+export function applyObserved(
+  command: DataCommand,
+  context: CommandContext,
+  args: Args,
+  reply: Reply,
+): void {
+  const { observer } = context;
+  if (observer === null || observer === undefined) command.apply(context, args, reply);
+  else observer.run(command, context, args, reply);
+}
+
+/** Counts a key that was looked for to be read and is not there. */
+export function noteMiss(
+  context: CommandContext,
+  view: DataView,
+  offset: number,
+  length: number,
+): void {
+  context.misses++;
+  context.observer?.missed(context, view, offset, length);
 }

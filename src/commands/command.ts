@@ -96,7 +96,7 @@ export interface Writer {
   readonly sequence: number | null;
 }
 
-/** Sees what commands do to keys. Call it through `observed.ts`. */
+/** Sees what commands do to keys. Call it through `applyObserved` and `noteMiss`. */
 export interface CommandObserver {
   /** Runs a command that may write, and looks at its keys before and after. */
   run(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void;

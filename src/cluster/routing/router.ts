@@ -1,5 +1,6 @@
 // The database behind the sessions of one node: finds the shard of each command. While one shard
 // has all slots, which is the rule, that costs nothing.
+import { visitKeys } from "../../commands/table.ts";
 import { WriteRefusals, OperationLimit } from "./write-refusals.ts";
 import type {
   CommandContext,
@@ -29,7 +30,6 @@ import type { Shard } from "../shard.ts";
 import { SharedLogFrame } from "./shared-log-frame.ts";
 import type { WaitingOperation } from "./lane.ts";
 import { SessionLanes } from "./session-lanes.ts";
-import { visitKeys } from "../../commands/key-positions.ts";
 import { runPipeline, runShared } from "./shared-operations.ts";
 import { SlotMap, type Route, Routes } from "./slot-map.ts";
 import { refused } from "../../replica/outcome.ts";

@@ -6,8 +6,7 @@ import { Args } from "../../resp/args.ts";
 import { categoriesOf } from "./categories.ts";
 import type { CommandDescription } from "../command.ts";
 import { CommandDocs } from "./docs.ts";
-import { lastKeyIndex } from "../key-positions.ts";
-import { dataCommands } from "../table.ts";
+import { dataCommands, lastKeyIndex } from "../table.ts";
 import { failure } from "../testing/play.ts";
 import {
   type Recorded,

@@ -9,9 +9,8 @@ import { CATEGORIES, categoriesOf } from "./categories.ts";
 import type { CommandDescription, CommandFlag } from "../command.ts";
 import { SYNTAX_ERROR, unknownSubcommand, wrongArity } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
-import { countedKeys, keysBehind, lastKeyIndex } from "../key-positions.ts";
 import { parseSyntax, type SyntaxArgument } from "./syntax.ts";
-import { CommandTable } from "../table.ts";
+import { CommandTable, countedKeys, keysBehind, lastKeyIndex } from "../table.ts";
 
 /** Flags in the order in which Redis lists them. */
 const FLAG_ORDER: readonly CommandFlag[] = [

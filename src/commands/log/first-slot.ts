@@ -5,7 +5,7 @@ import { Args } from "../../resp/args.ts";
 import { integerArgument } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { CommandId } from "../ids.ts";
-import { countedKeys, keysBehind } from "../key-positions.ts";
+import { countedKeys, keysBehind } from "../table.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import { decodeOperation, operationCommandId } from "./operation.ts";
 

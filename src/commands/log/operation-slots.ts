@@ -5,7 +5,7 @@ import { Args } from "../../resp/args.ts";
 import { integerArgument } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { CommandId } from "../ids.ts";
-import { visitKeys } from "../key-positions.ts";
+import { visitKeys } from "../table.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import { SCRIPT_KEY, SCRIPT_KEYS_AT, stepsFrom } from "./first-slot.ts";
 import { isQuestion } from "./once.ts";

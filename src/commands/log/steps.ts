@@ -5,11 +5,10 @@ import { DbError } from "../../base/errors.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { takesCount } from "../arguments.ts";
+import { applyObserved, takesCount } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { recordCommand } from "../keys/keys.ts";
-import { applyObserved } from "../observed.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 

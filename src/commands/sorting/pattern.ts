@@ -3,9 +3,9 @@
 import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
+import { noteMiss } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { ByteRange } from "../introspection/byte-range.ts";
-import { noteMiss } from "../observed.ts";
 import type { RangeList } from "./range-list.ts";
 
 const SHARP = 0x23;

@@ -116,8 +116,8 @@ interface CommonRange {
 }
 
 /**
- * Compares two strings of bytes, which must not change as long as this is used; the shorter one has less
- * than 65536 bytes.
+ * Compares two strings of bytes, which must not change as long as this is used; the shorter one has
+ * less than 65536 bytes.
  *
  * Of the table of lengths, for each pair of prefixes, only two rows are kept; of the way back
  * through it one bit per pair, where Redis needs four bytes.

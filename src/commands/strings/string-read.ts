@@ -2,13 +2,19 @@
 import { RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { integerArgument, rangeEnd, rangeStart, readKey, refuseWrongType } from "../arguments.ts";
+import {
+  integerArgument,
+  noteMiss,
+  rangeEnd,
+  rangeStart,
+  readKey,
+  refuseWrongType,
+} from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE } from "../errors.ts";
 import { forEachKey } from "../key-run.ts";
 import { longValues, replyElement } from "../long-reads.ts";
-import { noteMiss } from "../observed.ts";
 
 export const stringReadCommands: readonly DataCommand[] = defineCommands("string", [
   {

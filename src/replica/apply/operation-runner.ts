@@ -1,7 +1,7 @@
 // Runs single operations of log entries, and reads between them.
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
-import { takesCount } from "../../commands/arguments.ts";
+import { applyObserved, takesCount } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { firstSlotOf } from "../../commands/log/first-slot.ts";
 import {
@@ -14,7 +14,6 @@ import {
   readOrigin,
 } from "../../commands/log/operation.ts";
 import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/wrong-shard.ts";
-import { applyObserved } from "../../commands/observed.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReply } from "../../resp/null-reply.ts";

@@ -2,9 +2,9 @@
 // commands that are alike. Which command has which is in event-rules.ts.
 import { integerArgument } from "../../commands/arguments.ts";
 import type { CommandContext } from "../../commands/command.ts";
-import { countedKeys, keysBehind } from "../../commands/key-positions.ts";
 import { ConsumerGroup } from "../../commands/streams/consumer-group.ts";
 import { Stream } from "../../commands/streams/stream.ts";
+import { countedKeys, keysBehind } from "../../commands/table.ts";
 import { DATABASE_COUNT, RecordType } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { EventClass } from "./event-classes.ts";

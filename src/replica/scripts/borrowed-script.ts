@@ -1,8 +1,8 @@
 // Scripts on keys of several shards: they run on a workbench with all keys that the operation
 // names, and what they have done stands in the log as any other operation on lent keys.
+import { visitKeys } from "../../commands/table.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { visitKeys } from "../../commands/key-positions.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import {
   borrowCommand,

@@ -12,9 +12,8 @@ import {
 } from "../../commands/log/operation.ts";
 import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-slots.ts";
 import { packStrays } from "../../commands/log/strays.ts";
-import { visitKeys } from "../../commands/key-positions.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { dataCommands, CommandTable } from "../../commands/table.ts";
+import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Strays, Workbench } from "../../keyspace/loans.ts";
 import type { Clock } from "../../platform/clock.ts";

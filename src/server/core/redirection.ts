@@ -1,6 +1,6 @@
 // `MOVED`: whom a client should ask instead, for those clients that want to be told.
 import { slotOf } from "../../base/slot.ts";
-import { visitKeys } from "../../commands/key-positions.ts";
+import { visitKeys } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";

@@ -2,7 +2,7 @@
 // in doubt one too many, never one too few.
 import type { CommandDescription } from "../../commands/command.ts";
 import { keyAccessOf } from "../../commands/description/docs.ts";
-import { STORED_BY_RULE, visitKeys } from "../../commands/key-positions.ts";
+import { STORED_BY_RULE, visitKeys } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import { KeyAccess } from "../features/users/selector.ts";
 

@@ -1,8 +1,8 @@
 // A database for tests of sessions: it answers when the test says so, in the order the test says.
 import { invariant } from "../../base/invariant.ts";
+import { applyObserved } from "../../commands/arguments.ts";
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/log/system-changes.ts";
-import { applyObserved } from "../../commands/observed.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import { KeySignals } from "../../keyspace/key-signals.ts";
 import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";

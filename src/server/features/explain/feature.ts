@@ -1,7 +1,7 @@
 // KV.EXPLAIN: runs a command and tells, beside its reply, which way it went and how long each stage
 // took.
 import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
-import { lastKeyIndex } from "../../../commands/key-positions.ts";
+import { lastKeyIndex } from "../../../commands/table.ts";
 import type { Connection } from "../../../platform/network.ts";
 import {
   type BatchObserver,

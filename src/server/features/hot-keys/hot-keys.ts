@@ -1,7 +1,7 @@
 // Which keys the clients of this node use most: always counted, from samples of their commands.
-import { lastKeyIndex } from "../../../commands/key-positions.ts";
 import { NO_SLOT, slotOf } from "../../../base/slot.ts";
 import { firstSlotOfEncoded } from "../../../commands/log/first-slot.ts";
+import { lastKeyIndex } from "../../../commands/table.ts";
 import { topOf, TopSketch } from "../../../observe/top-sketch.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";

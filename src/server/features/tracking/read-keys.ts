@@ -1,6 +1,6 @@
 // Which keys a command of a client reads, as far as its arguments tell. Names have one character
 // per byte.
-import { countedKeys } from "../../../commands/key-positions.ts";
+import { countedKeys } from "../../../commands/table.ts";
 import { Args } from "../../../resp/args.ts";
 import { findTouchedKey } from "../../core/touched-keys.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
