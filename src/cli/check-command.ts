@@ -7,6 +7,7 @@ import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { Progress } from "./progress.ts";
 import { bytesText } from "../base/sizes.ts";
+import { tell } from "./act.ts";
 
 /** Adds the subcommand. Exit status 1 when anything is damaged. */
 export function addCheckCommand(program: Command): void {
@@ -17,8 +18,7 @@ export function addCheckCommand(program: Command): void {
     .description("Verify every checksum in a data directory, and that its parts fit together.")
     .action(async (directory: string, options: { readonly json?: boolean }) => {
       const report = await check(resolve(directory));
-      const text = options.json === true ? JSON.stringify(report, null, 2) : describe(report);
-      process.stdout.write(`${text}\n`);
+      tell({ json: options.json === true }, report, describe(report));
       if (report.findings.length > 0) process.exitCode = 1;
     });
 }

@@ -3,8 +3,9 @@ import { readFileSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../base/errors.ts";
 import type { ClientTls } from "../platform/system/client-socket.ts";
-import { type ClientAddress, RespClient, textOf } from "../client/resp-client.ts";
+import { type ClientAddress, RespClient } from "../client/resp-client.ts";
 import { neighbourPort } from "./settings/server-config.ts";
+import { infoFieldsOf } from "./replies.ts";
 
 /** What commander makes of the flags. */
 export interface ConnectFlags {
@@ -72,7 +73,7 @@ export async function httpAddressOf(flags: HttpFlags): Promise<ClientAddress> {
 
 async function askHttpPort(flags: ConnectFlags): Promise<number> {
   const info = await withClient(flags, (client) => client.call("INFO", "server"));
-  const told = /^http_port:(\d+)/m.exec(textOf(info))?.[1];
+  const told = infoFieldsOf(info).get("http_port");
   if (told === "0") {
     throw new DbError("NO_HTTP", "this server was started without HTTP, which this needs");
   }
@@ -85,7 +86,16 @@ export async function withClient<T>(
   flags: ConnectFlags,
   use: (client: RespClient) => Promise<T>,
 ): Promise<T> {
-  const client = await RespClient.connect(addressOf(flags));
+  return withAddress(addressOf(flags), use);
+}
+
+/** The same at any address. @param silenceMsMax As for `RespClient.connect`. */
+export async function withAddress<T>(
+  address: ClientAddress,
+  use: (client: RespClient) => Promise<T>,
+  silenceMsMax?: number,
+): Promise<T> {
+  const client = await RespClient.connect(address, silenceMsMax);
   try {
     return await use(client);
   } finally {

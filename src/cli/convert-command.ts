@@ -10,6 +10,7 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { Progress } from "./progress.ts";
 import { bytesText } from "../base/sizes.ts";
 import { workerFolders } from "./workers/worker-configs.ts";
+import { tell } from "./act.ts";
 
 const EXAMPLES = `
 Stop the node first. Until the end its data stays as it is: after a failure, or
@@ -39,8 +40,7 @@ export function addConvertCommand(program: Command): void {
       for (const each of [directory, ...workerFolders(directory).values()]) {
         done.push(await convert(each, flags.engine));
       }
-      const text = flags.json ? JSON.stringify(done, null, 2) : describe(done);
-      process.stdout.write(`${text}\n`);
+      tell(flags, done, describe(done));
     });
 }
 
@@ -54,7 +54,7 @@ async function convert(directory: string, engine: Engine): Promise<Conversion> {
     shownPercent = percent;
     progress.show(`writing the values of ${directory}`, done);
   };
-  const home = {
+  const machine = {
     disk: new NodeDisk(),
     clock: nodeClock,
     scheduler: nodeScheduler,
@@ -62,7 +62,7 @@ async function convert(directory: string, engine: Engine): Promise<Conversion> {
     onProgress,
   };
   try {
-    return await convertDirectory(home, directory, engine);
+    return await convertDirectory(machine, directory, engine);
   } finally {
     progress.end();
   }

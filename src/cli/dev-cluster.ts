@@ -4,14 +4,15 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { LogMessage } from "../base/log-messages.ts";
 import { IDENTITY_FILE } from "../cluster/directory/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
-import { readInfo } from "./cluster/cluster-status.ts";
-import { RespClient } from "../client/resp-client.ts";
+import { readRunning } from "./cluster/cluster-status.ts";
 import { neighbourPort } from "./settings/server-config.ts";
 import { takeSignals } from "./signals.ts";
+import { withAddress } from "./connect-flags.ts";
 
 const MAIN = fileURLToPath(new URL("../../bin/kvorum", import.meta.url));
 const PEER_PORT_OFFSET = 10_000;
@@ -97,7 +98,7 @@ export class DevCluster {
       const node = this.#start(number, !startsCluster);
       // The one that starts the cluster is the first whoever comes meanwhile.
       if (startsCluster) continue;
-      while (!node.hasId && node.alive) await look();
+      while (!node.hasId && node.alive) await pause(LOOK_MS);
     }
   }
 
@@ -188,24 +189,19 @@ export class DevCluster {
       if (this.#stopping || this.#nodes.some((node) => !node.alive)) return false;
       const states = await Promise.all(this.#nodes.map((node) => this.#isReady(node)));
       if (states.every(Boolean)) return true;
-      await look();
+      await pause(LOOK_MS);
     }
   }
 
   async #isReady(node: DevNode): Promise<boolean> {
     if (!node.saidReady) return false;
-    let client: RespClient | null = null;
+    const address = { host: "127.0.0.1", port: node.port, password: "", user: "", tls: null };
     try {
-      const address = { host: "127.0.0.1", port: node.port, password: "", user: "", tls: null };
-      client = await RespClient.connect(address);
-      const info = await readInfo(client);
-      if ("percent" in info) return false;
-      return info.leaderId !== 0 && info.voters === votersWanted(this.#options.nodes);
+      const { leaderId, voters } = await withAddress(address, readRunning);
+      return leaderId !== 0 && voters === votersWanted(this.#options.nodes);
     } catch {
       // Not there yet: asked again soon, and its death is reported by itself.
       return false;
-    } finally {
-      client?.close();
     }
   }
 
@@ -220,13 +216,6 @@ export class DevCluster {
     const httpPort = neighbourPort(this.#options.port, HTTP_PORT_OFFSET);
     process.stdout.write(`dashboard: http://127.0.0.1:${httpPort}/\n`);
   }
-}
-
-/** Until it is worth another look. */
-function look(): Promise<void> {
-  return new Promise((resolveLook) => {
-    setTimeout(resolveLook, LOOK_MS);
-  });
 }
 
 /** A path as a shell takes it for one word. */

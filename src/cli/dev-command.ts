@@ -1,6 +1,6 @@
 // `kvorum dev`: a whole cluster on this machine, for development and for trying failures.
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { DevCluster } from "./dev-cluster.ts";
+import { DevCluster, type DevOptions } from "./dev-cluster.ts";
 
 const EXAMPLES = `
 Examples:
@@ -11,14 +11,6 @@ Kill a node (its pid is printed) and watch the others go on:
 kvorum status -p 7001. How to start it again is printed, too.
 The data of a directory given with --data stays; start again with the same
 number of nodes.`;
-
-interface DevFlags {
-  readonly nodes: number;
-  readonly port: number;
-  readonly data?: string;
-  readonly fsync: string;
-  readonly logs: boolean;
-}
 
 /** Adds the subcommand. */
 export function addDevCommand(program: Command): void {
@@ -41,7 +33,7 @@ export function addDevCommand(program: Command): void {
     )
     .option("--logs", "show the nodes' logs", false)
     .addHelpText("after", EXAMPLES)
-    .action(async (flags: DevFlags) => {
+    .action(async (flags: DevOptions) => {
       process.exitCode = await new DevCluster(flags).run();
     });
 }

@@ -3,9 +3,10 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { DbError } from "../base/errors.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "./connect-flags.ts";
-import { readFields } from "./cluster/cluster-status.ts";
 import { Progress } from "./progress.ts";
 import { type RespClient, textOf } from "../client/resp-client.ts";
+import { ask, itemsOf, readInfo } from "./replies.ts";
+import { tell } from "./act.ts";
 
 const LOOK_MS = 100;
 
@@ -26,9 +27,7 @@ export function addSnapshotCommand(program: Command): void {
     .addHelpText("after", EXAMPLES)
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const { seconds, directory } = await withClient(flags, writeSnapshot);
-      const text = `written in ${seconds.toFixed(1)} s, in ${directory}`;
-      const json = JSON.stringify({ seconds, directory }, null, 2);
-      process.stdout.write(`${flags.json ? json : text}\n`);
+      tell(flags, { seconds, directory }, `written in ${seconds.toFixed(1)} s, in ${directory}`);
     });
 }
 
@@ -37,17 +36,15 @@ async function writeSnapshot(
 ): Promise<{ readonly seconds: number; readonly directory: string }> {
   const startedMs = performance.now();
   const secondsSince = (): number => (performance.now() - startedMs) / 1000;
-  const begun = await client.call("BGSAVE");
-  if (begun.kind === "error") throw new DbError("REFUSED", begun.text);
+  await ask(client, "BGSAVE");
   const progress = new Progress();
   for (;;) {
-    const fields = await readFields(client, "persistence");
+    const fields = await readInfo(client, "persistence");
     if (fields.get("rdb_bgsave_in_progress") === "0") {
       progress.end();
       const status = fields.get("rdb_last_bgsave_status");
       if (status !== "ok") throw new DbError("REFUSED", "the snapshot failed: see the node's log");
-      const reply = await client.call("CONFIG", "GET", "dir");
-      const directory = "items" in reply ? textOf(reply.items[1]) : "";
+      const directory = textOf(itemsOf(await client.call("CONFIG", "GET", "dir"))[1]);
       return { seconds: secondsSince(), directory };
     }
     progress.show(`writing, ${secondsSince().toFixed(0)} s`, null);

@@ -1,7 +1,8 @@
 // Figures of several nodes as one: percentiles are those of all runs, not a mean of the nodes'.
 import { expect, test } from "vitest";
 import { LatencyHistogram } from "../observe/latency-histogram.ts";
-import { countsOfInfo, mergedCommands, mergedHotKeys, mergedStages } from "./merged-figures.ts";
+import { mergedCommands, mergedHotKeys, mergedBuckets, stageTimes } from "./merged-figures.ts";
+import { bucketsOfMetrics, countsOfInfo } from "../server/report/earlier-releases.ts";
 
 function timed(usec: number, runs: number) {
   const latency = new LatencyHistogram();
@@ -42,7 +43,8 @@ function metrics(...counts: readonly number[]): string {
 }
 
 test("buckets of stages are added up", () => {
-  const stages = mergedStages([metrics(80, 80, 80, 80), metrics(0, 0, 19, 20), ""]);
+  const texts = [metrics(80, 80, 80, 80), metrics(0, 0, 19, 20), ""];
+  const stages = stageTimes(mergedBuckets(texts.map(bucketsOfMetrics)));
   expect(stages.at(-1)).toMatchObject({ stage: "total", count: 100, p50: 625, p99: 4000 });
   // Beyond the last bound nothing is known but that.
   expect(stages.at(-1)!.p999).toBe(4000);

@@ -3,9 +3,9 @@
 import { z } from "zod";
 import { STAGES } from "../replica/operations/stage-times.ts";
 import { bytesSchema, type JsonBytes } from "./json-values.ts";
+import type { Bucket, CommandCounts, StageBuckets } from "../server/report/types.ts";
 
-/** Upper bounds in microseconds, each with the runs between it and the bound before. */
-type Steps = readonly (readonly [usec: number, runs: number])[];
+type Steps = CommandCounts["histogram"];
 
 /** Microseconds; null: nothing was timed. */
 interface Percentiles {
@@ -53,34 +53,28 @@ export interface StageTimes extends Percentiles {
   readonly count: number;
 }
 
-const STAGE_BUCKET = /^kvorum_command_stage_seconds_bucket\{.*stage="(\w+)",le="(.+)"\} (\S+)$/gm;
+/** The buckets of several nodes as one: each stage has each bound once, ascending. */
+export function mergedBuckets(all: readonly StageBuckets[]): StageBuckets {
+  const stages = STAGES.map((stage) => {
+    const buckets = all.flatMap((each) => each[stage] ?? []);
+    const sums = added(buckets.map(([seconds, count]) => [seconds ?? Infinity, count]));
+    return [stage, sums.map(([bound, count]): Bucket => [bound < Infinity ? bound : null, count])];
+  });
+  return Object.fromEntries(stages) as StageBuckets;
+}
 
-/** The stages of writes over all shards and families, from the texts of `/metrics`. */
-export function mergedStages(texts: readonly string[]): StageTimes[] {
-  const buckets = new Map<string, [number, number][]>(STAGES.map((stage) => [stage, []]));
-  for (const [, stage, bound, count] of texts.flatMap((text) => [...text.matchAll(STAGE_BUCKET)])) {
-    buckets.get(stage!)?.push([bound === "+Inf" ? Infinity : Number(bound) * 1e6, Number(count)]);
-  }
-  return [...buckets].map(([stage, all]) => {
-    // A bucket of Prometheus counts those below it, too.
-    const steps: Steps = added(all).map(([bound, count], at, sums) => [
-      bound,
-      count - (sums[at - 1]?.[1] ?? 0),
+/** Counts and percentiles of each stage of writes, from {@link mergedBuckets}. */
+export function stageTimes(merged: StageBuckets): StageTimes[] {
+  return Object.entries(merged).map(([stage, buckets]) => {
+    const steps: Steps = buckets.map(([seconds, count], at) => [
+      (seconds ?? Infinity) * 1e6,
+      count - (buckets[at - 1]?.[1] ?? 0),
     ]);
     return Object.assign({ stage, count: runsOf(steps) }, percentilesOf(steps, true));
   });
 }
 
 /** What is counted of one command. */
-export interface CommandCounts {
-  readonly name: string;
-  readonly calls: number;
-  readonly failedCalls: number;
-  readonly timedCalls: number;
-  readonly usec: number;
-  readonly histogram: Steps;
-}
-
 export const commandCountsSchema: z.ZodType<CommandCounts> = z.object({
   name: z.string(),
   calls: z.number(),
@@ -91,22 +85,6 @@ export const commandCountsSchema: z.ZodType<CommandCounts> = z.object({
     .array(z.tuple([z.number(), z.number()]))
     .describe("Upper bounds in microseconds, each with the calls between it and the one before"),
 });
-
-/** From the section `commandstats` of INFO, which has no histograms. */
-export function countsOfInfo(section: Readonly<Record<string, string>>): CommandCounts[] {
-  return Object.entries(section).map(([field, text]) => {
-    const numberOf = (name: string): number =>
-      Number(new RegExp(`(?:^|,)${name}=(\\d+)`).exec(text)?.[1] ?? 0);
-    return {
-      name: field.replace("cmdstat_", ""),
-      calls: numberOf("calls"),
-      failedCalls: numberOf("failed_calls"),
-      timedCalls: numberOf("timed_calls"),
-      usec: numberOf("usec"),
-      histogram: [],
-    };
-  });
-}
 
 /** One row for each name, the most called first. */
 export function mergedCommands(all: readonly CommandCounts[]): (CommandCounts & Percentiles)[] {

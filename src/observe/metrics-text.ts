@@ -16,6 +16,14 @@ export interface Metric<Source> {
 const FIRST_DOUBLE = 4;
 const LAST_DOUBLE = 24;
 
+/** Upper bounds in seconds, each with the runs that took no longer; the last, null, is none. */
+export function bucketsOf(histogram: LatencyHistogram): (readonly [number | null, number])[] {
+  const buckets = histogram
+    .doubles(FIRST_DOUBLE, LAST_DOUBLE)
+    .map(({ usec, count }) => [Number((usec / 1e6).toPrecision(6)), count] as const);
+  return [...buckets, [null, histogram.count]];
+}
+
 /** Takes the samples of one metric after the other. */
 export class Samples {
   #text = "";
@@ -37,10 +45,9 @@ export class Samples {
   /** All of a histogram, in seconds. */
   addHistogram(histogram: LatencyHistogram, ...labels: readonly (string | number)[]): void {
     const pairs = this.#pairs(labels);
-    for (const { usec, count } of histogram.doubles(FIRST_DOUBLE, LAST_DOUBLE)) {
-      this.#line("_bucket", count, [...pairs, `le="${Number((usec / 1e6).toPrecision(6))}"`]);
+    for (const [seconds, count] of bucketsOf(histogram)) {
+      this.#line("_bucket", count, [...pairs, `le="${seconds ?? "+Inf"}"`]);
     }
-    this.#line("_bucket", histogram.count, [...pairs, `le="+Inf"`]);
     this.#line("_sum", histogram.sumUsec / 1e6, pairs);
     this.#line("_count", histogram.count, pairs);
   }

@@ -1,9 +1,7 @@
 // How to start one more node of a cluster: for `kvorum node add` and the dashboard.
 import { isLoopback } from "./loopback.ts";
 import type { CertificateView } from "./node-view.ts";
-
-/** What nodes show each other: nothing, the certificate for clients, or one of its own. */
-export type PeerTls = "none" | "shared" | "own";
+import type { PeerTls } from "./report/types.ts";
 
 const TLS_FLAGS: Readonly<Record<PeerTls, readonly string[]>> = {
   none: [],

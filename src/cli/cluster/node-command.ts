@@ -2,9 +2,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
-import { joinCommand, type PeerTls } from "../../server/join-command.ts";
+import { joinCommand } from "../../server/join-command.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
-import { readClusterStatus, readFields } from "./cluster-status.ts";
+import { askCluster, idByName, readPlaces, readRunning } from "./cluster-status.ts";
 import {
   addConnectFlags,
   addressOf,
@@ -14,14 +14,15 @@ import {
   type HttpFlags,
   withClient,
 } from "../connect-flags.ts";
-import { findNode, NODE_ARGUMENT } from "./find-node.ts";
 import { callApi } from "../http-client.ts";
 import { drain, type DrainFlags } from "./node-drain.ts";
 import { Progress } from "../progress.ts";
 import { textOf } from "../../client/resp-client.ts";
-import { statusJson, statusText } from "./status-report.ts";
+import { statusJson, statusText } from "./status-text.ts";
+import { ask } from "../replies.ts";
 
 const LOOK_MS = 250;
+const NODE_ARGUMENT = "its number or HOST:PORT in kvorum node list";
 
 const CERTIFICATE_HINT =
   "\nIts certificate must be signed by the same authority as those of the others.\n";
@@ -50,7 +51,7 @@ export function addNodeCommand(program: Command): void {
     .summary("nodes of the cluster, as kvorum status shows them")
     .option("--json", "as JSON", false)
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
-      const status = await readClusterStatus(addressOf(flags));
+      const status = await askCluster(addressOf(flags));
       process.stdout.write(`${flags.json ? statusJson(status) : statusText(status)}\n`);
     });
   addConnectFlags(node.command("add"))
@@ -89,6 +90,19 @@ export function addNodeCommand(program: Command): void {
     });
 }
 
+/** Which node somebody means. @throws DbError `REFUSED` for an address at which there is none. */
+async function findNode(flags: ConnectFlags, text: string): Promise<number> {
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  return withClient(flags, async (client) => {
+    const places = await readPlaces(client);
+    const name = places.find(({ address }) => address === text)?.name ?? "";
+    const id = idByName(await readRunning(client), name);
+    if (id !== null) return id;
+    const known = places.map(({ address }) => address).join(", ");
+    throw new DbError("REFUSED", `there is no node "${text}": give its number, or one of ${known}`);
+  });
+}
+
 /** Asks the API what would happen, then the user, then the API to do it. */
 async function act(
   flags: HttpFlags & ActFlags,
@@ -109,17 +123,18 @@ async function act(
 type AddFlags = ConnectFlags & { readonly wait: boolean; readonly json: boolean };
 
 async function add(flags: AddFlags): Promise<void> {
-  const [nodes, fields] = await withClient(flags, async (client) => {
-    const reply = await client.call("CLUSTER", "NODES");
-    if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-    return [textOf(reply), await readFields(client, "kvorum")] as const;
+  const [lines, { peerTls }] = await withClient(flags, async (client) => {
+    const nodes = textOf(await ask(client, "CLUSTER", "NODES"));
+    return [nodes.trimEnd().split("\n"), await readRunning(client)] as const;
   });
-  const peers = [...nodes.matchAll(/^\S+ (\S+):\d+@(\d+)/gm)].map((match) => {
-    return `${match[1]}:${match[2]}`;
+  // Only this reply has the ports for peers, in Redis's form `NAME HOST:PORT@PEERPORT ...`.
+  const peers = lines.flatMap((line) => {
+    const [address = "", peerPort] = line.split(" ")[1]?.split("@") ?? [];
+    const host = address.slice(0, address.lastIndexOf(":"));
+    return host === "" ? [] : [`${host}:${peerPort}`];
   });
   // Older nodes do not say it: most often they show each other what clients see.
-  const known = addressOf(flags).tls === null ? "none" : "shared";
-  const tls = (fields.get("peer_tls") as PeerTls | undefined) ?? known;
+  const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
   const command = joinCommand(peers, tls);
   const text =
     "Start this on the new machine, with the password and the cluster secret of the others in\n" +
@@ -132,21 +147,21 @@ async function add(flags: AddFlags): Promise<void> {
 /** Follows the first node that was not there before, until it has what the leader has. */
 async function waitForNode(flags: AddFlags): Promise<void> {
   const progress = new Progress();
-  const known = new Set((await readClusterStatus(addressOf(flags))).nodes.map(({ name }) => name));
+  const known = new Set((await askCluster(addressOf(flags))).map(({ name }) => name));
   for (;;) {
-    const { nodes } = await readClusterStatus(addressOf(flags));
-    const last = Math.max(...nodes.map(({ info }) => info?.lastIndex ?? 0));
+    const nodes = await askCluster(addressOf(flags));
+    const last = Math.max(...nodes.map(({ report }) => report?.lastIndex ?? 0));
     const joined = nodes.find(({ name }) => !known.has(name));
-    const info = joined?.info ?? null;
-    if (joined !== undefined && info !== null && info.appliedIndex >= last) {
+    const report = joined?.report ?? null;
+    if (joined !== undefined && report !== null && report.appliedIndex >= last) {
       progress.end();
-      const { nodeId, role } = info;
+      const { nodeId, role } = report;
       const { address } = joined;
       const place = `node ${nodeId} at ${address}`;
       tell(flags, { nodeId, address, role }, `${place} is a ${role} and has all data`);
       return;
     }
-    const applied = info?.appliedIndex ?? 0;
+    const applied = report?.appliedIndex ?? 0;
     if (joined === undefined) progress.show("waiting for a new node", null);
     else progress.show(`${joined.address} gets the data`, last === 0 ? 0 : applied / last);
     await pause(LOOK_MS);

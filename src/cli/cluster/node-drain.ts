@@ -1,11 +1,10 @@
 // `kvorum node drain`: has a node emptied, and waits until nothing would be missed without it.
 import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../base/errors.ts";
-import { type RespClient, textOf } from "../../client/resp-client.ts";
 import { type ActFlags, confirm, tell } from "../act.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
 import { Progress } from "../progress.ts";
-import { type Division, readShards } from "./shard-facts.ts";
+import { type Division, readShards, changeShards } from "./shard-facts.ts";
 
 const LOOK_MS = 500;
 /** Without any progress for so long there is a reason. */
@@ -19,9 +18,9 @@ export type DrainFlags = ConnectFlags &
 /** The action of the subcommand. */
 export async function drain(id: number, flags: DrainFlags): Promise<void> {
   const act = flags.undo ? "REFILL" : "DRAIN";
-  const effect = await withClient(flags, (client) => change(client, act, `${id}`, "DRYRUN"));
+  const effect = await changeShards(flags, act, `${id}`, "DRYRUN");
   if (!(await confirm(effect, flags))) return;
-  await withClient(flags, (client) => change(client, act, `${id}`));
+  await changeShards(flags, act, `${id}`);
   if (flags.undo || !flags.wait) {
     tell(flags, { done: flags.undo, effect }, `begun: ${effect}`);
     return;
@@ -29,12 +28,6 @@ export async function drain(id: number, flags: DrainFlags): Promise<void> {
   await waitUntilEmpty(id, flags);
   const next = `node ${id} may go: kvorum node remove ${id}`;
   tell(flags, { done: true, effect }, next);
-}
-
-async function change(client: RespClient, ...words: readonly string[]): Promise<string> {
-  const reply = await client.call("KV.SHARD", ...words);
-  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-  return textOf(reply);
 }
 
 /** Shards that would miss the node: the first has copies everywhere. */

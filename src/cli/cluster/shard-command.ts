@@ -1,12 +1,9 @@
 // `kvorum shard`: how a cluster is divided. Any node is asked, and the command waits until the
 // cluster is as wanted, or says why it does not become so.
 import { type Command, InvalidArgumentError } from "commander";
-import { DbError } from "../../base/errors.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
-import { type RespClient, textOf } from "../../client/resp-client.ts";
-import { readShards, shardsText } from "./shard-facts.ts";
-import { adviceText, readAdvice } from "./shard-advice.ts";
+import { readShards, shardsText, changeShards, adviceText, readAdvice } from "./shard-facts.ts";
 import { waitForShards } from "./shard-wait.ts";
 import { moveWish, removeWish, spreadWish, type Wish } from "./shard-wishes.ts";
 
@@ -105,21 +102,15 @@ function actOf(shard: Command, name: string): Command {
 
 /** Asks the node what would happen, then the user, then the node to do it. */
 async function act(flags: ShardFlags, words: readonly string[], wish: Wish): Promise<void> {
-  const effect = await withClient(flags, (client) => change(client, [...words, "DRYRUN"]));
+  const effect = await changeShards(flags, ...words, "DRYRUN");
   if (!(await confirm(effect, flags))) return;
-  await withClient(flags, (client) => change(client, words));
+  await changeShards(flags, ...words);
   if (!flags.wait) {
     tell(flags, { done: false, effect }, `begun: ${effect}`);
     return;
   }
   const division = await waitForShards(flags, wish);
   tell(flags, { done: true, effect, ...division }, shardsText(division, Date.now()));
-}
-
-async function change(client: RespClient, words: readonly string[]): Promise<string> {
-  const reply = await client.call("KV.SHARD", ...words);
-  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-  return textOf(reply);
 }
 
 function readNumber(text: string): number {

@@ -1,47 +1,40 @@
-// What KV.SHARD LIST tells, as values and as a table.
-import { DbError } from "../../base/errors.ts";
+// What KV.SHARD LIST and PLAN tell, as values and as tables.
 import { type RespClient, textOf } from "../../client/resp-client.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { textTable } from "../text-table.ts";
+import type { BalanceReport, ShardShare } from "../../server/report/types.ts";
+import { ask, fieldsOf, itemsOf, numberOf } from "../replies.ts";
+import { type ConnectFlags, withClient } from "../connect-flags.ts";
 
-/** One shard. */
-export interface ShardFacts {
-  readonly id: number;
+/** One shard, in the form that `--json` prints. */
+export interface ListedShard extends Omit<ShardShare, "leaderId" | "voterIds" | "slots"> {
   /** Null: none is known. */
   readonly leader: number | null;
   readonly voters: readonly number[];
   /** `0-99 200`. */
   readonly slots: string;
-  readonly slotCount: number;
-  readonly keys: number;
-  readonly bytes: number;
-  readonly comingSlots: number;
-  readonly goingSlots: number;
-  /** They should go and are too large. */
-  readonly largeSlots: readonly number[];
-  readonly leaves: boolean;
 }
 
 /** All shards. */
 export interface Division {
   /** Unix ms from which on slots move; 0: they do; -1: that is being decided. */
   readonly movesFromMs: number;
-  readonly shards: readonly ShardFacts[];
+  readonly shards: readonly ListedShard[];
 }
 
+type Advice = Omit<BalanceReport, "heat">;
+
 const SLOTS_SHOWN = 40;
+const CHANGES_SHOWN = 10;
 
 /** Asks a node. @throws DbError `REFUSED` when it does not say. */
 export async function readShards(client: RespClient): Promise<Division> {
-  const reply = await client.call("KV.SHARD", "LIST");
-  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-  const division = fieldsOf(reply);
-  const shards = itemsOf(division.get("shards")).map((each): ShardFacts => {
+  const division = fieldsOf(await ask(client, "KV.SHARD", "LIST"));
+  const shards = itemsOf(division.get("shards")).map((each): ListedShard => {
     const fields = fieldsOf(each);
-    const number = (name: string): number => Number(textOf(fields.get(name)));
-    const numbers = (name: string): number[] =>
-      itemsOf(fields.get(name)).map((item) => Number(textOf(item)));
+    const number = (name: string): number => numberOf(fields.get(name));
+    const numbers = (name: string): number[] => itemsOf(fields.get(name)).map(numberOf);
     return {
       id: number("id"),
       leader: number("leader") || null,
@@ -56,19 +49,12 @@ export async function readShards(client: RespClient): Promise<Division> {
       leaves: number("leaves") === 1,
     };
   });
-  return { movesFromMs: Number(textOf(division.get("moves-from"))), shards };
+  return { movesFromMs: numberOf(division.get("moves-from")), shards };
 }
 
-/** The items of an array or map. */
-export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
-  return reply !== undefined && "items" in reply ? reply.items : [];
-}
-
-/** The values of a map by name. */
-export function fieldsOf(reply: ReplyValue): Map<string, ReplyValue> {
-  const items = itemsOf(reply);
-  const names = items.filter((_, at) => at % 2 === 0);
-  return new Map(names.map((name, at) => [textOf(name), items[2 * at + 1]!]));
+/** Runs a KV.SHARD that changes the plan, or tries to; resolves with what happens. */
+export function changeShards(flags: ConnectFlags, ...words: readonly string[]): Promise<string> {
+  return withClient(flags, async (client) => textOf(await ask(client, "KV.SHARD", ...words)));
 }
 
 /** Slots that are not where they shall be. */
@@ -115,7 +101,7 @@ export function shardsText(division: Division, nowMs: number): string {
   return [...table, ...(wait === null ? [] : ["", wait])].join("\n");
 }
 
-function underWay({ comingSlots, goingSlots, largeSlots, leaves }: ShardFacts): string {
+function underWay({ comingSlots, goingSlots, largeSlots, leaves }: ListedShard): string {
   const parts: string[] = [];
   if (comingSlots > 0) parts.push(`${comingSlots} to come`);
   if (goingSlots > 0) parts.push(`${goingSlots} to go`);
@@ -127,4 +113,44 @@ function underWay({ comingSlots, goingSlots, largeSlots, leaves }: ShardFacts): 
 function shortened(slots: string): string {
   if (slots.length <= SLOTS_SHOWN) return slots;
   return `${slots.slice(0, slots.lastIndexOf(" ", SLOTS_SHOWN))} ...`;
+}
+
+/** What the balancer would do, and has done. @throws DbError `REFUSED` when it does not say. */
+export async function readAdvice(client: RespClient): Promise<Advice> {
+  const facts = fieldsOf(await ask(client, "KV.SHARD", "PLAN"));
+  const maps = (name: string): Map<string, ReplyValue>[] => itemsOf(facts.get(name)).map(fieldsOf);
+  return {
+    balance: textOf(facts.get("balance")) as Advice["balance"],
+    change: textOf(facts.get("change")) as Advice["change"],
+    reason: textOf(facts.get("reason")),
+    effect: textOf(facts.get("effect")),
+    nodes: maps("nodes").map((node) => {
+      return { id: numberOf(node.get("id")), busyPermille: numberOf(node.get("busy-permille")) };
+    }),
+    changes: maps("changes").map((each) => ({
+      atMs: numberOf(each.get("at")),
+      change: textOf(each.get("change")),
+      reason: textOf(each.get("reason")),
+    })),
+  };
+}
+
+/** The same for people. */
+export function adviceText({ balance, change, reason, effect, nodes, changes }: Advice): string {
+  const lines = [change === "none" ? `nothing to do: ${reason}` : `${change}: ${reason}`];
+  if (effect !== "") lines.push(`then: ${effect}`);
+  if (change !== "none" && balance !== "on") {
+    lines.push(`nothing happens by itself: balance is ${balance} (CONFIG SET balance on)`);
+  }
+  const rows = nodes.map(({ id, busyPermille }) => [
+    `node ${id}`,
+    `${Math.round(busyPermille / 10)} %`,
+  ]);
+  lines.push("", ...textTable([{ heading: "NODE" }, { heading: "BUSY", side: "right" }], rows));
+  if (changes.length === 0) return lines.join("\n");
+  const done = changes
+    .slice(0, CHANGES_SHOWN)
+    .map((each) => [new Date(each.atMs).toISOString(), each.change, each.reason]);
+  const head = [{ heading: "DONE AT" }, { heading: "CHANGE" }, { heading: "WHY" }];
+  return [...lines, "", ...textTable(head, done)].join("\n");
 }

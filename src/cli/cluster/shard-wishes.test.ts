@@ -1,12 +1,12 @@
 // When a cluster is as a command of `kvorum shard` wanted it, and what is said when it is not.
 import { expect, test } from "vitest";
-import type { Division, ShardFacts } from "./shard-facts.ts";
+import type { Division, ListedShard } from "./shard-facts.ts";
 import { moveWish, removeWish, spreadWish } from "./shard-wishes.ts";
 
 const CALM = { leader: 1, voters: [1], keys: 0, bytes: 0, comingSlots: 0, goingSlots: 0 };
 
 function divisionOf(...shares: (readonly [slots: string, slotCount: number])[]): Division {
-  const shards = shares.map(([slots, slotCount], at): ShardFacts => {
+  const shards = shares.map(([slots, slotCount], at): ListedShard => {
     return Object.assign({ id: at + 1, slots, slotCount, largeSlots: [], leaves: false }, CALM);
   });
   return { movesFromMs: 0, shards };

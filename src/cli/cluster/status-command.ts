@@ -1,8 +1,8 @@
 // `kvorum status`: how a cluster is, asked through any of its nodes.
 import type { Command } from "commander";
-import { readClusterStatus } from "./cluster-status.ts";
+import { askCluster } from "./cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
-import { isServing, statusJson, statusText } from "./status-report.ts";
+import { isServing, statusJson, statusText } from "./status-text.ts";
 
 const EXAMPLES = `
 Examples:
@@ -24,7 +24,7 @@ export function addStatusCommand(program: Command): void {
     .option("--json", "as JSON", false)
     .addHelpText("after", EXAMPLES)
     .action(async (flags: StatusFlags) => {
-      const status = await readClusterStatus(addressOf(flags));
+      const status = await askCluster(addressOf(flags));
       process.stdout.write(`${flags.json ? statusJson(status) : statusText(status)}\n`);
       process.exitCode = isServing(status) ? 0 : 1;
     });

@@ -5,9 +5,11 @@ import type {
   NodeReport,
   ShardReport,
   StateReport,
+  StageBuckets,
 } from "../../server/report/types.ts";
 import { callApi, readReadiness, readText } from "../http-client.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
+import { bucketsOfMetrics } from "../../server/report/earlier-releases.ts";
 
 /** A node that is silent for so long hangs; the picture does not wait for it. */
 const NODE_MS_MAX = 1_000;
@@ -50,7 +52,7 @@ export interface TopFacts {
 interface NodeAnswer {
   readonly figures: NodeFigures;
   readonly hotKeys: readonly HotKey[];
-  readonly metrics: string;
+  readonly buckets: StageBuckets;
 }
 
 /** Asks all nodes again and again, whichever of them are there. */
@@ -122,7 +124,7 @@ function factsOf(
     hotKeys: [...keys]
       .map(([key, perSecond]) => ({ key, perSecond }))
       .toSorted((left, right) => right.perSecond - left.perSecond),
-    writes: writesOf(found.map(({ metrics }) => metrics).join("\n")),
+    writes: writesOf(found.map(({ buckets }) => buckets)),
   };
 }
 
@@ -133,30 +135,37 @@ function isAnswer(answer: NodeAnswer | string | null | undefined): answer is Nod
 /** How far its start is, for a node that starts; null: it is down, or hangs. */
 async function askNode(address: ClientAddress): Promise<NodeAnswer | string | null> {
   try {
-    const [state, hot, metrics] = await Promise.all([
+    const [state, hot, buckets] = await Promise.all([
       callApi(address, "GET", "/v1/state", NODE_MS_MAX),
       callApi(address, "GET", "/v1/hotkeys", NODE_MS_MAX),
-      readText(address, "/metrics", NODE_MS_MAX),
+      readBuckets(address),
     ]);
     const figures = state as unknown as NodeFigures;
-    return { figures, hotKeys: hot["keys"] as HotKey[], metrics };
+    return { figures, hotKeys: hot["keys"] as HotKey[], buckets };
   } catch (error) {
     const isStarting = error instanceof DbError && error.code === "LOADING";
     return isStarting ? readReadiness(address, NODE_MS_MAX).catch(() => null) : null;
   }
 }
 
-/** Buckets of the leaders' histograms of writes, all families together. */
-export function writesOf(metrics: string): Map<number, number> {
-  const buckets = new Map<number, number>();
-  const lines = metrics.matchAll(
-    /^kvorum_command_stage_seconds_bucket\{.*stage="total".*le="([^"]+)"\} (\d+)/gm,
-  );
-  for (const [, bound, count] of lines) {
-    const seconds = bound === "+Inf" ? Infinity : Number(bound);
-    buckets.set(seconds, (buckets.get(seconds) ?? 0) + Number(count));
+async function readBuckets(address: ClientAddress): Promise<StageBuckets> {
+  try {
+    const { buckets } = await callApi(address, "GET", "/v1/cluster/writes?node=self", NODE_MS_MAX);
+    if (buckets !== undefined) return buckets as StageBuckets;
+  } catch (error) {
+    if (!(error instanceof DbError) || error.code === "CONNECT_FAILED") throw error;
   }
-  return buckets;
+  // Earlier releases lack that endpoint, and `/metrics` may be open to a user whom it refuses.
+  return bucketsOfMetrics(await readText(address, "/metrics", NODE_MS_MAX));
+}
+
+/** The whole times of writes at all leaders. */
+export function writesOf(all: readonly StageBuckets[]): Map<number, number> {
+  const sums = new Map<number, number>();
+  for (const [seconds, count] of all.flatMap((buckets) => buckets["total"] ?? [])) {
+    sums.set(seconds ?? Infinity, (sums.get(seconds ?? Infinity) ?? 0) + count);
+  }
+  return sums;
 }
 
 /**

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import type { NodeReport } from "../../server/report/types.ts";
 import { type TopFacts, writeSeconds, writesOf } from "./top-facts.ts";
 import { topScreen } from "./top-screen.ts";
+import { bucketsOfMetrics } from "../../server/report/earlier-releases.ts";
 
 const SIZE = { columns: 80, rows: 24 };
 const FRESH = { writes: new Map<number, number>(), rates: [], ageMs: 300, problem: "" };
@@ -121,7 +122,8 @@ test("latency is that of the writes between two pictures", () => {
   const labels = 'shard="1",family="string",stage="total"';
   const line = (bound: string, count: number): string =>
     `kvorum_command_stage_seconds_bucket{${labels},le="${bound}"} ${count}`;
-  const now = writesOf([line("0.001", 90), line("0.01", 190), line("+Inf", 190)].join("\n"));
+  const text = [line("0.001", 90), line("0.01", 190), line("+Inf", 190)].join("\n");
+  const now = writesOf([bucketsOfMetrics(text)]);
   expect(writeSeconds(new Map(), now, 0.4)).toBe(0.001);
   expect(writeSeconds(new Map([[0.001, 90]]), now, 0.4)).toBe(0.01);
   expect(writeSeconds(now, now, 0.5)).toBeNull();

@@ -1,12 +1,12 @@
 // `kvorum user`: who may do what, in the rules of ACL SETUSER.
 import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { type RespClient, textOf } from "../../client/resp-client.ts";
 import { isWorthShowing } from "../../server/features/users/user.ts";
 import { textTable } from "../text-table.ts";
+import { ask, itemsOf } from "../replies.ts";
 
 const SET_EXAMPLES = `
 Rules are those of ACL SETUSER: on, off, ~KEYS, &CHANNELS, +COMMAND, -COMMAND,
@@ -30,12 +30,8 @@ export function addUserCommand(program: Command): void {
     .option("--json", "as JSON", false)
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const users = await withClient(flags, readUsers);
-      const headings = [{ heading: "USER" }, { heading: "RULES" }];
-      const table = textTable(
-        headings,
-        users.map(({ name, rules }) => [name, rules]),
-      );
-      process.stdout.write(`${flags.json ? JSON.stringify(users, null, 2) : table.join("\n")}\n`);
+      const rows = users.map(({ name, rules }) => [name, rules]);
+      tell(flags, users, textTable([{ heading: "USER" }, { heading: "RULES" }], rows).join("\n"));
     });
   addConnectFlags(user.command("set"))
     .summary("make a user or change one")
@@ -51,9 +47,7 @@ export function addUserCommand(program: Command): void {
     .argument("<name>")
     .action(async (name: string, flags: ConnectFlags & ActFlags) => {
       if (!(await confirm(`user ${name} goes, and its connections are closed`, flags))) return;
-      const reply = await withClient(flags, async (client) => {
-        return requireDone(await client.call("ACL", "DELUSER", name));
-      });
+      const reply = await withClient(flags, (client) => ask(client, "ACL", "DELUSER", name));
       if (textOf(reply) === "0") throw new DbError("NO_SUCH_USER", `there is no user ${name}`);
       tell(flags, { deleted: name }, `deleted: ${name}`);
     });
@@ -77,7 +71,7 @@ async function setUser(
     words.push("resetpass", `>${password}`);
   }
   await withClient(flags, async (client) => {
-    requireDone(await client.call("ACL", "SETUSER", name, ...words));
+    await ask(client, "ACL", "SETUSER", name, ...words);
     const found = (await readUsers(client)).find((user) => user.name === name);
     tell(flags, found, `${name}: ${found?.rules ?? ""}`);
   });
@@ -85,15 +79,9 @@ async function setUser(
 
 /** ACL LIST, without what proves a password. */
 async function readUsers(client: RespClient): Promise<User[]> {
-  const reply = requireDone(await client.call("ACL", "LIST"));
-  const lines = "items" in reply ? reply.items.map(textOf) : [];
+  const lines = itemsOf(await ask(client, "ACL", "LIST")).map(textOf);
   return lines.map((line) => {
     const [, name = "", ...rules] = line.split(" ");
     return { name, rules: rules.filter(isWorthShowing).join(" ") };
   });
-}
-
-function requireDone(reply: ReplyValue): ReplyValue {
-  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-  return reply;
 }

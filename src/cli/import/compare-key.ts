@@ -2,9 +2,10 @@
 import { textOf } from "../../client/resp-client.ts";
 import { stepFor } from "./copy-key.ts";
 import { expiryOf, isSameExpiry } from "./expiry.ts";
-import { numberOf, Refusal } from "./link.ts";
+import { Refusal } from "./link.ts";
 import { patiently, type Trip } from "./trip.ts";
 import { valueTypes } from "./value-types.ts";
+import { numberOf } from "../replies.ts";
 
 /**
  * How a key differs; null: not at all, or Redis has it no more.

@@ -1,10 +1,11 @@
 // All keys of some databases from Redis to Kvorum.
 import { copyKey } from "./copy-key.ts";
 import { countText, ImportProgress, type ImportSize, keysText } from "./import-progress.ts";
-import { type Link, numberOf } from "./link.ts";
+import type { Link } from "./link.ts";
 import { type ImportPlan, keyText, withTrip } from "./plan.ts";
 import { patiently, type Trip } from "./trip.ts";
 import { walk } from "./walk.ts";
+import { numberOf } from "../replies.ts";
 
 /**
  * Copies them and names those that stay behind.

@@ -5,9 +5,10 @@ import { DbError } from "../../base/errors.ts";
 import { slotOf } from "../../base/slot.ts";
 import { textOf } from "../../client/resp-client.ts";
 import { expiryOf } from "./expiry.ts";
-import { numberOf, Refusal, type Link } from "./link.ts";
+import { Refusal, type Link } from "./link.ts";
 import { isPassing, patiently, type Trip } from "./trip.ts";
 import { valueTypes } from "./value-types.ts";
+import { numberOf } from "../replies.ts";
 
 /** What became of a key. `gone`: Redis has it no more. */
 export type Outcome =

@@ -1,5 +1,6 @@
 // When a key expires, whatever the release of the server.
-import { type Link, itemsOf, numberOf } from "./link.ts";
+import type { Link } from "./link.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 /** Two clocks and two replies lie between the times of a server without PEXPIRETIME. */
 const SPREAD_MS = 1_000;

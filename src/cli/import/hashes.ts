@@ -1,6 +1,7 @@
 // Hashes in pages, with the times at which their fields expire.
-import { itemsOf, type Link, numberOf } from "./link.ts";
+import type { Link } from "./link.ts";
 import { addAll, type Element, isListOf, pagesByCursor, type ValueType } from "./pages.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 /** Field, value and, where the field expires, Unix ms as text. */
 type Field = Element;

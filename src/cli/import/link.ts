@@ -95,17 +95,7 @@ export class Link {
   }
 }
 
-/** The parts of an array; none for any other reply. */
-export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
-  return reply !== undefined && "items" in reply ? reply.items : [];
-}
-
 /** The bytes of a string; empty for any other reply. */
 export function bytesOf(reply: ReplyValue | undefined): Buffer {
   return reply !== undefined && "bytes" in reply ? reply.bytes : Buffer.from(textOf(reply));
-}
-
-/** A reply as a number. */
-export function numberOf(reply: ReplyValue | undefined): number {
-  return Number(textOf(reply));
 }

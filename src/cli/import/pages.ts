@@ -1,7 +1,8 @@
 // Values in pages: how any value can be read, written and looked for a part at a time.
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { textOf } from "../../client/resp-client.ts";
-import { bytesOf, itemsOf, type Link, type Word } from "./link.ts";
+import { bytesOf, type Link, type Word } from "./link.ts";
+import { itemsOf } from "../replies.ts";
 
 /** An element in the words that make it: member and score, field and value. */
 export type Element = readonly Buffer[];

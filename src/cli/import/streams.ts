@@ -1,8 +1,8 @@
 // Streams in pages, with their groups and what those wait for.
 import { textOf } from "../../client/resp-client.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { bytesOf, itemsOf, type Link, numberOf } from "./link.ts";
+import { bytesOf, type Link } from "./link.ts";
 import type { Element, Page, ValueType } from "./pages.ts";
+import { fieldsOf, itemsOf, numberOf } from "../replies.ts";
 
 /** An entry that a consumer has and did not acknowledge. */
 interface Pending {
@@ -39,7 +39,7 @@ export const streams: ValueType = {
   async leftBehind(source, key) {
     // From Redis 8.6 on.
     const producers = numberOf(
-      factsOf(await source.ask("XINFO", "STREAM", key)).get("pids-tracked"),
+      fieldsOf(await source.ask("XINFO", "STREAM", key)).get("pids-tracked"),
     );
     if (producers === 0) return null;
     return `its producers of XADD IDMP (${producers}): what they send again is added again`;
@@ -67,7 +67,7 @@ async function* entries(
 
 /** Last identifier, counters, groups, consumers and pending entries. */
 async function copyRest(source: Link, key: Buffer, target: Link, copy: Buffer): Promise<void> {
-  const facts = factsOf(await source.ask("XINFO", "STREAM", key));
+  const facts = fieldsOf(await source.ask("XINFO", "STREAM", key));
   // A stream without entries begins with a group.
   await target.ask("XGROUP", "CREATE", copy, "import", "0", "MKSTREAM");
   await target.ask("XGROUP", "DESTROY", copy, "import");
@@ -75,14 +75,14 @@ async function copyRest(source: Link, key: Buffer, target: Link, copy: Buffer): 
   const [added, deleted] = counters.map(textOf);
   const options = added === "" ? [] : ["ENTRIESADDED", added!, "MAXDELETEDID", deleted!];
   await target.ask("XSETID", copy, textOf(facts.get("last-generated-id")), ...options);
-  for (const group of itemsOf(await source.ask("XINFO", "GROUPS", key)).map(factsOf)) {
+  for (const group of itemsOf(await source.ask("XINFO", "GROUPS", key)).map(fieldsOf)) {
     const name = bytesOf(group.get("name"));
     const read = textOf(group.get("entries-read"));
     const counted = read === "" ? [] : ["ENTRIESREAD", read];
     const last = textOf(group.get("last-delivered-id"));
     await target.ask("XGROUP", "CREATE", copy, name, last, ...counted);
     for (const consumer of itemsOf(await source.ask("XINFO", "CONSUMERS", key, name))) {
-      const consumerName = bytesOf(factsOf(consumer).get("name"));
+      const consumerName = bytesOf(fieldsOf(consumer).get("name"));
       await target.ask("XGROUP", "CREATECONSUMER", copy, name, consumerName);
     }
     for await (const { id, consumer, idleMs, deliveries } of pendingOf(source, key, name)) {
@@ -96,9 +96,9 @@ async function copyRest(source: Link, key: Buffer, target: Link, copy: Buffer): 
 
 /** The same, as a text that is equal for equal streams; times of delivery are left out. */
 async function stateOf(link: Link, key: Buffer): Promise<string> {
-  const facts = factsOf(await link.ask("XINFO", "STREAM", key));
+  const facts = fieldsOf(await link.ask("XINFO", "STREAM", key));
   const groups: unknown[] = [];
-  for (const group of itemsOf(await link.ask("XINFO", "GROUPS", key)).map(factsOf)) {
+  for (const group of itemsOf(await link.ask("XINFO", "GROUPS", key)).map(fieldsOf)) {
     const name = bytesOf(group.get("name"));
     const pending: string[] = [];
     for await (const { id, consumer, deliveries } of pendingOf(link, key, name)) {
@@ -126,14 +126,6 @@ async function* pendingOf(link: Link, key: Buffer, group: Buffer): AsyncGenerato
     if (found.length < PENDING_STEP) return;
     start = after(textOf(found.at(-1)![0]));
   }
-}
-
-/** Names and values that take turns. */
-function factsOf(reply: ReplyValue): Map<string, ReplyValue> {
-  const items = itemsOf(reply);
-  const facts = new Map<string, ReplyValue>();
-  for (let at = 0; at + 1 < items.length; at += 2) facts.set(textOf(items[at]), items[at + 1]!);
-  return facts;
 }
 
 function textOfId(entry: Element | undefined): string {

@@ -1,7 +1,8 @@
 // What two servers are and hold, looked at before an import begins.
 import { DbError } from "../../base/errors.ts";
-import { readFields } from "../cluster/cluster-status.ts";
-import { type ClientAddress, RespClient } from "../../client/resp-client.ts";
+import type { ClientAddress } from "../../client/resp-client.ts";
+import { readInfo } from "../replies.ts";
+import { withAddress } from "../connect-flags.ts";
 
 /** What a server says of itself. */
 export interface Survey {
@@ -51,12 +52,7 @@ export function nameOf({ host, port }: ClientAddress): string {
 
 async function fieldsOf(name: string, address: ClientAddress): Promise<Map<string, string>> {
   try {
-    const client = await RespClient.connect(address);
-    try {
-      return await readFields(client);
-    } finally {
-      client.close();
-    }
+    return await withAddress(address, (client) => readInfo(client));
   } catch (error) {
     // Such as one of TLS, when a certificate is wanted.
     if (!(error instanceof Error)) throw error;

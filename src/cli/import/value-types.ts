@@ -1,9 +1,10 @@
 // What an import does with values of each type, by plain commands.
 import { textOf } from "../../client/resp-client.ts";
 import { hashes } from "./hashes.ts";
-import { bytesOf, itemsOf } from "./link.ts";
+import { bytesOf } from "./link.ts";
 import { addAll, isListOf, pagesByCursor, pagesByIndex, type ValueType } from "./pages.ts";
 import { streams } from "./streams.ts";
+import { itemsOf } from "../replies.ts";
 
 const strings: ValueType = {
   count: "STRLEN",

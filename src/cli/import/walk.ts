@@ -1,8 +1,9 @@
 // A walk over all keys of a database, with as many under way as their sizes allow.
 import { textOf } from "../../client/resp-client.ts";
 import { Crew } from "./crew.ts";
-import { bytesOf, itemsOf, type Link, numberOf } from "./link.ts";
+import { bytesOf, type Link } from "./link.ts";
 import { patiently, type Trip } from "./trip.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 /** Keys that are asked for at a time. */
 const PAGE_KEYS = 1_000;

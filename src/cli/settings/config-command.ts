@@ -2,14 +2,21 @@
 import type { Command } from "commander";
 import { serverSettings } from "./settings.ts";
 import { DbError } from "../../base/errors.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { readClusterStatus } from "../cluster/cluster-status.ts";
-import { addConnectFlags, addressOf, type ConnectFlags, withClient } from "../connect-flags.ts";
-import { RespClient, textOf } from "../../client/resp-client.ts";
+import { askCluster } from "../cluster/cluster-status.ts";
+import {
+  addConnectFlags,
+  addressOf,
+  type ConnectFlags,
+  withClient,
+  withAddress,
+} from "../connect-flags.ts";
+import { type ClientAddress, type RespClient, textOf } from "../../client/resp-client.ts";
 import { EXAMPLE_SECRET, exampleSecrets } from "./example-secrets.ts";
 import { resolveServerConfig } from "./server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "./setting-sources.ts";
-import { explainSettings, settingsJson, settingsText } from "./settings-report.ts";
+import { explainSettings, settingsText } from "./settings-report.ts";
+import { ask, fieldsOf } from "../replies.ts";
+import { tell } from "../act.ts";
 
 const PRINT_EXAMPLES = `
 Takes the flags of kvorum server, and reads the same environment and file. The
@@ -43,7 +50,7 @@ export function addConfigCommand(program: Command): void {
     .action(async (flags: JsonFlag & Record<string, unknown>) => {
       const { values, configFile } = await gatherSettings(flags, process.env);
       const lines = explainSettings(values);
-      process.stdout.write(`${flags.json ? settingsJson(lines) : settingsText(lines)}\n`);
+      tell(flags, lines, settingsText(lines));
       for (const name of exampleSecrets(resolveServerConfig(plainValues(values), configFile))) {
         process.stderr.write(`warning: ${EXAMPLE_SECRET}: ${name}\n`);
       }
@@ -59,8 +66,7 @@ export function addConfigCommand(program: Command): void {
     .action(async (patterns: readonly string[], flags: ConnectFlags & JsonFlag) => {
       const found = await withClient(flags, (client) => readParameters(client, patterns));
       const lines = found.map(([name, value]) => `${name} = ${JSON.stringify(value)}`);
-      const json = JSON.stringify(Object.fromEntries(found), null, 2);
-      process.stdout.write(`${flags.json ? json : lines.join("\n")}\n`);
+      tell(flags, Object.fromEntries(found), lines.join("\n"));
       if (found.length === 0) process.exitCode = 1;
     });
   addConnectFlags(config.command("set"))
@@ -81,21 +87,18 @@ async function setParameter(
 ): Promise<void> {
   const changes: unknown[] = [];
   for (const address of flags.all ? await allNodes(flags) : [addressOf(flags)]) {
-    const client = await RespClient.connect(address);
-    try {
+    await withAddress(address, async (client) => {
       const before = (await readParameters(client, [name]))[0];
       if (before === undefined) throw new DbError("BAD_CONFIG", `there is no setting "${name}"`);
       if (flags.dryRun) checkValue(name, value);
-      else requireDone(await client.call("CONFIG", "SET", name, value));
+      else await ask(client, "CONFIG", "SET", name, value);
       const after = flags.dryRun ? value : (await readParameters(client, [name]))[0]![1];
       const change = isSecret(name) ? "changed" : `${before[1] || '""'} -> ${after || '""'}`;
       const verb = flags.dryRun ? "would be set" : "set";
       const node = `${address.host}:${address.port}`;
       changes.push({ node, name, change, done: !flags.dryRun });
       if (!flags.json) process.stdout.write(`${node} ${name} ${verb}: ${change}\n`);
-    } finally {
-      client.close();
-    }
+    });
   }
   if (flags.json) process.stdout.write(`${JSON.stringify(changes, null, 2)}\n`);
 }
@@ -110,18 +113,14 @@ function checkValue(name: string, value: string): void {
   }
 }
 
-async function allNodes(flags: ConnectFlags): Promise<ReturnType<typeof addressOf>[]> {
-  const { nodes } = await readClusterStatus(addressOf(flags));
-  const down = nodes.find(({ info }) => info === null);
+async function allNodes(flags: ConnectFlags): Promise<ClientAddress[]> {
+  const first = addressOf(flags);
+  const nodes = await askCluster(first);
+  const down = nodes.find(({ report }) => report === null);
   if (down !== undefined) {
     throw new DbError("NO_STATUS", `${down.address} does not answer: nothing was changed`);
   }
-  const { password, user, tls } = addressOf(flags);
-  return nodes.map(({ address }) => {
-    const at = address.lastIndexOf(":");
-    const port = Number(address.slice(at + 1));
-    return { host: address.slice(0, at), port, password, user, tls };
-  });
+  return nodes.map(({ host, port }) => Object.assign({}, first, { host, port }));
 }
 
 /** CONFIG GET as pairs by name; secrets are not shown. */
@@ -129,22 +128,14 @@ async function readParameters(
   client: RespClient,
   patterns: readonly string[],
 ): Promise<[string, string][]> {
-  const reply = requireDone(await client.call("CONFIG", "GET", ...patterns));
-  const words = "items" in reply ? reply.items.map(textOf) : [];
-  const pairs: [string, string][] = [];
-  for (let at = 0; at + 1 < words.length; at += 2) {
-    const [name, value] = [words[at]!, words[at + 1]!];
-    pairs.push([name, isSecret(name) && value !== "" ? "(secret)" : value]);
-  }
+  const found = fieldsOf(await ask(client, "CONFIG", "GET", ...patterns));
+  const pairs = [...found].map(([name, reply]): [string, string] => {
+    const value = textOf(reply);
+    return [name, isSecret(name) && value !== "" ? "(secret)" : value];
+  });
   return pairs.toSorted(([left], [right]) => (left < right ? -1 : 1));
 }
 
 function isSecret(name: string): boolean {
   return /pass|secret|auth$/.test(name);
-}
-
-/** @throws DbError `REFUSED` with the server's words. */
-function requireDone(reply: ReplyValue): ReplyValue {
-  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
-  return reply;
 }

@@ -56,8 +56,3 @@ export function settingsText(settings: readonly ExplainedSetting[]): string {
   const headings = ["SETTING", "VALUE", "FROM", "CHANGED BY"].map((heading) => ({ heading }));
   return textTable(headings, rows).join("\n");
 }
-
-/** For other programs. */
-export function settingsJson(settings: readonly ExplainedSetting[]): string {
-  return JSON.stringify(settings, null, 2);
-}

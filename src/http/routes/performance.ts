@@ -1,16 +1,14 @@
 // Where time goes in the whole cluster. Each endpoint needs the right that its twin for one node
 // needs, and answers with what the nodes have told in time.
 import { z } from "zod";
-import { serverMetricsText } from "../../server/metrics/metrics.ts";
 import {
-  type CommandCounts,
   commandCountsSchema,
-  countsOfInfo,
   mergedCommands,
   mergedHotKeys,
-  mergedStages,
   hotKeySchema,
   percentilesShape,
+  mergedBuckets,
+  stageTimes,
 } from "../merged-figures.ts";
 import {
   coverage,
@@ -25,12 +23,28 @@ import { accepted, Problem } from "../problem.ts";
 import { pathParameter, route, type Route } from "../route.ts";
 import { clientsHere, killClientHere, slowEntrySchema, slowLogHere } from "./admin.ts";
 import { HOT_KEYS_MAX, hotKeysHere, hotKeysSchema, METRICS_RIGHT } from "./observe.ts";
+import { bucketsOfMetrics, countsOfInfo } from "../../server/report/earlier-releases.ts";
+import { stageBuckets } from "../../server/report/state-report.ts";
+import type { StageBuckets, CommandCounts } from "../../server/report/types.ts";
 
 const group = "Performance";
 const NAMES = "its id, `HOST:PORT` as for clients of RESP, or `self`";
 const query = z.object({ node: z.string().optional().describe(`Only this node: ${NAMES}`) });
 const texts = z.record(z.string(), z.string());
 const ofNode = z.object({ node: z.number() });
+
+const buckets = z
+  .record(z.string(), z.array(z.tuple([z.number().nullable(), z.number()])))
+  .describe("By stage: bounds in seconds (null: none), each with the writes that took no longer");
+
+async function bucketsOf(other: OtherNode): Promise<Told<StageBuckets>> {
+  const told = await other.json("/v1/cluster/writes?node=self", z.object({ buckets }));
+  if ("value" in told) return { value: told.value.buckets };
+  if (told.why !== "refused" && told.why !== "unreadable") return told;
+  // Earlier releases lack this endpoint, and `/metrics` may be open where a login is refused.
+  const metrics = await other.text("GET", "/metrics");
+  return "value" in metrics ? { value: bucketsOfMetrics(metrics.value) } : metrics;
+}
 
 const writes = route({
   method: "GET",
@@ -45,15 +59,15 @@ const writes = route({
   answer: z.object({
     ...coverage,
     stages: z.array(z.object({ stage: z.string(), count: z.number(), ...percentilesShape })),
+    buckets,
   }),
   example: "$URL/v1/cluster/writes",
   run: async (call) => {
     const { server, clients, metricsOpen } = call.context;
     if (!metricsOpen) accepted(await clients.reader(call.user, 0).call(...METRICS_RIGHT));
-    const { told, whose } = await gather(call, serverMetricsText(server), (other) =>
-      other.text("GET", "/metrics"),
-    );
-    return { ...whose, stages: mergedStages(told.map(({ value }) => value)) };
+    const { told, whose } = await gather(call, stageBuckets(server.node), bucketsOf);
+    const merged = mergedBuckets(told.map(({ value }) => value));
+    return { ...whose, stages: stageTimes(merged), buckets: merged };
   },
 });
 

@@ -4,10 +4,10 @@ import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import { humanBytes, ratio } from "../info/section.ts";
-import { usedBytes } from "../info/server-sections.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
 import { container } from "./family.ts";
+import { usedBytes } from "../report/state-report.ts";
 
 /** Below this there is nothing to say, and figures of a small heap say nothing. */
 const DOCTOR_BYTES_MIN = 64 * 1024 * 1024;

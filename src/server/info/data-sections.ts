@@ -1,6 +1,5 @@
 // INFO's sections on data and its copies: persistence, stats, replication, cluster, keyspace,
 // kvorum.
-import { peerTlsOf } from "../join-command.ts";
 import { ChannelScope } from "../../cluster/channel-relay.ts";
 import type { CertificateView, NodeView } from "../node-view.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
@@ -11,6 +10,7 @@ import { loadingFields } from "./loading.ts";
 import { counting, flag, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 import type { TransferReport } from "../report/types.ts";
+import { statusReport } from "../report/state-report.ts";
 
 const NO_ID = "0".repeat(40);
 
@@ -243,24 +243,25 @@ function keyspaceFields({ node }: RespServer): InfoField[] {
   return fields;
 }
 
-function kvorumFields({ node, level, backend }: RespServer): InfoField[] {
+function kvorumFields(server: RespServer): InfoField[] {
+  const { node, level } = server;
+  const status = statusReport(server);
   const progress = node.report.progress();
   const log = node.log();
   const snapshots = node.snapshots();
   const members = node.report.nodes();
-  const shards = node.report.shards();
   return [
     ["node_id", node.identity.nodeId],
     ["node_name", node.identity.name],
     ["cluster_id", node.identity.clusterId],
     // The section on replication has a `role`, too, in Redis's words.
-    ["node_role", node.report.role()],
-    ["role", node.report.role()],
-    ["leader_id", members.find((member) => member.isLeader)?.id ?? 0],
-    ["members", members.length],
-    ["voters", members.filter((member) => member.isVoter).length],
+    ["node_role", status.role],
+    ["role", status.role],
+    ["leader_id", status.leaderId],
+    ["members", status.members],
+    ["voters", status.voters],
     ["members_online", members.filter((member) => member.isOnline).length],
-    ["hosts", hostsOf(members)],
+    ["hosts", status.hosts],
     ["term", progress.term],
     ["last_index", progress.lastIndex],
     ["level", level.present],
@@ -272,7 +273,7 @@ function kvorumFields({ node, level, backend }: RespServer): InfoField[] {
     ["lease_ms", Math.max(0, Math.round(progress.leaseMs))],
     ["fsync", node.settings.fsync],
     // What a client that writes would be told; nothing while all is well.
-    ["write_refusal", backend.writeRefusal(true) ?? ""],
+    ["write_refusal", status.writeRefusal],
     ["log_bytes", log.bytes],
     ["log_segments", log.segments],
     ["log_writes", log.writes],
@@ -280,10 +281,10 @@ function kvorumFields({ node, level, backend }: RespServer): InfoField[] {
     ...valueFields(node),
     ["event_loop_stall_ms_max", node.process().eventLoopStallMsMax.toFixed(1)],
     ...members.map(memberField),
-    ...node.report.transfers().map(transferField),
-    ["peer_tls", peerTlsOf(node.certificates())],
+    ...status.transfers.map(transferField),
+    ["peer_tls", status.peerTls!],
     ...node.certificates().map(certificateField),
-    ...(shards.length === 1 ? [] : shards.map(shardField)),
+    ...(status.shards.length === 0 ? [] : node.report.shards().map(shardField)),
   ];
 }
 
@@ -300,12 +301,6 @@ function valueFields(node: NodeView): InfoField[] {
     ["value_log_bytes", values.diskBytes],
     ["value_log_live_bytes", values.liveDiskBytes],
   ];
-}
-
-/** Machines with nodes that may vote. */
-function hostsOf(members: readonly NodeDetail[]): number {
-  const able = members.filter(({ isReplica }) => !isReplica);
-  return new Set(able.map(({ id, hostLabel }) => hostLabel || id)).size;
 }
 
 /** `shard_2:slots=4096,leader=1,role=follower,term=3,...`; there when there are several. */

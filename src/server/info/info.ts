@@ -9,6 +9,7 @@ import { clusterSections, dataSections } from "./data-sections.ts";
 import { counting, type InfoField, type InfoSection } from "./section.ts";
 import { cpuSections, serverSections } from "./server-sections.ts";
 import { addUp } from "./worker-sums.ts";
+import { statusReport } from "../report/state-report.ts";
 
 function commandFields(server: RespServer): InfoField[] {
   const fields: InfoField[] = [];
@@ -80,6 +81,11 @@ function wantedSections(args: Args): InfoSection[] {
 export function info(session: Session, args: Args, reply: Reply): void {
   const { server } = session;
   const { isKnown } = server.systemData;
+  // No section like others, and no part of ALL: tools that split INFO's lines expect no JSON.
+  if (isKnown && args.count === 2 && args.is(1, "REPORT")) {
+    reply.verbatim("txt", `# Report\r\nreport:${JSON.stringify(statusReport(server))}\r\n`);
+    return;
+  }
   const told = wantedSections(args).filter(({ name }) => isKnown || FIRST_SECTIONS.has(name));
   if (!meansAllWorkers(session, reply) || told.every(({ counts }) => counts === undefined)) {
     reply.verbatim(

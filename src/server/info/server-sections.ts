@@ -1,8 +1,9 @@
 // INFO's sections on the process and its clients: server, clients, memory, cpu, modules.
 import { SPOKEN_VERSION } from "../../base/spoken-version.ts";
-import type { NodeIdentity, NodeView } from "../node-view.ts";
+import type { NodeIdentity } from "../node-view.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { counting, humanBytes, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
+import { usedBytes } from "../report/state-report.ts";
 
 const DAY_SECONDS = 86_400;
 /** Lua's memory is no part of the data. */
@@ -79,15 +80,6 @@ function clientFields(server: RespServer): InfoField[] {
     ["total_blocking_keys_on_nokey", server.waiting.countKeys(true)],
     ["kvorum_pending_bytes", server.backend.pendingBytes],
   ];
-}
-
-/**
- * All that is allocated, as Redis counts it: V8's heap and every buffer, those of the keyspace
- * included, but not the ends of its segments, which have no memory yet.
- */
-export function usedBytes(node: NodeView): number {
-  const { heapTotalBytes, externalBytes } = node.process();
-  return heapTotalBytes + externalBytes - node.keyspace().untouchedBytes;
 }
 
 function memoryFields(server: RespServer): InfoField[] {

@@ -1,10 +1,22 @@
-// Puts together the reports that leave a node: the cluster, this node at work, and the figures of
-// all nodes as one.
+// Puts together the reports that leave a node: the cluster, this node's status, this node at work,
+// and the figures of all nodes as one.
 import type { NodeUsage } from "../../transport/generated/messages.ts";
-import type { NodeView } from "../node-view.ts";
-import { type ClusterReport, type StateReport, SUMMED, type Totals } from "./types.ts";
+import type { NodeView, KeyspaceView } from "../node-view.ts";
+import {
+  type ClusterReport,
+  type StateReport,
+  SUMMED,
+  type Totals,
+  type StageBuckets,
+  type StatusReport,
+} from "./types.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
+import { peerTlsOf } from "../join-command.ts";
+import { slotCount } from "./shard-sums.ts";
+import { STAGES } from "../../replica/operations/stage-times.ts";
+import { LatencyHistogram } from "../../observe/latency-histogram.ts";
+import { bucketsOf } from "../../observe/metrics-text.ts";
 
 /** Nodes and shards as this node knows them, without the details that stay in the server. */
 export function clusterReport({ identity, report }: NodeView): ClusterReport {
@@ -23,6 +35,65 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
   };
 }
 
+/** What this node says of itself to `kvorum status`, and in INFO's own section. */
+export function statusReport({ node, backend }: RespServer): StatusReport {
+  const { identity, report } = node;
+  const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];
+  const { retriedWriteBytes: _a, leaseMs: _b, ...progress } = report.progress();
+  const mayVote = nodes.filter(({ isReplica }) => !isReplica);
+  const ends = certificates.map(({ endsAtMs }) => endsAtMs);
+  return {
+    nodeId: identity.nodeId,
+    role: report.role(),
+    leaderId: nodes.find(({ isLeader }) => isLeader)?.id ?? 0,
+    voters: nodes.filter(({ isVoter }) => isVoter).length,
+    members: nodes.length,
+    hosts: new Set(mayVote.map(({ id, hostLabel }) => hostLabel || id)).size,
+    ...progress,
+    clusterId: identity.clusterId,
+    version: identity.version,
+    usedBytes: usedBytes(node),
+    residentBytes: node.process().rssBytes,
+    diskBytes: node.values()?.diskBytes ?? null,
+    keys: keyCount(node.keyspace()),
+    writeRefusal: backend.writeRefusal(true) ?? "",
+    isLogFull: !node.log().healthy,
+    transfers: report.transfers(),
+    certificateEndMs: ends.length === 0 ? null : Math.min(...ends),
+    peerTls: peerTlsOf(certificates),
+    nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind }) => {
+      return { id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind };
+    }),
+    shards: (shards.length === 1 ? [] : shards).map((shard) => {
+      return { id: shard.number, slots: slotCount(shard), leader: shard.leader ?? 0 };
+    }),
+  };
+}
+
+/**
+ * All that is allocated, as Redis counts it: V8's heap and every buffer, those of the keyspace
+ * included, but not the ends of its segments, which have no memory yet.
+ */
+export function usedBytes(node: NodeView): number {
+  const { heapTotalBytes, externalBytes } = node.process();
+  return heapTotalBytes + externalBytes - node.keyspace().untouchedBytes;
+}
+
+function keyCount({ databases }: KeyspaceView): number {
+  return databases.reduce((sum, { keys }) => sum + keys, 0);
+}
+
+/** Times of the writes that this node has led, over all shards and families of commands. */
+export function stageBuckets({ report }: NodeView): StageBuckets {
+  const timed = report.figures().flatMap(({ stages }) => stages.filter((each) => each !== null));
+  const stages = STAGES.map((stage, at) => {
+    const sum = new LatencyHistogram();
+    for (const histograms of timed) sum.addAll(histograms[at]!);
+    return [stage, bucketsOf(sum)] as const;
+  });
+  return Object.fromEntries(stages);
+}
+
 /** Everything that the dashboard draws. */
 export function stateReport(server: RespServer): StateReport {
   const { node, cron } = server;
@@ -34,7 +105,7 @@ export function stateReport(server: RespServer): StateReport {
     cluster: clusterReport(node),
     totals: clusterTotals(server),
     uptimeSeconds: Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000),
-    keys: keyspace.databases.reduce((sum, { keys }) => sum + keys, 0),
+    keys: keyCount(keyspace),
     clients: server.sessions.counted,
     waitingClients: server.waiting.count,
     commandsPerSecond: rates.commandsPerSecond,

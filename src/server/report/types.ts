@@ -202,3 +202,62 @@ export interface StateReport extends Pick<
   readonly expiredKeys: number;
   readonly evictedKeys: number;
 }
+
+/** What nodes show each other: nothing, the certificate for clients, or one of its own. */
+export type PeerTls = "none" | "shared" | "own";
+
+/**
+ * What a node says of itself in `INFO report`, for `kvorum status`. It has no addresses: they take
+ * another right than INFO.
+ */
+export interface StatusReport extends LogProgress {
+  readonly nodeId: number;
+  /** A node that leads any shard is a leader; one that leads none is what it is in the first. */
+  readonly role: NodeRole;
+  /** Of the first shard; 0: none is known. */
+  readonly leaderId: number;
+  readonly voters: number;
+  readonly members: number;
+  /** Machines with nodes that may vote; 0: an earlier release does not say. */
+  readonly hosts: number;
+  readonly clusterId: string;
+  readonly version: string;
+  /** What is allocated, in Redis's sense, and what the process takes of the machine's memory. */
+  readonly usedBytes: number;
+  readonly residentBytes: number;
+  /** What its values take on disk; null: all are in memory. */
+  readonly diskBytes: number | null;
+  readonly keys: number;
+  /** What clients are told that write; empty while all is well. */
+  readonly writeRefusal: string;
+  readonly isLogFull: boolean;
+  readonly transfers: readonly TransferReport[];
+  /** When the first of its certificates ends, in Unix ms; null: it has none. */
+  readonly certificateEndMs: number | null;
+  /** Null: an earlier release does not say. */
+  readonly peerTls: PeerTls | null;
+  /** Empty at the first release, which tells no more than indexes. */
+  readonly nodes: readonly Pick<
+    NodeReport,
+    "id" | "isOnline" | "isVoter" | "zone" | "lagBytes" | "lagMs" | "isBehind"
+  >[];
+  /** Number, count of slots, and leader or 0; empty while the cluster has one shard. */
+  readonly shards: readonly Readonly<Record<"id" | "slots" | "leader", number>>[];
+}
+
+/** So many writes took no longer than so many seconds; null: however long. */
+export type Bucket = readonly [seconds: number | null, count: number];
+
+/** By the stages of writes. Buckets with the same bound add up. */
+export type StageBuckets = Readonly<Record<string, readonly Bucket[]>>;
+
+/** What is counted of one command. */
+export interface CommandCounts {
+  readonly name: string;
+  readonly calls: number;
+  readonly failedCalls: number;
+  readonly timedCalls: number;
+  readonly usec: number;
+  /** Upper bounds in microseconds, each with the calls between it and the bound before. */
+  readonly histogram: readonly (readonly [usec: number, calls: number])[];
+}

@@ -1,19 +1,18 @@
 // What `kvorum status` says of clusters in good and bad shape.
 import { expect, test } from "vitest";
-import type { ClusterStatus, NodeInfo, NodeStatus } from "./cluster-status.ts";
-import { adviceOn, statusJson, statusText } from "./status-report.ts";
-import type { TransferReport } from "../../server/report/types.ts";
+import type { StatusReport, TransferReport } from "../../server/report/types.ts";
+import type { AskedNode } from "./cluster-status.ts";
+import { adviceOn, statusJson, statusText } from "./status-text.ts";
 
-function node(nodeId: number, role: string, info: Partial<NodeInfo> = {}): NodeStatus {
+function node(
+  nodeId: number,
+  role: StatusReport["role"],
+  facts: Partial<StatusReport> = {},
+): AskedNode {
   return {
-    address: `127.0.0.1:${7000 + nodeId}`,
-    name: `${nodeId}`.repeat(40),
-    nodeId,
-    zone: "",
+    ...down(nodeId),
     failure: "",
-    start: null,
-    isHeard: false,
-    info: {
+    report: {
       nodeId,
       role,
       leaderId: 1,
@@ -33,38 +32,38 @@ function node(nodeId: number, role: string, info: Partial<NodeInfo> = {}): NodeS
       keys: 17,
       writeRefusal: "",
       isLogFull: false,
-      lags: new Map(),
-      zones: new Map(),
+      nodes: [],
       shards: [],
-      voterIds: new Set(),
-      onlineIds: new Set(),
-      certificateEndMs: Infinity,
+      peerTls: "none",
+      certificateEndMs: null,
       transfers: [],
-      ...info,
+      ...facts,
     },
   };
 }
 
-function down(nodeId: number): NodeStatus {
-  const address = `127.0.0.1:${7000 + nodeId}`;
+function down(nodeId: number): AskedNode {
+  const [host, port] = ["127.0.0.1", 7000 + nodeId];
+  const place = { address: `${host}:${port}`, host, port, name: `${nodeId}`.repeat(40) };
   const failure = "connect ECONNREFUSED";
-  const name = `${nodeId}`.repeat(40);
-  return { address, name, nodeId, zone: "", info: null, failure, start: null, isHeard: false };
+  return { ...place, nodeId, zone: "", report: null, failure, start: null, isHeard: false };
 }
 
-function cluster(...nodes: NodeStatus[]): ClusterStatus {
-  return { nodes };
+function cluster(...nodes: AskedNode[]): readonly AskedNode[] {
+  return nodes;
 }
 
-/** What a leader says of others: bytes, milliseconds, whether that is too much. */
-function lags(told: Record<number, [number, number, boolean] | null>): NodeInfo["lags"] {
-  return new Map(
-    Object.entries(told).map(([id, lag]) => {
-      if (lag === null) return [Number(id), null];
-      const [bytes, ms, isBehind] = lag;
-      return [Number(id), { bytes, ms, isBehind }];
-    }),
-  );
+/** What a leader says of the nodes from 1 on: bytes, milliseconds, whether that is too much. */
+function lags(
+  told: Record<number, [number, number, boolean] | null>,
+  voters = 3,
+): StatusReport["nodes"] {
+  const count = Math.max(voters, ...Object.keys(told).map(Number));
+  return Array.from({ length: count }, (_, at) => {
+    const [lagBytes = null, lagMs = null, isBehind = null] = told[at + 1] ?? [];
+    const facts = { id: at + 1, isOnline: true, isVoter: at < voters, zone: "" };
+    return Object.assign(facts, { lagBytes, lagMs, isBehind });
+  });
 }
 
 const LEADER = node(1, "leader");
@@ -176,7 +175,7 @@ test.each([
     name: "names that only the nodes know: the one that was asked hears all others",
     status: cluster(
       { ...down(1), isHeard: true, failure: "getaddrinfo ENOTFOUND node1" },
-      node(2, "follower", { voterIds: new Set([1, 2, 3]), lags: lags({ 2: [0, 0, false] }) }),
+      node(2, "follower", { nodes: lags({ 2: [0, 0, false] }) }),
       { ...down(3), isHeard: true, failure: "getaddrinfo ENOTFOUND node3" },
     ),
     says: [
@@ -208,7 +207,7 @@ test.each([
   {
     name: "a follower that lacks much, in few entries",
     status: cluster(
-      node(1, "leader", { lags: lags({ 2: [5_600_000, 12_300, true], 3: [900, 20, false] }) }),
+      node(1, "leader", { nodes: lags({ 2: [5_600_000, 12_300, true], 3: [900, 20, false] }) }),
       node(2, "follower", { appliedIndex: 480 }),
       node(3, "follower"),
     ),
@@ -221,8 +220,7 @@ test.each([
     name: "a new node without a vote that gets its data, for the second time",
     status: cluster(
       node(1, "leader", {
-        lags: lags({ 2: [0, 0, false], 3: [0, 0, false], 4: [9e9, 90_000, true] }),
-        voterIds: new Set([1, 2, 3]),
+        nodes: lags({ 2: [0, 0, false], 3: [0, 0, false], 4: [9e9, 90_000, true] }),
         transfers: [{ ...transfer, attempt: 2 }],
       }),
       node(2, "follower"),
@@ -270,7 +268,7 @@ test.each([
   {
     name: "a follower that the new leader has not heard",
     status: cluster(
-      node(1, "leader", { lags: lags({ 2: null, 3: [0, 0, false] }) }),
+      node(1, "leader", { nodes: lags({ 2: null, 3: [0, 0, false] }) }),
       node(2, "follower"),
       node(3, "follower"),
     ),
@@ -284,12 +282,15 @@ test.each([
     status: cluster(
       node(1, "leader", {
         voters: 5,
-        lags: lags({
-          2: [0, 0, false],
-          3: [0, 0, false],
-          4: [9, 3_000, true],
-          5: [9, 9_000, true],
-        }),
+        nodes: lags(
+          {
+            2: [0, 0, false],
+            3: [0, 0, false],
+            4: [9, 3_000, true],
+            5: [9, 9_000, true],
+          },
+          5,
+        ),
       }),
       ...[2, 3, 4].map((id) => node(id, "follower")),
       down(5),
@@ -317,7 +318,7 @@ test.each([
     status: cluster(
       ...[1, 2, 3].map((id) =>
         node(id, "leader", {
-          lags: lags({ 1: [0, 0, false], 2: [0, 0, false], 3: [0, 0, false] }),
+          nodes: lags({ 1: [0, 0, false], 2: [0, 0, false], 3: [0, 0, false] }),
           shards: [
             { id: 1, slots: 8192, leader: 1 },
             { id: 2, slots: 8192, leader: 0 },
@@ -336,7 +337,7 @@ test.each([
 });
 
 test("certificates that end soon, or have", () => {
-  const inDays = (days: number): Partial<NodeInfo> => ({
+  const inDays = (days: number): Partial<StatusReport> => ({
     certificateEndMs: Date.now() + (days + 0.5) * 24 * 60 * 60_000,
   });
   const status = cluster(
@@ -360,7 +361,7 @@ test("a leader of an older term is not the leader", () => {
 test("of several shards the leader of the first is the cluster's, and others may lag", () => {
   const shards = [1, 2].map((id) => ({ id, slots: 8192, leader: id }));
   const told = lags({ 1: [0, 0, false], 2: [5_600_000, 12_300, true], 3: [0, 0, false] });
-  const [first, second] = [1, 2].map((id) => node(id, "leader", { shards, lags: told, term: id }));
+  const [first, second] = [1, 2].map((id) => node(id, "leader", { shards, nodes: told, term: id }));
   const status = cluster(first!, second!, node(3, "follower", { shards }));
   expect(JSON.parse(statusJson(status))).toMatchObject({ leader: 1, healthy: false, shards });
   expect(adviceOn(status)).toContain("node 2 is behind (5.3 MiB, 12 s) and catching up");
@@ -369,7 +370,7 @@ test("of several shards the leader of the first is the cluster's, and others may
 
 test("the table lines up", () => {
   const status = cluster(
-    node(1, "leader", { lags: lags({ 2: [700, 20, false] }) }),
+    node(1, "leader", { nodes: lags({ 2: [700, 20, false] }) }),
     node(2, "follower", { appliedIndex: 498, residentBytes: 900 }),
     down(3),
   );

@@ -1,14 +1,11 @@
-// `kvorum status` as text: a table of nodes, and what an operator should know or do.
-import {
-  type ClusterStatus,
-  type NodeInfo,
-  type NodeStatus,
-  type ShardInfo,
-  startWords,
-} from "./cluster-status.ts";
+// `kvorum status` as text and JSON: a table of nodes, and what an operator should know or do.
+import type { StatusReport } from "../../server/report/types.ts";
+import { type AskedNode, startWords } from "./cluster-status.ts";
 import { transferWords, uniqueTransfers } from "./transfer-words.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, lagText, textTable } from "../text-table.ts";
+
+type Cluster = readonly AskedNode[];
 
 const COLUMNS: readonly Column[] = [
   { heading: "NODE", side: "right" },
@@ -29,15 +26,15 @@ const DAY_MS = 24 * 60 * 60_000;
 /** As the node's own log. */
 const CERTIFICATE_NOTICE_MS = 14 * DAY_MS;
 
-/** The whole report. */
-export function statusText(status: ClusterStatus): string {
-  const leader = leaderOf(status);
+/** For people. */
+export function statusText(nodes: Cluster): string {
+  const leader = leaderOf(nodes);
   const hidden = new Set<string>();
-  if (status.nodes.every(({ zone }) => zone === "")) hidden.add("ZONE");
-  if (status.nodes.every(({ info }) => (info?.diskBytes ?? null) === null)) hidden.add("DISK");
+  if (nodes.every(({ zone }) => zone === "")) hidden.add("ZONE");
+  if (nodes.every(({ report }) => (report?.diskBytes ?? null) === null)) hidden.add("DISK");
   const isShown = (_: unknown, at: number): boolean => !hidden.has(COLUMNS[at]!.heading);
-  const rows = status.nodes.map((node) => rowOf(node, leader).filter(isShown));
-  const advice = adviceOn(status).map((sentence) => `  ${sentence}`);
+  const rows = nodes.map((node) => rowOf(node, leader).filter(isShown));
+  const advice = adviceOn(nodes).map((sentence) => `  ${sentence}`);
   return [...textTable(COLUMNS.filter(isShown), rows), "", ...advice].join("\n");
 }
 
@@ -45,55 +42,65 @@ export function statusText(status: ClusterStatus): string {
  * The node that leads as its own word goes, of the highest term. Of several shards the first one
  * counts, which has what all nodes share; without a leader there, any other.
  */
-function leaderOf({ nodes }: ClusterStatus): NodeInfo | null {
-  const leaders = nodes.flatMap(({ info }) => (info?.role === "leader" ? [info] : []));
+function leaderOf(nodes: Cluster): StatusReport | null {
+  const leaders = nodes.flatMap(({ report }) => (report?.role === "leader" ? [report] : []));
   const ofFirst = leaders.filter(({ nodeId, leaderId, shards }) => {
     return shards.length === 0 || leaderId === nodeId;
   });
-  let leader: NodeInfo | null = null;
-  for (const info of ofFirst.length === 0 ? leaders : ofFirst) {
-    if (info.term >= (leader?.term ?? 0)) leader = info;
+  let leader: StatusReport | null = null;
+  for (const report of ofFirst.length === 0 ? leaders : ofFirst) {
+    if (report.term >= (leader?.term ?? 0)) leader = report;
   }
   return leader ?? witnessOf(nodes);
 }
 
 /** A follower that tells what its leader says, which is there but cannot be asked from here. */
-function witnessOf(nodes: readonly NodeStatus[]): NodeInfo | null {
+function witnessOf(nodes: Cluster): StatusReport | null {
   const heard = new Set(nodes.filter(({ isHeard }) => isHeard).map(({ nodeId }) => nodeId));
-  return nodes.find(({ info }) => info !== null && heard.has(info.leaderId))?.info ?? null;
+  return nodes.find(({ report }) => report !== null && heard.has(report.leaderId))?.report ?? null;
+}
+
+/** What one node says of another. */
+function seenBy(
+  witness: StatusReport | null,
+  nodeId: number | null,
+): StatusReport["nodes"][number] | undefined {
+  return witness?.nodes.find(({ id }) => id === nodeId);
 }
 
 function rowOf(
-  { address, nodeId, zone, info, start, isHeard }: NodeStatus,
-  leader: NodeInfo | null,
+  { address, nodeId, zone, report, start, isHeard }: AskedNode,
+  leader: StatusReport | null,
 ): readonly string[] {
   const place = [String(nodeId ?? "?"), zone || "-", address];
   if (isHeard && leader !== null) {
-    const follows = leader.voterIds.has(nodeId!) ? "follower" : "learner";
+    const { isVoter = false, lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
+    const follows = isVoter ? "follower" : "learner";
     const role = leader.leaderId === nodeId ? "leader" : follows;
-    const lag = leader.lags.get(nodeId!) ?? null;
-    const lacks = lag === null ? "-" : lagText(lag.bytes, lag.ms);
+    const lacks = lagBytes === null ? "-" : lagText(lagBytes, lagMs!);
     return [...place, role, "?", "?", lacks, "?", "?", "?"];
   }
   const absence = start === null ? "down" : "starts";
-  if (info === null) return [...place, absence, "-", "-", "-", "-", "-", "-"];
+  if (report === null) return [...place, absence, "-", "-", "-", "-", "-", "-"];
   return [
     ...place,
-    info.role === "follower" && !votes(info, leader) ? "learner" : info.role,
-    String(info.term),
-    String(info.appliedIndex),
+    report.role === "follower" && !votes(report, leader) ? "learner" : report.role,
+    String(report.term),
+    String(report.appliedIndex),
     // One that leads some shards follows in others.
-    info.role === "leader" && info.shards.length === 0 ? "-" : lagCell(lagOf(info, leader)),
-    String(info.keys),
-    bytesText(info.residentBytes),
-    info.diskBytes === null ? "-" : bytesText(info.diskBytes),
+    report.role === "leader" && report.shards.length === 0
+      ? "-"
+      : (lagOf(report, leader)?.text ?? "-"),
+    String(report.keys),
+    bytesText(report.residentBytes),
+    report.diskBytes === null ? "-" : bytesText(report.diskBytes),
   ];
 }
 
 /** By the leader's word: a node that has just come knows itself less well. */
-function votes({ nodeId, role }: NodeInfo, leader: NodeInfo | null): boolean {
-  if (leader === null || leader.voterIds.size === 0) return role !== "learner";
-  return leader.voterIds.has(nodeId);
+function votes({ nodeId, role }: StatusReport, leader: StatusReport | null): boolean {
+  if (leader === null || leader.nodes.length === 0) return role !== "learner";
+  return seenBy(leader, nodeId)?.isVoter === true;
 }
 
 /** What a node lacks of the leader's log. */
@@ -105,116 +112,113 @@ interface Lag {
 }
 
 /** Null without a leader. */
-function lagOf(info: NodeInfo, leader: NodeInfo | null): Lag | null {
+function lagOf(report: StatusReport, leader: StatusReport | null): Lag | null {
   if (leader === null) return null;
-  if (leader.lags.size === 0) {
-    const entries = Math.max(0, leader.lastIndex - info.appliedIndex);
+  if (leader.nodes.length === 0) {
+    const entries = Math.max(0, leader.lastIndex - report.appliedIndex);
     return { text: `${entries} entries`, isBehind: entries > LAG_ENTRIES };
   }
-  const lag = leader.lags.get(info.nodeId) ?? null;
-  if (lag === null) return { text: "unknown", isBehind: true };
-  return { text: lagText(lag.bytes, lag.ms), isBehind: lag.isBehind };
-}
-
-function lagCell(lag: Lag | null): string {
-  return lag === null ? "-" : lag.text;
+  const { lagBytes = null, lagMs, isBehind } = seenBy(leader, report.nodeId) ?? {};
+  if (lagBytes === null) return { text: "unknown", isBehind: true };
+  return { text: lagText(lagBytes, lagMs!), isBehind: isBehind! };
 }
 
 /** Nodes that answer, but lack too much. */
-function behindNodes({ nodes }: ClusterStatus, leader: NodeInfo): NodeInfo[] {
-  const others = nodes.flatMap(({ info }) => {
-    const isLeader = info === leader && info.role === "leader";
-    return info === null || (isLeader && info.shards.length === 0) ? [] : [info];
+function behindNodes(nodes: Cluster, leader: StatusReport): StatusReport[] {
+  const others = nodes.flatMap(({ report }) => {
+    const isLeader = report === leader && report.role === "leader";
+    return report === null || (isLeader && report.shards.length === 0) ? [] : [report];
   });
-  return others.filter((info) => lagOf(info, leader)?.isBehind === true);
+  return others.filter((report) => lagOf(report, leader)?.isBehind === true);
 }
 
 /** The same of those that cannot be asked from here. */
-function behindHeard({ nodes }: ClusterStatus, leader: NodeInfo): number[] {
+function behindHeard(nodes: Cluster, leader: StatusReport): number[] {
   const heard = nodes.flatMap(({ isHeard, nodeId }) => (isHeard ? [nodeId!] : []));
-  return heard.filter((id) => leader.lags.get(id)?.isBehind === true);
+  return heard.filter((id) => seenBy(leader, id)?.isBehind === true);
 }
 
 /** Whether any voter may fail: what an upgrade waits for before its next node. */
-function isHealthy(status: ClusterStatus): boolean {
-  const leader = leaderOf(status);
+function isHealthy(nodes: Cluster): boolean {
+  const leader = leaderOf(nodes);
   return (
     leader !== null &&
     leader.voters > 1 &&
     headless(leader).length === 0 &&
-    status.nodes.every(
-      ({ info, isHeard }) => isHeard || (info?.writeRefusal === "" && !info.isLogFull),
+    nodes.every(
+      ({ report, isHeard }) => isHeard || (report?.writeRefusal === "" && !report.isLogFull),
     ) &&
-    behindHeard(status, leader).length === 0 &&
-    behindNodes(status, leader).length === 0
+    behindHeard(nodes, leader).length === 0 &&
+    behindNodes(nodes, leader).length === 0
   );
 }
 
 /** Sentences on the cluster as a whole; the first one says how it is. */
-export function adviceOn(status: ClusterStatus): string[] {
-  const leader = leaderOf(status);
-  const count = status.nodes.length;
-  const silent = status.nodes.filter(({ info, start }) => info === null && start === null);
+export function adviceOn(nodes: Cluster): string[] {
+  const leader = leaderOf(nodes);
+  const count = nodes.length;
+  const silent = nodes.filter(({ report, start }) => report === null && start === null);
   const down = silent.filter(({ isHeard }) => !isHeard);
   if (leader === null) {
     const effect = "no leader: reads and writes fail with CLUSTERDOWN";
-    return [effect, noLeaderWords(status), ...reachWords(down), ...startingWords(status)];
+    return [effect, noLeaderWords(nodes), ...reachWords(down), ...startingWords(nodes)];
   }
   const { voters } = leader;
-  const behind = behindNodes(status, leader);
+  const behind = behindNodes(nodes, leader);
   const behindVoters =
-    behind.filter((info) => votes(info, leader)).length +
-    behindHeard(status, leader).filter((id) => leader.voterIds.has(id)).length;
-  const lost = lostVoters(status, voters);
+    behind.filter((report) => votes(report, leader)).length +
+    behindHeard(nodes, leader).filter((id) => seenBy(leader, id)!.isVoter).length;
+  const lost = lostVoters(nodes, voters);
   const failover =
     voters === 1
       ? singleVoterWords(count, leader.hosts)
       : failoverWords(voters, lost, behindVoters);
-  const first = isHealthy(status) ? `healthy: ${failover}` : failover;
-  const transfers = uniqueTransfers(status.nodes.flatMap(({ info }) => info?.transfers ?? []));
+  const first = isHealthy(nodes) ? `healthy: ${failover}` : failover;
+  const transfers = uniqueTransfers(nodes.flatMap(({ report }) => report?.transfers ?? []));
   const waiting = behind.filter(({ nodeId }) => transfers.every(({ to }) => to !== nodeId));
   return [
-    ...refusalWords(status),
-    ...fullDiskWords(status),
+    ...refusalWords(nodes),
+    ...fullDiskWords(nodes),
     ...shardWords(leader),
     first,
     ...reachWords(down),
     ...silent.filter(({ isHeard }) => isHeard).map(unreachedWords),
-    ...certificateWords(status),
-    ...startingWords(status),
+    ...certificateWords(nodes),
+    ...startingWords(nodes),
     ...transfers.map((transfer) => transferWords(transfer, leader.shards.length > 0)),
-    ...waiting.map((info) => behindWords(info, leader)),
+    ...waiting.map((report) => behindWords(report, leader)),
   ];
 }
 
-function startingWords({ nodes }: ClusterStatus): string[] {
+function startingWords(nodes: Cluster): string[] {
   return nodes.flatMap(({ start, nodeId, address }) => {
     return start === null ? [] : [startWords(start, nodeId === null ? address : `node ${nodeId}`)];
   });
 }
 
 /** Shards whose keys nobody can use now. */
-function headless({ shards }: NodeInfo): readonly ShardInfo[] {
+function headless({ shards }: StatusReport): StatusReport["shards"] {
   return shards.filter(({ slots, leader }) => slots > 0 && leader === 0);
 }
 
-function shardWords(info: NodeInfo): string[] {
-  const ids = headless(info).map(({ id }) => id);
+function shardWords(report: StatusReport): string[] {
+  const ids = headless(report).map(({ id }) => id);
   if (ids.length === 0) return [];
   const [noun, whose] = ids.length === 1 ? ["shard", "its"] : ["shards", "their"];
   return [`no leader for ${noun} ${ids.join(", ")}: commands on ${whose} keys wait, then fail`];
 }
 
-function behindWords(info: NodeInfo, leader: NodeInfo): string {
-  const name = `node ${info.nodeId}`;
-  if (leader.lags.get(info.nodeId) === null) return `${name} has not answered the leader yet`;
-  return `${name} is behind (${lagOf(info, leader)!.text}) and catching up`;
+function behindWords(report: StatusReport, leader: StatusReport): string {
+  const name = `node ${report.nodeId}`;
+  if (seenBy(leader, report.nodeId)?.lagBytes === null)
+    return `${name} has not answered the leader yet`;
+  return `${name} is behind (${lagOf(report, leader)!.text}) and catching up`;
 }
 
 /** Why nobody leads: most often too few of those that vote are there. */
-function noLeaderWords(status: ClusterStatus): string {
-  const voters = Math.max(...status.nodes.map(({ info }) => info?.voters ?? 0));
-  const there = voters - lostVoters(status, voters);
+function noLeaderWords(nodes: Cluster): string {
+  const voters = Math.max(...nodes.map(({ report }) => report?.voters ?? 0));
+  const there = voters - lostVoters(nodes, voters);
   const needed = Math.floor(voters / 2) + 1;
   if (there < needed)
     return `${there} of ${voters} voters answer, ${needed} must: start the others`;
@@ -222,11 +226,11 @@ function noLeaderWords(status: ClusterStatus): string {
 }
 
 /** Voters that do not answer; a node that is down does not say whether it is one of them. */
-function lostVoters({ nodes }: ClusterStatus, voters: number): number {
-  const leader = leaderOf({ nodes });
-  const answering = nodes.filter(({ info, isHeard, nodeId }) => {
-    if (isHeard) return leader?.voterIds.has(nodeId!) === true;
-    return info !== null && votes(info, leader);
+function lostVoters(nodes: Cluster, voters: number): number {
+  const leader = leaderOf(nodes);
+  const answering = nodes.filter(({ report, isHeard, nodeId }) => {
+    if (isHeard) return seenBy(leader, nodeId)?.isVoter === true;
+    return report !== null && votes(report, leader);
   });
   return Math.max(0, voters - answering.length);
 }
@@ -258,22 +262,22 @@ function failoverWords(voters: number, down: number, behind: number): string {
   return `${whole}, and ${down === 1 ? "one has" : `${down} have`}: the next loss stops writes`;
 }
 
-function reachWords(down: readonly NodeStatus[]): string[] {
+function reachWords(down: Cluster): string[] {
   return down.map(({ address, failure }) => {
     return failure.includes(address) ? failure : `${address} does not answer: ${failure}`;
   });
 }
 
 /** The other nodes reach it, so that this says something of the place where it was asked. */
-function unreachedWords({ nodeId, address, failure }: NodeStatus): string {
+function unreachedWords({ nodeId, address, failure }: AskedNode): string {
   return `node ${nodeId} (${address}) is up, but cannot be reached from here: ${failure}`;
 }
 
 /** Certificates of a cluster are often made on one day, and end on one day. */
-function certificateWords({ nodes }: ClusterStatus): string[] {
+function certificateWords(nodes: Cluster): string[] {
   const nowMs = Date.now();
-  return nodes.flatMap(({ info, nodeId, address }) => {
-    const endMs = info?.certificateEndMs ?? Infinity;
+  return nodes.flatMap(({ report, nodeId, address }) => {
+    const endMs = report?.certificateEndMs ?? Infinity;
     if (endMs - nowMs > CERTIFICATE_NOTICE_MS) return [];
     const days = Math.floor((endMs - nowMs) / DAY_MS);
     const verb = endMs < nowMs ? "ended" : `ends in ${days} ${days === 1 ? "day" : "days"},`;
@@ -283,11 +287,11 @@ function certificateWords({ nodes }: ClusterStatus): string[] {
 }
 
 /** One sentence for all that say the same: most often one node is the reason for the others. */
-function refusalWords({ nodes }: ClusterStatus): string[] {
+function refusalWords(nodes: Cluster): string[] {
   const idsBy = new Map<string, number[]>();
-  for (const { info } of nodes) {
-    if (info === null || info.writeRefusal === "") continue;
-    idsBy.set(info.writeRefusal, [...(idsBy.get(info.writeRefusal) ?? []), info.nodeId]);
+  for (const { report } of nodes) {
+    if (report === null || report.writeRefusal === "") continue;
+    idsBy.set(report.writeRefusal, [...(idsBy.get(report.writeRefusal) ?? []), report.nodeId]);
   }
   return [...idsBy].map(([refusal, ids]) => {
     const who = ids.length === 1 ? `node ${ids[0]} refuses` : `nodes ${ids.join(", ")} refuse`;
@@ -296,8 +300,10 @@ function refusalWords({ nodes }: ClusterStatus): string[] {
 }
 
 /** Followers, whose clients notice nothing; a leader refuses writes. */
-function fullDiskWords({ nodes }: ClusterStatus): string[] {
-  const full = nodes.filter(({ info }) => info?.isLogFull === true && info.writeRefusal === "");
+function fullDiskWords(nodes: Cluster): string[] {
+  const full = nodes.filter(
+    ({ report }) => report?.isLogFull === true && report.writeRefusal === "",
+  );
   return full.map(({ nodeId, address }) => {
     const who = `node ${nodeId} (${address})`;
     return `the disk of ${who} is full: it falls behind until there is room again`;
@@ -305,54 +311,32 @@ function fullDiskWords({ nodes }: ClusterStatus): string[] {
 }
 
 /** Whether the cluster takes writes. */
-export function isServing(status: ClusterStatus): boolean {
-  const leader = leaderOf(status);
+export function isServing(nodes: Cluster): boolean {
+  const leader = leaderOf(nodes);
   return leader?.writeRefusal === "" && headless(leader).length === 0;
 }
 
-/** The report for other programs. */
-export function statusJson(status: ClusterStatus): string {
-  const leader = leaderOf(status);
-  const nodes = status.nodes.map((node) => {
-    const { address, name, nodeId, zone, info, failure, start, isHeard } = node;
-    const {
-      lags: _,
-      shards: _shards,
-      zones: _zones,
-      voterIds: _voters,
-      onlineIds: _online,
-      ...facts
-    } = info ?? {
-      lags: null,
-      shards: null,
-      zones: null,
-      voterIds: null,
-      onlineIds: null,
-      failure,
-      start,
-    };
-    const lag = info === null ? null : (leader?.lags.get(info.nodeId) ?? null);
-    return {
-      address,
-      name,
-      nodeId,
-      zone,
-      online: info !== null || isHeard,
-      ...facts,
-      lag:
-        info === null || leader === null ? null : Math.max(0, leader.lastIndex - info.appliedIndex),
-      lagBytes: lag?.bytes ?? null,
-      lagMs: lag?.ms ?? null,
-    };
-  });
+/** The same for other programs. */
+export function statusJson(nodes: Cluster): string {
+  const leader = leaderOf(nodes);
   const summary = {
-    healthy: isHealthy(status),
+    healthy: isHealthy(nodes),
     leader: leader?.role === "leader" ? leader.nodeId : (leader?.leaderId ?? null),
     term: leader?.term ?? null,
     voters: leader?.voters ?? null,
-    advice: adviceOn(status),
-    nodes,
+    advice: adviceOn(nodes),
+    nodes: nodes.map((node) => nodeJson(node, leader)),
     ...(leader === null || leader.shards.length === 0 ? {} : { shards: leader.shards }),
   };
   return JSON.stringify(summary, null, 2);
+}
+
+function nodeJson(node: AskedNode, leader: StatusReport | null): object {
+  const { address, name, nodeId, zone, report, failure, start, isHeard } = node;
+  const who = { address, name, nodeId, zone, online: report !== null || isHeard };
+  if (report === null) return { ...who, failure, start, lag: null, lagBytes: null, lagMs: null };
+  const { peerTls: _a, nodes: _b, shards: _c, ...facts } = report;
+  const lag = leader === null ? null : Math.max(0, leader.lastIndex - report.appliedIndex);
+  const { lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
+  return { ...who, ...facts, lag, lagBytes, lagMs };
 }

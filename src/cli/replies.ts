@@ -1,0 +1,49 @@
+// What the tools take out of a server's replies.
+import { DbError } from "../base/errors.ts";
+import { type RespClient, textOf } from "../client/resp-client.ts";
+import type { ReplyValue } from "../resp/reply-reader.ts";
+
+/** Runs a command. @throws DbError `REFUSED` with the server's words. */
+export async function ask(client: RespClient, ...words: readonly string[]): Promise<ReplyValue> {
+  const reply = await client.call(...words);
+  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
+  return reply;
+}
+
+/** The parts of an array or map; none for any other reply. */
+export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
+  return reply !== undefined && "items" in reply ? reply.items : [];
+}
+
+/** The values of a map by name; in RESP2 names and values take turns in an array. */
+export function fieldsOf(reply: ReplyValue): Map<string, ReplyValue> {
+  const items = itemsOf(reply);
+  const fields = new Map<string, ReplyValue>();
+  for (let at = 0; at + 1 < items.length; at += 2) fields.set(textOf(items[at]), items[at + 1]!);
+  return fields;
+}
+
+/** A reply as a number. */
+export function numberOf(reply: ReplyValue | undefined): number {
+  return Number(textOf(reply));
+}
+
+/** The `name:value` lines of a reply to INFO. */
+export function infoFieldsOf(reply: ReplyValue): Map<string, string> {
+  const fields = new Map<string, string>();
+  for (const line of textOf(reply).split("\r\n")) {
+    const colon = line.indexOf(":");
+    if (colon > 0) fields.set(line.slice(0, colon), line.slice(colon + 1));
+  }
+  return fields;
+}
+
+/** Asks for some sections of INFO. @throws DbError `NO_STATUS`. */
+export async function readInfo(
+  client: RespClient,
+  ...sections: readonly string[]
+): Promise<Map<string, string>> {
+  const reply = await client.call("INFO", ...sections);
+  if (reply.kind === "error") throw new DbError("NO_STATUS", reply.text);
+  return infoFieldsOf(reply);
+}

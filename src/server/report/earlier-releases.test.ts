@@ -1,0 +1,50 @@
+// A node's texts, read as those of an earlier release are, give the report that it makes itself.
+import { expect, test } from "vitest";
+import { infoFieldsOf } from "../../cli/replies.ts";
+import { FAMILIES } from "../../commands/description/families.ts";
+import { mergedBuckets } from "../../http/merged-figures.ts";
+import { LatencyHistogram } from "../../observe/latency-histogram.ts";
+import { STAGES } from "../../replica/operations/stage-times.ts";
+import { LocalClient } from "../local-client.ts";
+import { serverMetricsText } from "../metrics/metrics.ts";
+import { fakeMember, fakeValues } from "../testing/fake-node.ts";
+import { ServerTester } from "../testing/server-tester.ts";
+import { bucketsOfMetrics, STATUS_SECTIONS, statusOfInfo } from "./earlier-releases.ts";
+import { stageBuckets } from "./state-report.ts";
+
+async function infoOf(tester: ServerTester, ...sections: string[]): Promise<Map<string, string>> {
+  const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
+  const reply = client.call("INFO", ...sections);
+  tester.advance(1);
+  return infoFieldsOf(await reply);
+}
+
+test("INFO's lines say what INFO report says", async () => {
+  const tester = await ServerTester.start();
+  const { node } = tester;
+  const [shard] = node.shardList;
+  node.memberList = [
+    fakeMember(1, { zone: "room 1, left", hostLabel: "a" }),
+    fakeMember(2, { lagBytes: 900, lagMs: 3_000, isBehind: true, isVoter: false }),
+    fakeMember(3, { lagBytes: null, lagMs: null, isBehind: null, isOnline: false, zone: "b" }),
+  ];
+  node.shardList = [shard!, { ...shard!, number: 2, slots: [], leader: null }];
+  const sizes = { bytes: 5, totalBytes: 9, bytesPerSecond: -1, leftMs: -1 };
+  node.transferList = [{ shard: 2, from: 1, to: 2, phase: "sends", ...sizes, attempt: 1 }];
+  node.keyCounts.set(0, 3).set(15, 4);
+  node.valuesNow = fakeValues;
+  const report: unknown = JSON.parse((await infoOf(tester, "report")).get("report")!);
+  expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
+  expect(statusOfInfo(await infoOf(tester, ...STATUS_SECTIONS))).toEqual(report);
+  expect((await infoOf(tester, "everything")).has("report")).toBe(false);
+});
+
+test("the metrics of stages have the buckets of the report", async () => {
+  const { server, node } = await ServerTester.start();
+  const stages = STAGES.map(() => new LatencyHistogram());
+  for (const [at, histogram] of stages.entries()) histogram.record(100 * 10 ** at, 3);
+  node.stages = FAMILIES.map((name) => (name === "string" || name === "hash" ? stages : null));
+  const buckets = stageBuckets(node);
+  expect(buckets["total"]!.at(-1)).toEqual([null, 6]);
+  expect(mergedBuckets([bucketsOfMetrics(serverMetricsText(server))])).toEqual(buckets);
+});

@@ -1,0 +1,122 @@
+// Reports out of the texts of nodes that give none: those of earlier releases, which tools meet
+// during an upgrade. The only reader of Kvorum's own INFO lines and metrics; as those releases
+// never change, a new field of a report needs no more here than a default.
+import type {
+  Bucket,
+  CommandCounts,
+  PeerTls,
+  StageBuckets,
+  StatusReport,
+  TransferReport,
+} from "./types.ts";
+
+/** The sections of INFO that {@link statusOfInfo} reads. */
+export const STATUS_SECTIONS = ["server", "memory", "keyspace", "persistence", "kvorum"] as const;
+
+/** One of INFO's numbered lines, `member_2:voter=1,online=1`. */
+interface Line {
+  readonly id: number;
+  readonly text: string;
+  readonly facts: ReadonlyMap<string, string>;
+  readonly number: (name: string) => number;
+}
+
+/** The status of a node from the fields of its INFO. */
+export function statusOfInfo(fields: ReadonlyMap<string, string>): StatusReport {
+  const number = (name: string): number => Number(fields.get(name) ?? 0);
+  const ends = linesOf(fields, "certificate_").map((line) => line.number("end") * 1000);
+  return {
+    nodeId: number("node_id"),
+    role: fields.get("role") as StatusReport["role"],
+    leaderId: number("leader_id"),
+    voters: number("voters"),
+    members: number("members"),
+    hosts: number("hosts"),
+    term: number("term"),
+    lastIndex: number("last_index"),
+    commitIndex: number("commit_index"),
+    appliedIndex: number("applied_index"),
+    snapshotIndex: number("snapshot_index"),
+    clusterId: fields.get("cluster_id") ?? "",
+    version: fields.get("kvorum_version") ?? "",
+    usedBytes: number("used_memory"),
+    residentBytes: number("used_memory_rss"),
+    diskBytes: fields.has("value_log_bytes") ? number("value_log_bytes") : null,
+    keys: linesOf(fields, "db").reduce((sum, line) => sum + line.number("keys"), 0),
+    writeRefusal: fields.get("write_refusal") ?? "",
+    isLogFull: fields.get("aof_last_write_status") === "err",
+    transfers: linesOf(fields, "transfer_").map(transferOf),
+    certificateEndMs: ends.length === 0 ? null : Math.min(...ends),
+    peerTls: (fields.get("peer_tls") ?? null) as PeerTls | null,
+    nodes: linesOf(fields, "member_").map(nodeOf),
+    shards: linesOf(fields, "shard_").map((line) => {
+      return { id: line.id, slots: line.number("slots"), leader: line.number("leader") };
+    }),
+  };
+}
+
+function linesOf(fields: ReadonlyMap<string, string>, prefix: string): Line[] {
+  return [...fields].flatMap(([name, text]) => {
+    const id = name.startsWith(prefix) ? Number(name.slice(prefix.length)) : Number.NaN;
+    return Number.isNaN(id) ? [] : [lineOf(id, text)];
+  });
+}
+
+function lineOf(id: number, text: string): Line {
+  const facts = new Map(text.split(",").map((part) => part.split("=") as [string, string]));
+  return { id, text, facts, number: (name) => Number(facts.get(name) ?? 0) };
+}
+
+function nodeOf({ id, text, facts, number }: Line): StatusReport["nodes"][number] {
+  const hasLag = facts.has("lag_bytes");
+  return {
+    id,
+    isOnline: number("online") === 1,
+    isVoter: number("voter") === 1,
+    // The name of a zone may have commas.
+    zone: /,zone=(.*?)(?=,(?:replica|host|lag_bytes)=|$)/.exec(text)?.[1] ?? "",
+    lagBytes: hasLag ? number("lag_bytes") : null,
+    lagMs: hasLag ? number("lag_ms") : null,
+    isBehind: hasLag ? number("behind") === 1 : null,
+  };
+}
+
+function transferOf({ facts, number }: Line): TransferReport {
+  return {
+    shard: number("shard"),
+    from: number("from"),
+    to: number("to"),
+    phase: facts.get("phase") as TransferReport["phase"],
+    bytes: number("bytes"),
+    totalBytes: number("total_bytes"),
+    bytesPerSecond: number("bytes_per_second"),
+    leftMs: number("left_ms"),
+    attempt: number("attempt"),
+  };
+}
+
+/** From the section `commandstats` of INFO, which has no histograms. */
+export function countsOfInfo(section: Readonly<Record<string, string>>): CommandCounts[] {
+  return Object.entries(section).map(([field, text]) => {
+    const { number } = lineOf(0, text);
+    return {
+      name: field.replace("cmdstat_", ""),
+      calls: number("calls"),
+      failedCalls: number("failed_calls"),
+      timedCalls: number("timed_calls"),
+      usec: number("usec"),
+      histogram: [],
+    };
+  });
+}
+
+const STAGE_BUCKET = /^kvorum_command_stage_seconds_bucket\{.*stage="(\w+)",le="(.+)"\} (\S+)$/gm;
+
+/** From the text of `/metrics`; a bound comes once for each shard and family of commands. */
+export function bucketsOfMetrics(text: string): StageBuckets {
+  const stages: Record<string, Bucket[]> = {};
+  for (const [, stage, bound, count] of text.matchAll(STAGE_BUCKET)) {
+    (stages[stage!] ??= []).push([bound === "+Inf" ? null : Number(bound), Number(count)]);
+  }
+  return stages;
+}
