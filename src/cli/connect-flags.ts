@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../base/errors.ts";
 import type { ClientTls } from "../platform/system/client-socket.ts";
 import { type ClientAddress, RespClient } from "../client/resp-client.ts";
-import { neighbourPort } from "./settings/server-config.ts";
+import { neighbourPort, HTTP_PORT_OFFSET } from "./settings/server-config.ts";
 import { infoFieldsOf } from "./replies.ts";
 
 /** What commander makes of the flags. */
@@ -25,7 +25,6 @@ export interface HttpFlags extends ConnectFlags {
   readonly httpPort?: number;
 }
 
-const HTTP_PORT_OFFSET = 2_000;
 const GROUP = "Connection:";
 
 /** Adds the flags to a command. */

@@ -1,6 +1,20 @@
-// `kvorum dev`: a whole cluster on this machine, for development and for trying failures.
+// `kvorum dev`: a whole cluster on this machine, for development and for trying failures. Its
+// nodes are child processes that are watched, told to stop, and never restarted.
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { DevCluster, type DevOptions } from "./dev-cluster.ts";
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import type { LogMessage } from "../base/log-messages.ts";
+import { IDENTITY_FILE } from "../cluster/directory/identity.ts";
+import { votersWanted } from "../cluster/membership/membership-rules.ts";
+import { readRunning } from "./cluster/cluster-status.ts";
+import { neighbourPort, HTTP_PORT_OFFSET, PEER_PORT_OFFSET } from "./settings/server-config.ts";
+import { takeSignals } from "./signals.ts";
+import { withAddress } from "./connect-flags.ts";
 
 const EXAMPLES = `
 Examples:
@@ -12,6 +26,213 @@ kvorum status -p 7001. How to start it again is printed, too.
 The data of a directory given with --data stays; start again with the same
 number of nodes.`;
 
+const MAIN = fileURLToPath(new URL("../../bin/kvorum", import.meta.url));
+const LOOK_MS = 100;
+/** How long nodes may take to end before they are killed. */
+const STOP_MS_MAX = 10_000;
+/** Lines of a node's log that are shown when it dies. */
+const TAIL_LINES = 8;
+
+/** Settings of a development cluster. */
+interface DevOptions {
+  readonly nodes: number;
+  readonly port: number;
+  readonly data?: string;
+  readonly fsync: string;
+  readonly logs: boolean;
+}
+
+interface DevNode {
+  readonly port: number;
+  readonly folder: string;
+  readonly child: ChildProcess;
+  readonly tail: string[];
+  alive: boolean;
+  /** It is a member, and so has its id. */
+  hasId: boolean;
+  /** It has said that it serves, HTTP included. */
+  saidReady: boolean;
+}
+
+/** The line with which `kvorum server` says that all its ports answer. */
+const READY = /^kvorum \S+ ready on /;
+/** Its log says this earlier, when it has come to a cluster. */
+const JOINED: LogMessage = "joined the cluster";
+
+/** A cluster of child processes. */
+class DevCluster {
+  readonly #options: DevOptions;
+  readonly #directory: string;
+  readonly #isTemporary: boolean;
+  readonly #nodes: DevNode[] = [];
+  #stopping = false;
+  #end: (code: number) => void = () => {};
+
+  constructor(options: DevOptions) {
+    this.#options = options;
+    this.#isTemporary = options.data === undefined;
+    this.#directory =
+      options.data === undefined
+        ? mkdtempSync(join(tmpdir(), "kvorum-dev-"))
+        : resolve(options.data);
+  }
+
+  /** Runs until a signal, or until no node is left; resolves with the exit code. */
+  async run(): Promise<number> {
+    const ended = new Promise<number>((resolveEnd) => {
+      this.#end = resolveEnd;
+    });
+    takeSignals(() => this.#stop());
+    mkdirSync(this.#directory, { recursive: true });
+    const ready = this.#startAll()
+      .then(() => this.#whenReady())
+      .then((isReady) => this.#sayReady(isReady));
+    const code = await Promise.race([ended, ready.then(() => ended)]);
+    if (this.#isTemporary) rmSync(this.#directory, { recursive: true, force: true });
+    return code;
+  }
+
+  /**
+   * Nodes with data start together: they need each other. New ones get their ids in the order in
+   * which they come to the cluster, so that node 1 has the first port and the folder `node-1`.
+   */
+  async #startAll(): Promise<void> {
+    const numbers = Array.from({ length: this.#options.nodes }, (_, at) => at + 1);
+    const known = numbers.filter((number) =>
+      existsSync(join(this.#folderOf(number), IDENTITY_FILE)),
+    );
+    for (const number of known) this.#start(number, true);
+    for (const number of numbers) {
+      if (known.includes(number) || this.#stopping) continue;
+      const startsCluster = known.length === 0 && number === 1;
+      const node = this.#start(number, !startsCluster);
+      // The one that starts the cluster is the first whoever comes meanwhile.
+      if (startsCluster) continue;
+      while (!node.hasId && node.alive) await pause(LOOK_MS);
+    }
+  }
+
+  #folderOf(number: number): string {
+    return join(this.#directory, `node-${number}`);
+  }
+
+  #start(number: number, joins: boolean): DevNode {
+    const { nodes, port: firstPort, fsync } = this.#options;
+    const folder = this.#folderOf(number);
+    const port = firstPort + number - 1;
+    const args = ["server", "--port", String(port), "--fsync", fsync, "--stop-with-stdin", "yes"];
+    args.push("--data", folder, "--log-format", process.stdout.isTTY ? "text" : "json");
+    if (joins && nodes > 1) {
+      const peers = Array.from({ length: nodes }, (_, at) => {
+        return `127.0.0.1:${neighbourPort(firstPort + at, PEER_PORT_OFFSET)}`;
+      });
+      args.push("--join", peers.join(","));
+    }
+    // A group of its own: Ctrl-C reaches this process alone, which then ends its nodes in order.
+    // Should it be killed, the end of their standard input tells them.
+    const child = spawn(process.execPath, [MAIN, ...args], {
+      stdio: ["pipe", "pipe", "pipe"],
+      detached: true,
+    });
+    const state = { alive: true, hasId: false, saidReady: false };
+    const node: DevNode = { port, folder, child, tail: [], ...state };
+    this.#nodes.push(node);
+    this.#follow(node);
+    child.on("exit", (code, signal) => this.#onExit(node, code, signal));
+    return node;
+  }
+
+  /** Keeps the last lines of a node, and shows them all when asked to. */
+  #follow(node: DevNode): void {
+    for (const stream of [node.child.stdout!, node.child.stderr!]) {
+      createInterface({ input: stream }).on("line", (line) => {
+        if (this.#options.logs) process.stdout.write(`[${node.port}] ${line}\n`);
+        node.saidReady ||= READY.test(line);
+        node.hasId ||= node.saidReady || line.includes(JOINED);
+        node.tail.push(line);
+        if (node.tail.length > TAIL_LINES) node.tail.shift();
+      });
+    }
+  }
+
+  #onExit(node: DevNode, code: number | null, signal: NodeJS.Signals | null): void {
+    node.alive = false;
+    const left = this.#nodes.filter((each) => each.alive).length;
+    if (!this.#stopping) this.#explain(node, code, signal, left);
+    if (left === 0) this.#end(this.#stopping ? 0 : 1);
+  }
+
+  #explain(node: DevNode, code: number | null, signal: string | null, left: number): void {
+    const how = signal === null ? `ended with code ${code}` : `was ended by ${signal}`;
+    const needed = Math.floor(votersWanted(this.#options.nodes) / 2) + 1;
+    const rest =
+      left >= needed
+        ? `${left} of ${this.#options.nodes} go on`
+        : `${left} of ${this.#options.nodes} are left, too few to write`;
+    process.stdout.write(`kvorum dev: the node on port ${node.port} ${how}; ${rest}\n`);
+    // By its path: in a clone there is no command `kvorum`.
+    const again = `${shellWord(MAIN)} server --port ${node.port} --data ${shellWord(node.folder)}`;
+    process.stdout.write(`  to start it again, in another terminal: ${again}\n`);
+    if (signal === null && code !== 0) {
+      for (const line of node.tail) process.stdout.write(`  [${node.port}] ${line}\n`);
+    }
+  }
+
+  #stop(): void {
+    if (this.#stopping) {
+      for (const node of this.#nodes) if (node.alive) node.child.kill("SIGKILL");
+      return;
+    }
+    this.#stopping = true;
+    for (const node of this.#nodes) if (node.alive) node.child.kill("SIGTERM");
+    if (this.#nodes.every((node) => !node.alive)) this.#end(0);
+    setTimeout(() => {
+      for (const node of this.#nodes) if (node.alive) node.child.kill("SIGKILL");
+    }, STOP_MS_MAX).unref();
+  }
+
+  /**
+   * Resolves with true when all nodes serve and all that should vote do; false when that cannot be.
+   */
+  async #whenReady(): Promise<boolean> {
+    for (;;) {
+      if (this.#stopping || this.#nodes.some((node) => !node.alive)) return false;
+      const states = await Promise.all(this.#nodes.map((node) => this.#isReady(node)));
+      if (states.every(Boolean)) return true;
+      await pause(LOOK_MS);
+    }
+  }
+
+  async #isReady(node: DevNode): Promise<boolean> {
+    if (!node.saidReady) return false;
+    const address = { host: "127.0.0.1", port: node.port, password: "", user: "", tls: null };
+    try {
+      const { leaderId, voters } = await withAddress(address, readRunning);
+      return leaderId !== 0 && voters === votersWanted(this.#options.nodes);
+    } catch {
+      // Not there yet: asked again soon, and its death is reported by itself.
+      return false;
+    }
+  }
+
+  #sayReady(isReady: boolean): void {
+    if (!isReady) return;
+    const inOrder = this.#nodes.toSorted((left, right) => left.port - right.port);
+    const ports = inOrder.map(({ port, child }) => `127.0.0.1:${port} (pid ${child.pid})`);
+    const kept = this.#isTemporary
+      ? "data is thrown away at the end"
+      : `data in ${this.#directory}`;
+    process.stdout.write(`kvorum dev ready: ${ports.join(", ")}; ${kept}\n`);
+    const httpPort = neighbourPort(this.#options.port, HTTP_PORT_OFFSET);
+    process.stdout.write(`dashboard: http://127.0.0.1:${httpPort}/\n`);
+  }
+}
+
+/** A path as a shell takes it for one word. */
+function shellWord(path: string): string {
+  return /^[\w./@+-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;
+}
+
 /** Adds the subcommand. */
 export function addDevCommand(program: Command): void {
   program
@@ -21,9 +242,11 @@ export function addDevCommand(program: Command): void {
       "Starts nodes as processes of their own, on ports that follow each other, and ends them " +
         "with it. Prints one line with `ready` when all serve and those that should vote do.",
     )
-    .addOption(new Option("--nodes <n>", "how many nodes, 1 to 9").default(3).argParser(nodes))
+    .addOption(new Option("--nodes <n>", "how many nodes, 1 to 9").default(3).argParser(readNodes))
     .addOption(
-      new Option("--port <port>", "client port of the first node").default(7000).argParser(port),
+      new Option("--port <port>", "client port of the first node")
+        .default(7000)
+        .argParser(readFirstPort),
     )
     .addOption(new Option("--data <dir>", "keep data here (default: a directory for this run)"))
     .addOption(
@@ -38,12 +261,12 @@ export function addDevCommand(program: Command): void {
     });
 }
 
-function nodes(text: string): number {
+function readNodes(text: string): number {
   if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError("It is a number from 1 to 9.");
   return Number(text);
 }
 
-function port(text: string): number {
+function readFirstPort(text: string): number {
   const value = Number(text);
   if (!/^\d+$/.test(text) || value < 1 || value > 65_500) {
     throw new InvalidArgumentError("A first port is a number from 1 to 65500.");

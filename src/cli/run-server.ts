@@ -17,13 +17,12 @@ import { findParameter, setParameters } from "../server/config/parameters.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { raiseInliningLimits } from "./settings/compiler-limits.ts";
-import { EXAMPLE_SECRET, exampleSecrets } from "./settings/example-secrets.ts";
+import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./settings/server-config.ts";
 import { endNode } from "./end-node.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
 import { openTracer } from "./open-tracer.ts";
-import type { ServerConfig } from "./settings/server-config.ts";
 import { StartProgress } from "./start-progress.ts";
-import { Stop } from "./stop.ts";
+import { Stop } from "./signals.ts";
 import { joinWorkers } from "./workers/questions.ts";
 
 /** Exit status when the node stopped because it could not go on safely. */

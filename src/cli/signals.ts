@@ -9,6 +9,8 @@ const SAME_MS = 1_000;
 /** They would end a process, and mean nothing here. SIGUSR1 is seen to by `bin/kvorum`. */
 const MEANINGLESS = ["SIGUSR2", "SIGALRM"] as const;
 const ENDS = ["SIGTERM", "SIGINT", "SIGQUIT"] as const;
+/** Exit status after a second signal: the operator does not wait. */
+const EXIT_IMPATIENT = 130;
 
 /**
  * Takes all signals that would end this process at once.
@@ -35,4 +37,40 @@ export function takeSignals(end: () => void): () => void {
   // A write beyond `ulimit -f` fails with an error instead, which the log names.
   process.on("SIGXFSZ" as NodeJS.Signals, () => {});
   return ask;
+}
+
+/** Signals and SHUTDOWN as one promise of an end; a second signal ends the process at once. */
+export class Stop {
+  /** Resolves with whether to save a snapshot first. */
+  readonly wanted: Promise<boolean>;
+  #resolve: (save: boolean) => void = () => {};
+  #begun = false;
+  #signals = 0;
+
+  /** @param withStdin Also when standard input ends: then whoever started this process is gone. */
+  constructor(withStdin: boolean) {
+    this.wanted = new Promise((resolvePromise) => {
+      this.#resolve = resolvePromise;
+    });
+    const ask = takeSignals(() => this.#onSignal());
+    if (withStdin) process.stdin.resume().on("close", ask);
+  }
+
+  /**
+   * From now on there is something to end in good order; before, a signal just ends the process.
+   */
+  begin(): void {
+    this.#begun = true;
+  }
+
+  want(save: boolean): void {
+    this.#resolve(save);
+  }
+
+  #onSignal(): void {
+    this.#signals++;
+    if (!this.#begun) process.exit(0);
+    if (this.#signals > 1) process.exit(EXIT_IMPATIENT);
+    this.want(false);
+  }
 }

@@ -27,11 +27,6 @@ export class Clients {
     this.#server = server;
   }
 
-  /** Whether requests without a login may do what the default user may. */
-  get isOpen(): boolean {
-    return this.#server.access.isOpen;
-  }
-
   /**
    * For reads, which are not held up by the writes of others. Send nothing that waits or changes
    * the session.

@@ -1,6 +1,7 @@
 // The HTTP port: fastify with the endpoints of `routes/`, each validated and documented by its own
 // record.
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
+import type { z } from "zod";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { ServerReport } from "../server/core/resp-server.ts";
@@ -114,7 +115,7 @@ export class HttpServer {
     });
     app.addHook("onRequest", (request, reply, done) => {
       reply.headers(apiHeaders);
-      guard(request.method, request.headers, this.#context.clients.isOpen);
+      guard(request.method, request.headers, this.#context.server.access.isOpen);
       done();
     });
     app.setErrorHandler((error, _request, reply) => this.#fail(error, reply));
@@ -241,17 +242,7 @@ function bodyOf(route: Route, request: FastifyRequest): unknown {
   return route.body === "bytes" ? bytes : checked(route.body, parseJson(bytes), "body");
 }
 
-function checked(schema: NonNullable<Route["query"]>, value: unknown, where: string): unknown;
-function checked(
-  schema: Exclude<Route["body"], "bytes" | undefined>,
-  value: unknown,
-  where: string,
-): unknown;
-function checked(
-  schema: Exclude<Route["body"], "bytes" | undefined>,
-  value: unknown,
-  where: string,
-): unknown {
+function checked(schema: z.ZodType, value: unknown, where: string): unknown {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
   const first = result.error.issues[0]!;

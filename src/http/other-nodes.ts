@@ -121,7 +121,7 @@ export function requireUsers({ context }: Call): void {
 }
 
 /** Makes the token of a request's user once, when the first node needs it. */
-export function tokenOf({ context, user }: Call): () => Promise<string | null> {
+export function loginTokenOf({ context, user }: Call): () => Promise<string | null> {
   let made: Promise<string> | undefined;
   return async () => (user === null ? null : (made ??= context.logins.vouch(user)));
 }
@@ -141,7 +141,7 @@ export async function gather<T>(
   const { node: name } = call.query;
   const asked =
     name === undefined ? call.context.server.node.report.nodes() : [nodeNamed(call, name)];
-  const token = tokenOf(call);
+  const token = loginTokenOf(call);
   const answers = await Promise.all(
     asked
       .toSorted((left, right) => left.id - right.id)

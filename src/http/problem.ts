@@ -57,8 +57,6 @@ export class Problem extends Error {
     const space = text.indexOf(" ");
     const code = space < 0 ? text : text.slice(0, space);
     if (!/^[A-Z][A-Z0-9_]*$/.test(code)) return new Problem("ERR", text);
-    if (text.startsWith("ERR too many failed logins"))
-      return new Problem("TOO_MANY", text.slice(4));
     return new Problem(code, text.slice(space + 1));
   }
 
@@ -93,4 +91,9 @@ export class Problem extends Error {
 export function accepted(reply: ReplyValue): ReplyValue {
   if (reply.kind === "error") throw Problem.ofReply(reply.text);
   return reply;
+}
+
+/** Whether a reply is this one of the server's constant errors. */
+export function isRefusal(reply: ReplyValue, error: string): boolean {
+  return reply.kind === "error" && reply.text === error;
 }

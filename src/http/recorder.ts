@@ -3,7 +3,7 @@
 import type { Timer } from "../platform/clock.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { clusterTotals, usageOf } from "../server/report/state-report.ts";
-import type { NodeReport } from "../server/report/types.ts";
+import type { NodeReport, Happening } from "../server/report/types.ts";
 
 const PERIOD_MS = 1_000;
 /** A quarter of an hour. */
@@ -36,13 +36,6 @@ export interface Situation {
   readonly leaders: ReadonlyMap<number, number>;
   readonly isLogHealthy: boolean;
   readonly snapshot: { readonly lastAtMs: number; readonly isLastOk: boolean };
-}
-
-/** Something that happened. */
-export interface Happening {
-  readonly atMs: number;
-  readonly level: "info" | "warn" | "error";
-  readonly text: string;
 }
 
 type News = Omit<Happening, "atMs">;

@@ -7,11 +7,32 @@ import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { Clients, User } from "./clients.ts";
-import type { answerHeaders, requestHeaders } from "./headers.ts";
 import type { Logins } from "./logins.ts";
 import type { MessageStreams } from "./message-streams.ts";
 import type { Recorder } from "./recorder.ts";
 import type { UnsentAnswers } from "./unsent-answers.ts";
+
+/** Headers of requests with a meaning of their own, as the OpenAPI document describes them. */
+export const requestHeaders = {
+  "If-Match": "Tags in quotes, as of `ETag`: 412 unless the key has one of them",
+  "If-None-Match":
+    "Tags, or `*` for any: a write gets 412 when the key has one of them, a read 304",
+  "Idempotency-Key":
+    "Any text: sent again with it, the request runs once and gets the first answer",
+} as const;
+
+/** The same of answers. */
+export const answerHeaders = {
+  ETag: "Names the version of the key and the form of the answer",
+  "Kvorum-Ttl": "Seconds that the key has left; absent: it does not expire",
+} as const;
+
+/** Those of requests that change keys. */
+export const writeHeaders: readonly (keyof typeof requestHeaders)[] = [
+  "If-Match",
+  "If-None-Match",
+  "Idempotency-Key",
+];
 
 /** What endpoints work with. */
 export interface HttpContext {

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { differenceOf } from "../../src/cli/import/compare-key.ts";
 import { copyKey } from "../../src/cli/import/copy-key.ts";
 import { Link } from "../../src/cli/import/link.ts";
-import type { Trip } from "../../src/cli/import/trip.ts";
+import type { ImportContext } from "../../src/cli/import/context.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { Argument } from "../support/resp-connection.ts";
@@ -14,7 +14,7 @@ const HUGE = 2 ** 40;
 const FAR_MS = 4_000_000_000_000;
 
 const lab = new Lab();
-let trip: Trip;
+let context: ImportContext;
 
 beforeAll(async () => {
   const servers = await Promise.all([KvorumServer.start(lab), KvorumServer.start(lab)]);
@@ -23,7 +23,7 @@ beforeAll(async () => {
     return new Link("Kvorum", address, 0);
   });
   const onWait = (reason: string): void => expect.fail(reason);
-  trip = {
+  context = {
     source: source!,
     target: target!,
     signal: new AbortController().signal,
@@ -33,21 +33,21 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  trip.source.close();
-  trip.target.close();
+  context.source.close();
+  context.target.close();
   await lab.close();
 });
 
 /** Runs commands at the source. */
 async function make(...commands: readonly Argument[][]): Promise<void> {
-  for (const command of commands) await trip.source.ask(...command.map(String));
+  for (const command of commands) await context.source.ask(...command.map(String));
 }
 
 /** Copies a key in pages, and looks whether it is the same. */
 async function copyAndCompare(name: string): Promise<string | null> {
   const key = Buffer.from(name);
-  expect(await copyKey(trip, key, HUGE, false)).toEqual({ kind: "copied" });
-  return differenceOf(trip, key, HUGE);
+  expect(await copyKey(context, key, HUGE, false)).toEqual({ kind: "copied" });
+  return differenceOf(context, key, HUGE);
 }
 
 const elements = Array.from({ length: 5 }, (_, at) => `element ${at}`);
@@ -56,12 +56,12 @@ test("strings, an empty one, too", async () => {
   await make(["SET", "string", "x".repeat(100)], ["SET", "empty", ""]);
   await make(["SET", "timed", "x", "PXAT", FAR_MS]);
   for (const key of ["string", "empty", "timed"]) expect(await copyAndCompare(key)).toBeNull();
-  expect(await trip.target.ask("PEXPIRETIME", "timed")).toMatchObject({ text: String(FAR_MS) });
-  expect(await trip.target.ask("PEXPIRETIME", "string")).toMatchObject({ text: "-1" });
+  expect(await context.target.ask("PEXPIRETIME", "timed")).toMatchObject({ text: String(FAR_MS) });
+  expect(await context.target.ask("PEXPIRETIME", "string")).toMatchObject({ text: "-1" });
   await make(["APPEND", "empty", "no more"], ["PERSIST", "timed"], ["APPEND", "string", "y"]);
-  expect(await differenceOf(trip, Buffer.from("empty"), 0)).toBe("another string");
-  expect(await differenceOf(trip, Buffer.from("string"), 0)).toBe("another string");
-  expect(await differenceOf(trip, Buffer.from("timed"), 0)).toBe("expires at another time");
+  expect(await differenceOf(context, Buffer.from("empty"), 0)).toBe("another string");
+  expect(await differenceOf(context, Buffer.from("string"), 0)).toBe("another string");
+  expect(await differenceOf(context, Buffer.from("timed"), 0)).toBe("expires at another time");
 });
 
 test("lists, sets and sorted sets", async () => {
@@ -71,16 +71,16 @@ test("lists, sets and sorted sets", async () => {
   for (const key of ["list", "set", "zset"]) expect(await copyAndCompare(key)).toBeNull();
   await make(["LSET", "list", 9, "else"], ["SREM", "set", elements[0]!], ["SADD", "set", "else"]);
   await make(["ZINCRBY", "zset", 1, elements[3]!]);
-  expect(await differenceOf(trip, Buffer.from("list"), 0)).toBe("another list");
-  expect(await differenceOf(trip, Buffer.from("set"), 0)).toBe("another set");
-  expect(await differenceOf(trip, Buffer.from("zset"), 0)).toBe("another zset");
+  expect(await differenceOf(context, Buffer.from("list"), 0)).toBe("another list");
+  expect(await differenceOf(context, Buffer.from("set"), 0)).toBe("another set");
+  expect(await differenceOf(context, Buffer.from("zset"), 0)).toBe("another zset");
 });
 
 test("hashes with fields that expire", async () => {
   await make(["HSET", "hash", ...elements.flatMap((field) => [field, ""])]);
   await make(["HPEXPIREAT", "hash", FAR_MS, "FIELDS", 2, elements[1]!, elements[3]!]);
   expect(await copyAndCompare("hash")).toBeNull();
-  const times = await trip.target.ask(
+  const times = await context.target.ask(
     "HPEXPIRETIME",
     "hash",
     "FIELDS",
@@ -89,7 +89,7 @@ test("hashes with fields that expire", async () => {
   );
   expect(times).toMatchObject({ items: [{ text: "-1" }, { text: String(FAR_MS) }] });
   await make(["HPERSIST", "hash", "FIELDS", 1, elements[1]!]);
-  expect(await differenceOf(trip, Buffer.from("hash"), 0)).toBe("another hash");
+  expect(await differenceOf(context, Buffer.from("hash"), 0)).toBe("another hash");
 });
 
 test("streams with groups, consumers and what they have not acknowledged", async () => {
@@ -104,22 +104,22 @@ test("streams with groups, consumers and what they have not acknowledged", async
   );
   expect(await copyAndCompare("stream")).toBeNull();
   expect(await copyAndCompare("none")).toBeNull();
-  const pending = await trip.target.ask("XPENDING", "stream", "group", "-", "+", "9", "bob");
+  const pending = await context.target.ask("XPENDING", "stream", "group", "-", "+", "9", "bob");
   expect(pending).toMatchObject({ items: [{ items: [{}, {}, {}, { text: "1" }] }] });
   const [left, right] = await Promise.all(
-    [trip.source, trip.target].map((link) => link.ask("XINFO", "STREAM", "stream")),
+    [context.source, context.target].map((link) => link.ask("XINFO", "STREAM", "stream")),
   );
   expect(right).toEqual(left);
   await make(["XACK", "stream", "group", "2-1"]);
-  expect(await differenceOf(trip, Buffer.from("stream"), 0)).toBe("other groups of the stream");
+  expect(await differenceOf(context, Buffer.from("stream"), 0)).toBe("other groups of the stream");
 });
 
 test("a key that is there stays when it shall", async () => {
   await make(["SET", "kept", "new"]);
-  await trip.target.ask("SET", "kept", "old");
-  expect(await copyKey(trip, Buffer.from("kept"), HUGE, true)).toEqual({ kind: "kept" });
-  expect(await copyKey(trip, Buffer.from("nothing"), HUGE, true)).toEqual({ kind: "gone" });
-  expect(await trip.target.ask("GET", "kept")).toMatchObject({ bytes: Buffer.from("old") });
+  await context.target.ask("SET", "kept", "old");
+  expect(await copyKey(context, Buffer.from("kept"), HUGE, true)).toEqual({ kind: "kept" });
+  expect(await copyKey(context, Buffer.from("nothing"), HUGE, true)).toEqual({ kind: "gone" });
+  expect(await context.target.ask("GET", "kept")).toMatchObject({ bytes: Buffer.from("old") });
   // No draft is left.
-  expect(await trip.target.ask("KEYS", "kvorum-import:*")).toMatchObject({ items: [] });
+  expect(await context.target.ask("KEYS", "kvorum-import:*")).toMatchObject({ items: [] });
 });

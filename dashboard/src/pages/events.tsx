@@ -2,12 +2,7 @@
 import { ask } from "../api.ts";
 import { clock } from "../format.ts";
 import { Empty, Show, useLoaded } from "../parts/states.tsx";
-
-interface Happening {
-  readonly atMs: number;
-  readonly level: "info" | "warn" | "error";
-  readonly text: string;
-}
+import type { Happening } from "../../../src/server/report/types.ts";
 
 const PERIOD_MS = 2000;
 

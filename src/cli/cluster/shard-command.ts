@@ -4,8 +4,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { readShards, shardsText, changeShards, adviceText, readAdvice } from "./shard-facts.ts";
-import { waitForShards } from "./shard-wait.ts";
-import { moveWish, removeWish, spreadWish, type Wish } from "./shard-wishes.ts";
+import { waitForShards, moveWish, removeWish, spreadWish, type Wish } from "./shard-wait.ts";
 
 const ABOUT = `
 A shard is a part of the 16384 slots that keys fall into. It has a log and a

@@ -1,13 +1,12 @@
 // Follows a cluster until its slots are where they shall be, and says why when that does not come.
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../base/errors.ts";
 import { RespClient } from "../../client/resp-client.ts";
 import { addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { Progress } from "../progress.ts";
 import { type Division, readShards, slotsLeft, waitText } from "./shard-facts.ts";
-import type { Wish } from "./shard-wishes.ts";
+import { setTimeout as pause } from "node:timers/promises";
 
 const LOOK_MS = 200;
 /** Without any progress for so long there is a reason: elections take some seconds at most. */
@@ -105,4 +104,44 @@ function reasonAgainst(division: Division, stillMs: number): string | null {
     return `no leader for shard ${silent.join(", ")}: a majority must be there, see kvorum status`;
   }
   return `no slot has moved for ${STILL_MS_MAX / 1000} s; the nodes go on trying: see their logs`;
+}
+
+/**
+ * How a cluster in which nothing moves any more differs from what a command wanted; null: not at
+ * all. Somebody may have changed the plan meanwhile, and the nodes follow the last one.
+ */
+export type Wish = (division: Division) => string | null;
+
+/** So many shards with even shares of the slots. */
+export function spreadWish(count: number): Wish {
+  return ({ shards }) => {
+    if (shards.length !== count) return `the number of shards is ${shards.length}, not ${count}`;
+    const counts = shards.map(({ slotCount }) => slotCount);
+    const [least, most] = [Math.min(...counts), Math.max(...counts)];
+    return most - least <= 1 ? null : `shards have from ${least} to ${most} slots`;
+  };
+}
+
+/** A shard has these slots: `7`, `100-199`. */
+export function moveWish(id: number, slots: readonly string[]): Wish {
+  return ({ shards }) => {
+    const shard = shards.find((each) => each.id === id);
+    if (shard === undefined) return `there is no shard ${id}`;
+    const own = shard.slotCount === 0 ? [] : shard.slots.split(" ").map(rangeOf);
+    const lacking = slots.find((text) => {
+      const [first, last] = rangeOf(text);
+      return !own.some(([from, to]) => from <= first && last <= to);
+    });
+    return lacking === undefined ? null : `shard ${id} does not have all of ${lacking}`;
+  };
+}
+
+/** A shard is gone. */
+export function removeWish(id: number): Wish {
+  return ({ shards }) => (shards.some((shard) => shard.id === id) ? `shard ${id} stays` : null);
+}
+
+function rangeOf(text: string): readonly [first: number, last: number] {
+  const [first, last = first] = text.split("-");
+  return [Number(first), Number(last)];
 }

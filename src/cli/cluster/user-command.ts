@@ -1,4 +1,5 @@
 // `kvorum user`: who may do what, in the rules of ACL SETUSER.
+import { buffer } from "node:stream/consumers";
 import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
@@ -62,11 +63,7 @@ async function setUser(
   if (late !== undefined) throw new DbError("BAD_CONFIG", `${late} must stand before the name`);
   const words = [...rules];
   if (flags.passwordStdin) {
-    const parts: Buffer[] = [];
-    for await (const part of process.stdin) parts.push(Buffer.from(part as Uint8Array));
-    const password = Buffer.concat(parts)
-      .toString()
-      .replace(/\r?\n$/, "");
+    const password = (await buffer(process.stdin)).toString().replace(/\r?\n$/, "");
     if (password === "") throw new DbError("BAD_CONFIG", "standard input holds no password");
     words.push("resetpass", `>${password}`);
   }

@@ -1,5 +1,6 @@
 // `kvorum cli`: commands to a server, from the command line, a pipe, or typed.
 import { createInterface } from "node:readline";
+import { buffer } from "node:stream/consumers";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
@@ -63,7 +64,7 @@ async function runCli(words: readonly string[], flags: CliFlags): Promise<number
     await session.connect();
     if (words.length === 0) return await runPipe(session, isRaw);
     const sent: Buffer[] = words.map((word) => Buffer.from(word));
-    if (flags.x) sent.push(await readStandardInput());
+    if (flags.x) sent.push(await buffer(process.stdin));
     const reply = await session.run(sent);
     await printReply(sent, reply, isRaw);
     return reply.kind === "error" ? 1 : 0;
@@ -104,12 +105,6 @@ async function runPipe(session: CliSession, isRaw: boolean): Promise<number> {
   }
   await shown;
   return failed ? 1 : 0;
-}
-
-async function readStandardInput(): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  for await (const part of process.stdin) parts.push(Buffer.from(part as Uint8Array));
-  return Buffer.concat(parts);
 }
 
 function database(text: string): number {

@@ -4,11 +4,9 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
-import { DbError } from "../../base/errors.ts";
 import { splitWords } from "./command-words.ts";
 import { complete, help } from "./completion.ts";
 import { printReply } from "./print-reply.ts";
-import { mayHoldSecret } from "./secret-lines.ts";
 import type { CliSession } from "./session.ts";
 
 const HISTORY_LINES_MAX = 1_000;
@@ -108,8 +106,16 @@ async function tryConnect(session: CliSession): Promise<void> {
 }
 
 function reasonOf(error: unknown): string {
-  if (error instanceof DbError) return `Error: ${error.message}`;
   return `Error: ${error instanceof Error ? error.message : String(error)}`;
+}
+
+/** Words that a password follows, wherever they stand: `HELLO 3 AUTH`, `MIGRATE ... AUTH2`. */
+const SECRET =
+  /\b(auth2?|requirepass|masterauth|setuser|dryrun)\b|\bconfig\b.*\bset\b.*(pass|auth|secret)/i;
+
+/** Such a line is kept out of the history. True for some harmless ones: they are typed again. */
+export function mayHoldSecret(line: string): boolean {
+  return SECRET.test(line);
 }
 
 /** Lines of earlier sessions, newest last in the file. */

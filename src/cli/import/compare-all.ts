@@ -3,7 +3,7 @@ import { type Column, textTable } from "../text-table.ts";
 import { differenceOf } from "./compare-key.ts";
 import { isOnlyInTarget } from "./copy-all.ts";
 import { countText, ImportProgress, type ImportSize } from "./import-progress.ts";
-import { type ImportPlan, keyText, withTrip } from "./plan.ts";
+import { type ImportPlan, keyText, withContext } from "./context.ts";
 import { walk } from "./walk.ts";
 
 const COLUMNS: readonly Column[] = [
@@ -37,9 +37,9 @@ export async function compareAll(
         progress.say(`differs: ${keyText(database, key)}: ${how}`);
         isSame = false;
       };
-      await withTrip(plan, database, progress, async (trip) => {
-        await walk(trip, trip.source, async (key, bytes) => {
-          const difference = await differenceOf(trip, key, bytes, (what) => {
+      await withContext(plan, database, progress, async (context) => {
+        await walk(context, context.source, async (key, bytes) => {
+          const difference = await differenceOf(context, key, bytes, (what) => {
             progress.say(`left behind: ${keyText(database, key)}: ${what}`);
           });
           if (difference !== null) {
@@ -50,8 +50,8 @@ export async function compareAll(
           progress.add(key, bytes);
         });
         if (allowsMore) return;
-        await walk(trip, trip.target, async (key) => {
-          if (!(await isOnlyInTarget(trip, key))) return;
+        await walk(context, context.target, async (key) => {
+          if (!(await isOnlyInTarget(context, key))) return;
           differs(key, "only in Kvorum");
           counts.more++;
         });

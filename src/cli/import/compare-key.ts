@@ -1,9 +1,8 @@
 // Whether Kvorum has a key as Redis has it, by plain reads: packed forms differ between servers.
 import { textOf } from "../../client/resp-client.ts";
 import { stepFor } from "./copy-key.ts";
-import { expiryOf, isSameExpiry } from "./expiry.ts";
-import { Refusal } from "./link.ts";
-import { patiently, type Trip } from "./trip.ts";
+import { expiryOf, isSameExpiry, Refusal } from "./link.ts";
+import { patiently, type ImportContext } from "./context.ts";
 import { valueTypes } from "./value-types.ts";
 import { numberOf } from "../replies.ts";
 
@@ -13,24 +12,24 @@ import { numberOf } from "../replies.ts";
  * @param onLeftBehind Told what the key has beside its data that Kvorum does not keep.
  */
 export async function differenceOf(
-  trip: Trip,
+  context: ImportContext,
   key: Buffer,
   bytes: number,
   onLeftBehind: (what: string) => void = () => {},
 ): Promise<string | null> {
   const look = (): Promise<string | null> =>
-    patiently(trip, () => lookAt(trip, key, bytes, onLeftBehind));
+    patiently(context, () => lookAt(context, key, bytes, onLeftBehind));
   // What was written or has expired between two reads is no difference.
   return (await look()) === null ? null : look();
 }
 
 async function lookAt(
-  trip: Trip,
+  context: ImportContext,
   key: Buffer,
   bytes: number,
   onLeftBehind: (what: string) => void,
 ): Promise<string | null> {
-  const { source, target } = trip;
+  const { source, target } = context;
   const [typeReply, left, right] = await Promise.all([
     source.ask("TYPE", key),
     expiryOf(source, key),
@@ -44,9 +43,9 @@ async function lookAt(
   try {
     const step = await stepFor(source, key, type.count, bytes);
     for await (const page of type.pages(source, key, step)) {
-      trip.signal.throwIfAborted();
+      context.signal.throwIfAborted();
       if (!(await type.has(target, key, page))) return `another ${typeName}`;
-      trip.onPage(key, page);
+      context.onPage(key, page);
     }
     if (!type.isIndexed) {
       const counts = await Promise.all([source, target].map((link) => link.ask(type.count, key)));

@@ -2,8 +2,7 @@
 import { copyKey } from "./copy-key.ts";
 import { countText, ImportProgress, type ImportSize, keysText } from "./import-progress.ts";
 import type { Link } from "./link.ts";
-import { type ImportPlan, keyText, withTrip } from "./plan.ts";
-import { patiently, type Trip } from "./trip.ts";
+import { type ImportPlan, keyText, withContext, patiently, type ImportContext } from "./context.ts";
 import { walk } from "./walk.ts";
 import { numberOf } from "../replies.ts";
 
@@ -23,9 +22,9 @@ export async function copyAll(
   const keeps = plan.existing === "keep";
   try {
     for (const database of databases) {
-      await withTrip(plan, database, progress, (trip) =>
-        walk(trip, trip.source, async (key, bytes) => {
-          const outcome = await copyKey(trip, key, bytes, keeps);
+      await withContext(plan, database, progress, (context) =>
+        walk(context, context.source, async (key, bytes) => {
+          const outcome = await copyKey(context, key, bytes, keeps);
           counts[outcome.kind]++;
           if (outcome.kind === "failed") {
             progress.say(`not copied: ${keyText(database, key)}: ${outcome.reason}`);
@@ -47,10 +46,10 @@ export async function deleteOthers(plan: ImportPlan, databases: readonly number[
   let deleted = 0;
   try {
     for (const database of databases) {
-      await withTrip(plan, database, progress, (trip) =>
-        walk(trip, trip.target, async (key) => {
-          if (await isOnlyInTarget(trip, key)) {
-            await patiently(trip, () => trip.target.ask("UNLINK", key));
+      await withContext(plan, database, progress, (context) =>
+        walk(context, context.target, async (key) => {
+          if (await isOnlyInTarget(context, key)) {
+            await patiently(context, () => context.target.ask("UNLINK", key));
             deleted++;
           }
           progress.add(key, 0);
@@ -64,10 +63,10 @@ export async function deleteOthers(plan: ImportPlan, databases: readonly number[
 }
 
 /** Whether Kvorum has a key that Redis does not have. */
-export async function isOnlyInTarget(trip: Trip, key: Buffer): Promise<boolean> {
+export async function isOnlyInTarget(context: ImportContext, key: Buffer): Promise<boolean> {
   const has = async (link: Link): Promise<boolean> =>
-    numberOf(await patiently(trip, () => link.ask("EXISTS", key))) === 1;
-  return !(await has(trip.source)) && has(trip.target);
+    numberOf(await patiently(context, () => link.ask("EXISTS", key))) === 1;
+  return !(await has(context.source)) && has(context.target);
 }
 
 function rest({ kept, gone, failed }: Readonly<Record<string, number>>): string {

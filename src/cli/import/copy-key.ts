@@ -4,9 +4,8 @@ import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { slotOf } from "../../base/slot.ts";
 import { textOf } from "../../client/resp-client.ts";
-import { expiryOf } from "./expiry.ts";
-import { Refusal, type Link } from "./link.ts";
-import { isPassing, patiently, type Trip } from "./trip.ts";
+import { expiryOf, Refusal, type Link } from "./link.ts";
+import { isPassing, patiently, type ImportContext } from "./context.ts";
 import { valueTypes } from "./value-types.ts";
 import { numberOf } from "../replies.ts";
 
@@ -32,16 +31,16 @@ const DRAFT_PREFIX = "kvorum-import:";
  * @param keeps Whether a key that the target has stays as it is.
  */
 export async function copyKey(
-  trip: Trip,
+  context: ImportContext,
   key: Buffer,
   bytes: number,
   keeps: boolean,
 ): Promise<Outcome> {
   try {
-    return await patiently(trip, async () => {
-      if (keeps && numberOf(await trip.target.ask("EXISTS", key)) === 1) return { kind: "kept" };
-      const outcome = bytes > WHOLE_BYTES_MAX ? null : await copyWhole(trip, key, keeps);
-      return outcome ?? (await copyInPages(trip, key, bytes, keeps));
+    return await patiently(context, async () => {
+      if (keeps && numberOf(await context.target.ask("EXISTS", key)) === 1) return { kind: "kept" };
+      const outcome = bytes > WHOLE_BYTES_MAX ? null : await copyWhole(context, key, keeps);
+      return outcome ?? (await copyInPages(context, key, bytes, keeps));
     });
   } catch (error) {
     // Of this key alone; a server that is gone for good ends the import.
@@ -73,8 +72,12 @@ export async function stepFor(
 }
 
 /** Null: it must go in pages. */
-async function copyWhole(trip: Trip, key: Buffer, keeps: boolean): Promise<Outcome | null> {
-  const { source, target } = trip;
+async function copyWhole(
+  context: ImportContext,
+  key: Buffer,
+  keeps: boolean,
+): Promise<Outcome | null> {
+  const { source, target } = context;
   const [payload, expireAt] = await Promise.all([
     source.askIfThere("DUMP", key),
     expiryOf(source, key),
@@ -96,12 +99,12 @@ async function copyWhole(trip: Trip, key: Buffer, keeps: boolean): Promise<Outco
 }
 
 async function copyInPages(
-  trip: Trip,
+  context: ImportContext,
   key: Buffer,
   bytes: number,
   keeps: boolean,
 ): Promise<Outcome> {
-  const { source, target } = trip;
+  const { source, target } = context;
   const typeName = textOf(await source.ask("TYPE", key));
   if (typeName === "none") return { kind: "gone" };
   const type = valueTypes.get(typeName);
@@ -112,9 +115,9 @@ async function copyInPages(
   try {
     const step = await stepFor(source, key, type.count, bytes);
     for await (const page of type.pages(source, key, step)) {
-      trip.signal.throwIfAborted();
+      context.signal.throwIfAborted();
       await type.write(target, draft, page);
-      trip.onPage(key, page);
+      context.onPage(key, page);
       await target.ask("PEXPIRE", draft, String(DRAFT_MS), "NX");
     }
     await type.copyRest?.(source, key, target, draft);

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { runImport } from "./import.ts";
-import type { ImportPlan } from "./plan.ts";
+import type { ImportPlan } from "./context.ts";
 import { parseSource } from "./source-url.ts";
 
 const EXAMPLES = `

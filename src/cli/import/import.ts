@@ -3,7 +3,7 @@ import { DbError } from "../../base/errors.ts";
 import { compareAll } from "./compare-all.ts";
 import { copyAll, deleteOthers } from "./copy-all.ts";
 import { keysText } from "./import-progress.ts";
-import type { ImportPlan } from "./plan.ts";
+import type { ImportPlan } from "./context.ts";
 import { nameOf, surveySource, surveyTarget } from "./survey.ts";
 
 /** Databases of a Kvorum. */

@@ -4,6 +4,7 @@ import { defaultLimits } from "../../resp/parser.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
 import { bytesText } from "../../base/sizes.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 /** A word of a command. */
 export type Word = string | Uint8Array;
@@ -98,4 +99,27 @@ export class Link {
 /** The bytes of a string; empty for any other reply. */
 export function bytesOf(reply: ReplyValue | undefined): Buffer {
   return reply !== undefined && "bytes" in reply ? reply.bytes : Buffer.from(textOf(reply));
+}
+
+/** Two clocks and two replies lie between the times of a server without PEXPIRETIME. */
+const SPREAD_MS = 1_000;
+
+/** When a key expires, at a server of any release: Unix ms; 0: never; null: there is no key. */
+export async function expiryOf(link: Link, key: Buffer): Promise<number | null> {
+  const reply = await link.askIfThere("PEXPIRETIME", key);
+  if (reply !== null) return timeOf(numberOf(reply), 0);
+  const [time, left] = await Promise.all([link.ask("TIME"), link.ask("PTTL", key)]);
+  const [seconds, microseconds] = itemsOf(time).map(numberOf);
+  return timeOf(numberOf(left), Math.floor(seconds! * 1000 + microseconds! / 1000));
+}
+
+/** Whether two keys expire at the same time, as far as servers can tell. */
+export function isSameExpiry(left: number | null, right: number | null): boolean {
+  if (left === null || right === null || left === 0 || right === 0) return left === right;
+  return Math.abs(left - right) <= SPREAD_MS;
+}
+
+function timeOf(ms: number, baseMs: number): number | null {
+  if (ms === -2) return null;
+  return ms === -1 ? 0 : Math.min(Number.MAX_SAFE_INTEGER, baseMs + ms);
 }

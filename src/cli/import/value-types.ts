@@ -1,10 +1,16 @@
 // What an import does with values of each type, by plain commands.
 import { textOf } from "../../client/resp-client.ts";
-import { hashes } from "./hashes.ts";
-import { bytesOf } from "./link.ts";
-import { addAll, isListOf, pagesByCursor, pagesByIndex, type ValueType } from "./pages.ts";
+import { bytesOf, type Link } from "./link.ts";
+import {
+  addAll,
+  isListOf,
+  pagesByCursor,
+  pagesByIndex,
+  type ValueType,
+  type Element,
+} from "./pages.ts";
 import { streams } from "./streams.ts";
-import { itemsOf } from "../replies.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 const strings: ValueType = {
   count: "STRLEN",
@@ -71,6 +77,57 @@ const sortedSets: ValueType = {
     });
   },
 };
+
+/** Field, value and, where the field expires, Unix ms as text. */
+type Field = Element;
+
+const hashes: ValueType = {
+  count: "HLEN",
+  isIndexed: false,
+  async *pages(link, key, step) {
+    for await (const { start, end, elements } of pagesByCursor(link, "HSCAN", key, step)) {
+      const times = await timesOf(link, key, elements);
+      const fields = elements.map((field, at) => {
+        const time = times[at] ?? 0;
+        return time > 0 ? field.concat(Buffer.from(String(time))) : field;
+      });
+      yield { start, end, elements: fields };
+    }
+  },
+  async write(link, key, { elements }) {
+    const plain = elements.map(([field, value]) => [field!, value!]);
+    await addAll(link, "HSET", key, plain);
+    const timed = elements.filter((field) => field.length > 2);
+    await Promise.all(
+      timed.map(([field, , time]) => link.ask("HPEXPIREAT", key, time!, "FIELDS", "1", field!)),
+    );
+  },
+  async has(link, key, { elements }) {
+    const names = elements.map(([field]) => field!);
+    const [values, times] = await Promise.all([
+      link.ask("HMGET", key, ...names),
+      timesOf(link, key, elements),
+    ]);
+    const isTimeSame = elements.every(([, , time], at) => {
+      return Number(time ?? -1) === (times[at] ?? -1);
+    });
+    return (
+      isTimeSame &&
+      isListOf(
+        values,
+        elements.map(([, value]) => value!),
+      )
+    );
+  },
+};
+
+/** Unix ms for each field, -1 for those that stay; empty where fields cannot expire. */
+async function timesOf(link: Link, key: Buffer, fields: readonly Field[]): Promise<number[]> {
+  const names = fields.map(([field]) => field!);
+  const count = String(names.length);
+  const reply = await link.askIfThere("HPEXPIRETIME", key, "FIELDS", count, ...names);
+  return reply === null ? [] : itemsOf(reply).map(numberOf);
+}
 
 /** By the name that TYPE gives. */
 export const valueTypes: ReadonlyMap<string, ValueType> = new Map([

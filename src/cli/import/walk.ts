@@ -1,8 +1,7 @@
 // A walk over all keys of a database, with as many under way as their sizes allow.
 import { textOf } from "../../client/resp-client.ts";
-import { Crew } from "./crew.ts";
 import { bytesOf, type Link } from "./link.ts";
-import { patiently, type Trip } from "./trip.ts";
+import { patiently, type ImportContext } from "./context.ts";
 import { itemsOf, numberOf } from "../replies.ts";
 
 /** Keys that are asked for at a time. */
@@ -17,36 +16,85 @@ const KEY_BYTES_MAX = 8 * 1024 * 1024;
 export type Visit = (key: Buffer, bytes: number) => Promise<void>;
 
 /** Visits every key of `link`'s database that is there all the time; a few may come twice. */
-export async function walk(trip: Trip, link: Link, visit: Visit): Promise<void> {
-  const crew = new Crew(ROOM_BYTES);
+export async function walk(context: ImportContext, link: Link, visit: Visit): Promise<void> {
+  const pool = new WeightedPool(ROOM_BYTES);
   try {
     let cursor = "0";
     do {
-      const page = await patiently(trip, () =>
+      const page = await patiently(context, () =>
         link.ask("SCAN", cursor, "COUNT", String(PAGE_KEYS)),
       );
       const [next, found] = itemsOf(page);
       const keys = itemsOf(found).map(bytesOf);
-      const sizes = await patiently(trip, () => sizesOf(trip, link, keys));
+      const sizes = await patiently(context, () => sizesOf(context, link, keys));
       for (const [at, key] of keys.entries()) {
-        trip.signal.throwIfAborted();
+        context.signal.throwIfAborted();
         const bytes = sizes[at]!;
         const weight = Math.min(KEY_BYTES_MAX, Math.max(KEY_BYTES_MIN, bytes));
-        await crew.start(weight, () => visit(key, bytes));
+        await pool.start(weight, () => visit(key, bytes));
       }
       cursor = textOf(next);
     } while (cursor !== "0");
   } finally {
-    await crew.finish();
+    await pool.finish();
   }
 }
 
 /** Of keys in Kvorum only names are looked at: 0. */
-function sizesOf(trip: Trip, link: Link, keys: readonly Buffer[]): Promise<number[]> {
+function sizesOf(context: ImportContext, link: Link, keys: readonly Buffer[]): Promise<number[]> {
   const sizeOf = async (key: Buffer): Promise<number> => {
-    if (link === trip.target) return 0;
+    if (link === context.target) return 0;
     const reply = await link.askIfThere("MEMORY", "USAGE", key);
     return reply === null || reply.kind === "nil" ? 0 : numberOf(reply);
   };
   return Promise.all(keys.map(sizeOf));
+}
+
+/** Tasks side by side, as many as their weights allow: many small ones, or few large ones. */
+class WeightedPool {
+  readonly #room: number;
+  #taken = 0;
+  #wake: (() => void) | null = null;
+  #failure: { readonly error: unknown } | null = null;
+
+  /** @param room Sum of the weights of what may run at a time. */
+  constructor(room: number) {
+    this.#room = room;
+  }
+
+  /**
+   * Waits for room and starts a task; one that is heavier than all room runs alone.
+   *
+   * @throws The error of a task that failed before.
+   */
+  async start(weight: number, task: () => Promise<void>): Promise<void> {
+    const taken = Math.min(weight, this.#room);
+    await this.#until(this.#room - taken);
+    this.#taken += taken;
+    void this.#run(taken, task);
+  }
+
+  /** Waits for all. @throws The error of the first that failed. */
+  async finish(): Promise<void> {
+    await this.#until(0);
+  }
+
+  async #run(taken: number, task: () => Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      this.#failure ??= { error };
+    }
+    this.#taken -= taken;
+    this.#wake?.();
+  }
+
+  async #until(taken: number): Promise<void> {
+    while (this.#taken > taken) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+    if (this.#failure !== null) throw this.#failure.error;
+  }
 }

@@ -11,8 +11,7 @@ import {
   withAddress,
 } from "../connect-flags.ts";
 import { type ClientAddress, type RespClient, textOf } from "../../client/resp-client.ts";
-import { EXAMPLE_SECRET, exampleSecrets } from "./example-secrets.ts";
-import { resolveServerConfig } from "./server-config.ts";
+import { EXAMPLE_SECRET, exampleSecrets, resolveServerConfig } from "./server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "./setting-sources.ts";
 import { explainSettings, settingsText } from "./settings-report.ts";
 import { ask, fieldsOf } from "../replies.ts";

@@ -2,8 +2,7 @@
 import { readFileSync } from "node:fs";
 import { InvalidArgumentError } from "commander";
 import { parse, TomlError } from "smol-toml";
-import { DbError } from "../../base/errors.ts";
-import { type GivenValue, guess, type Setting, type SettingValue } from "./setting.ts";
+import { type GivenValue, guess, type Setting, type SettingValue, badConfig } from "./setting.ts";
 
 /**
  * Reads a configuration file.
@@ -31,7 +30,7 @@ export function parseConfig(
     const place = `${path}:${lines.get(key)!}`;
     const setting = settings.find(({ name }) => name === key);
     if (setting === undefined)
-      throw bad(`${place}: there is no setting "${key}"`, hintFor(key, settings));
+      throw badConfig(`${place}: there is no setting "${key}"`, hintFor(key, settings));
     values.set(key, { value: readValue(setting, value, place), source: place });
   }
   return values;
@@ -41,7 +40,7 @@ function readText(path: string): string {
   try {
     return textFrom(readFileSync(path));
   } catch (error) {
-    throw bad(`cannot read the configuration file ${path}`, String(error));
+    throw badConfig(`cannot read the configuration file ${path}`, String(error));
   }
 }
 
@@ -66,21 +65,21 @@ function parseToml(text: string, path: string): Record<string, unknown> {
     const hint = line.includes("\u00A0")
       ? "a no-break space stands in this line; type a normal one"
       : firstLine(error.message);
-    throw bad(`${path}:${error.line}:${error.column}: this is not TOML`, hint);
+    throw badConfig(`${path}:${error.line}:${error.column}: this is not TOML`, hint);
   }
 }
 
 function readValue(setting: Setting, value: unknown, place: string): SettingValue {
   const text = textOf(value);
   if (text === null) {
-    throw bad(`${place}: "${setting.name}" is a single value, or a list of texts`, "");
+    throw badConfig(`${place}: "${setting.name}" is a single value, or a list of texts`);
   }
   try {
     return setting.parse(text);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
     const shown = setting.isSecret === true ? "this" : `"${text}"`;
-    throw bad(`${place}: ${shown} is no value for "${setting.name}"`, error.message);
+    throw badConfig(`${place}: ${shown} is no value for "${setting.name}"`, error.message);
   }
 }
 
@@ -125,8 +124,4 @@ function hintFor(key: string, settings: readonly Setting[]): string {
 
 function firstLine(message: string): string {
   return message.split("\n", 1)[0]!.replace("Invalid TOML document: ", "");
-}
-
-function bad(message: string, hint: string): DbError {
-  return new DbError("BAD_CONFIG", hint === "" ? message : `${message}: ${hint}`);
 }

@@ -13,12 +13,18 @@ import { isLoopback } from "../../server/loopback.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { WalSync } from "../../wal/wal-types.ts";
 import { ioThreadsMax, usualIoThreads } from "./io-threads.ts";
-import type { SettingValue } from "./setting.ts";
+import { type SettingValue, badConfig } from "./setting.ts";
 import { describeTls, resolveTls, type TlsConfig } from "./tls-config.ts";
+import type { LogMessage } from "../../base/log-messages.ts";
+import { serverSettings } from "./settings.ts";
 
 const PORT_MAX = 65_535;
-const PEER_PORT_OFFSET = 10_000;
-const HTTP_PORT_OFFSET = 2_000;
+/** How far the port for peers is from the main one, where nobody says. */
+export const PEER_PORT_OFFSET = 10_000;
+/** The same for HTTP. */
+export const HTTP_PORT_OFFSET = 2_000;
+
+type Values = ReadonlyMap<string, SettingValue>;
 
 /** A checked configuration of the command. */
 export interface ServerConfig extends NodeConfig {
@@ -45,31 +51,30 @@ export interface ServerConfig extends NodeConfig {
  * @param values All settings that have a value, by name.
  * @throws DbError `BAD_CONFIG` or `UNSAFE_BIND` that says what to do.
  */
-export function resolveServerConfig(
-  values: ReadonlyMap<string, SettingValue>,
-  configFile = "",
-): ServerConfig {
-  const port = numberOf(values, "port", 6379);
-  const bind = listOf(values, "bind", ["127.0.0.1"]);
+export function resolveServerConfig(values: Values, configFile = ""): ServerConfig {
+  const port = numberOf(values, "port");
+  const bind = listOf(values, "bind");
   const peerPort = numberOf(values, "peer-port", neighbourPort(port, PEER_PORT_OFFSET));
   const httpPort = numberOf(values, "http-port", neighbourPort(port, HTTP_PORT_OFFSET));
-  const clusterPort = numberOf(values, "cluster-port", 0);
+  const clusterPort = numberOf(values, "cluster-port");
   requireDifferent({
     port,
     "peer-port": peerPort,
     "http-port": httpPort,
     "cluster-port": clusterPort,
   });
-  const join = listOf(values, "join", []).map((text) => parseAddress(text, peerPort));
-  const bootstrapExpect = numberOf(values, "bootstrap-expect", 0);
+  const join = listOf(values, "join").map((text) => parseAddress(text, peerPort));
+  const bootstrapExpect = numberOf(values, "bootstrap-expect");
   if (bootstrapExpect > 1 && join.length === 0) {
-    throw bad("--bootstrap-expect needs --join: the addresses at which the nodes find each other");
+    throw badConfig(
+      "--bootstrap-expect needs --join: the addresses at which the nodes find each other",
+    );
   }
   const loopbackOnly = bind.every(isLoopback);
-  const password = textOf(values, "requirepass", "");
+  const password = textOf(values, "requirepass");
   const secret = readSecret(values);
   if (!loopbackOnly) requireSafe(bind, password, secret);
-  const workers = numberOf(values, "workers", 1);
+  const workers = numberOf(values, "workers");
   const tls = resolveTls(values, join.length > 0);
   return Object.freeze({
     port,
@@ -77,51 +82,51 @@ export function resolveServerConfig(
     peerPort,
     httpPort,
     clusterPort,
-    redirect: textOf(values, "redirect", "auto") as ServerConfig["redirect"],
-    announce: textOf(values, "announce", "") || announcedHost(bind),
-    zone: textOf(values, "zone", ""),
-    hostLabel: textOf(values, "host-label", ""),
-    isReplica: textOf(values, "replica", "no") === "yes",
+    redirect: textOf(values, "redirect") as ServerConfig["redirect"],
+    announce: textOf(values, "announce") || announcedHost(bind),
+    zone: textOf(values, "zone"),
+    hostLabel: textOf(values, "host-label"),
+    isReplica: textOf(values, "replica") === "yes",
     loopbackOnly,
-    data: resolve(textOf(values, "data", "./data")),
-    engine: (textOf(values, "engine", "") || null) as Engine | null,
-    fsync: textOf(values, "fsync", "always") as WalSync,
-    acceptLoss: textOf(values, "accept-loss", "no") === "yes",
-    maxMemoryBytes: numberOf(values, "maxmemory", 0),
+    data: resolve(textOf(values, "data")),
+    engine: (textOf(values, "engine") || null) as Engine | null,
+    fsync: textOf(values, "fsync") as WalSync,
+    acceptLoss: textOf(values, "accept-loss") === "yes",
+    maxMemoryBytes: numberOf(values, "maxmemory"),
     cacheBytes: usualCacheBytes(workers),
-    maxMemoryPolicy: textOf(values, "maxmemory-policy", "noeviction") as EvictionPolicy,
+    maxMemoryPolicy: textOf(values, "maxmemory-policy") as EvictionPolicy,
     join,
     bootstrapExpect,
-    downAfterMs: numberOf(values, "down-after", 60) * 1000,
+    downAfterMs: numberOf(values, "down-after") * 1000,
     secret,
     password,
     tls,
     ...describeTls(tls, values),
-    clientsMax: numberOf(values, "maxclients", 10_000),
-    logLevel: textOf(values, "log-level", "info") as ServerConfig["logLevel"],
+    clientsMax: numberOf(values, "maxclients"),
+    logLevel: textOf(values, "log-level") as ServerConfig["logLevel"],
     logFormat: logFormatOf(values),
     ioThreads: ioThreadsOf(values, workers),
     workers,
     worker: 0,
-    announcesCluster: clusterPort !== 0 || textOf(values, "redirect", "auto") === "always",
-    stopWithStdin: textOf(values, "stop-with-stdin", "no") === "yes",
-    shutdownDelayMs: numberOf(values, "shutdown-delay-ms", 0),
-    servesHttp: textOf(values, "http", "yes") === "yes",
-    metricsOpen: textOf(values, "metrics-open", "no") === "yes",
-    traceEndpoint: textOf(values, "trace-endpoint", ""),
-    traceSample: numberOf(values, "trace-sample", 0.01),
-    debugCommands: textOf(values, "debug-commands", "no") === "yes",
+    announcesCluster: clusterPort !== 0 || textOf(values, "redirect") === "always",
+    stopWithStdin: textOf(values, "stop-with-stdin") === "yes",
+    shutdownDelayMs: numberOf(values, "shutdown-delay-ms"),
+    servesHttp: textOf(values, "http") === "yes",
+    metricsOpen: textOf(values, "metrics-open") === "yes",
+    traceEndpoint: textOf(values, "trace-endpoint"),
+    traceSample: numberOf(values, "trace-sample"),
+    debugCommands: textOf(values, "debug-commands") === "yes",
     configFile,
     parameters: parametersOf(values),
   });
 }
 
-function logFormatOf(values: ReadonlyMap<string, SettingValue>): ServerConfig["logFormat"] {
+function logFormatOf(values: Values): ServerConfig["logFormat"] {
   const usual = process.stderr.isTTY ? "text" : "json";
-  return textOf(values, "log-format", usual) as ServerConfig["logFormat"];
+  return (textOf(values, "log-format") || usual) as ServerConfig["logFormat"];
 }
 
-function parametersOf(values: ReadonlyMap<string, SettingValue>): Map<string, string> {
+function parametersOf(values: Values): Map<string, string> {
   const given = parameters.filter(({ name, atStart }) => atStart !== undefined && values.has(name));
   return new Map(given.map(({ name }) => [name, String(values.get(name))]));
 }
@@ -138,7 +143,7 @@ export function parseAddress(text: string, defaultPort: number): PeerAddress {
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3] ?? defaultPort);
   if (host === undefined || port < 1 || port > PORT_MAX) {
-    throw bad(`--join: "${text}" is no address; write HOST:PEERPORT, such as 10.0.0.1:16379`);
+    throw badConfig(`--join: "${text}" is no address; write HOST:PEERPORT, such as 10.0.0.1:16379`);
   }
   return { host, port };
 }
@@ -174,39 +179,40 @@ function announcedHost(bind: readonly string[]): string {
   const [first, second] = addresses;
   if (first !== undefined && second === undefined) return first;
   const found = addresses.length === 0 ? "none" : addresses.join(", ");
-  throw bad(
+  throw badConfig(
     `--bind ${reachable} listens on all addresses of this machine (found: ${found}): ` +
       "say with --announce under which one others reach it",
   );
 }
 
-function ioThreadsOf(values: ReadonlyMap<string, SettingValue>, workers: number): number {
+function ioThreadsOf(values: Values, workers: number): number {
   if (!values.has("io-threads")) return workers > 1 ? 0 : usualIoThreads();
-  const count = numberOf(values, "io-threads", 0);
+  const count = numberOf(values, "io-threads");
   if (count > 0 && workers > 1) {
-    throw bad("--io-threads and --workers are two ways to use more cores: give one of them");
+    throw badConfig("--io-threads and --workers are two ways to use more cores: give one of them");
   }
   if (count > ioThreadsMax()) {
     const here = `this is ${process.version} on ${process.platform}`;
-    throw bad(`--io-threads ${count} needs Node.js 22.12 or later on Linux; ${here}`);
+    throw badConfig(`--io-threads ${count} needs Node.js 22.12 or later on Linux; ${here}`);
   }
   return count;
 }
 
-function readSecret(values: ReadonlyMap<string, SettingValue>): Uint8Array {
-  const given = textOf(values, "cluster-secret", "");
-  const path = textOf(values, "cluster-secret-file", "");
+function readSecret(values: Values): Uint8Array {
+  const given = textOf(values, "cluster-secret");
+  const path = textOf(values, "cluster-secret-file");
   if (given !== "" && path !== "") {
-    throw bad("give --cluster-secret or --cluster-secret-file, not both");
+    throw badConfig("give --cluster-secret or --cluster-secret-file, not both");
   }
   if (path === "") return Buffer.from(given);
   let text: string;
   try {
     text = readFileSync(path, "utf8").trim();
   } catch (error) {
-    throw bad(`cannot read --cluster-secret-file ${path}: ${String(error)}`);
+    throw badConfig(`cannot read --cluster-secret-file ${path}: ${String(error)}`);
   }
-  if (text === "") throw bad(`--cluster-secret-file ${path} is empty: write the secret into it`);
+  if (text === "")
+    throw badConfig(`--cluster-secret-file ${path} is empty: write the secret into it`);
   return Buffer.from(text);
 }
 
@@ -214,34 +220,38 @@ function requireDifferent(ports: Readonly<Record<string, number>>): void {
   const seen = new Map<number, string>();
   for (const [name, port] of Object.entries(ports)) {
     const other = port === 0 ? undefined : seen.get(port);
-    if (other !== undefined) throw bad(`--${other} and --${name} are both ${port}: choose another`);
+    if (other !== undefined)
+      throw badConfig(`--${other} and --${name} are both ${port}: choose another`);
     seen.set(port, name);
   }
 }
 
-function numberOf(
-  values: ReadonlyMap<string, SettingValue>,
-  name: string,
-  standard: number,
-): number {
-  const value = values.get(name);
-  return typeof value === "number" ? value : standard;
+/** What was given, or else the default in the table of settings. */
+function valueOf(values: Values, name: string): SettingValue | undefined {
+  const { standard, parse } = serverSettings.find((setting) => setting.name === name)!;
+  return values.get(name) ?? (standard === undefined ? undefined : parse(standard));
 }
 
-function textOf(values: ReadonlyMap<string, SettingValue>, name: string, standard: string): string {
-  const value = values.get(name);
-  return typeof value === "string" ? value : standard;
+function numberOf(values: Values, name: string, otherwise: number = 0): number {
+  return Number(valueOf(values, name) ?? otherwise);
 }
 
-function listOf(
-  values: ReadonlyMap<string, SettingValue>,
-  name: string,
-  standard: readonly string[],
-): readonly string[] {
-  const value = values.get(name);
-  return typeof value === "object" ? value : standard;
+function textOf(values: Values, name: string): string {
+  return String(valueOf(values, name) ?? "");
 }
 
-function bad(message: string): DbError {
-  return new DbError("BAD_CONFIG", message);
+function listOf(values: Values, name: string): readonly string[] {
+  const value = valueOf(values, name);
+  return typeof value === "object" ? value : [];
+}
+
+/** The warning for secrets of deploy/kvorum.toml, which anybody can read. */
+export const EXAMPLE_SECRET: LogMessage = 'a secret is still the "change me" of the example';
+
+const EXAMPLE = /^change me\b/i;
+
+/** Names of the settings that were left as in the example. */
+export function exampleSecrets({ password, secret }: ServerConfig): string[] {
+  const texts = { requirepass: password, "cluster-secret": Buffer.from(secret).toString() };
+  return Object.entries(texts).flatMap(([name, text]) => (EXAMPLE.test(text) ? [name] : []));
 }

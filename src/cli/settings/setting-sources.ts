@@ -3,7 +3,14 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { helpLayout } from "../help-layout.ts";
-import { type GivenValue, guess, type Setting, type SettingValue, variableOf } from "./setting.ts";
+import {
+  type GivenValue,
+  guess,
+  type Setting,
+  type SettingValue,
+  variableOf,
+  badConfig,
+} from "./setting.ts";
 import { serverSettings } from "./settings.ts";
 
 const PREFIX = "KVORUM_";
@@ -86,7 +93,7 @@ function readVariable(setting: Setting, text: string): SettingValue {
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
     const shown = setting.isSecret === true ? "its value" : `"${text}"`;
-    throw bad(`${variableOf(setting.name)}: ${shown} will not do: ${error.message}`);
+    throw badConfig(`${variableOf(setting.name)}: ${shown} will not do: ${error.message}`);
   }
 }
 
@@ -96,13 +103,9 @@ function unknownVariable(variable: string): DbError {
     near === ""
       ? "`kvorum server --help` lists the settings, --peer-port is KVORUM_PEER_PORT"
       : `did you mean ${variableOf(near)}?`;
-  return bad(`the environment has ${variable}, and there is no such setting: ${hint}`);
+  return badConfig(`the environment has ${variable}, and there is no such setting: ${hint}`);
 }
 
 function textOf(value: unknown): string {
   return typeof value === "string" ? value : "";
-}
-
-function bad(message: string): DbError {
-  return new DbError("BAD_CONFIG", message);
 }

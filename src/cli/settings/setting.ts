@@ -1,5 +1,6 @@
 // What a setting of `kvorum server` is, and how the text of each kind of value is read.
 import { InvalidArgumentError } from "commander";
+import { DbError } from "../../base/errors.ts";
 
 /** Group in the help text. */
 export type SettingGroup =
@@ -140,4 +141,9 @@ export function choice(...allowed: readonly string[]): (text: string) => string 
     if (word !== undefined) return word;
     throw new InvalidArgumentError(`Allowed: ${allowed.join(", ")}.`);
   };
+}
+
+/** The error for settings that will not do. @param hint What would be right. */
+export function badConfig(message: string, hint: string = ""): DbError {
+  return new DbError("BAD_CONFIG", hint === "" ? message : `${message}: ${hint}`);
 }

@@ -1,5 +1,5 @@
 // `kvorum config print`: each setting with its value, who gave it, and how it can be changed.
-import { neighbourPort } from "./server-config.ts";
+import { neighbourPort, HTTP_PORT_OFFSET, PEER_PORT_OFFSET } from "./server-config.ts";
 import type { GivenValue } from "./setting.ts";
 import { serverSettings } from "./settings.ts";
 import { textTable } from "../text-table.ts";
@@ -19,8 +19,8 @@ export interface ExplainedSetting {
 export function explainSettings(given: ReadonlyMap<string, GivenValue>): ExplainedSetting[] {
   const port = Number(given.get("port")?.value ?? 6379);
   const following: Readonly<Record<string, number>> = {
-    "peer-port": neighbourPort(port, 10_000),
-    "http-port": neighbourPort(port, 2_000),
+    "peer-port": neighbourPort(port, PEER_PORT_OFFSET),
+    "http-port": neighbourPort(port, HTTP_PORT_OFFSET),
   };
   return serverSettings
     .filter(({ name, hidden }) => hidden !== true || given.has(name))

@@ -1,7 +1,6 @@
 // The settings for TLS together: what is shown to clients, and what to other nodes.
-import { DbError } from "../../base/errors.ts";
 import type { TlsFiles } from "../../platform/system/tls-credentials.ts";
-import type { SettingValue } from "./setting.ts";
+import { type SettingValue, badConfig } from "./setting.ts";
 
 /** Encryption of all ports. */
 export interface TlsConfig {
@@ -32,24 +31,28 @@ export function resolveTls(
   const authClients = values.get("tls-auth-clients") === "yes";
   const namesUsers = values.get("tls-auth-clients-user") === "CN";
   if (namesUsers && !authClients) {
-    throw bad("--tls-auth-clients-user needs --tls-auth-clients yes: names count only when proved");
+    throw badConfig(
+      "--tls-auth-clients-user needs --tls-auth-clients yes: names count only when proved",
+    );
   }
   if (clients === null) {
     const lonely = [...values.keys()].find((name) => /^tls-(peer-|ca-)/.test(name));
     if (lonely !== undefined || authClients) {
-      throw bad(`--${lonely ?? "tls-auth-clients"} needs --tls-cert-file and --tls-key-file`);
+      throw badConfig(`--${lonely ?? "tls-auth-clients"} needs --tls-cert-file and --tls-key-file`);
     }
     return null;
   }
   if (authClients && clients.authority === "") {
-    throw bad("--tls-auth-clients needs --tls-ca-cert-file: who signs the clients' certificates");
+    throw badConfig(
+      "--tls-auth-clients needs --tls-ca-cert-file: who signs the clients' certificates",
+    );
   }
   const own = filesOf(file, "tls-peer", clients.authority);
   const authority = file("tls-peer-ca-cert-file") || clients.authority;
   const peers = own ?? { ...clients, authority };
   if (peers.authority !== "") return { clients, authClients, namesUsers, peers };
   if (!joins) return { clients, authClients, namesUsers, peers: null };
-  throw bad(
+  throw badConfig(
     "with TLS, nodes check each other: give --tls-ca-cert-file, who signs their certificates",
   );
 }
@@ -72,12 +75,8 @@ function filesOf(
   const certificate = file(`${prefix}-cert-file`);
   const key = file(`${prefix}-key-file`);
   if ((certificate === "") !== (key === "")) {
-    throw bad(`--${prefix}-cert-file and --${prefix}-key-file go together: give both`);
+    throw badConfig(`--${prefix}-cert-file and --${prefix}-key-file go together: give both`);
   }
   if (certificate === "") return null;
   return { certificate, key, authority: file(`${prefix}-ca-cert-file`) || authority };
-}
-
-function bad(message: string): DbError {
-  return new DbError("BAD_CONFIG", message);
 }

@@ -2,7 +2,7 @@
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { textOf } from "../json-values.ts";
-import { percentDecoded } from "../percent.ts";
+import { percentDecoded } from "./key-request.ts";
 import { accepted, Problem } from "../problem.ts";
 import { route, type Route } from "../route.ts";
 import { runCommand } from "../run-command.ts";

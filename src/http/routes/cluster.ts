@@ -4,9 +4,10 @@ import { clusterReport, stateReport } from "../../server/report/state-report.ts"
 import { clusterSchema, stateSchema } from "../report-schemas.ts";
 import { joinCommand, peerTlsOf } from "../../server/join-command.ts";
 import { FIGURES, SCOPES } from "../recorder.ts";
-import { accepted, Problem } from "../problem.ts";
+import { accepted, Problem, isRefusal } from "../problem.ts";
 import { pathParameter, route, type Route } from "../route.ts";
 import { runCommand } from "../run-command.ts";
+import { SNAPSHOT_RUNNING } from "../../server/commands/persistence.ts";
 
 /** Who may run this may see how the cluster is. */
 export const WATCH: readonly string[] = ["CLUSTER", "INFO"];
@@ -25,7 +26,11 @@ export const acted: z.ZodType<Acted> = z.object({
   isPossible: z.boolean().describe("false: `effect` says why not"),
   effect: z.string().describe("What happened, or would happen"),
 });
-const query = z.object({
+
+/** What each act takes. */
+export const actQuery: z.ZodObject<{
+  dryRun: z.ZodDefault<z.ZodCodec<z.ZodString, z.ZodBoolean>>;
+}> = z.object({
   dryRun: z.stringbool().default(false).describe("Only say what would happen"),
 });
 
@@ -138,7 +143,7 @@ const remove = route({
   group: "Cluster",
   summary: "Takes a node out of the cluster",
   notes: "One that leads hands over first.",
-  query,
+  query: actQuery,
   right: ADMIN,
   answer: acted,
   example: '-X DELETE "$URL/v1/cluster/nodes/1?dryRun=true"',
@@ -163,7 +168,7 @@ const transfer = route({
   path: "/v1/cluster/transfer",
   group: "Cluster",
   summary: "Lets another node lead",
-  query: query.extend({
+  query: actQuery.extend({
     to: z.coerce.number().int().min(0).default(0).describe("Id of that node; 0: who is furthest"),
   }),
   right: ADMIN,
@@ -200,7 +205,7 @@ const snapshot = route({
   group: "Cluster",
   summary: "Writes a snapshot of this node's data to its disk",
   notes: "Answers when it is there. Nodes take them by themselves, too.",
-  query,
+  query: actQuery,
   right: ADMIN,
   answer: acted,
   example: "-X POST $URL/v1/cluster/snapshot",
@@ -212,8 +217,7 @@ const snapshot = route({
     }
     // As the command it is checked and logged.
     const reply = await runCommand(call, 0, ["SAVE"]);
-    const isRunning = reply.kind === "error" && reply.text.includes("already in progress");
-    if (isRunning) await node.snapshot();
+    if (isRefusal(reply, SNAPSHOT_RUNNING)) await node.snapshot();
     else accepted(reply);
     return { done: true, isPossible: true, effect: `${node.snapshots().lastBytes} bytes written` };
   },

@@ -4,7 +4,22 @@ import { wordOf, wordSchema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import type { Words } from "../run-command.ts";
 import { pairsOf, scoresOf } from "./collections.ts";
-import { TTL_SECONDS_MAX } from "./key-request.ts";
+import { TTL_SECONDS_MAX, type KeyRecord } from "./key-request.ts";
+import { limits } from "../../base/limits/limits.ts";
+import {
+  FLOAT_OVERFLOW,
+  INCREMENT_OVERFLOW,
+  NOT_A_FLOAT,
+  NOT_AN_INTEGER,
+  TOO_LONG,
+  WRONG_TYPE,
+} from "../../commands/errors.ts";
+import { INT64_MAX, INT64_MIN, parseInt64 } from "../../commands/integers.ts";
+import {
+  addLongDoubles,
+  parseLongDouble,
+  parseLongDoubleBytes,
+} from "../../commands/long-double.ts";
 
 const words = z.array(wordSchema).min(1);
 const pairs = z.unknown().refine((value) => typeof value === "object" && value !== null, {
@@ -55,19 +70,26 @@ export const patchSchema: z.ZodType<Patch> = z
   .partial()
   .meta({ id: "Patch" });
 
-/** Changes that go together: one of another kind would fail when the others have been made. */
-const KINDS: readonly (readonly (keyof Patch)[])[] = [
-  ["append"],
-  ["increment"],
-  ["set", "unset"],
-  ["add", "remove"],
-  ["score", "drop"],
-  ["push", "unshift"],
-  ["entry"],
+/**
+ * Changes that go together, and the type of value that they are for: one of another kind would fail
+ * when the others have been made.
+ */
+const KINDS: readonly (readonly [type: string, ...names: (keyof Patch)[]])[] = [
+  ["string", "append"],
+  ["string", "increment"],
+  ["hash", "set", "unset"],
+  ["set", "add", "remove"],
+  ["zset", "score", "drop"],
+  ["list", "push", "unshift"],
+  ["stream", "entry"],
 ];
 
+function kindsOf(patch: Patch): typeof KINDS {
+  return KINDS.filter(([, ...names]) => names.some((name) => patch[name] !== undefined));
+}
+
 /** Others are added as decimal numbers. */
-export function isWholeIncrement(increment: number | string): boolean {
+function isWholeIncrement(increment: number | string): boolean {
   return typeof increment === "string" || Number.isSafeInteger(increment);
 }
 
@@ -77,9 +99,9 @@ export function isWholeIncrement(increment: number | string): boolean {
  * @throws Problem When there is none, or they are of several kinds.
  */
 export function patchCommands(key: Buffer, patch: Patch): readonly Words[] {
-  const kinds = KINDS.filter((names) => names.some((name) => patch[name] !== undefined));
+  const kinds = kindsOf(patch);
   if (kinds.length > 1) {
-    const named = kinds.map(([name]) => `\`${name}\``).join(" and ");
+    const named = kinds.map(([, name]) => `\`${name}\``).join(" and ");
     throw new Problem("ERR", `${named} change different types of values: one request each`);
   }
   const { increment, ttl, append } = patch;
@@ -107,4 +129,44 @@ export function patchCommands(key: Buffer, patch: Patch): readonly Words[] {
   else if (ttl !== undefined) commands.push(["PEXPIRE", key, String(Math.round(ttl * 1000))]);
   if (commands.length === 0) throw new Problem("ERR", "the body names no change");
   return commands;
+}
+
+/**
+ * What the present value would refuse of the changes; null: nothing. It is asked before, since the
+ * expiry in the same request would be set all the same.
+ */
+export function patchRefusal(record: KeyRecord | null, patch: Patch): Problem | null {
+  if (record === null) return null;
+  const [wanted] = kindsOf(patch);
+  if (wanted === undefined) return null;
+  const text = wanted[0] === record.type ? refusalOfString(record.value, patch) : WRONG_TYPE;
+  return text === null ? null : Problem.ofReply(text);
+}
+
+function refusalOfString(value: Buffer | null, { append, increment }: Patch): string | null {
+  if (value === null) return null;
+  if (append !== undefined) {
+    const length = value.length + Buffer.byteLength(wordOf(append));
+    return length > limits.stringBytesMax ? TOO_LONG : null;
+  }
+  if (increment === undefined) return null;
+  return isWholeIncrement(increment)
+    ? refusalOfSum(value, Buffer.from(String(increment)))
+    : refusalOfFloat(value, String(increment));
+}
+
+function refusalOfSum(value: Buffer, increment: Buffer): string | null {
+  const number = parseInt64(value, 0, value.length);
+  const added = parseInt64(increment, 0, increment.length);
+  if (number === undefined || added === undefined) return NOT_AN_INTEGER;
+  const sum = number + added;
+  return sum > INT64_MAX || sum < INT64_MIN ? INCREMENT_OVERFLOW : null;
+}
+
+function refusalOfFloat(value: Buffer, increment: string): string | null {
+  const numbers = [parseLongDoubleBytes(value, 0, value.length), parseLongDouble(increment)];
+  const [number, added] = numbers;
+  if (number === undefined || added === undefined) return NOT_A_FLOAT;
+  if (number === "infinite" || added === "infinite") return FLOAT_OVERFLOW;
+  return addLongDoubles(number, added) === "infinite" ? FLOAT_OVERFLOW : null;
 }

@@ -6,7 +6,6 @@ import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
 import type { Freshness } from "../../server/core/session-state.ts";
 import { textOf, itemsOf } from "../json-values.ts";
-import { percentDecoded } from "../percent.ts";
 import { accepted, Problem } from "../problem.ts";
 import type { Call } from "../route.ts";
 import { inOwnSession, requireFits, runWrite, type Words } from "../run-command.ts";
@@ -14,6 +13,8 @@ import { allowsWrite, changed } from "./entity-tags.ts";
 
 /** What comes before a key in a URL. */
 export const KEYS_PATH = "/v1/keys/";
+
+const PERCENT = 0x25;
 
 /** Times that a write is tried again when others write the same key. */
 export const TRIES_MAX = 16;
@@ -69,7 +70,7 @@ export interface KeyRecord {
 
 /** Null: there is no such key. @throws Problem */
 export function recordOf(reply: ReplyValue | undefined): KeyRecord | null {
-  const [type, ttlMs, version, value] = itemsOf(reply === undefined ? reply : accepted(reply));
+  const [type, ttlMs, version, value] = itemsOf(reply);
   if (type === undefined) return null;
   return {
     type: textOf(type),
@@ -192,4 +193,24 @@ export async function runIf(
     }
     throw new Problem("TRYAGAIN", "others write this key all the time");
   });
+}
+
+/** The bytes that a part of a URL stands for. @throws Problem */
+export function percentDecoded(text: string): Buffer {
+  const bytes = Buffer.from(text, "latin1");
+  let to = bytes.indexOf(PERCENT);
+  if (to < 0) return bytes;
+  for (let from = to; from < bytes.length; from++) {
+    let byte = bytes[from]!;
+    if (byte === PERCENT) {
+      const digits = text.slice(from + 1, from + 3);
+      if (!/^[0-9a-f]{2}$/i.test(digits)) {
+        throw new Problem("ERR", "a % must be followed by two hexadecimal digits");
+      }
+      byte = Number.parseInt(digits, 16);
+      from += 2;
+    }
+    bytes[to++] = byte;
+  }
+  return bytes.subarray(0, to);
 }

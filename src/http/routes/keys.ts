@@ -2,14 +2,13 @@
 import { isAscii } from "node:buffer";
 import { z } from "zod";
 import type { Freshness } from "../../server/core/session-state.ts";
-import { writeHeaders } from "../headers.ts";
+import { writeHeaders, type Call, route, type Route } from "../route.ts";
 import { itemsOf, jsonBytes, jsonOf, textOf } from "../json-values.ts";
 import { parseJson } from "../json-body.ts";
-import { Problem } from "../problem.ts";
-import { type Call, route, type Route } from "../route.ts";
-import { callTraced, type Words } from "../run-command.ts";
+import { Problem, accepted } from "../problem.ts";
+import { callTraced, type Words, runWrite } from "../run-command.ts";
 import { collectionTypes } from "./collections.ts";
-import { patchCommands, patchSchema } from "./key-patch.ts";
+import { patchCommands, patchSchema, patchRefusal } from "./key-patch.ts";
 import {
   databaseSchema,
   type KeyRecord,
@@ -20,10 +19,10 @@ import {
   runWrites,
   runAsOne,
   TTL_SECONDS_MAX,
+  tokenOf,
+  TRIES_MAX,
 } from "./key-request.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
-import { patchRefusal } from "./patch-refusal.ts";
-import { putString } from "./put-string.ts";
 import { isKnown, tagOf } from "./entity-tags.ts";
 
 /** Longer values are sent as they are. */
@@ -186,6 +185,55 @@ const putKey = route({
     if (textOf(deleted) === "0") call.reply.code(201);
   },
 });
+
+/**
+ * Runs a SET without conditions of its own; resolves with whether there was no such key, which the
+ * answer must say and SET does not tell.
+ *
+ * @throws Problem
+ */
+async function putString(call: Call, database: number, key: Buffer, set: Words): Promise<boolean> {
+  const { "if-match": ifMatch, "if-none-match": ifNoneMatch } = call.request.headers;
+  const hasToken = tokenOf(call) !== undefined;
+  if (ifMatch === undefined && ifNoneMatch === undefined) {
+    if (!hasToken) return putAlone(call, database, key, set);
+    if (!mayGroup(call)) {
+      // One command is all he may send, and it must be the same when it is sent again.
+      await runWrites(call, database, key, [set]);
+      return false;
+    }
+  }
+  // An empty value, which nobody sees, finds no room where there is a key.
+  const [made] = await runWrites(call, database, key, [["SET", key, "", "NX"], set]);
+  return made !== undefined && made.kind !== "nil";
+}
+
+/** As one command, which needs no right but that to SET, and writes the value once. */
+async function putAlone(call: Call, database: number, key: Buffer, set: Words): Promise<boolean> {
+  let isThere = await seemsThere(call, database, key);
+  for (let tried = 0; tried < TRIES_MAX; tried++) {
+    const reply = accepted(await runWrite(call, database, [...set, isThere ? "XX" : "NX"]));
+    if (reply.kind !== "nil") return !isThere;
+    isThere = !isThere;
+  }
+  throw new Problem("TRYAGAIN", "others make and delete this key all the time");
+}
+
+const AS_HERE: Freshness = { consistency: "stale", ageMsMax: Infinity };
+
+/** What this node has, perhaps behind: a wrong guess costs one more try. */
+async function seemsThere(call: Call, database: number, key: Buffer): Promise<boolean> {
+  const { clients } = call.context;
+  const words = ["EXISTS", key];
+  // Not tried without the right to it: the refusal would be in the log of denials.
+  if (clients.refusalOf(call.user, words) !== null) return true;
+  const reply = await clients.reader(call.user, database, AS_HERE).call(...words);
+  return reply.kind === "error" || textOf(reply) === "1";
+}
+
+function mayGroup({ context, user }: Call): boolean {
+  return [["MULTI"], ["EXEC"]].every((words) => context.clients.refusalOf(user, words) === null);
+}
 
 const patchKey = route({
   method: "PATCH",

@@ -2,11 +2,11 @@
 import { z } from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { KEY_REFUSED } from "../../server/features/users/refusal.ts";
-import { bytesSchema, itemsOf, jsonOf, textOf } from "../json-values.ts";
-import { accepted } from "../problem.ts";
+import { bytesSchema, itemsOf, textOf, jsonBytes } from "../json-values.ts";
 import { type Route, route } from "../route.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { databaseSchema } from "./key-request.ts";
+import { isRefusal } from "../problem.ts";
 
 /** Steps of SCAN for one page: a rare pattern ends with an empty page and a cursor. */
 const STEPS_MAX = 64;
@@ -52,7 +52,7 @@ export const listKeys: Route = route({
     // Among many with the same beginning, who gives a whole name means that key.
     const exact = cursor === "0" && query.match === "" ? prefix : "";
     for (let step = 0; step < STEPS_MAX; step++) {
-      const reply = accepted(await client.call("SCAN", cursor, ...options));
+      const reply = await client.call("SCAN", cursor, ...options);
       const [next, found] = itemsOf(reply);
       cursor = textOf(next);
       keys.push(...itemsOf(found));
@@ -69,9 +69,9 @@ export const listKeys: Route = route({
     );
     const rows = names.flatMap((name, at) => {
       const kind = facts[2 * at]!;
-      if (kind.kind === "error" && kind.text === KEY_REFUSED) return [];
+      if (isRefusal(kind, KEY_REFUSED)) return [];
       const ttlMs = Number(textOf(facts[2 * at + 1]));
-      const key = jsonOf({ kind: "bulk", bytes: name });
+      const key = jsonBytes(name);
       return [{ key, type: textOf(kind), ttl: ttlMs < 0 ? null : ttlMs / 1000 }];
     });
     // Neither those that went in the meantime, nor a whole name that is none or of another type.

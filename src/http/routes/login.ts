@@ -21,7 +21,7 @@ const whoAmI = route({
   example: "$URL/v1/login",
   run: async ({ context, request }) => {
     const found = await context.logins.userOf(request);
-    const isPasswordless = context.clients.isOpen;
+    const isPasswordless = context.server.access.isOpen;
     return {
       user: found === null ? (isPasswordless ? DEFAULT_USER : null) : shownName(found),
       mustLogIn: found === null && !isPasswordless,

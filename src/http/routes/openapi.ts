@@ -1,8 +1,7 @@
 // /openapi.json: made from the schemas that validate.
 import { z } from "zod";
-import { answerHeaders, requestHeaders } from "../headers.ts";
+import { answerHeaders, requestHeaders, route, type Route } from "../route.ts";
 import { problemStatuses } from "../problem.ts";
-import { route, type Route } from "../route.ts";
 
 let document: string | null = null;
 

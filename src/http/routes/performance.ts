@@ -16,7 +16,7 @@ import {
   nodeNamed,
   OtherNode,
   requireUsers,
-  tokenOf,
+  loginTokenOf,
   type Told,
 } from "../other-nodes.ts";
 import { accepted, Problem } from "../problem.ts";
@@ -211,7 +211,10 @@ const killClient = route({
     if (node.isSelf) return killClientHere(call, id);
     // It becomes a part of a path.
     if (!/^\d+$/.test(id)) throw new Problem("ERR", "the id of a client is a number");
-    const told = await new OtherNode(call, node, tokenOf(call)).text("DELETE", `/v1/clients/${id}`);
+    const told = await new OtherNode(call, node, loginTokenOf(call)).text(
+      "DELETE",
+      `/v1/clients/${id}`,
+    );
     if ("value" in told) return undefined;
     if (told.status === 404) throw new Problem("NOT_FOUND", "there is no client of this id");
     if (told.why === "silent" || told.why === "unreadable") {

@@ -4,7 +4,7 @@ import { textOf } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import { type Call, pathParameter, route, type Route } from "../route.ts";
 import { runCommand } from "../run-command.ts";
-import { type Acted, acted, WATCH } from "./cluster.ts";
+import { type Acted, acted, WATCH, actQuery } from "./cluster.ts";
 
 /** A command for those who may divide the cluster, that changes nothing. */
 const DIVIDE = ["KV.SHARD", "LIST"];
@@ -12,9 +12,6 @@ const NOTES =
   "Answers when the nodes know of it. They then follow by themselves, under load: " +
   "`GET /v1/cluster/shards` tells how far they are.";
 
-const query = z.object({
-  dryRun: z.stringbool().default(false).describe("Only say what would happen"),
-});
 const count = z.coerce.number().int().max(256);
 
 const shard = z
@@ -79,7 +76,7 @@ const add = route({
   path: "/v1/cluster/shards",
   group: "Cluster",
   summary: "Adds shards without slots",
-  query: query.extend({ count: count.default(1) }),
+  query: actQuery.extend({ count: count.default(1) }),
   right: DIVIDE,
   answer: acted,
   example: '-X POST "$URL/v1/cluster/shards?dryRun=true"',
@@ -92,7 +89,7 @@ const spread = route({
   group: "Cluster",
   summary: "Makes the cluster so many shards with even shares of the slots",
   notes: NOTES,
-  query: query.extend({
+  query: actQuery.extend({
     count: count.default(0).describe("Must be given; 1: not divided"),
     copies: z.coerce.number().int().default(0).describe("Of each shard: 1, 3 or 5; 0: as before"),
   }),
@@ -100,13 +97,8 @@ const spread = route({
   answer: acted,
   example: '-X POST "$URL/v1/cluster/shards/spread?count=4&dryRun=true"',
   run: (call) => {
-    const { copies } = call.query;
-    return change(
-      call,
-      "SPREAD",
-      `${call.query.count}`,
-      ...(copies === 0 ? [] : ["COPIES", `${copies}`]),
-    );
+    const copies = call.query.copies === 0 ? [] : ["COPIES", `${call.query.copies}`];
+    return change(call, "SPREAD", `${call.query.count}`, ...copies);
   },
 });
 
@@ -116,7 +108,7 @@ const move = route({
   group: "Cluster",
   summary: "Gives slots to a shard, wherever they are",
   notes: NOTES,
-  query: query.extend({
+  query: actQuery.extend({
     to: z.coerce.number().int().default(0).describe("The shard's number; must be given"),
     slots: z.string().default("").describe("Slots and ranges of them, `7,100-199`; must be given"),
   }),
@@ -132,7 +124,7 @@ const remove = route({
   group: "Cluster",
   summary: "Gives the slots of a shard to the others, and lets it go",
   notes: NOTES,
-  query,
+  query: actQuery,
   right: DIVIDE,
   answer: acted,
   example: '-X DELETE "$URL/v1/cluster/shards/2?dryRun=true"',
@@ -147,7 +139,7 @@ const drain = route({
   notes:
     "Answers when the nodes know of it. `GET /v1/cluster/shards` tells when the node leads " +
     "nothing and has a vote in the first shard alone: then it may be removed.",
-  query: query.extend({
+  query: actQuery.extend({
     undo: z.stringbool().default(false).describe("It gets copies and may lead again"),
   }),
   right: DIVIDE,

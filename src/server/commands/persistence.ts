@@ -7,7 +7,8 @@ import { deferReply } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
 import { family } from "./family.ts";
 
-const SNAPSHOT_RUNNING = "ERR Background save already in progress";
+/** HTTP knows it by this constant, and waits for that snapshot instead. */
+export const SNAPSHOT_RUNNING = "ERR Background save already in progress";
 
 /** The error reply for a snapshot that failed. Acknowledged writes are in the log all the same. */
 function snapshotError(cause: unknown): string {

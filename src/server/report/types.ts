@@ -261,3 +261,10 @@ export interface CommandCounts {
   /** Upper bounds in microseconds, each with the calls between it and the bound before. */
   readonly histogram: readonly (readonly [usec: number, calls: number])[];
 }
+
+/** Something that happened in the cluster, as one node saw it. */
+export interface Happening {
+  readonly atMs: number;
+  readonly level: "info" | "warn" | "error";
+  readonly text: string;
+}

@@ -11,7 +11,8 @@ import type { Session } from "../../core/session.ts";
 import { family, word } from "../../commands/family.ts";
 
 const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
-const TOO_MANY = "ERR too many failed logins from this address, try again later";
+/** Has no code of its own: HTTP knows it by this constant. */
+export const TOO_MANY_LOGINS = "ERR too many failed logins from this address, try again later";
 const NO_PASSWORD_SET =
   "ERR AUTH <password> called without any password configured for the default user. " +
   "Are you sure your configuration is correct?";
@@ -43,7 +44,7 @@ export function logIn(
   const login = { remote, user: name, password, isRight: user !== null };
   const verdict = logins.judged(login, clock.monotonicMs());
   if (verdict === "refuse") {
-    reply.error(TOO_MANY);
+    reply.error(TOO_MANY_LOGINS);
     session.ends = true;
   } else if (user !== null) {
     session.logIn(user);

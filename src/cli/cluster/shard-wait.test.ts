@@ -1,7 +1,7 @@
 // When a cluster is as a command of `kvorum shard` wanted it, and what is said when it is not.
 import { expect, test } from "vitest";
 import type { Division, ListedShard } from "./shard-facts.ts";
-import { moveWish, removeWish, spreadWish } from "./shard-wishes.ts";
+import { moveWish, removeWish, spreadWish } from "./shard-wait.ts";
 
 const CALM = { leader: 1, voters: [1], keys: 0, bytes: 0, comingSlots: 0, goingSlots: 0 };
 

@@ -1,6 +1,6 @@
 // What the prompt's history keeps.
 import { expect, test } from "vitest";
-import { mayHoldSecret } from "./secret-lines.ts";
+import { mayHoldSecret } from "./repl.ts";
 
 test.each([
   "AUTH pw",
