@@ -198,8 +198,8 @@ class ShardCheck {
     const walk = new LeafWalk(this.#keyspace.store);
     while (walk.turns === 0) {
       const leaves: LeafPlace[] = [];
-      walk.run(KEYS_MAX, (home, leaf, slot, hash) => {
-        leaves.push({ home, slot, hash });
+      walk.run(KEYS_MAX, (db, leaf, slot, hash) => {
+        leaves.push({ db, slot, hash });
         return keysOf(this.#keyspace, leaf);
       });
       const cold = await this.#readLeaves(leaves);
@@ -208,7 +208,7 @@ class ShardCheck {
       }
       const { residency } = this.#keyspace.store;
       for (const place of cold) {
-        residency!.leaves.chill(place.home, leafAt(this.#keyspace.store, place));
+        residency!.leaves.chill(place.db, leafAt(this.#keyspace.store, place));
       }
     }
     for (const byFile of [this.#damagedLeaves, this.#damagedValues]) {
@@ -227,14 +227,14 @@ class ShardCheck {
   /** Brings leaves into memory; returns those that were not there. */
   async #readLeaves(places: readonly LeafPlace[]): Promise<LeafPlace[]> {
     const { leaves } = this.#keyspace.store.residency!;
-    const isCold = ({ home, slot, hash }: LeafPlace): boolean =>
-      leaves.find(home, slot, hash | 0) !== 0;
+    const isCold = ({ db, slot, hash }: LeafPlace): boolean =>
+      leaves.find(db, slot, hash | 0) !== 0;
     const cold = places.filter(isCold);
     for (let from = 0; from < cold.length; from += LEAVES_MAX) {
       const some = cold.slice(from, from + LEAVES_MAX);
       let bytes = 0;
-      for (const { home, slot, hash } of some) {
-        bytes += leaves.placeOf(leaves.find(home, slot, hash | 0)).length;
+      for (const { db, slot, hash } of some) {
+        bytes += leaves.placeOf(leaves.find(db, slot, hash | 0)).length;
       }
       await leaves.fetchAll(some);
       this.#onRead(bytes);
@@ -243,11 +243,11 @@ class ShardCheck {
     return cold.filter((place) => !isCold(place));
   }
 
-  #tellLeaf({ home, slot, hash }: LeafPlace): void {
+  #tellLeaf({ db, slot, hash }: LeafPlace): void {
     const { databases, residency } = this.#keyspace.store;
-    const leaf = residency!.leaves.find(home, slot, hash | 0);
+    const leaf = residency!.leaves.find(db, slot, hash | 0);
     const { file, offset } = residency!.leaves.placeOf(leaf);
-    const database = databases.indexOf(home);
+    const database = databases.indexOf(db);
     const keys = keysOf(this.#keyspace, leaf);
     const what = `${keys} key${keys === 1 ? "" : "s"} of slot ${slot}`;
     const name = database === 0 ? what : `${what} in database ${database}`;

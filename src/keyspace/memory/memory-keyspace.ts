@@ -5,11 +5,11 @@ import type { KeyPrefetch } from "../key-prefetch.ts";
 import {
   DATABASE_COUNT,
   KEEP_EXPIRY,
-  NO_EXPIRY,
-  RecordType,
   type Keyspace,
   type KeyspaceStats,
   type KeyVisitor,
+  NO_EXPIRY,
+  RecordType,
   type Ref,
   type ScanPosition,
 } from "../keyspace.ts";
@@ -17,7 +17,7 @@ import type { ValuePool } from "../values.ts";
 import { Cleaner } from "./records/cleaner.ts";
 import { HashCollection } from "./collections/hash-collection.ts";
 import { ListCollection } from "./collections/list-collection.ts";
-import { bytesOfKey } from "./collections/measure.ts";
+import { bytesOfKey, footprintOf, statsOf } from "./measure.ts";
 import { Pool } from "./collections/pool.ts";
 import { SetCollection } from "./collections/set-collection.ts";
 import { SortedSetCollection } from "./collections/sorted-set-collection.ts";
@@ -26,19 +26,32 @@ import { spliceValue } from "./collections/splice.ts";
 import { transferValue } from "./collections/transfer.ts";
 import { digestOf } from "./snapshots/digest.ts";
 import { relinkFields } from "./expiry/expiry-links.ts";
-import type { MemoryKeyspaceOptions } from "./keyspace-options.ts";
-import { MemoryRecords } from "./memory-records.ts";
+import { type MemoryKeyspaceOptions, Store } from "./store.ts";
 import { PinnedView } from "./snapshots/pinned-view.ts";
 import { randomKey, sampleKeys } from "./tables/sampling.ts";
 import { SnapshotStream } from "./snapshots/stream.ts";
-import { statsOf } from "./stats.ts";
-import { Store } from "./store.ts";
 import { flushDatabase, swapDatabases } from "./tables/whole-databases.ts";
 import { Cooler } from "./value-log/cooler.ts";
-import { beginSet, commitSet, rollbackSet } from "./working-sets/working-set.ts";
+import { beginSet, commitSet, rollbackSet } from "./working-set.ts";
+import type { KeySignals } from "../key-signals.ts";
+import type { KeyLoans } from "../loans.ts";
+import type { SlotOwnership } from "../ownership.ts";
+import type { SlotMoves } from "../slot-moves.ts";
+import type { AccessClocks } from "./records/access-clocks.ts";
+import { KeyLender } from "./slots/key-lender.ts";
+import { SlotMover } from "./slots/slot-mover.ts";
+import { countEntries } from "./tables/table-page.ts";
 
 /** A {@link Keyspace} in memory. */
-export class MemoryKeyspace extends MemoryRecords implements Keyspace {
+export class MemoryKeyspace implements Keyspace {
+  /** The engine's insides, for its own files. */
+  readonly store: Store;
+
+  readonly signals: KeySignals;
+  readonly slotMoves: SlotMoves;
+  readonly loans: KeyLoans;
+  /** Where uses of keys are noted; null: nowhere, which costs least. Not part of the state. */
+  access: AccessClocks | null = null;
   readonly prefetch: KeyPrefetch;
   readonly hashes: ValuePool<HashCollection>;
   readonly lists: ValuePool<ListCollection>;
@@ -50,9 +63,12 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
   readonly #cleaner: Cleaner;
 
   constructor(options: MemoryKeyspaceOptions) {
-    super(new Store(options));
-    this.prefetch = this.store.lookAhead;
-    const { store } = this;
+    const store = new Store(options);
+    this.store = store;
+    this.signals = store.signals;
+    this.slotMoves = new SlotMover(store);
+    this.loans = new KeyLender(store, () => this.access);
+    this.prefetch = store.lookAhead;
     this.hashes = new Pool(store.nodes, () => new HashCollection(store));
     this.lists = new Pool(store.nodes, () => new ListCollection(store));
     this.sets = new Pool(store.nodes, () => new SetCollection(store));
@@ -60,6 +76,164 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     this.streams = new Pool(store.nodes, () => new StreamCollection(store));
     this.#cleaner = new Cleaner(store);
     this.cooler = store.residency === null ? null : new Cooler(store, store.residency);
+  }
+
+  get ownership(): SlotOwnership {
+    return this.store.ownership;
+  }
+
+  get nowMs(): number {
+    return this.store.nowMs;
+  }
+
+  set nowMs(value: number) {
+    this.store.nowMs = value;
+  }
+
+  get writeIndex(): number {
+    return this.store.writeIndex - this.store.ownership.versionBase;
+  }
+
+  set writeIndex(value: number) {
+    this.store.writeIndex = value + this.store.ownership.versionBase;
+  }
+
+  get writeVersion(): number {
+    return this.store.writeIndex;
+  }
+
+  get fieldsAsPut(): boolean {
+    return this.store.fieldsAsPut;
+  }
+
+  set fieldsAsPut(value: boolean) {
+    this.store.fieldsAsPut = value;
+  }
+
+  get writePosition(): number {
+    return this.store.writePosition;
+  }
+
+  set writePosition(value: number) {
+    this.store.writePosition = value;
+  }
+
+  get writes(): number {
+    return this.store.stamps;
+  }
+
+  /** Some keys, or values of them, are in the value log alone. */
+  get hasColdValues(): boolean {
+    const { arena, tableGrowth } = this.store;
+    return arena.logged.coldRecords > 0 || tableGrowth.coldLeaves > 0;
+  }
+
+  /**
+   * Brings a key into memory, and its value if that is wanted; null: nothing is to be waited for.
+   *
+   * @throws DbError `VALUE_CORRUPT` when it is known to be damaged.
+   */
+  fetch(
+    database: number,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue = true,
+  ): Promise<void> | null {
+    const { store } = this;
+    if (store.residency === null) return null;
+    store.noteKey(view, offset, length);
+    const db = store.databases[database]!;
+    const { keyHash, residency, slot } = store;
+    if (!withValue) return residency.leaves.fetchSound(db, slot, keyHash);
+    const damage = residency.damageOf(db, view, offset, length);
+    if (damage !== undefined) throw damage;
+    return residency.fetch(db, view, offset, length);
+  }
+
+  typeOf(ref: Ref): number {
+    return this.store.arena.typeOf(ref);
+  }
+
+  expireAtOf(ref: Ref): number {
+    return this.store.arena.expireAt(ref);
+  }
+
+  versionIndexOf(ref: Ref): number {
+    return this.store.arena.versionIndex(ref);
+  }
+
+  versionPositionOf(ref: Ref): number {
+    return this.store.arena.versionPosition(ref);
+  }
+
+  keyLengthOf(ref: Ref): number {
+    return this.store.arena.keyLength(ref);
+  }
+
+  keyOffsetOf(ref: Ref): number {
+    return this.store.arena.keyOffset(ref);
+  }
+
+  valueLengthOf(ref: Ref): number {
+    return this.store.arena.valueLength(ref);
+  }
+
+  valueOffsetOf(ref: Ref): number {
+    return this.store.arena.valueOffset(ref);
+  }
+
+  bytesOf(ref: Ref): Uint8Array {
+    return this.store.arena.bytes[ref >>> 16]!;
+  }
+
+  viewOf(ref: Ref): DataView {
+    return this.store.arena.views[ref >>> 16]!;
+  }
+
+  footprintOf(ref: Ref): number {
+    return footprintOf(this.store, ref);
+  }
+
+  idleSecondsOf(ref: Ref): number {
+    const { access } = this;
+    if (access?.kind !== "recency") return -1;
+    return Math.floor(access.idleMs(this.hashOf(ref)) / 1000);
+  }
+
+  frequencyOf(ref: Ref): number {
+    const { access } = this;
+    return access?.kind === "frequency" ? access.frequency(this.hashOf(ref)) : -1;
+  }
+
+  /** Keyed hash of a record's key, under which its uses are noted. */
+  hashOf(ref: Ref): number {
+    return this.store.hashOf(this.viewOf(ref), this.keyOffsetOf(ref), this.keyLengthOf(ref));
+  }
+
+  lastRemovalIndex(slot: number): number {
+    return Math.max(this.store.removals[slot]!, this.store.lastFlushIndex);
+  }
+
+  size(database: number): number {
+    return this.store.databases[database]!.keys;
+  }
+
+  sizeOfSlot(database: number, slot: number): number {
+    return countEntries(this.store.arena.words, this.store.databases[database]!.roots[slot]!);
+  }
+
+  sizeWithExpiry(database: number): number {
+    return this.store.databases[database]!.keysWithExpiry;
+  }
+
+  get holdsExpiries(): boolean {
+    const { databases } = this.store;
+    for (let number = 0; number < databases.length; number++) {
+      const { keysWithExpiry, timedHashes } = databases[number]!;
+      if (keysWithExpiry > 0 || timedHashes > 0) return true;
+    }
+    return false;
   }
 
   find(database: number, view: DataView, offset: number, length: number): Ref {
@@ -78,10 +252,10 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
 
   putString(
     database: number,
-    keyBytes: Uint8Array,
-    keyView: DataView,
-    keyOffset: number,
-    keyLength: number,
+    bytes: Uint8Array,
+    view: DataView,
+    offset: number,
+    length: number,
     valueBytes: Uint8Array,
     valueView: DataView,
     valueOffset: number,
@@ -89,35 +263,28 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     expireAtMs: number,
   ): void {
     const store = this.store;
-    const home = store.databases[database]!;
-    const old = store.locate(home, keyBytes, keyView, keyOffset, keyLength);
+    const db = store.databases[database]!;
+    const old = store.locate(db, bytes, view, offset, length);
     if (this.access !== null) this.access.note(store.keyHash, old !== 0);
     const expireAt = expireAtMs === KEEP_EXPIRY ? this.#keptExpiry(old) : expireAtMs;
     let ref = old;
-    const fits = old !== 0 && store.fitsInPlace(home, old, valueLength, expireAt);
+    const fits = old !== 0 && store.fitsInPlace(db, old, valueLength, expireAt);
     if (fits && store.arena.isPlain(old)) {
-      store.overwrite(home, old, RecordType.string, valueLength, expireAt);
+      store.overwrite(db, old, RecordType.string, valueLength, expireAt);
     } else {
-      ref = store.place(
-        home,
-        old,
-        keyBytes,
-        keyView,
-        keyOffset,
-        keyLength,
-        RecordType.string,
-        valueLength,
-        expireAt,
-      );
+      const { string } = RecordType;
+      ref = store.place(db, old, bytes, view, offset, length, string, valueLength, expireAt);
     }
     const { arena } = store;
+    const target = arena.bytes[ref >>> 16]!;
+    const at = arena.keyOffset(ref) + length;
     copyBytes(
       valueBytes,
       valueView,
       valueOffset,
-      arena.bytes[ref >>> 16]!,
+      target,
       arena.views[ref >>> 16]!,
-      arena.keyOffset(ref) + keyLength,
+      at,
       valueLength,
     );
   }
@@ -143,29 +310,19 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
 
   create(
     database: number,
-    keyBytes: Uint8Array,
-    keyView: DataView,
-    keyOffset: number,
-    keyLength: number,
+    bytes: Uint8Array,
+    view: DataView,
+    offset: number,
+    length: number,
     type: number,
     valueLength: number,
     expireAtMs: number,
   ): Ref {
-    const home = this.store.databases[database]!;
-    const old = this.store.locate(home, keyBytes, keyView, keyOffset, keyLength);
+    const db = this.store.databases[database]!;
+    const old = this.store.locate(db, bytes, view, offset, length);
     if (this.access !== null && old === 0) this.access.note(this.store.keyHash, false);
     const expireAt = expireAtMs === KEEP_EXPIRY ? this.#keptExpiry(old) : expireAtMs;
-    return this.store.place(
-      home,
-      old,
-      keyBytes,
-      keyView,
-      keyOffset,
-      keyLength,
-      type,
-      valueLength,
-      expireAt,
-    );
+    return this.store.place(db, old, bytes, view, offset, length, type, valueLength, expireAt);
   }
 
   remove(
@@ -176,11 +333,11 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     length: number,
   ): boolean {
     const store = this.store;
-    const home = store.databases[database]!;
-    const ref = store.locate(home, bytes, view, offset, length);
+    const db = store.databases[database]!;
+    const ref = store.locate(db, bytes, view, offset, length);
     if (ref === 0) return false;
     const wasLive = !store.isExpired(ref);
-    store.takeOut(home, ref);
+    store.takeOut(db, ref);
     return wasLive;
   }
 
@@ -193,13 +350,13 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     limit: number,
   ): number {
     const { store } = this;
-    const home = store.databases[database]!;
-    const ref = store.locate(home, bytes, view, offset, length);
+    const db = store.databases[database]!;
+    const ref = store.locate(db, bytes, view, offset, length);
     if (ref === 0 || (database < DATABASE_COUNT && store.ownership.isLocked(store.slot))) return 0;
     const hasFields = store.arena.hasTimedFields(ref);
     if (store.isExpired(ref)) {
       const expired = hasFields ? store.timedFields.countExpired(ref, store.nowMs) : 0;
-      store.takeOut(home, ref);
+      store.takeOut(db, ref);
       return expired;
     }
     if (!hasFields) return 0;
@@ -218,26 +375,18 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
   ): boolean {
     const store = this.store;
     const { arena } = store;
-    const home = store.databases[database]!;
-    const found = store.locate(home, bytes, view, offset, length);
+    const db = store.databases[database]!;
+    const found = store.locate(db, bytes, view, offset, length);
     if (found === 0 || store.isExpired(found)) return false;
-    const old = store.withValue(home, found);
+    const old = store.withValue(db, found);
     const kind = arena.kindOf(old);
     const valueLength = arena.valueLength(old);
-    if (store.fitsInPlace(home, old, valueLength, expireAtMs)) {
-      store.overwrite(home, old, kind, valueLength, expireAtMs);
+    if (store.fitsInPlace(db, old, valueLength, expireAtMs)) {
+      store.overwrite(db, old, kind, valueLength, expireAtMs);
       return true;
     }
-    const ref = store.remake(home, old, bytes, view, offset, length, valueLength, expireAtMs);
-    copyBytes(
-      arena.bytes[old >>> 16]!,
-      arena.views[old >>> 16]!,
-      arena.valueOffset(old),
-      arena.bytes[ref >>> 16]!,
-      arena.views[ref >>> 16]!,
-      arena.valueOffset(ref),
-      valueLength,
-    );
+    const ref = store.remake(db, old, valueLength, expireAtMs);
+    arena.copyValue(old, ref);
     if (arena.hasTimedFields(ref)) relinkFields(store, ref);
     return true;
   }
@@ -253,9 +402,9 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     removed: number,
     added: number,
   ): Ref {
-    const home = this.store.databases[database]!;
+    const db = this.store.databases[database]!;
     const { store } = this;
-    return spliceValue(store, home, bytes, view, offset, length, ref, at, removed, added);
+    return spliceValue(store, db, bytes, view, offset, length, ref, at, removed, added);
   }
 
   transfer(
@@ -279,8 +428,8 @@ export class MemoryKeyspace extends MemoryRecords implements Keyspace {
     }
     const from = databases[database]!;
     const to = databases[toDatabase]!;
-    const target = { home: to, bytes: toBytes, view: toView, offset: toOffset, length: toLength };
-    transferValue(store, { home: from, bytes, view, offset, length }, target, moves);
+    const target = { db: to, bytes: toBytes, view: toView, offset: toOffset, length: toLength };
+    transferValue(store, { db: from, bytes, view, offset, length }, target, moves);
   }
 
   flush(database: number): void {

@@ -2,9 +2,8 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { NO_EXPIRY, type Ref, STORED_DATABASES } from "../keyspace.ts";
-import { allocateRecord } from "./records/allocate-record.ts";
-import { Arena } from "./records/arena.ts";
+import { NO_EXPIRY, type Ref, STORED_DATABASES, SYSTEM_DATABASE } from "../keyspace.ts";
+import { allocateRecord, Arena } from "./records/arena.ts";
 import { Nodes } from "./collections/nodes.ts";
 import { eachRoot } from "./collections/root.ts";
 import { TimedFields } from "./collections/timed-fields.ts";
@@ -21,7 +20,6 @@ import {
 } from "./expiry/expiry-links.ts";
 import { halfSipHash13, type KeyHash } from "./tables/half-sip-hash.ts";
 import { LookAhead } from "./tables/look-ahead.ts";
-import type { MemoryKeyspaceOptions } from "./keyspace-options.ts";
 import { PAGE_BYTES_MAX, Pages } from "./records/pages.ts";
 import { Pins } from "./snapshots/pins.ts";
 import {
@@ -42,13 +40,28 @@ import {
   WORD_VERSION_HIGH,
   WORD_VERSION_LOW,
 } from "./records/record.ts";
-import { checkSlotOpen } from "./slots/slot-guard.ts";
 import { Table } from "./tables/table.ts";
 import { TableCursor } from "./tables/table-cursor.ts";
 import { TableGrowth } from "./tables/table-growth.ts";
-import { Change, UndoLog } from "./working-sets/undo-log.ts";
+import { Change, UndoLog } from "./working-set.ts";
 import { LOGGED_BYTES_MIN } from "./value-log/logged-bytes.ts";
 import { Residency } from "./value-log/residency.ts";
+import type { ValueLog } from "./value-log/value-log.ts";
+
+/** How a memory engine is made. */
+export interface MemoryKeyspaceOptions {
+  /** The two 32-bit halves of the cluster's secret hash seed: the same on every replica. */
+  readonly seed0: number;
+  readonly seed1: number;
+  /** Tests only: another hash of keys. */
+  readonly hash?: KeyHash;
+  /** The shard whose data these are; by default the first one, which begins with all slots. */
+  readonly shard?: number;
+  /** By default its own: those of all shards of a node are the same. */
+  readonly signals?: KeySignals;
+  /** Where values may go that memory has no room for; by default all stay. */
+  readonly valueLog?: ValueLog;
+}
 
 /** Leaves that may leave memory are short: one comes back whole for a single key. */
 const COLD_LEAF_BYTES_MAX = 256;
@@ -162,23 +175,23 @@ export class Store {
   }
 
   /** The last key's record with its value, to be read. */
-  withValue(home: Database, ref: Ref): Ref {
-    return this.residency === null ? ref : this.residency.use(home, ref);
+  withValue(db: Database, ref: Ref): Ref {
+    return this.residency === null ? ref : this.residency.use(db, ref);
   }
 
   /** The record of a key, expired or not, with its place noted for the table. */
-  locate(home: Database, bytes: Uint8Array, view: DataView, offset: number, length: number): Ref {
+  locate(db: Database, bytes: Uint8Array, view: DataView, offset: number, length: number): Ref {
     this.noteKey(view, offset, length);
-    const root = home.roots[this.slot]!;
+    const root = db.roots[this.slot]!;
     return this.table.locate(root, this.keyHash, bytes, view, offset, length);
   }
 
   /** As `locate`, for the key of a record. */
-  locateKeyOf(home: Database, ref: Ref): Ref {
+  locateKeyOf(db: Database, ref: Ref): Ref {
     const number = ref >>> 16;
     const { bytes, views } = this.arena;
     const offset = this.arena.keyOffset(ref);
-    return this.locate(home, bytes[number]!, views[number]!, offset, this.arena.keyLength(ref));
+    return this.locate(db, bytes[number]!, views[number]!, offset, this.arena.keyLength(ref));
   }
 
   /** Whether a record's time has come, or that of its last field. */
@@ -194,22 +207,22 @@ export class Store {
   }
 
   /** Whether the located record can take another value and expiry where it stands. */
-  fitsInPlace(home: Database, ref: Ref, valueLength: number, expireAtMs: number): boolean {
+  fitsInPlace(db: Database, ref: Ref, valueLength: number, expireAtMs: number): boolean {
     if (this.isSetOpen) return false;
     const isTimed = (this.arena.words[ref >>> 16]![(ref & 0xffff) << 2]! & FLAG_TIME) !== 0;
     if (!isTimed && expireAtMs !== NO_EXPIRY) return false;
     if (this.arena.unitsWith(ref, valueLength) !== this.arena.unitsOf(ref)) return false;
-    return this.pins.count === 0 || !this.pins.need(home, this.slot, this.keyHash, ref);
+    return this.pins.count === 0 || !this.pins.need(db, this.slot, this.keyHash, ref);
   }
 
   /** Gives a record that stays where it is a new kind, length, expiry and version. */
-  overwrite(home: Database, ref: Ref, kind: number, valueLength: number, expireAtMs: number): void {
+  overwrite(db: Database, ref: Ref, kind: number, valueLength: number, expireAtMs: number): void {
     const words = this.arena.words[ref >>> 16]!;
     const base = (ref & 0xffff) << 2;
     const head = words[base]!;
     const isOther = ((head ^ kind) & TYPE_MASK) !== 0;
     if (isOther && this.signals.watched > 0) this.signals.signal(this.slot);
-    if ((head & FLAG_TIME) !== 0) changeExpiry(this, home, ref, expireAtMs);
+    if ((head & FLAG_TIME) !== 0) changeExpiry(this, db, ref, expireAtMs);
     if ((head & FLAG_LOGGED) !== 0) this.arena.logged.leave(this.arena, ref);
     words[base] = (head & ~KIND_MASK) | kind;
     words[base + WORD_VALUE_LENGTH] = valueLength;
@@ -235,113 +248,87 @@ export class Store {
    * fill.
    */
   place(
-    home: Database,
+    db: Database,
     old: Ref,
-    keyBytes: Uint8Array,
-    keyView: DataView,
-    keyOffset: number,
-    keyLength: number,
+    bytes: Uint8Array,
+    view: DataView,
+    offset: number,
+    length: number,
     kind: number,
     valueLength: number,
     expireAtMs: number,
   ): Ref {
-    if (old !== 0 && this.arena.isTree(old)) this.doomTree(old);
-    return this.#place(
-      home,
-      old,
-      keyBytes,
-      keyView,
-      keyOffset,
-      keyLength,
-      kind,
-      valueLength,
-      expireAtMs,
+    const { arena } = this;
+    if (old !== 0 && arena.isTree(old)) this.doomTree(old);
+    const ref = this.#allocate(db, kind, length, valueLength, expireAtMs);
+    const keyAt = arena.keyOffset(ref);
+    copyBytes(
+      bytes,
+      view,
+      offset,
+      arena.bytes[ref >>> 16]!,
+      arena.views[ref >>> 16]!,
+      keyAt,
+      length,
     );
+    this.enter(db, old, ref);
+    return ref;
   }
 
   /**
-   * Makes the located record anew with another length of value and perhaps another expiry or kind.
-   * It keeps its tree, if it has one; the value is left to fill.
+   * Makes the located record anew with another length of value and perhaps another expiry or more
+   * flags. It keeps its key, and its tree if it has one; the value is left to fill.
    */
-  remake(
-    home: Database,
-    old: Ref,
-    keyBytes: Uint8Array,
-    keyView: DataView,
-    keyOffset: number,
-    keyLength: number,
-    valueLength: number,
-    expireAtMs: number,
-    kind: number = this.arena.kindOf(old),
-  ): Ref {
-    return this.#place(
-      home,
-      old,
-      keyBytes,
-      keyView,
-      keyOffset,
-      keyLength,
-      this.arena.isTree(old) ? kind | FLAG_TREE : kind,
-      valueLength,
-      expireAtMs,
-    );
+  remake(db: Database, old: Ref, valueLength: number, expireAtMs: number, flags = 0): Ref {
+    const { arena } = this;
+    const kind = arena.kindOf(old) | flags | (arena.isTree(old) ? FLAG_TREE : 0);
+    const keyLength = arena.keyLength(old);
+    const ref = this.#allocate(db, kind, keyLength, valueLength, expireAtMs);
+    arena.copyPart(old, arena.keyOffset(old), ref, arena.keyOffset(ref), keyLength);
+    this.enter(db, old, ref);
+    return ref;
   }
 
-  #place(
-    home: Database,
-    old: Ref,
-    keyBytes: Uint8Array,
-    keyView: DataView,
-    keyOffset: number,
-    keyLength: number,
+  /** A record of the present write, in no table; key and value are left to fill. */
+  #allocate(
+    db: Database,
     kind: number,
+    keyLength: number,
     valueLength: number,
     expireAtMs: number,
   ): Ref {
-    const arena = this.arena;
+    const { arena } = this;
     const isLong = valueLength >= LOGGED_BYTES_MIN || (kind & FLAG_TREE) !== 0;
     const hasPlace = this.residency !== null && isLong;
-    const ref = allocateRecord(arena, home.id, kind, keyLength, valueLength, expireAtMs, hasPlace);
+    const ref = allocateRecord(arena, db.id, kind, keyLength, valueLength, expireAtMs, hasPlace);
     if (hasPlace) arena.logged.begin(arena, ref);
-    const number = ref >>> 16;
-    const keyAt = arena.keyOffset(ref);
-    this.#stamp(arena.words[number]!, (ref & 0xffff) << 2);
-    copyBytes(
-      keyBytes,
-      keyView,
-      keyOffset,
-      arena.bytes[number]!,
-      arena.views[number]!,
-      keyAt,
-      keyLength,
-    );
-    this.enter(home, old, ref);
+    this.#stamp(arena.words[ref >>> 16]!, (ref & 0xffff) << 2);
     return ref;
   }
 
   /** Puts a complete record whose key has none into the located place, outside any working set. */
-  adopt(home: Database, ref: Ref): void {
-    this.table.insert(home, this.slot, this.keyHash, ref);
-    home.keys++;
-    linkExpiry(this, home, ref);
+  adopt(db: Database, ref: Ref): void {
+    this.table.insert(db, this.slot, this.keyHash, ref);
+    db.keys++;
+    linkExpiry(this, db, ref);
   }
 
   /** Takes the located record out of its table; a tree goes with it. */
-  takeOut(home: Database, ref: Ref): void {
+  takeOut(db: Database, ref: Ref): void {
     if (this.arena.isTree(ref)) this.doomTree(ref);
-    this.moveOut(home, ref);
+    this.moveOut(db, ref);
   }
 
   /** Takes the located record, whose tree another one has now, out of its table. */
-  moveOut(home: Database, ref: Ref): void {
+  moveOut(db: Database, ref: Ref): void {
     const slot = this.slot;
-    if (!this.ownership.isWhole) checkSlotOpen(this, home.id);
+    if (!this.ownership.isWhole) this.#checkSlotOpen(db.id);
     if (this.signals.watched > 0) this.signals.signal(slot);
-    this.table.remove(home, slot);
-    home.keys--;
-    unlinkExpiry(this, home, ref);
-    if (this.isSetOpen) this.undo.push(Change.remove, home, ref, 0, this.removals[slot]!);
-    else this.letGo(home, ref);
+    this.table.remove(db, slot);
+    db.keys--;
+    unlinkExpiry(this, db, ref);
+    if (this.isSetOpen) this.undo.push(Change.remove, db, ref, 0, this.removals[slot]!);
+    else this.letGo(db, ref);
     this.removals[slot] = this.writeIndex;
   }
 
@@ -360,9 +347,9 @@ export class Store {
    * The located record left its table: pins may take it over, else it is free from the next change
    * on.
    */
-  letGo(home: Database, ref: Ref): void {
+  letGo(db: Database, ref: Ref): void {
     this.settle();
-    if (this.pins.count > 0 && this.pins.keep(home, this.slot, this.keyHash, ref)) return;
+    if (this.pins.count > 0 && this.pins.keep(db, this.slot, this.keyHash, ref)) return;
     this.#leaving = ref;
   }
 
@@ -374,22 +361,33 @@ export class Store {
   }
 
   /** Puts a complete record into the located place, in the stead of `old` if there is one. */
-  enter(home: Database, old: Ref, ref: Ref): void {
+  enter(db: Database, old: Ref, ref: Ref): void {
     if (this.signals.watched > 0) this.signals.signal(this.slot);
     if (old === 0) {
-      this.table.insert(home, this.slot, this.keyHash, ref);
-      home.keys++;
+      this.table.insert(db, this.slot, this.keyHash, ref);
+      db.keys++;
     } else {
       this.table.replace(ref);
     }
-    passExpiry(this, home, old, ref);
-    if (this.isSetOpen) this.undo.push(Change.put, home, old, ref, 0);
-    else if (old !== 0) this.letGo(home, old);
+    passExpiry(this, db, old, ref);
+    if (this.isSetOpen) this.undo.push(Change.put, db, old, ref, 0);
+    else if (old !== 0) this.letGo(db, old);
+  }
+
+  /**
+   * The key that was located last is being written: its slot is here and does not stand still. The
+   * system's own data are no part of slots.
+   */
+  #checkSlotOpen(databaseId: number): void {
+    const { databases, ownership, slot } = this;
+    if (ownership.has(slot) && !ownership.isLocked(slot)) return;
+    const isSystem = databases[SYSTEM_DATABASE]!.id === databaseId;
+    invariant(isSystem, "nobody writes to a slot that is locked or elsewhere");
   }
 
   #stamp(words: Int32Array, base: number): void {
     if (!this.ownership.isWhole) {
-      checkSlotOpen(this, (words[base]! >>> DATABASE_SHIFT) & DATABASE_MASK);
+      this.#checkSlotOpen((words[base]! >>> DATABASE_SHIFT) & DATABASE_MASK);
     }
     this.stamps++;
     words[base + WORD_VERSION_LOW] = this.writeIndex;

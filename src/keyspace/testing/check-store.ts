@@ -20,7 +20,7 @@ import {
   CLASS_SHIFT,
   DEPTH_MASK,
   DEPTH_SHIFT,
-  homeWord,
+  bucketWord,
   PAGE_HEADER_WORDS,
   PageKind,
   WORD_CAPACITY,
@@ -166,8 +166,8 @@ function checkLeaf(
       lastGap = at;
       continue;
     }
-    const home = homeWord(words, base, words[at]!);
-    invariant(home <= at && home > lastGap, "no gap between an entry and its home");
+    const bucket = bucketWord(words, base, words[at]!);
+    invariant(bucket <= at && bucket > lastGap, "no gap between an entry and its bucket");
     checkRecord(store, database, slot, words[at]!, ref, totals);
     if (previous !== 0) checkOrder(store, words[previous]!, words[previous + 1]!, words[at]!, ref);
     previous = at;

@@ -4,17 +4,219 @@
 import { invariant } from "../../../base/invariant.ts";
 import { NO_EXPIRY, type Ref } from "../../keyspace.ts";
 import { FLAG_TREE } from "../records/record.ts";
-import { Entries } from "./entries.ts";
-import { OpenedValue } from "./opened-value.ts";
-import { clearSecondRoot, COUNT_BYTES, ROOT_BYTES, writeRoot, writeRootAt } from "./root.ts";
+import { Entries, type EntryFormat } from "./entries.ts";
+import {
+  clearSecondRoot,
+  COUNT_BYTES,
+  extraBytesOf,
+  readRoot,
+  ROOT_BYTES,
+  writeRoot,
+  writeRootAt,
+} from "./root.ts";
 import { spliceValue } from "./splice.ts";
 import type { Target } from "./target.ts";
+import type { Database } from "../tables/database.ts";
+import type { Store } from "../store.ts";
+import { TreeEditor } from "./tree-edit.ts";
 
 /** Entries that take more bytes than this stand in a tree. */
 export const PACKED_BYTES_MAX = 1024;
 
-/** An opened value that can be changed. */
-export class Collection extends OpenedValue {
+/** What is different from type to type. */
+export interface CollectionKind {
+  /** `RecordType`. */
+  readonly type: number;
+  readonly format: EntryFormat;
+  /** Whether entries with keys stand as they were put until `Collection.sort` is called. */
+  readonly isAsPut: boolean;
+  /** Whether a key stays when its last entry goes. */
+  readonly staysEmpty: boolean;
+}
+
+/** The same entries in another order, which some types keep beside the first tree. */
+export interface SecondTree {
+  /** A record that is a tree was opened. */
+  openSecond(): void;
+  /** The packed entries have just moved into the first tree. */
+  plantSecond(): void;
+  /** The record is told where its trees are. */
+  storeSecond(): void;
+}
+
+const NO_BYTES: Uint8Array = new Uint8Array(0);
+const NO_VIEW: DataView = new DataView(NO_BYTES.buffer);
+
+/**
+ * One opened value and a place in it, reused for one value after another.
+ *
+ * A key without a record opens as an empty value; its first entry makes the record, and its last
+ * one takes it away. A place is an entry or the end. Whatever else changes the keyspace, or another
+ * collection that is open, makes `bytes`, offsets and places stale: open again.
+ */
+export class Collection {
+  readonly kind: CollectionKind;
+  /** The current entry, in `bytes` at `keyAt` and `valueAt`. */
+  readonly entries: Entries;
+  readonly tree: TreeEditor;
+  second: SecondTree | null = null;
+  ref: Ref = 0;
+  count = 0;
+  isTree = false;
+  /** `Store.stamps` when what is here was the same as the record. */
+  private stamps = -1;
+  private readonly store: Store;
+  private readonly extraBytes: number;
+  private db: Database;
+  private keyBytes: Uint8Array = NO_BYTES;
+  private keyView: DataView = NO_VIEW;
+  private keyOffset = 0;
+  private keyLength = 0;
+
+  constructor(store: Store, kind: CollectionKind) {
+    this.store = store;
+    this.kind = kind;
+    this.extraBytes = extraBytesOf(kind.type);
+    this.entries = new Entries(kind.format);
+    this.tree = new TreeEditor(store.arena, store.nodes, this.entries);
+    this.db = store.databases[0]!;
+  }
+
+  /**
+   * Opens the value of a key.
+   *
+   * @param ref The key's live record, of this type, or 0.
+   */
+  open(
+    database: number,
+    keyBytes: Uint8Array,
+    keyView: DataView,
+    keyOffset: number,
+    keyLength: number,
+    ref: Ref,
+  ): void {
+    this.db = this.store.databases[database]!;
+    this.keyBytes = keyBytes;
+    this.keyView = keyView;
+    this.keyOffset = keyOffset;
+    this.keyLength = keyLength;
+    if (!this.#isOpenStill(ref)) this.openRecord(ref);
+  }
+
+  /**
+   * Whether the command before had this tree open, and nobody has changed anything since but
+   * through this object: then all that the record says is here.
+   */
+  #isOpenStill(ref: Ref): boolean {
+    if (ref === 0 || ref !== this.ref || !this.isTree) return false;
+    return ref === this.store.lookAhead.repeated && this.stamps === this.store.stamps;
+  }
+
+  /** Opens a record to be read; nothing can be changed. */
+  openRecord(ref: Ref): void {
+    this.ref = ref;
+    this.stamps = this.store.stamps;
+    if (ref === 0) {
+      this.count = 0;
+      this.isTree = false;
+      this.entries.setRun(NO_BYTES, NO_VIEW, 0, 0);
+      return;
+    }
+    const { arena } = this.store;
+    this.isTree = arena.isTree(ref);
+    this.count = arena.views[ref >>> 16]!.getUint32(arena.valueOffset(ref), true);
+    if (this.isTree) this.#openTree();
+    else this.#openPacked(0);
+  }
+
+  #openTree(): void {
+    readRoot(this.store.arena, this.ref, 0, this.tree);
+    this.tree.count = this.count;
+    this.second?.openSecond();
+  }
+
+  /** Points the entries at the record's; the place is at a distance from the first. */
+  #openPacked(distance: number): void {
+    const { arena } = this.store;
+    const number = this.ref >>> 16;
+    const valueAt = arena.valueOffset(this.ref);
+    const from = valueAt + COUNT_BYTES + this.extraBytes;
+    const to = valueAt + arena.valueLength(this.ref);
+    this.entries.setRun(arena.bytes[number]!, arena.views[number]!, from, to);
+    this.entries.at = from + distance;
+  }
+
+  get bytes(): Uint8Array {
+    return this.entries.bytes;
+  }
+
+  get view(): DataView {
+    return this.entries.view;
+  }
+
+  /** Whether the place is behind the last entry. */
+  get isAtEnd(): boolean {
+    return this.entries.isAtEnd && !(this.isTree && this.tree.settle());
+  }
+
+  /** Goes to the first entry not less than a key; returns whether it has that key. */
+  seek(target: Target): boolean {
+    return this.isTree ? this.tree.seek(target) : this.entries.search(target);
+  }
+
+  /** Goes to the entry with so many before it; false, and to the end, when there is none. */
+  seekIndex(index: number): boolean {
+    if (index < 0 || index >= this.count) {
+      this.seekEnd();
+      return false;
+    }
+    if (this.isTree) this.tree.seekIndex(index);
+    else this.entries.readNth(index);
+    return true;
+  }
+
+  first(): boolean {
+    if (this.count === 0 || !this.isTree) return this.seekIndex(0);
+    this.tree.first();
+    return true;
+  }
+
+  last(): boolean {
+    if (this.count === 0 || !this.isTree) return this.seekIndex(this.count - 1);
+    this.tree.last();
+    return true;
+  }
+
+  /** Goes behind the last entry. */
+  seekEnd(): void {
+    if (this.isTree) this.tree.end();
+    else this.entries.at = this.entries.to;
+  }
+
+  /** Goes on to the next entry; false at the end. */
+  next(): boolean {
+    return this.isTree ? this.tree.next() : this.entries.advance();
+  }
+
+  /** Goes back to the entry before the place; false, and it stays, when it is the first. */
+  previous(): boolean {
+    if (this.isTree) return this.tree.previous();
+    const { entries } = this;
+    if (entries.at === entries.from) return false;
+    return entries.readNth(entries.countBefore(entries.at) - 1);
+  }
+
+  /** How many entries stand before the place. */
+  get index(): number {
+    if (this.isTree) return this.tree.index;
+    const { entries } = this;
+    const { at } = entries;
+    const index = entries.countBefore(at);
+    if (at < entries.to) entries.read(at);
+    else entries.at = at;
+    return index;
+  }
+
   /**
    * Puts an entry at the place and goes to it. Its value is left to fill, in `entries.bytes` at
    * `entries.valueAt`.
@@ -32,7 +234,7 @@ export class Collection extends OpenedValue {
     }
     const distance = this.entries.at - this.entries.from;
     this.#splice(distance, 0, size);
-    this.openPacked(distance);
+    this.#openPacked(distance);
     this.entries.write(this.entries.at, target, flag, valueLength);
     this.#storeCount(this.count + 1);
   }
@@ -63,7 +265,7 @@ export class Collection extends OpenedValue {
       const removed = Math.max(0, keyFrom - keyTo);
       this.#splice(distance, removed, Math.max(0, keyTo - keyFrom));
     }
-    this.openPacked(distance);
+    this.#openPacked(distance);
     entries.rewriteLengths(entries.at, keyLength, flag, valueLength);
   }
 
@@ -90,7 +292,7 @@ export class Collection extends OpenedValue {
   #renewPacked(): void {
     const distance = this.entries.at - this.entries.from;
     this.#splice(0, 0, 0);
-    this.openPacked(distance);
+    this.#openPacked(distance);
   }
 
   /**
@@ -135,7 +337,7 @@ export class Collection extends OpenedValue {
       return;
     }
     this.#splice(distance, entries.next - entries.at, 0);
-    this.openPacked(distance);
+    this.#openPacked(distance);
     this.#storeCount(this.count - 1);
     if (!entries.isAtEnd) entries.read(entries.at);
   }
@@ -145,7 +347,7 @@ export class Collection extends OpenedValue {
     const { store } = this;
     const old = this.#locate();
     this.ref = store.place(
-      this.home,
+      this.db,
       old,
       this.keyBytes,
       this.keyView,
@@ -159,7 +361,7 @@ export class Collection extends OpenedValue {
     const valueAt = arena.valueOffset(this.ref);
     const end = valueAt + COUNT_BYTES + this.extraBytes;
     arena.bytes[this.ref >>> 16]!.fill(0, valueAt, end);
-    this.openPacked(0);
+    this.#openPacked(0);
     this.count = 0;
   }
 
@@ -167,30 +369,16 @@ export class Collection extends OpenedValue {
   removeKey(): void {
     const ref = this.#locate();
     invariant(ref === this.ref, "an open collection is the key's value");
-    this.store.takeOut(this.home, ref);
+    this.store.takeOut(this.db, ref);
     this.openRecord(0);
   }
 
   /** Gives the key a new record with the same value and one more flag. */
   addFlag(flag: number): void {
-    const { store, home, keyBytes, keyView, keyOffset, keyLength } = this;
-    const { arena } = store;
+    const { arena } = this.store;
     const ref = this.#locate();
-    const valueLength = arena.valueLength(ref);
-    const made = store.remake(
-      home,
-      ref,
-      keyBytes,
-      keyView,
-      keyOffset,
-      keyLength,
-      valueLength,
-      arena.expireAt(ref),
-      arena.kindOf(ref) | flag,
-    );
-    const valueAt = arena.valueOffset(ref);
-    const value = arena.bytes[ref >>> 16]!.subarray(valueAt, valueAt + valueLength);
-    arena.bytes[made >>> 16]!.set(value, arena.valueOffset(made));
+    const made = this.store.remake(this.db, ref, arena.valueLength(ref), arena.expireAt(ref), flag);
+    arena.copyValue(ref, made);
     this.openRecord(made);
   }
 
@@ -214,20 +402,14 @@ export class Collection extends OpenedValue {
   }
 
   #locate(): Ref {
-    return this.store.locate(
-      this.home,
-      this.keyBytes,
-      this.keyView,
-      this.keyOffset,
-      this.keyLength,
-    );
+    return this.store.locate(this.db, this.keyBytes, this.keyView, this.keyOffset, this.keyLength);
   }
 
   /** Replaces bytes of the record behind count and extra bytes; `#openPacked` must follow. */
   #splice(distance: number, removed: number, added: number): void {
     this.ref = spliceValue(
       this.store,
-      this.home,
+      this.db,
       this.keyBytes,
       this.keyView,
       this.keyOffset,
@@ -275,7 +457,7 @@ export class Collection extends OpenedValue {
     this.#splice(0, ROOT_BYTES, 0);
     this.store.arena.setTree(this.ref, false);
     this.isTree = false;
-    this.openPacked(0);
+    this.#openPacked(0);
   }
 
   /** Moves the packed entries into a tree, and the place with them. */
@@ -318,28 +500,8 @@ export class Collection extends OpenedValue {
   }
 
   /**
-   * Begins a tree that is filled entry by entry, for a record that comes with a snapshot.
-   *
-   * @param isAsPut Whether they stand as they were put, though they have keys.
-   */
-  beginLoad(isAsPut: boolean): void {
-    this.tree.begin();
-    this.tree.isAsPut = isAsPut;
-  }
-
-  /** Adds entries as long as they are short and have no flag; returns where it stopped. */
-  loadMany(bytes: Uint8Array, from: number): number {
-    return this.tree.appendMany(bytes, from);
-  }
-
-  /** Adds the next entry, encoded, whose bytes are not the keyspace's. */
-  loadEntry(bytes: Uint8Array, from: number, size: number): void {
-    this.tree.append(bytes, from, size);
-  }
-
-  /**
-   * Ends it, and makes the tree the value of a record with room for its root. Returns the number of
-   * entries.
+   * Makes a tree that was loaded the value of a record with room for its root. Returns the number
+   * of entries.
    */
   endLoad(ref: Ref): number {
     this.ref = ref;

@@ -2,12 +2,12 @@
 // expiry, and its entry has the flag.
 import { copyBytes } from "../../../base/bytes.ts";
 import { KEEP_EXPIRY, NO_EXPIRY, RecordType } from "../../keyspace.ts";
-import { type HashValue, LISTED_FIELDS_MAX, LISTED_BYTES_MAX } from "../../values.ts";
+import { type HashValue, LISTED_BYTES_MAX, LISTED_FIELDS_MAX } from "../../values.ts";
 import { relinkFields } from "../expiry/expiry-links.ts";
 import { FLAG_TIMED_FIELDS } from "../records/record.ts";
 import type { Store } from "../store.ts";
 import { HashedCollection, NAME_HASH_BYTES } from "./hashed-collection.ts";
-import type { CollectionKind, SecondTree } from "./opened-value.ts";
+import type { CollectionKind, SecondTree } from "./collection.ts";
 import { FIELD_EXPIRY_BYTES, HASH_FORMAT, isSoundField, type TimedFields } from "./timed-fields.ts";
 
 /** Hashes. */

@@ -3,7 +3,7 @@ import { copyBytes } from "../../../base/bytes.ts";
 import { RecordType } from "../../keyspace.ts";
 import type { ListValue } from "../../values.ts";
 import type { Store } from "../store.ts";
-import type { CollectionKind } from "./opened-value.ts";
+import type { CollectionKind } from "./collection.ts";
 import { TypedCollection } from "./typed-collection.ts";
 
 /** Lists. */

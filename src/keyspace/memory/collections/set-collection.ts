@@ -2,7 +2,7 @@
 import { RecordType } from "../../keyspace.ts";
 import type { SetValue } from "../../values.ts";
 import type { Store } from "../store.ts";
-import type { CollectionKind } from "./opened-value.ts";
+import type { CollectionKind } from "./collection.ts";
 import { HashedCollection, NAME_HASH_BYTES } from "./hashed-collection.ts";
 
 /** Sets. */

@@ -1,5 +1,4 @@
 // Replaces some bytes of a record's value, where it stands if that is possible.
-import { copyBytes } from "../../../base/bytes.ts";
 import { slotOf } from "../../../base/slot.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
@@ -14,7 +13,7 @@ import type { Store } from "../store.ts";
  */
 export function spliceValue(
   store: Store,
-  home: Database,
+  db: Database,
   keyBytes: Uint8Array,
   keyView: DataView,
   keyOffset: number,
@@ -34,10 +33,10 @@ export function spliceValue(
   const length = oldLength - removed + added;
   const expireAt = arena.expireAt(ref);
   const kind = arena.kindOf(ref);
-  if (!isLoose) store.locate(home, keyBytes, keyView, keyOffset, keyLength);
+  if (!isLoose) store.locate(db, keyBytes, keyView, keyOffset, keyLength);
   const stays = isLoose
     ? arena.unitsWith(ref, length) === arena.unitsOf(ref)
-    : store.fitsInPlace(home, ref, length, expireAt);
+    : store.fitsInPlace(db, ref, length, expireAt);
   if (stays) {
     if (store.signals.watched > 0) store.signals.signal(slotOf(keyView, keyOffset, keyLength));
     if (removed !== added) {
@@ -45,19 +44,14 @@ export function spliceValue(
       const bytes = arena.bytes[ref >>> 16]!;
       bytes.copyWithin(valueAt + at + added, valueAt + at + removed, valueAt + oldLength);
     }
-    store.overwrite(home, ref, kind, length, expireAt);
+    store.overwrite(db, ref, kind, length, expireAt);
     return ref;
   }
-  if (isLoose) store.locate(home, keyBytes, keyView, keyOffset, keyLength);
-  const made = store.remake(home, ref, keyBytes, keyView, keyOffset, keyLength, length, expireAt);
+  if (isLoose) store.locate(db, keyBytes, keyView, keyOffset, keyLength);
+  const made = store.remake(db, ref, length, expireAt);
   const from = arena.valueOffset(ref);
   const to = arena.valueOffset(made);
-  const source = arena.bytes[ref >>> 16]!;
-  const sourceView = arena.views[ref >>> 16]!;
-  const target = arena.bytes[made >>> 16]!;
-  const targetView = arena.views[made >>> 16]!;
-  copyBytes(source, sourceView, from, target, targetView, to, at);
-  const tail = oldLength - at - removed;
-  copyBytes(source, sourceView, from + at + removed, target, targetView, to + at + added, tail);
+  arena.copyPart(ref, from, made, to, at);
+  arena.copyPart(ref, from + at + removed, made, to + at + added, oldLength - at - removed);
   return made;
 }

@@ -2,7 +2,7 @@
 import { RecordType } from "../../keyspace.ts";
 import type { StreamValue } from "../../stream-value.ts";
 import type { Store } from "../store.ts";
-import type { CollectionKind } from "./opened-value.ts";
+import type { CollectionKind } from "./collection.ts";
 import { Target } from "./target.ts";
 import { TypedCollection } from "./typed-collection.ts";
 

@@ -1,5 +1,4 @@
 // Renames and copies keys with values of any type.
-import { copyBytes } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
@@ -12,7 +11,7 @@ import { CHILD_REF } from "./tree.ts";
 
 /** A key of a database. */
 export interface KeyPlace {
-  readonly home: Database;
+  readonly db: Database;
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly offset: number;
@@ -22,16 +21,16 @@ export interface KeyPlace {
 /** See `Keyspace.transfer`. */
 export function transferValue(store: Store, from: KeyPlace, to: KeyPlace, moves: boolean): void {
   const { arena } = store;
-  const found = store.locate(from.home, from.bytes, from.view, from.offset, from.length);
+  const found = store.locate(from.db, from.bytes, from.view, from.offset, from.length);
   invariant(found !== 0, "what is transferred exists");
-  const source = store.withValue(from.home, found);
+  const source = store.withValue(from.db, found);
   const length = arena.valueLength(source);
   const isTree = arena.isTree(source);
   const kind = arena.kindOf(source) | (isTree ? FLAG_TREE : 0);
   const expireAt = arena.expireAt(source);
-  const old = store.locate(to.home, to.bytes, to.view, to.offset, to.length);
+  const old = store.locate(to.db, to.bytes, to.view, to.offset, to.length);
   const made = store.place(
-    to.home,
+    to.db,
     old,
     to.bytes,
     to.view,
@@ -41,18 +40,10 @@ export function transferValue(store: Store, from: KeyPlace, to: KeyPlace, moves:
     length,
     expireAt,
   );
-  copyBytes(
-    arena.bytes[source >>> 16]!,
-    arena.views[source >>> 16]!,
-    arena.valueOffset(source),
-    arena.bytes[made >>> 16]!,
-    arena.views[made >>> 16]!,
-    arena.valueOffset(made),
-    length,
-  );
+  arena.copyValue(source, made);
   if (moves) {
-    store.locate(from.home, from.bytes, from.view, from.offset, from.length);
-    store.moveOut(from.home, source);
+    store.locate(from.db, from.bytes, from.view, from.offset, from.length);
+    store.moveOut(from.db, source);
   } else if (isTree) {
     eachRoot(arena, source, (root, levels, place) => {
       setRoot(arena, made, place, copyTree(store, root, levels));

@@ -1,5 +1,6 @@
-// A B+ tree of entries: how it is searched and walked. Leaves hold entries, inner nodes say for
-// each child how its keys begin and how many entries it has, so that ranks are counted in O(log n).
+// A B+ tree of entries: how it is searched, walked and copied on write. Leaves hold entries, inner
+// nodes say for each child how its keys begin and how many entries it has, so that ranks are
+// counted in O(log n).
 import { compareBytes } from "../../../base/bytes.ts";
 import type { Arena } from "../records/arena.ts";
 import { Entries } from "./entries.ts";
@@ -337,6 +338,45 @@ export class Tree {
     probe.setRun(this.arena.bytes[number]!, this.arena.views[number]!, at, at + 1);
     probe.read(at);
     return probe.compare(target) > 0;
+  }
+
+  /** Makes the nodes of the path changeable: copies those that somebody else still needs. */
+  ownPath(): void {
+    const { nodes, path } = this;
+    if (nodes.floor === 0) return;
+    for (let level = 0; level <= this.levels; level++) {
+      const node = path[level]!;
+      if (!nodes.isOwn(node)) this.replace(level, nodes.copy(node, nodes.roomBytes(node)));
+    }
+  }
+
+  /** Puts another node in a node's stead in the path and in its parent, which is changeable. */
+  protected replace(level: number, node: number): void {
+    const old = this.path[level]!;
+    this.nodes.letGo(old);
+    this.path[level] = node;
+    if (level === 0) {
+      this.root = node;
+    } else {
+      const parent = this.path[level - 1]!;
+      const at = this.childAt(parent, this.turns[level - 1]!) + CHILD_REF;
+      this.arena.words[parent >>> 16]![at] = node;
+    }
+    if (level === this.levels) this.#moveEntries(old, node);
+  }
+
+  /** The leaf's entries stand in another node now, at the same distance from its start. */
+  #moveEntries(old: number, node: number): void {
+    const { entries } = this;
+    const from = this.nodes.bodyAt(old);
+    const distance = entries.at - from;
+    const shift = this.nodes.bodyAt(node) - from;
+    const { keyAt, valueAt, next } = entries;
+    this.enterLeaf(node);
+    entries.at = entries.from + distance;
+    entries.keyAt = keyAt + shift;
+    entries.valueAt = valueAt + shift;
+    entries.next = next + shift;
   }
 }
 

@@ -3,9 +3,8 @@
 import type { Ref } from "../../keyspace.ts";
 import type { CollectionValue } from "../../values.ts";
 import type { Store } from "../store.ts";
-import { Collection } from "./collection.ts";
+import { Collection, type CollectionKind } from "./collection.ts";
 import type { Entries } from "./entries.ts";
-import type { CollectionKind } from "./opened-value.ts";
 
 /** A {@link CollectionValue} in memory. */
 export class TypedCollection implements CollectionValue {
@@ -86,19 +85,24 @@ export class TypedCollection implements CollectionValue {
     this.collection.removeKey();
   }
 
-  /** Begins a tree of a record that comes with a snapshot: see `Collection.beginLoad`. */
+  /**
+   * Begins a tree that is filled entry by entry, for a record that comes with a snapshot.
+   *
+   * @param isAsPut Whether they stand as they were put, though they have keys.
+   */
   beginLoad(isAsPut: boolean): void {
-    this.collection.beginLoad(isAsPut);
+    this.collection.tree.begin();
+    this.collection.tree.isAsPut = isAsPut;
   }
 
-  /** See `Collection.loadMany`; what it leaves out, `loadEntry` takes. */
+  /** Adds entries as long as they are short and have no flag; returns where it stopped. */
   loadMany(bytes: Uint8Array, from: number): number {
-    return this.collection.loadMany(bytes, from);
+    return this.collection.tree.appendMany(bytes, from);
   }
 
   /** Adds the next entry, encoded, whose bytes are not the keyspace's. */
   loadEntry(bytes: Uint8Array, from: number, size: number): void {
-    this.collection.loadEntry(bytes, from, size);
+    this.collection.tree.append(bytes, from, size);
   }
 
   /** Ends it: see `Collection.endLoad`. */

@@ -20,29 +20,29 @@ export function dueAt({ arena, timedFields }: Store, ref: Ref): number {
 }
 
 /** A key that expires came (1) or went (-1). */
-function count({ arena }: Store, home: Database, ref: Ref, change: 1 | -1): void {
-  home.keysWithExpiry += change;
-  if (home.id !== SYSTEM_DATABASE) return;
-  home.tokenBytes += change * (arena.unitsOf(ref) * UNIT_BYTES + ENTRY_BYTES);
+function count({ arena }: Store, db: Database, ref: Ref, change: 1 | -1): void {
+  db.keysWithExpiry += change;
+  if (db.id !== SYSTEM_DATABASE) return;
+  db.tokenBytes += change * (arena.unitsOf(ref) * UNIT_BYTES + ENTRY_BYTES);
 }
 
 /** A complete record came into its table. */
-export function linkExpiry(store: Store, home: Database, ref: Ref): void {
+export function linkExpiry(store: Store, db: Database, ref: Ref): void {
   const { arena } = store;
   const expires = arena.expireAt(ref) !== NO_EXPIRY;
   const hasTimedFields = arena.hasTimedFields(ref);
-  if (expires) count(store, home, ref, 1);
-  if (hasTimedFields) home.timedHashes++;
+  if (expires) count(store, db, ref, 1);
+  if (hasTimedFields) db.timedHashes++;
   if (expires || hasTimedFields) store.expiry.link(ref, dueAt(store, ref), store.nowMs);
 }
 
 /** A record leaves its table. */
-export function unlinkExpiry(store: Store, home: Database, ref: Ref): void {
+export function unlinkExpiry(store: Store, db: Database, ref: Ref): void {
   const { arena } = store;
   if (!arena.isTimed(ref)) return;
   store.expiry.unlink(ref);
-  if (arena.expireAt(ref) !== NO_EXPIRY) count(store, home, ref, -1);
-  if (arena.hasTimedFields(ref)) home.timedHashes--;
+  if (arena.expireAt(ref) !== NO_EXPIRY) count(store, db, ref, -1);
+  if (arena.hasTimedFields(ref)) db.timedHashes--;
 }
 
 /**
@@ -50,18 +50,18 @@ export function unlinkExpiry(store: Store, home: Database, ref: Ref): void {
  * its value is not there to be read yet: it takes over the place of the old one, and whoever gives
  * it other times calls {@link relinkFields}.
  */
-export function passExpiry(store: Store, home: Database, old: Ref, ref: Ref): void {
+export function passExpiry(store: Store, db: Database, old: Ref, ref: Ref): void {
   const { arena } = store;
   const hasTimedFields = arena.hasTimedFields(ref);
   if (hasTimedFields) {
-    home.timedHashes++;
+    db.timedHashes++;
     if (old !== 0 && arena.isTimed(old)) store.expiry.replace(old, ref);
   }
-  if (old !== 0) unlinkExpiry(store, home, old);
+  if (old !== 0) unlinkExpiry(store, db, old);
   const expireAt = arena.expireAt(ref);
   if (expireAt === NO_EXPIRY) return;
   if (!hasTimedFields) store.expiry.link(ref, expireAt, store.nowMs);
-  count(store, home, ref, 1);
+  count(store, db, ref, 1);
 }
 
 /** A record whose fields have expiries, in the index or not, got other times. */
@@ -71,7 +71,7 @@ export function relinkFields(store: Store, ref: Ref): void {
 }
 
 /** Gives a record that has a time field, and stays where it is, another expiry. */
-export function changeExpiry(store: Store, home: Database, ref: Ref, expireAtMs: number): void {
+export function changeExpiry(store: Store, db: Database, ref: Ref, expireAtMs: number): void {
   const { arena, expiry } = store;
   const before = arena.expireAt(ref);
   if (before === expireAtMs) return;
@@ -79,8 +79,8 @@ export function changeExpiry(store: Store, home: Database, ref: Ref, expireAtMs:
   const base = (ref & 0xffff) << 2;
   words[base + WORD_EXPIRY_LOW] = expireAtMs;
   words[base + WORD_EXPIRY_HIGH] = Math.floor(expireAtMs / TWO_32);
-  if (expireAtMs === NO_EXPIRY) count(store, home, ref, -1);
-  else if (before === NO_EXPIRY) count(store, home, ref, 1);
+  if (expireAtMs === NO_EXPIRY) count(store, db, ref, -1);
+  else if (before === NO_EXPIRY) count(store, db, ref, 1);
   if (arena.hasTimedFields(ref)) relinkFields(store, ref);
   else if (expireAtMs === NO_EXPIRY) expiry.unlink(ref);
   else if (before === NO_EXPIRY) expiry.link(ref, expireAtMs, store.nowMs);

@@ -18,6 +18,7 @@ import {
   LONG_KEY_MARK,
   RESERVED_UNITS,
   SHARED_UNITS_MAX,
+  TIMED_UNITS_MIN,
   TWO_32,
   TYPE_COLD,
   TYPE_MASK,
@@ -34,6 +35,8 @@ import {
 } from "./record.ts";
 import { SegmentKind, Segments, STRIPE_UNITS, UNIT_BYTES } from "./segments.ts";
 import { LoggedBytes, typeInLog } from "../value-log/logged-bytes.ts";
+import { copyBytes } from "../../../base/bytes.ts";
+import { NO_EXPIRY, type Ref } from "../../keyspace.ts";
 
 /** Records of up to this many units take just what they need. */
 const EXACT_UNITS_MAX = 1024;
@@ -309,6 +312,19 @@ export class Arena {
     return made;
   }
 
+  /** Copies bytes from one record to another; the offsets count as `keyOffset` does. */
+  copyPart(from: number, fromAt: number, to: number, toAt: number, length: number): void {
+    const { bytes, views } = this;
+    const source = from >>> 16;
+    const target = to >>> 16;
+    copyBytes(bytes[source]!, views[source]!, fromAt, bytes[target]!, views[target]!, toAt, length);
+  }
+
+  /** Gives a record the value of another one, which is as long. */
+  copyValue(from: number, to: number): void {
+    this.copyPart(from, this.valueOffset(from), to, this.valueOffset(to), this.valueLength(from));
+  }
+
   /** Whether new records go to this segment. */
   isCurrent(first: number): boolean {
     return first === this.#current;
@@ -381,4 +397,45 @@ export class Arena {
       this.drains.push(0);
     }
   }
+}
+
+/**
+ * Room for a record with its header filled but for the version; in no table yet.
+ *
+ * @param database Its own number.
+ * @param isLogged It has a field for its place in the value log, to be filled at once.
+ */
+export function allocateRecord(
+  arena: Arena,
+  database: number,
+  kind: number,
+  keyLength: number,
+  valueLength: number,
+  expireAtMs: number,
+  isLogged = false,
+): Ref {
+  const bodyBytes = valueLength + (isLogged ? FIELD_BYTES : 0);
+  const plainUnits = recordUnits(false, keyLength, bodyBytes);
+  const isTimed =
+    expireAtMs !== NO_EXPIRY || plainUnits >= TIMED_UNITS_MIN || (kind & FLAG_TIMED_FIELDS) !== 0;
+  const ref = arena.allocate(isTimed ? recordUnits(true, keyLength, bodyBytes) : plainUnits);
+  const words = arena.words[ref >>> 16]!;
+  const base = (ref & 0xffff) << 2;
+  let head = kind | (database << DATABASE_SHIFT) | (keyLength << KEY_LENGTH_SHIFT);
+  let fieldAt = base + HEADER_BYTES / 4;
+  words[base + WORD_VALUE_LENGTH] = valueLength;
+  if (isTimed) {
+    head |= FLAG_TIME;
+    words[base + WORD_EXPIRY_LOW] = expireAtMs;
+    words[base + WORD_EXPIRY_HIGH] = Math.floor(expireAtMs / TWO_32);
+    words[base + WORD_NEXT] = 0;
+    words[base + WORD_PREVIOUS] = 0;
+    fieldAt += FIELD_BYTES / 4;
+  }
+  if (keyLength >= LONG_KEY_MARK) {
+    head |= FLAG_LONG_KEY | (LONG_KEY_MARK << KEY_LENGTH_SHIFT);
+    words[fieldAt] = keyLength;
+  }
+  words[base] = isLogged ? head | FLAG_LOGGED : head;
+  return ref;
 }

@@ -139,13 +139,14 @@ export class KeyLender implements KeyLoans {
       else swapDatabases(store, first, second);
     }
     for (const { database, key } of removed) {
-      const home = store.databases[database]!;
-      const ref = store.locate(home, key, viewOf(key), 0, key.length);
-      if (ref !== 0) store.takeOut(home, ref);
+      const db = store.databases[database]!;
+      const ref = store.locate(db, key, viewOf(key), 0, key.length);
+      if (ref !== 0) store.takeOut(db, ref);
       // It came and went: a WATCH that found no key must notice.
       else if (!store.isSetOpen) store.removals[store.slot] = store.writeIndex;
     }
-    if (content.length > 0) (this.#loader ??= new ReturnLoader(store, this.#access)).load(content);
+    if (content.length > 0)
+      (this.#loader ??= new ReturnLoader(store, this.#access)).loadWhole(content);
   }
 }
 
@@ -251,19 +252,14 @@ class ReturnLoader extends RecordLoader {
     this.#access = access;
   }
 
-  load(content: Uint8Array): void {
-    this.open(content);
-    for (let at = CHUNK_HEADER_BYTES; at < content.length;) at = this.loadItem(at);
-  }
-
-  protected override adopt(home: Database, ref: Ref): void {
+  protected override adopt(db: Database, ref: Ref): void {
     const { store } = this;
     const { arena } = store;
-    const old = store.locateKeyOf(home, ref);
+    const old = store.locateKeyOf(db, ref);
     this.#access()?.note(store.keyHash, old !== 0);
     if (old !== 0 && arena.isTree(old)) store.doomTree(old);
     store.touch(ref);
-    store.enter(home, old, ref);
+    store.enter(db, old, ref);
     if (arena.hasTimedFields(ref)) relinkFields(store, ref);
   }
 }

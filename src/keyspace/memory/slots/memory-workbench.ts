@@ -13,7 +13,6 @@ import { RecordList } from "./key-lender.ts";
 import { MemoryKeyspace } from "../memory-keyspace.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter } from "../snapshots/record-writer.ts";
-import { CHUNK_HEADER_BYTES } from "../snapshots/format.ts";
 
 /** Version of what the operation writes: no record that comes in has it. */
 const CHANGED: number = 2 ** 48 - 1;
@@ -82,15 +81,10 @@ class LentKeyspace extends MemoryKeyspace {
 
 /** Puts records in with the versions that they have. */
 class LentLoader extends RecordLoader {
-  load(content: Uint8Array): void {
-    this.open(content);
-    for (let at = CHUNK_HEADER_BYTES; at < content.length;) at = this.loadItem(at);
-  }
-
-  protected override adopt(home: Database, ref: Ref): void {
+  protected override adopt(db: Database, ref: Ref): void {
     const { store } = this;
     // A key that is named twice comes twice.
-    if (store.locateKeyOf(home, ref) === 0) store.adopt(home, ref);
+    if (store.locateKeyOf(db, ref) === 0) store.adopt(db, ref);
     else store.arena.retire(ref);
   }
 }
@@ -151,7 +145,7 @@ export class MemoryWorkbench implements Workbench {
       lent.add(this.#keyspace.place);
     }
     this.#names.push(names);
-    if (content.length > 0) this.#loader.load(content);
+    if (content.length > 0) this.#loader.loadWhole(content);
     this.#noteDatabases();
   }
 
@@ -214,10 +208,10 @@ export class MemoryWorkbench implements Workbench {
     for (const { bytes, view, offsets, lengths } of this.#names) {
       for (let place = 0; place < offsets.length; place++) {
         store.noteKey(view, offsets[place]!, lengths[place]!);
-        for (const home of databases) {
-          if (home.keys === 0 || home.roots[store.slot] === 0) continue;
-          const ref = store.locate(home, bytes, view, offsets[place]!, lengths[place]!);
-          if (ref !== 0) store.takeOut(home, ref);
+        for (const db of databases) {
+          if (db.keys === 0 || db.roots[store.slot] === 0) continue;
+          const ref = store.locate(db, bytes, view, offsets[place]!, lengths[place]!);
+          if (ref !== 0) store.takeOut(db, ref);
         }
         removals[store.slot] = 0;
       }

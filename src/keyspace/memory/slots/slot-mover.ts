@@ -22,7 +22,7 @@ import type { Store } from "../store.ts";
 import { TOUCHED_ENTRIES } from "../tables/table-cursor.ts";
 
 /** Called for a record that stands in its table; must change no table. */
-type RecordVisitor = (ref: Ref, number: number, home: Database, slot: number) => void;
+type RecordVisitor = (ref: Ref, number: number, db: Database, slot: number) => void;
 
 /** See {@link SlotMoves}. */
 export class SlotMover implements SlotMoves {
@@ -99,7 +99,7 @@ export class SlotMover implements SlotMoves {
       ownership.versionBase += missing;
       store.writeIndex += missing;
     }
-    new ArrivalLoader(store).load(content);
+    new RecordLoader(store).loadWhole(content);
     store.stamps++;
     if (signals.watched > 0) for (const { slot } of arrivals) signals.signal(slot);
   }
@@ -135,15 +135,6 @@ export class SlotMover implements SlotMoves {
   }
 }
 
-/** Loads the content of slots into a keyspace that is in use. */
-class ArrivalLoader extends RecordLoader {
-  load(content: Uint8Array): void {
-    this.open(content);
-    for (let at = CHUNK_HEADER_BYTES; at < content.length;) at = this.loadItem(at);
-    this.filler.finish();
-  }
-}
-
 /** A snapshot is loaded: what its shard knows of slots, too. */
 export function restoreOwnership(store: Store, facts: ShardFacts, runs: readonly SlotRun[]): void {
   const ownership = new Ownership(facts.shard);
@@ -165,32 +156,32 @@ function unlinkLocked(store: Store, { slots }: SlotLock): void {
 function eachRecord(store: Store, slots: readonly number[], visit: RecordVisitor): void {
   const { cursor, databases } = store;
   for (let number = 0; number < DATABASE_COUNT; number++) {
-    const home = databases[number]!;
-    if (home.keys === 0) continue;
+    const db = databases[number]!;
+    if (db.keys === 0) continue;
     for (const slot of slots) {
       let untouched = 0;
-      for (let ref = cursor.seek(home.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
+      for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
         if (untouched-- === 0) {
           cursor.touchAhead();
           untouched = TOUCHED_ENTRIES - 1;
         }
-        visit(ref, number, home, slot);
+        visit(ref, number, db, slot);
       }
     }
   }
 }
 
 /** Frees the records and the table of a slot; pinned states keep what they need. */
-function emptySlot(store: Store, home: Database, slot: number): void {
+function emptySlot(store: Store, db: Database, slot: number): void {
   const { arena, cursor, pins } = store;
-  if (home.roots[slot] === 0) return;
-  for (let ref = cursor.seek(home.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
-    home.keys--;
-    unlinkExpiry(store, home, ref);
+  if (db.roots[slot] === 0) return;
+  for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
+    db.keys--;
+    unlinkExpiry(store, db, ref);
     if (arena.isTree(ref)) store.doomTree(ref);
-    if (pins.count === 0 || !pins.keep(home, slot, cursor.hash, ref)) arena.retire(ref);
+    if (pins.count === 0 || !pins.keep(db, slot, cursor.hash, ref)) arena.retire(ref);
   }
-  store.tableGrowth.free(home.roots[slot]!);
-  home.roots[slot] = 0;
+  store.tableGrowth.free(db.roots[slot]!);
+  db.roots[slot] = 0;
   store.table.changes++;
 }

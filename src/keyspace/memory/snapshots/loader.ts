@@ -163,12 +163,12 @@ export class SnapshotLoader extends RecordLoader {
       this.refuse("refers to keys that cannot be", { database, slot, keys: facts.count });
     }
     this.filler.finish();
-    const home = store.databases[database]!;
-    if (!store.tableGrowth.graft(home, slot, depth, prefix, facts)) {
+    const db = store.databases[database]!;
+    if (!store.tableGrowth.graft(db, slot, depth, prefix, facts)) {
       this.refuse("has keys where others are, or is not of the node of this kvorum.json", { slot });
     }
-    home.keys += facts.count;
-    home.keysWithExpiry += facts.expiring;
+    db.keys += facts.count;
+    db.keysWithExpiry += facts.expiring;
     this.records += facts.count;
     return end;
   }

@@ -151,9 +151,9 @@ export class Pins {
   }
 
   /** Whether a pin still needs the bytes of a record, so that they must not change. */
-  need(home: Database, slot: number, hash: number, ref: number): boolean {
+  need(db: Database, slot: number, hash: number, ref: number): boolean {
     for (const pin of this.#list) {
-      if (this.#needs(pin, home, slot, hash, ref)) return true;
+      if (this.#needs(pin, db, slot, hash, ref)) return true;
     }
     return false;
   }
@@ -162,10 +162,10 @@ export class Pins {
    * Hands a record that left its table to the pins that need it; false when none does.
    * The first gets the record itself, a further one a copy.
    */
-  keep(home: Database, slot: number, hash: number, ref: number): boolean {
+  keep(db: Database, slot: number, hash: number, ref: number): boolean {
     let isKept = false;
     for (const pin of this.#list) {
-      if (!this.#needs(pin, home, slot, hash, ref)) continue;
+      if (!this.#needs(pin, db, slot, hash, ref)) continue;
       const image = isKept ? this.#arena.copy(ref) : ref;
       if (!isKept) this.#arena.markImage(ref);
       isKept = true;
@@ -196,10 +196,9 @@ export class Pins {
     }
   }
 
-  #needs(pin: Pin, home: Database, slot: number, hash: number, ref: number): boolean {
+  #needs(pin: Pin, db: Database, slot: number, hash: number, ref: number): boolean {
     if (pin.span === ref) return true;
-    if (!pin.isAhead(home.id, slot, hash) || this.#arena.versionIndex(ref) > pin.index)
-      return false;
-    return !pin.hasArrived(home.id, slot);
+    if (!pin.isAhead(db.id, slot, hash) || this.#arena.versionIndex(ref) > pin.index) return false;
+    return !pin.hasArrived(db.id, slot);
   }
 }

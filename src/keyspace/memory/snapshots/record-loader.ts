@@ -5,7 +5,7 @@ import { copyBytes, viewOf } from "../../../base/bytes.ts";
 import { DbError, type ErrorFacts } from "../../../base/errors.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { NO_EXPIRY, RecordType, type Ref, STORED_DATABASES } from "../../keyspace.ts";
-import { allocateRecord } from "../records/allocate-record.ts";
+import { allocateRecord } from "../records/arena.ts";
 import { canBeTree, collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-loader.ts";
 import type { Database } from "../tables/database.ts";
 import { linkExpiry } from "../expiry/expiry-links.ts";
@@ -61,7 +61,7 @@ export class RecordLoader {
    * come.
    */
   #span: Ref = 0;
-  #spanHome: Database;
+  #spanDb: Database;
   #spanRest = 0;
   #spanAt = 0;
   /** Builds the value of such a record when it is a tree. */
@@ -70,7 +70,7 @@ export class RecordLoader {
   constructor(store: Store) {
     this.store = store;
     this.filler = new TableFiller(store);
-    this.#spanHome = store.databases[0]!;
+    this.#spanDb = store.databases[0]!;
   }
 
   /** Whether more of the last record has to come before anything else. */
@@ -86,6 +86,13 @@ export class RecordLoader {
   /** Records that are complete. */
   get loadedRecords(): number {
     return this.records;
+  }
+
+  /** Loads a chunk that stands alone into a keyspace that is in use. */
+  loadWhole(chunk: Uint8Array): void {
+    this.open(chunk);
+    for (let at = CHUNK_HEADER_BYTES; at < chunk.length;) at = this.loadItem(at);
+    this.filler.finish();
   }
 
   /** Begins with a chunk. */
@@ -165,7 +172,7 @@ export class RecordLoader {
     const bodyBytes = keyLength + valueLength;
     const end = kind !== Item.record ? bodyAt : this.need(bodyAt, bodyBytes);
     const { arena } = this.store;
-    const home = this.store.databases[number]!;
+    const db = this.store.databases[number]!;
     const collection = kind === Item.tree ? collectionOf(this.store, type & TYPE_MASK) : null;
     if (kind === Item.tree && (collection === null || !canBeTree(type, valueLength))) {
       this.refuse("has a tree of a type that has none", { type, valueLength });
@@ -173,12 +180,12 @@ export class RecordLoader {
     const ownBytes = collection === null ? valueLength : treeValueBytes(type);
     const isLong = collection !== null || ownBytes >= LOGGED_BYTES_MIN;
     const hasPlace = this.store.residency !== null && isLong;
-    const ref = allocateRecord(arena, home.id, type, keyLength, ownBytes, expireAt, hasPlace);
+    const ref = allocateRecord(arena, db.id, type, keyLength, ownBytes, expireAt, hasPlace);
     if (hasPlace) arena.logged.begin(arena, ref);
     this.#loadVersion(at, ref);
     if (kind !== Item.record) {
       this.#span = ref;
-      this.#spanHome = home;
+      this.#spanDb = db;
       this.#spanRest = bodyBytes;
       this.#spanAt = arena.keyOffset(ref);
       const isAsPut = (view.getUint8(at + 3) & ITEM_AS_PUT) !== 0;
@@ -190,7 +197,7 @@ export class RecordLoader {
     const targetView = arena.views[ref >>> 16]!;
     const keyAt = arena.keyOffset(ref);
     copyBytes(this.bytes, view, bodyAt, target, targetView, keyAt, bodyBytes);
-    this.#take(home, ref);
+    this.#take(db, ref);
     return end;
   }
 
@@ -208,8 +215,8 @@ export class RecordLoader {
     const bodyAt = bodyOf(at, expireAt);
     const fieldAt = this.need(bodyAt, keyLength);
     const end = this.need(fieldAt, FIELD_BYTES);
-    const home = store.databases[number]!;
-    const ref = allocateRecord(arena, home.id, TYPE_COLD, keyLength, 0, expireAt, true);
+    const db = store.databases[number]!;
+    const ref = allocateRecord(arena, db.id, TYPE_COLD, keyLength, 0, expireAt, true);
     this.#loadVersion(at, ref);
     const target = arena.bytes[ref >>> 16]!;
     const targetView = arena.views[ref >>> 16]!;
@@ -217,7 +224,7 @@ export class RecordLoader {
     copyBytes(this.bytes, view, bodyAt, target, targetView, keyAt, keyLength);
     copyBytes(this.bytes, view, fieldAt, target, targetView, keyAt - FIELD_BYTES, FIELD_BYTES);
     arena.logged.add(arena, ref);
-    this.adopt(home, ref);
+    this.adopt(db, ref);
     this.records++;
     return end;
   }
@@ -255,28 +262,28 @@ export class RecordLoader {
       if (this.#tree?.isInOrder() === false) this.refuse("has elements out of order", {});
       this.#tree = null;
       this.#span = 0;
-      this.#take(this.#spanHome, ref);
+      this.#take(this.#spanDb, ref);
     }
     return end;
   }
 
-  #take(home: Database, ref: Ref): void {
+  #take(db: Database, ref: Ref): void {
     const { arena, timedFields } = this.store;
     const isRead = arena.hasTimedFields(ref) && !arena.isTree(ref);
     if (isRead && !timedFields.isSound(ref)) {
       this.refuse("has a hash whose fields cannot be read", { records: this.records });
     }
-    this.adopt(home, ref);
+    this.adopt(db, ref);
     this.records++;
   }
 
   /** Puts a complete record into its table. */
-  protected adopt(home: Database, ref: Ref): void {
-    if (!this.filler.add(home, ref)) {
+  protected adopt(db: Database, ref: Ref): void {
+    if (!this.filler.add(db, ref)) {
       this.refuse("has a key twice", { records: this.records });
     }
-    home.keys++;
-    linkExpiry(this.store, home, ref);
+    db.keys++;
+    linkExpiry(this.store, db, ref);
   }
 
   /** Makes sure that an item's bytes are there; returns where they end. */

@@ -294,11 +294,11 @@ export class SnapshotStream implements SnapshotChunks {
   #walkLeaf(end: number): boolean {
     const pin = this.#pin;
     const { arena, table } = this.#store;
-    const home = pin.databases[pin.at]!;
-    const leaf = leafOf(arena.words, pin.rootOf(home, pin.slot), pin.hash | 0);
+    const db = pin.databases[pin.at]!;
+    const leaf = leafOf(arena.words, pin.rootOf(db, pin.slot), pin.hash | 0);
     const isCold = isColdLeaf(arena.words, leaf);
     if (isCold) table.warm(leaf);
-    let ref = this.#cursor.seek(pin.rootOf(home, pin.slot), pin.hash);
+    let ref = this.#cursor.seek(pin.rootOf(db, pin.slot), pin.hash);
     let untouched = 0;
     while (ref !== 0 && this.#cursor.hash < end) {
       const hash = this.#cursor.hash;

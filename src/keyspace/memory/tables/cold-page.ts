@@ -6,7 +6,7 @@ import {
   WORD_CAPACITY,
   WORD_COUNT,
   WORD_EXPIRING,
-  WORD_HOMES,
+  WORD_BUCKETS,
   WORD_IMAGE_FILE,
   WORD_IMAGE_LENGTH,
   WORD_IMAGE_OFFSET,
@@ -53,7 +53,7 @@ export function fillColdPage(
 ): void {
   const { image, uses } = facts;
   words[base + WORD_COUNT] = facts.count;
-  words[base + WORD_HOMES] = 0;
+  words[base + WORD_BUCKETS] = 0;
   words[base + WORD_CAPACITY] = CAPACITY;
   words[base + WORD_IMAGE_FILE] = image.file;
   words[base + WORD_IMAGE_OFFSET] = image.offset;

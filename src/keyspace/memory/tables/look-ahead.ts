@@ -6,7 +6,7 @@ import { slotOf } from "../../../base/slot.ts";
 import { LOOK_AHEAD_MAX, type KeyPrefetch } from "../../key-prefetch.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Store } from "../store.ts";
-import { homeWord, leafOf } from "./table-page.ts";
+import { bucketWord, leafOf } from "./table-page.ts";
 
 /** A longer key is not looked up twice. */
 const KEY_BYTES_MAX = 128;
@@ -24,7 +24,7 @@ export class LookAhead implements KeyPrefetch {
   readonly #hashes = new Int32Array(LOOK_AHEAD_MAX);
   /** A root, then a leaf, then a record, each 0 when there is none. */
   readonly #refs = new Int32Array(LOOK_AHEAD_MAX);
-  readonly #homes = new Int32Array(LOOK_AHEAD_MAX);
+  readonly #buckets = new Int32Array(LOOK_AHEAD_MAX);
   /** 1 for a key that is the one before it, too. */
   readonly #repeats = new Uint8Array(LOOK_AHEAD_MAX + 1);
   /** What the last search for the key of a place found, and `Table.changes` of then. */
@@ -66,9 +66,9 @@ export class LookAhead implements KeyPrefetch {
     this.#hash(count);
     for (let place = 0; place < count; place++) {
       if (this.#refs[place] === 0) continue;
-      const home = databases[this.#databases[place]!]!;
+      const db = databases[this.#databases[place]!]!;
       [store.slot, store.keyHash] = [this.#slots[place]!, this.#hashes[place]!];
-      void residency.fetch(home, this.#views[place]!, this.#offsets[place]!, this.#lengths[place]!);
+      void residency.fetch(db, this.#views[place]!, this.#offsets[place]!, this.#lengths[place]!);
     }
   }
 
@@ -136,7 +136,7 @@ export class LookAhead implements KeyPrefetch {
   #find(count: number): void {
     this.#hash(count);
     this.#findLeaves(count);
-    this.#findHomes(count);
+    this.#findBuckets(count);
     this.#findRecords(count);
   }
 
@@ -187,16 +187,16 @@ export class LookAhead implements KeyPrefetch {
   }
 
   /** Where probing starts in each leaf. */
-  #findHomes(count: number): void {
+  #findBuckets(count: number): void {
     const { words } = this.#store.arena;
     let touched = 0;
     for (let place = 0; place < count; place++) {
       const leaf = this.#refs[place]!;
       if (leaf === 0) continue;
       const memory = words[leaf >>> 16]!;
-      const home = homeWord(memory, (leaf & 0xffff) << 2, this.#hashes[place]!);
-      this.#homes[place] = home;
-      touched ^= memory[home]!;
+      const bucket = bucketWord(memory, (leaf & 0xffff) << 2, this.#hashes[place]!);
+      this.#buckets[place] = bucket;
+      touched ^= memory[bucket]!;
     }
     this.touched = touched;
   }
@@ -210,7 +210,7 @@ export class LookAhead implements KeyPrefetch {
       if (leaf === 0) continue;
       const memory = words[leaf >>> 16]!;
       const hash = this.#hashes[place]! >>> 0;
-      let at = this.#homes[place]!;
+      let at = this.#buckets[place]!;
       while (memory[at + 1] !== 0 && memory[at]! >>> 0 < hash) at += 2;
       refs[place] = memory[at + 1]!;
     }

@@ -13,16 +13,16 @@ const LOOKS_PER_KEY = 32;
 export type SampleVisitor = (database: number, ref: Ref) => void;
 
 /** A live key; see `Keyspace.randomKey`. */
-export function randomKey(store: Store, home: Database, random1: number, random2: number): Ref {
-  if (home.keys === 0) return 0;
+export function randomKey(store: Store, db: Database, random1: number, random2: number): Ref {
+  if (db.keys === 0) return 0;
   // The first slot with keys from a random one on, and there the first key from a random hash on.
   const { slots } = store.ownership;
   for (let step = 0; step < slots.length; step++) {
     const slot = slots[((random1 >>> 0) + step) % slots.length]!;
-    if (home.roots[slot] === 0) continue;
-    const ref = firstLive(store, store.cursor.seek(home.roots[slot]!, random2 >>> 0));
+    if (db.roots[slot] === 0) continue;
+    const ref = firstLive(store, store.cursor.seek(db.roots[slot]!, random2 >>> 0));
     if (ref !== 0) return ref;
-    const first = firstLive(store, store.cursor.seek(home.roots[slot]!, 0));
+    const first = firstLive(store, store.cursor.seek(db.roots[slot]!, 0));
     if (first !== 0) return first;
   }
   return 0;
@@ -47,10 +47,10 @@ export function sampleKeys(
   const { databases, expiry } = store;
   let missing = 0;
   for (let number = 0; number < DATABASE_COUNT; number++) {
-    const home = databases[number]!;
-    const wanted = Math.min(count, expiring ? home.keysWithExpiry : home.keys);
+    const db = databases[number]!;
+    const wanted = Math.min(count, expiring ? db.keysWithExpiry : db.keys);
     if (wanted === 0) continue;
-    const found = sampleTable(store, home, random1, random2, wanted, expiring, (ref) => {
+    const found = sampleTable(store, db, random1, random2, wanted, expiring, (ref) => {
       visit(number, ref);
     });
     missing = Math.max(missing, wanted - found);

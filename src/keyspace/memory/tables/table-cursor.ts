@@ -1,7 +1,7 @@
 // Walks a slot's table in order of (hash, key bytes), whatever its pages look like.
 import type { Arena } from "../records/arena.ts";
 import {
-  homeWord,
+  bucketWord,
   leafOf,
   hashEndOf,
   PAGE_HEADER_WORDS,
@@ -43,7 +43,7 @@ export class TableCursor {
     if (root === 0) return 0;
     this.#enter(root, hash);
     const base = (this.#leaf & 0xffff) << 2;
-    this.#at = homeWord(this.#arena.words[this.#leaf >>> 16]!, base, hash | 0);
+    this.#at = bucketWord(this.#arena.words[this.#leaf >>> 16]!, base, hash | 0);
     this.#settle();
     while (this.ref !== 0 && this.hash < hash) this.next();
     return this.ref;

@@ -14,7 +14,7 @@ export class TableFiller {
   /** Hash and reference of the records that wait, all of one slot without a table. */
   readonly #waiting: Int32Array;
   #count = 0;
-  #home: Database;
+  #db: Database;
   #slot = 0;
   /** Hash of the last record that waits, unsigned. */
   #last = 0;
@@ -22,11 +22,11 @@ export class TableFiller {
   constructor(store: Store) {
     this.#store = store;
     this.#waiting = new Int32Array(store.tableGrowth.plantedMax * 2);
-    this.#home = store.databases[0]!;
+    this.#db = store.databases[0]!;
   }
 
   /** Adds a record, or returns false when its key is there already. */
-  add(home: Database, ref: Ref): boolean {
+  add(db: Database, ref: Ref): boolean {
     const store = this.#store;
     const { arena } = store;
     const number = ref >>> 16;
@@ -36,9 +36,9 @@ export class TableFiller {
     const length = arena.keyLength(ref);
     const slot = slotOf(view, offset, length);
     const hash = store.hashOf(view, offset, length);
-    if (this.#count > 0 && !this.#continues(home, slot, hash)) this.finish();
-    if (this.#count > 0 || home.roots[slot] === 0) {
-      this.#home = home;
+    if (this.#count > 0 && !this.#continues(db, slot, hash)) this.finish();
+    if (this.#count > 0 || db.roots[slot] === 0) {
+      this.#db = db;
       this.#slot = slot;
       this.#last = hash >>> 0;
       this.#waiting[this.#count * 2] = hash;
@@ -47,20 +47,20 @@ export class TableFiller {
       return true;
     }
     const { table } = store;
-    if (table.locate(home.roots[slot]!, hash, bytes, view, offset, length) !== 0) return false;
-    table.insert(home, slot, hash, ref);
+    if (table.locate(db.roots[slot]!, hash, bytes, view, offset, length) !== 0) return false;
+    table.insert(db, slot, hash, ref);
     return true;
   }
 
   /** Puts what waits into its table. */
   finish(): void {
     if (this.#count === 0) return;
-    this.#store.tableGrowth.plantAll(this.#home, this.#slot, this.#waiting, this.#count);
+    this.#store.tableGrowth.plantAll(this.#db, this.#slot, this.#waiting, this.#count);
     this.#count = 0;
   }
 
-  #continues(home: Database, slot: number, hash: number): boolean {
-    const isNext = slot === this.#slot && home === this.#home && hash >>> 0 > this.#last;
+  #continues(db: Database, slot: number, hash: number): boolean {
+    const isNext = slot === this.#slot && db === this.#db && hash >>> 0 > this.#last;
     return isNext && this.#count * 2 < this.#waiting.length;
   }
 }

@@ -10,8 +10,8 @@ export const PageKind = { free: 0, leaf: 1, directory: 2, cold: 3 } as const;
 export const WORD_SLOT = 1;
 /** Entries of a leaf; of a directory, its leaves of full depth. */
 export const WORD_COUNT = 2;
-/** Home positions of a leaf: entries spread over them by hash. */
-export const WORD_HOMES = 3;
+/** Buckets of a leaf: entries spread over them by hash. */
+export const WORD_BUCKETS = 3;
 /** Places for entries, the last of which stays empty. */
 export const WORD_CAPACITY = 4;
 /** The hash bits that a leaf's entries share, at the top of the word. */
@@ -34,8 +34,8 @@ export const DEPTH_MASK = 0x1f;
 export const PAGE_DATABASE_SHIFT = 16;
 export const CLASS_SHIFT = 16;
 
-/** Home positions are computed from 16 bits of hash, within 31 bits. */
-const HOMES_MAX = 32767;
+/** Buckets are computed from 16 bits of hash, within 31 bits. */
+const BUCKETS_MAX = 32767;
 
 /** Places for entries in a page of so many bytes. */
 export function capacityOf(pageBytes: number): number {
@@ -103,18 +103,18 @@ export function countEntries(words: readonly Int32Array[], root: number): number
 }
 
 /** The word where probing for a hash starts in a leaf. */
-export function homeWord(words: Int32Array, base: number, hash: number): number {
+export function bucketWord(words: Int32Array, base: number, hash: number): number {
   const shifted = hash << ((words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK);
-  const home = ((shifted >>> 16) * words[base + WORD_HOMES]!) >>> 16;
-  return base + PAGE_HEADER_WORDS + (home << 1);
+  const bucket = ((shifted >>> 16) * words[base + WORD_BUCKETS]!) >>> 16;
+  return base + PAGE_HEADER_WORDS + (bucket << 1);
 }
 
 /**
  * Lays sorted entries out over an empty leaf.
  *
  * @param source Hash and reference of each entry, from word `from`.
- * @remarks Home positions end before the last places, so that the last entries have room to be
- *   pushed on; where that is not enough (equal hashes), there are fewer home positions.
+ * @remarks Buckets end before the last places, so that the last entries have room to be
+ *   pushed on; where that is not enough (equal hashes), there are fewer buckets.
  */
 export function layOut(
   words: Int32Array,
@@ -126,12 +126,12 @@ export function layOut(
 ): void {
   words[base + WORD_CAPACITY] = capacity;
   words[base + WORD_COUNT] = count;
-  let homes = Math.min(HOMES_MAX, capacity - Math.min(12, 1 + (capacity >>> 3)));
+  let buckets = Math.min(BUCKETS_MAX, capacity - Math.min(12, 1 + (capacity >>> 3)));
   for (;;) {
-    words[base + WORD_HOMES] = homes;
+    words[base + WORD_BUCKETS] = buckets;
     if (tryLayOut(words, base, capacity, source, from, count)) return;
     words.fill(0, base + PAGE_HEADER_WORDS, base + PAGE_HEADER_WORDS + capacity * 2);
-    homes = Math.max(1, homes - Math.max(1, homes >>> 3));
+    buckets = Math.max(1, buckets - Math.max(1, buckets >>> 3));
   }
 }
 
@@ -148,8 +148,8 @@ function tryLayOut(
   const end = from + count * 2;
   for (let at = from; at < end; at += 2) {
     const hash = source[at]!;
-    const home = homeWord(words, base, hash);
-    if (home > free) free = home;
+    const bucket = bucketWord(words, base, hash);
+    if (bucket > free) free = bucket;
     if (free >= limit) return false;
     words[free] = hash;
     words[free + 1] = source[at + 1]!;

@@ -6,7 +6,7 @@ import type { Arena } from "../records/arena.ts";
 import type { Database } from "./database.ts";
 import type { TableGrowth } from "./table-growth.ts";
 import {
-  homeWord,
+  bucketWord,
   leafOf,
   loadMax,
   loadMin,
@@ -47,7 +47,7 @@ export class Table {
     if (root === 0) return 0;
     const leaf = leafOf(this.#words, root, hash);
     const words = this.#words[leaf >>> 16]!;
-    let at = homeWord(words, (leaf & 0xffff) << 2, hash);
+    let at = bucketWord(words, (leaf & 0xffff) << 2, hash);
     for (;;) {
       const ref = words[at + 1]!;
       if (ref === 0) {
@@ -77,7 +77,7 @@ export class Table {
     if (root === 0) return 0;
     const leaf = leafOf(this.#words, root, hash);
     const words = this.#words[leaf >>> 16]!;
-    let at = homeWord(words, (leaf & 0xffff) << 2, hash);
+    let at = bucketWord(words, (leaf & 0xffff) << 2, hash);
     this.leaf = leaf;
     for (;;) {
       const ref = words[at + 1]!;
@@ -106,7 +106,7 @@ export class Table {
     const leaf = leafOf(this.#words, root, hash);
     const words = this.#words[leaf >>> 16]!;
     const wanted = ref | 0;
-    let at = homeWord(words, (leaf & 0xffff) << 2, hash);
+    let at = bucketWord(words, (leaf & 0xffff) << 2, hash);
     for (;;) {
       const found = words[at + 1]!;
       if (found === wanted) break;
@@ -163,7 +163,7 @@ export class Table {
     let hole = this.place;
     for (;;) {
       const next = hole + 2;
-      if (words[next + 1] === 0 || homeWord(words, base, words[next]!) >= next) break;
+      if (words[next + 1] === 0 || bucketWord(words, base, words[next]!) >= next) break;
       words[hole] = words[next]!;
       words[hole + 1] = words[next + 1]!;
       hole = next;

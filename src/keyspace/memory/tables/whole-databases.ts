@@ -1,8 +1,8 @@
 // Changes of whole databases at once: FLUSHDB and SWAPDB.
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { checkNoLocks } from "../slots/slot-guard.ts";
 import type { Store } from "../store.ts";
-import { Change } from "../working-sets/undo-log.ts";
+import { Change } from "../working-set.ts";
+import { invariant } from "../../../base/invariant.ts";
 
 /** Empties a database, in constant time. */
 export function flushDatabase(store: Store, database: number): void {
@@ -40,12 +40,17 @@ export function swapDatabases(store: Store, first: number, second: number): void
  * Empties a database key by key: for the case that 256 flushed ones still wait to be taken apart.
  */
 function removeAll(store: Store, database: number): void {
-  const home = store.databases[database]!;
+  const db = store.databases[database]!;
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    while (home.roots[slot] !== 0) {
-      const ref = store.cursor.seek(home.roots[slot]!, 0);
-      store.locateKeyOf(home, ref);
-      store.takeOut(home, ref);
+    while (db.roots[slot] !== 0) {
+      const ref = store.cursor.seek(db.roots[slot]!, 0);
+      store.locateKeyOf(db, ref);
+      store.takeOut(db, ref);
     }
   }
+}
+
+/** A whole database is changed: no part of it is on its way to another shard. */
+function checkNoLocks({ ownership }: Store): void {
+  invariant(!ownership.hasLocks, "no database is emptied or swapped while slots are locked");
 }

@@ -4,7 +4,7 @@ import { invariant } from "../../../base/invariant.ts";
 import type { KeyspaceKind } from "../../testing/keyspace-kind.ts";
 import type { Ref } from "../../keyspace.ts";
 import { dueSecondsOf } from "../tables/cold-page.ts";
-import type { MemoryKeyspaceOptions } from "../keyspace-options.ts";
+import type { MemoryKeyspaceOptions } from "../store.ts";
 import { MemoryKeyspace } from "../memory-keyspace.ts";
 import { PageKind } from "../tables/table-page.ts";
 import { LeafWalk } from "../value-log/leaf-walk.ts";
@@ -87,7 +87,7 @@ export class ColdKeyspace extends MemoryKeyspace {
   /** Does at once what a server has time for: keys that are due come back from the log. */
   override expired(limit: number, visit: (database: number, ref: Ref) => void): boolean {
     const { arena, table } = this.store;
-    new LeafWalk(this.store).run(Infinity, (_home, leaf) => {
+    new LeafWalk(this.store).run(Infinity, (_db, leaf) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       const isCold = (words[base]! & 0xff) === PageKind.cold;

@@ -29,13 +29,13 @@ export class ColdExpiry {
     const { coldLeaves } = tableGrowth;
     if (coldLeaves === 0) return;
     let fetched = 0;
-    this.#walk.run(Math.max(LEAVES_MIN, coldLeaves / LOOKS), (home, leaf, slot, hash) => {
+    this.#walk.run(Math.max(LEAVES_MIN, coldLeaves / LOOKS), (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       if ((words[base]! & 0xff) !== PageKind.cold) return 1;
       const dueSeconds = dueSecondsOf(words, base);
       if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;
-      void this.#leaves.fetch(home, slot, hash | 0);
+      void this.#leaves.fetch(db, slot, hash | 0);
       return ++fetched < FETCHED_MAX ? 1 : Infinity;
     });
   }

@@ -80,9 +80,9 @@ export class Cooler {
     // A record that has just left its table looks like any other.
     store.settle();
     const leaving = new Choice(store, this.#residency, this.#keysMayLeave);
-    this.#walk.run(LOOKS_MAX, (home, leaf, slot) => {
+    this.#walk.run(LOOKS_MAX, (db, leaf, slot) => {
       if (store.ownership.isLocked(slot)) return 1;
-      const looked = leaving.add(home, leaf);
+      const looked = leaving.add(db, leaf);
       return leaving.isFull || leaving.freedBytes >= bytes ? Infinity : looked;
     });
     this.#freedInTurn += leaving.valueBytes;
@@ -142,16 +142,16 @@ class Choice {
     const batches: LogBatch[] = [];
     if (this.#values.length > 0) {
       batches.push(
-        new ValueBatch(store, this.#values, (home, ref, place) => {
+        new ValueBatch(store, this.#values, (db, ref, place) => {
           // A snapshot may have written it meanwhile, and the leaf's image names that place.
-          residency.cool(home, ref, hasPlace(store.arena, ref) ? null : place);
+          residency.cool(db, ref, hasPlace(store.arena, ref) ? null : place);
         }),
       );
     }
     if (this.#leaves.length > 0) {
       batches.push(
-        new LeafBatch(store, this.#leaves, (home, leaf) => {
-          if (!isInUse(store, leaf)) residency.leaves.chill(home, leaf);
+        new LeafBatch(store, this.#leaves, (db, leaf) => {
+          if (!isInUse(store, leaf)) residency.leaves.chill(db, leaf);
         }),
       );
     }
@@ -159,7 +159,7 @@ class Choice {
   }
 
   /** Looks at a leaf; returns how many records were looked at. */
-  add(home: Database, leaf: number): number {
+  add(db: Database, leaf: number): number {
     const { arena } = this.#store;
     const isCold = isColdLeaf(arena.words, leaf);
     if (isCold) return COLD_LOOKS;
@@ -173,12 +173,12 @@ class Choice {
     });
     const toLog = this.#unused.filter((ref) => !hasPlace(arena, ref));
     if (looked > 0 && this.#isWhole && toLog.length === 0) {
-      this.#takeLeaf(home, leaf);
+      this.#takeLeaf(db, leaf);
       return looked;
     }
     for (const ref of this.#unused) {
       const bytes = bytesInMemory(this.#store, ref);
-      if (hasPlace(arena, ref)) this.#residency.cool(home, ref, null);
+      if (hasPlace(arena, ref)) this.#residency.cool(db, ref, null);
       else if (!this.#takeValue(ref)) continue;
       this.freedBytes += bytes;
       this.valueBytes += bytes;
@@ -200,11 +200,11 @@ class Choice {
     return true;
   }
 
-  #takeLeaf(home: Database, leaf: number): void {
+  #takeLeaf(db: Database, leaf: number): void {
     const store = this.#store;
     this.freedBytes += this.#leafBytes;
     if (hasImage(store, leaf)) {
-      this.#residency.leaves.chill(home, leaf);
+      this.#residency.leaves.chill(db, leaf);
       return;
     }
     this.#leaves.push(leaf);

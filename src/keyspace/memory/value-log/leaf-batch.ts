@@ -30,7 +30,7 @@ export class LeafBatch implements LogBatch {
   readonly #store: Store;
   readonly #number = nextBatch();
   readonly #written: Written[] = [];
-  readonly #onImage: (home: Database, leaf: number) => void;
+  readonly #onImage: (db: Database, leaf: number) => void;
 
   /**
    * @param leaves All of their records can stand in an image.
@@ -39,7 +39,7 @@ export class LeafBatch implements LogBatch {
   constructor(
     store: Store,
     leaves: readonly number[],
-    onImage: (home: Database, leaf: number) => void,
+    onImage: (db: Database, leaf: number) => void,
   ) {
     this.#store = store;
     this.#onImage = onImage;
@@ -53,9 +53,9 @@ export class LeafBatch implements LogBatch {
       const { slot, prefix } = records[number]!;
       const end = writeImage(arena, records[number]!, this.entries, at);
       const words = arena.words[leaf >>> 16]!;
-      const home = byId[words[(leaf & 0xffff) << 2]! >>> PAGE_DATABASE_SHIFT]!;
+      const db = byId[words[(leaf & 0xffff) << 2]! >>> PAGE_DATABASE_SHIFT]!;
       expectImage(store, leaf, this.#number, writeIndex, writePosition);
-      this.#written.push({ place: { home, slot, hash: prefix }, at, length: end - at });
+      this.#written.push({ place: { db, slot, hash: prefix }, at, length: end - at });
       at = end;
     }
   }
@@ -68,7 +68,7 @@ export class LeafBatch implements LogBatch {
       const leaf = leafExpecting(store, place, this.#number);
       if (leaf === 0) continue;
       tableGrowth.setImage(leaf, { file: first.file, offset: first.offset + at, length });
-      this.#onImage(place.home, leaf);
+      this.#onImage(place.db, leaf);
     }
   }
 }

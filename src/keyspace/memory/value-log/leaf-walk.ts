@@ -10,19 +10,19 @@ import { hashEndOf, leafOf } from "../tables/table-page.ts";
  *
  * @returns How much of the budget it has taken; `Infinity` to stop behind this one.
  */
-export type LeafVisitor = (home: Database, leaf: number, slot: number, hash: number) => number;
+export type LeafVisitor = (db: Database, leaf: number, slot: number, hash: number) => number;
 
 /** Where a leaf stands, while its page may change. */
 export interface LeafPlace {
-  readonly home: Database;
+  readonly db: Database;
   readonly slot: number;
   readonly hash: number;
 }
 
 /** The leaf that is at a place now; 0: none. */
-export function leafAt({ arena, byId }: Store, { home, slot, hash }: LeafPlace): number {
-  const root = home.roots[slot]!;
-  if (home.dropped || byId[home.id] !== home || root === 0) return 0;
+export function leafAt({ arena, byId }: Store, { db, slot, hash }: LeafPlace): number {
+  const root = db.roots[slot]!;
+  if (db.dropped || byId[db.id] !== db || root === 0) return 0;
   return leafOf(arena.words, root, hash | 0);
 }
 
@@ -46,17 +46,17 @@ export class LeafWalk {
     const { words } = this.#store.arena;
     let left = budget;
     for (; this.#database < DATABASE_COUNT; this.#database++, this.#slot = 0) {
-      const home = databases[this.#database]!;
-      if (home.keys === 0) continue;
+      const db = databases[this.#database]!;
+      if (db.keys === 0) continue;
       for (; this.#slot < SLOT_COUNT; this.#slot++, this.#hash = 0) {
         while (this.#hash < 2 ** 32) {
-          const root = home.roots[this.#slot]!;
+          const root = db.roots[this.#slot]!;
           if (root === 0) break;
           if (left <= 0) return;
           const hash = this.#hash;
           const leaf = leafOf(words, root, hash | 0);
           this.#hash = hashEndOf(words[leaf >>> 16]!, (leaf & 0xffff) << 2);
-          left -= visit(home, leaf, this.#slot, hash);
+          left -= visit(db, leaf, this.#slot, hash);
         }
       }
     }

@@ -47,8 +47,8 @@ export class Leaves {
   }
 
   /** The cold leaf for a hash; 0: its records are in memory, or there are none. */
-  find(home: Database, slot: number, hash: number): number {
-    const root = home.roots[slot]!;
+  find(db: Database, slot: number, hash: number): number {
+    const root = db.roots[slot]!;
     if (root === 0) return 0;
     const { words } = this.#store.arena;
     const leaf = leafOf(words, root, hash);
@@ -79,8 +79,8 @@ export class Leaves {
    * Without holding up the loop, for the leaf of a hash; null: it has come, or is known to be
    * damaged. Resolves when it has come, or cannot be read.
    */
-  fetch(home: Database, slot: number, hash: number): Promise<void> | null {
-    const cold = this.find(home, slot, hash);
+  fetch(db: Database, slot: number, hash: number): Promise<void> | null {
+    const cold = this.find(db, slot, hash);
     if (cold === 0) return null;
     const place = this.placeOf(cold);
     const words = this.#store.arena.words[cold >>> 16]!;
@@ -96,15 +96,15 @@ export class Leaves {
     return this.#reader.fetch(
       place,
       (entry) => isImageOf(header, 0, entry),
-      (entry) => this.#arrive(home, slot, hash, place, entry),
+      (entry) => this.#arrive(db, slot, hash, place, entry),
     );
   }
 
   /** The same for many: resolves when all have come, or cannot be read. */
   async fetchAll(places: readonly LeafPlace[]): Promise<void> {
     const coming: Promise<void>[] = [];
-    for (const { home, slot, hash } of places) {
-      const arrival = this.fetch(home, slot, hash | 0);
+    for (const { db, slot, hash } of places) {
+      const arrival = this.fetch(db, slot, hash | 0);
       if (arrival !== null) coming.push(arrival);
     }
     await Promise.all(coming);
@@ -116,7 +116,7 @@ export class Leaves {
    * @returns Their bytes there.
    */
   async enterAll(places: readonly LeafPlace[]): Promise<number> {
-    const cold = places.map(({ home, slot, hash }) => this.find(home, slot, hash | 0));
+    const cold = places.map(({ db, slot, hash }) => this.find(db, slot, hash | 0));
     const wanted = cold.map((leaf) => ({ leaf, place: this.placeOf(leaf) }));
     wanted.sort((left, right) => byPlace(left.place, right.place));
     const entries = await this.#reader.log.readMany(wanted.map(({ place }) => place));
@@ -135,24 +135,24 @@ export class Leaves {
    *
    * @throws DbError `VALUE_CORRUPT` when it is known to be damaged.
    */
-  fetchSound(home: Database, slot: number, hash: number): Promise<void> | null {
-    const cold = this.find(home, slot, hash);
+  fetchSound(db: Database, slot: number, hash: number): Promise<void> | null {
+    const cold = this.find(db, slot, hash);
     if (cold === 0) return null;
     const damage = this.#reader.damageAt(this.placeOf(cold));
     if (damage !== undefined) throw damage;
-    return this.fetch(home, slot, hash);
+    return this.fetch(db, slot, hash);
   }
 
   /** It may have come by another way, and may be gone again, with other records. */
   #arrive(
-    home: Database,
+    db: Database,
     slot: number,
     hash: number,
     { file, offset }: EntryPlace,
     entry: Uint8Array,
   ): void {
-    if (home.dropped || this.#store.byId[home.id] !== home) return;
-    const cold = this.find(home, slot, hash);
+    if (db.dropped || this.#store.byId[db.id] !== db) return;
+    const cold = this.find(db, slot, hash);
     if (cold === 0) return;
     const now = this.placeOf(cold);
     if (now.file !== file || now.offset !== offset) return;
@@ -164,23 +164,23 @@ export class Leaves {
     const { arena, byId, expiry, nowMs, tableGrowth } = this.#store;
     const words = arena.words[cold >>> 16]!;
     const base = (cold & 0xffff) << 2;
-    const home = byId[words[base]! >>> PAGE_DATABASE_SHIFT]!;
+    const db = byId[words[base]! >>> PAGE_DATABASE_SHIFT]!;
     const count = words[base + WORD_COUNT]!;
     if (this.#entries.length < count * 2) this.#entries = new Int32Array(count * 2);
-    readImage(arena, entry, home.id, this.#entries);
+    readImage(arena, entry, db.id, this.#entries);
     for (let at = 1; at < count * 2; at += 2) {
       const ref = this.#entries[at]! >>> 0;
       const expireAt = arena.expireAt(ref);
       if (expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);
     }
-    const leaf = tableGrowth.thaw(home, cold, this.#entries, count);
+    const leaf = tableGrowth.thaw(db, cold, this.#entries, count);
     this.onWarm();
     failpoints.reached?.("keys.returned");
     return leaf;
   }
 
   /** Lets go of the records of a leaf: the log has them as they are. Between commands only. */
-  chill(home: Database, leaf: number): void {
+  chill(db: Database, leaf: number): void {
     const { arena, expiry, isSetOpen, tableGrowth } = this.#store;
     invariant(!isSetOpen, "nothing leaves memory within a working set");
     const facts = this.factsOf(leaf);
@@ -189,7 +189,7 @@ export class Leaves {
       if (arena.isTree(ref)) this.#store.doomTree(ref);
       arena.retire(ref);
     });
-    tableGrowth.freeze(home, leaf, facts);
+    tableGrowth.freeze(db, leaf, facts);
     failpoints.reached?.("keys.left");
   }
 

@@ -22,9 +22,9 @@ export async function loadAhead(store: Store, logBytes: number, limitBytes: numb
   let roomBytes = limitBytes;
   while (walk.turns === 0 && roomBytes > 0) {
     const places: LeafPlace[] = [];
-    walk.run(LEAVES_AT_ONCE, (home, leaf, slot, hash) => {
+    walk.run(LEAVES_AT_ONCE, (db, leaf, slot, hash) => {
       if (!isColdLeaf(store.arena.words, leaf)) return 0;
-      places.push({ home, slot, hash });
+      places.push({ db, slot, hash });
       return 1;
     });
     roomBytes -= await leaves.enterAll(places);

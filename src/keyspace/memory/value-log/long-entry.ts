@@ -50,23 +50,23 @@ export async function writeLongEntry(store: Store, pin: Pin): Promise<EntryPlace
 export async function coolLong(store: Store, ref: Ref): Promise<void> {
   const { arena, byId, pins, residency } = store;
   invariant(!store.isSetOpen, "no value leaves memory within a working set");
-  const home = byId[arena.databaseOf(ref)]!;
+  const db = byId[arena.databaseOf(ref)]!;
   const pin = pins.add(store.writeIndex, [], []);
   pin.span = ref;
   // Flushed, it is not taken apart meanwhile.
-  home.holders++;
+  db.holders++;
   try {
     const place = await writeLongEntry(store, pin);
     store.settle();
     const { span, spanIsImage } = pin;
-    if (place === null || spanIsImage || home.dropped) return;
+    if (place === null || spanIsImage || db.dropped) return;
     pin.span = 0;
     const base = (span & 0xffff) << 2;
     const isUsed = (arena.words[span >>> 16]![base]! & FLAG_USED) !== 0;
     if (isUsed || pins.isBeingWritten(span)) noteEntry(store, span, place);
-    else residency!.cool(home, span, place);
+    else residency!.cool(db, span, place);
   } finally {
-    home.holders--;
+    db.holders--;
     pins.remove(pin);
   }
 }

@@ -63,8 +63,8 @@ export class KeysAhead {
     const { leaves } = this.#store.residency!;
     const cold: LeafPlace[] = [];
     let left = RECORDS_MAX;
-    this.#eachLeaf((home, slot, hash, count) => {
-      if (leaves.find(home, slot, hash | 0) !== 0) cold.push({ home, slot, hash });
+    this.#eachLeaf((db, slot, hash, count) => {
+      if (leaves.find(db, slot, hash | 0) !== 0) cold.push({ db, slot, hash });
       left -= count;
       return left > 0;
     });
@@ -76,8 +76,8 @@ export class KeysAhead {
     const places: EntryPlace[] = [];
     let bytes = 0;
     let left = RECORDS_MAX;
-    this.#eachLeaf((home, slot, hash, count) => {
-      eachEntry(arena, leafOf(arena.words, home.roots[slot]!, hash | 0), (ref) => {
+    this.#eachLeaf((db, slot, hash, count) => {
+      eachEntry(arena, leafOf(arena.words, db.roots[slot]!, hash | 0), (ref) => {
         if (!arena.isCold(ref)) return;
         const place = placeOf(arena, ref);
         places.push(place);
@@ -90,20 +90,20 @@ export class KeysAhead {
   }
 
   /** Goes on leaf by leaf, until the visitor returns false or the state ends. */
-  #eachLeaf(visit: (home: Database, slot: number, hash: number, count: number) => boolean): void {
+  #eachLeaf(visit: (db: Database, slot: number, hash: number, count: number) => boolean): void {
     const pin = this.#pin;
     const { words } = this.#store.arena;
     while (this.#at < pin.databases.length) {
-      const home = pin.databases[this.#at]!;
+      const db = pin.databases[this.#at]!;
       while (this.#hash < 2 ** 32) {
-        const root = pin.rootOf(home, this.#slot);
+        const root = pin.rootOf(db, this.#slot);
         if (root === 0) break;
         const leaf = leafOf(words, root, this.#hash | 0);
         const page = words[leaf >>> 16]!;
         const base = (leaf & 0xffff) << 2;
         const hash = this.#hash;
         this.#hash = hashEndOf(page, base);
-        if (!visit(home, this.#slot, hash, page[base + WORD_COUNT]!)) return;
+        if (!visit(db, this.#slot, hash, page[base + WORD_COUNT]!)) return;
       }
       this.#hash = 0;
       this.#slot = (this.#slot + 1) % SLOT_COUNT;

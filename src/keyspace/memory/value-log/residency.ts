@@ -5,7 +5,7 @@ import { viewOf } from "../../../base/bytes.ts";
 import type { DbError } from "../../../base/errors.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { NO_EXPIRY, type Ref } from "../../keyspace.ts";
-import { allocateRecord } from "../records/allocate-record.ts";
+import { allocateRecord } from "../records/arena.ts";
 import { PlainReader } from "../collections/plain-value.ts";
 import { entryFormOf, plainValueBytes } from "../collections/root.ts";
 import { collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-loader.ts";
@@ -46,7 +46,7 @@ export class Residency {
    *
    * @returns The record now: another one when its value came back.
    */
-  use(home: Database, ref: Ref): Ref {
+  use(db: Database, ref: Ref): Ref {
     const { arena } = this.#store;
     const words = arena.words[ref >>> 16]!;
     words[(ref & 0xffff) << 2]! |= FLAG_USED;
@@ -55,7 +55,7 @@ export class Residency {
       return ref;
     }
     this.uses.awaited++;
-    return this.warm(home, ref, this.entryOf(ref));
+    return this.warm(db, ref, this.entryOf(ref));
   }
 
   /** What the log has of a record, at once. */
@@ -65,10 +65,10 @@ export class Residency {
   }
 
   /** Puts the value back into a record of the table, at slot and hash of the last key. */
-  warm(home: Database, ref: Ref, entry: Uint8Array): Ref {
+  warm(db: Database, ref: Ref, entry: Uint8Array): Ref {
     const { expiry, keyHash, slot, table, pins, arena } = this.#store;
-    const made = this.#make(home, ref, entry);
-    const isThere = table.locateRef(home.roots[slot]!, keyHash, ref);
+    const made = this.#make(db, ref, entry);
+    const isThere = table.locateRef(db.roots[slot]!, keyHash, ref);
     invariant(isThere, "a record that comes back stands in its table");
     arena.words[made >>> 16]![(made & 0xffff) << 2]! |= FLAG_USED;
     table.replace(made);
@@ -83,73 +83,68 @@ export class Residency {
    * Brings record and value of the last key into memory without holding up the loop; null: they are
    * there, or known to be damaged. Resolves when they have come, or cannot be read.
    */
-  fetch(home: Database, view: DataView, offset: number, length: number): Promise<void> | null {
+  fetch(db: Database, view: DataView, offset: number, length: number): Promise<void> | null {
     const { leaves } = this;
     const { keyHash: hash, slot } = this.#store;
-    const coming = leaves.fetch(home, slot, hash);
+    const coming = leaves.fetch(db, slot, hash);
     if (coming === null) {
       // Where it is damaged, whoever needs it hears so.
-      if (leaves.find(home, slot, hash) !== 0) return null;
-      return this.#fetchValue(home, view, offset, length);
+      if (leaves.find(db, slot, hash) !== 0) return null;
+      return this.#fetchValue(db, view, offset, length);
     }
     const key = Buffer.from(view.buffer, view.byteOffset + offset, length);
     const copy = Buffer.from(key);
-    return this.#fetchBehind(coming, home, slot, hash, copy);
+    return this.#fetchBehind(coming, db, slot, hash, copy);
   }
 
   async #fetchBehind(
     coming: Promise<void>,
-    home: Database,
+    db: Database,
     slot: number,
     hash: number,
     key: Buffer,
   ): Promise<void> {
     await coming;
     // Damaged, or gone again.
-    if (home.dropped || this.leaves.find(home, slot, hash) !== 0) return;
+    if (db.dropped || this.leaves.find(db, slot, hash) !== 0) return;
     [this.#store.slot, this.#store.keyHash] = [slot, hash];
-    await this.#fetchValue(home, viewOf(key), 0, key.length);
+    await this.#fetchValue(db, viewOf(key), 0, key.length);
   }
 
-  #fetchValue(
-    home: Database,
-    view: DataView,
-    offset: number,
-    length: number,
-  ): Promise<void> | null {
+  #fetchValue(db: Database, view: DataView, offset: number, length: number): Promise<void> | null {
     const { arena, keyHash: hash, slot, table } = this.#store;
-    const ref = table.find(home.roots[slot]!, hash, view, offset, length);
+    const ref = table.find(db.roots[slot]!, hash, view, offset, length);
     if (ref === 0 || !arena.isCold(ref)) return null;
     const place = placeOf(arena, ref);
     const isRight = (entry: Buffer): boolean => isEntryOf(arena, ref, entry, 0);
     const entryNow = this.reader.soon(place, isRight);
     if (entryNow !== null) {
       this.uses.fetched++;
-      this.warm(home, ref, entryNow);
+      this.warm(db, ref, entryNow);
       return null;
     }
     const key = Buffer.from(keyOf(arena, ref));
     return this.reader.fetch(
       place,
       (entry) => isEntryWith(key, entry, 0),
-      (entry) => this.#arrive(home, slot, hash, place, entry),
+      (entry) => this.#arrive(db, slot, hash, place, entry),
     );
   }
 
   /** Why the last key or its value cannot be had; undefined: nothing is known against them. */
-  damageOf(home: Database, view: DataView, offset: number, length: number): DbError | undefined {
+  damageOf(db: Database, view: DataView, offset: number, length: number): DbError | undefined {
     const { leaves, reader } = this;
     if (!reader.hasDamage) return undefined;
     const { arena, keyHash: hash, slot, table } = this.#store;
-    const cold = leaves.find(home, slot, hash);
+    const cold = leaves.find(db, slot, hash);
     if (cold !== 0) return reader.damageAt(leaves.placeOf(cold));
-    const ref = table.find(home.roots[slot]!, hash, view, offset, length);
+    const ref = table.find(db.roots[slot]!, hash, view, offset, length);
     return ref === 0 || !arena.isCold(ref) ? undefined : reader.damageAt(placeOf(arena, ref));
   }
 
   /** The key may have another value by now, or none. */
   #arrive(
-    home: Database,
+    db: Database,
     slot: number,
     keyHash: number,
     { file, offset }: EntryPlace,
@@ -157,28 +152,28 @@ export class Residency {
   ): void {
     const store = this.#store;
     const { arena } = store;
-    if (home.dropped || store.byId[home.id] !== home) return;
+    if (db.dropped || store.byId[db.id] !== db) return;
     const keyLength = keyLengthOf(entry, 0);
-    const root = home.roots[slot]!;
+    const root = db.roots[slot]!;
     const ref = store.table.find(root, keyHash, viewOf(entry), ENTRY_HEAD_BYTES, keyLength);
     if (ref === 0 || !arena.isCold(ref)) return;
     const now = placeOf(arena, ref);
     if (now.file !== file || now.offset !== offset) return;
     [store.slot, store.keyHash] = [slot, keyHash];
     this.uses.fetched++;
-    this.warm(home, ref, entry);
+    this.warm(db, ref, entry);
   }
 
   /** The same for a record that is kept for a pinned state alone. */
-  warmImage(home: Database, ref: Ref): Ref {
+  warmImage(db: Database, ref: Ref): Ref {
     const { arena } = this.#store;
-    const made = this.#make(home, ref, this.entryOf(ref));
+    const made = this.#make(db, ref, this.entryOf(ref));
     arena.markImage(made);
     arena.retire(ref);
     return made;
   }
 
-  #make(home: Database, ref: Ref, entry: Uint8Array): Ref {
+  #make(db: Database, ref: Ref, entry: Uint8Array): Ref {
     const store = this.#store;
     const { arena, nodes } = store;
     const body = entry.subarray(ENTRY_HEAD_BYTES);
@@ -189,7 +184,7 @@ export class Residency {
     const valueLength = isTree ? treeValueBytes(type) : body.length - keyLength;
     const made = allocateRecord(
       arena,
-      home.id,
+      db.id,
       type,
       keyLength,
       valueLength,
@@ -234,7 +229,7 @@ export class Residency {
    *
    * @param place Where it is; null: where the record says.
    */
-  cool(home: Database, ref: Ref, place: EntryPlace | null): void {
+  cool(db: Database, ref: Ref, place: EntryPlace | null): void {
     const store = this.#store;
     const { arena, expiry, pins, table } = store;
     invariant(!store.isSetOpen, "no value leaves memory within a working set");
@@ -242,12 +237,12 @@ export class Residency {
     const isTree = arena.isTree(ref);
     const keyLength = arena.keyLength(ref);
     const expireAt = arena.expireAt(ref);
-    const made = allocateRecord(arena, home.id, TYPE_COLD, keyLength, 0, expireAt, true);
+    const made = allocateRecord(arena, db.id, TYPE_COLD, keyLength, 0, expireAt, true);
     copyVersion(store, ref, made);
     setPlace(arena, made, place ?? placeOf(arena, ref), entryFormOf(arena, ref));
     arena.logged.add(arena, made);
     arena.bytes[made >>> 16]!.set(keyOf(arena, ref), arena.keyOffset(made));
-    store.locateKeyOf(home, ref);
+    store.locateKeyOf(db, ref);
     table.replace(made);
     if (expireAt !== NO_EXPIRY) expiry.replace(ref, made);
     pins.moved(ref, made);

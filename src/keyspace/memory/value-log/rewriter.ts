@@ -21,7 +21,7 @@ const LEAVES_MAX = 256;
 
 /** A value that is on its way from one file to another. */
 interface Moving {
-  readonly home: Database;
+  readonly db: Database;
   readonly place: EntryPlace;
 }
 
@@ -81,12 +81,12 @@ export class Rewriter {
     this.#store.settle();
     const moving: Moving[] = [];
     const cold: LeafPlace[] = [];
-    this.#walk.run(LOOKS_MAX, (home, leaf, slot, hash) => {
+    this.#walk.run(LOOKS_MAX, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
-      if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(home, leaf, files, moving);
+      if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(db, leaf, files, moving);
       if (!isInFiles(words, base, files)) return COLD_LOOKS;
-      cold.push({ home, slot, hash });
+      cold.push({ db, slot, hash });
       return cold.length < LEAVES_MAX ? COLD_LOOKS : Infinity;
     });
     // They leave again with another image.
@@ -97,13 +97,13 @@ export class Rewriter {
       if (leaf === 0) continue;
       const isCold = isColdLeaf(arena.words, leaf);
       if (isCold) damaged++;
-      else this.#look(place.home, leaf, files, moving);
+      else this.#look(place.db, leaf, files, moving);
     }
     return [moving, damaged];
   }
 
   /** Looks at the records of a leaf in memory; returns how many there are. */
-  #look(home: Database, leaf: number, files: ReadonlySet<number>, moving: Moving[]): number {
+  #look(db: Database, leaf: number, files: ReadonlySet<number>, moving: Moving[]): number {
     const { arena, tableGrowth } = this.#store;
     const words = arena.words[leaf >>> 16]!;
     let isChanged = files.has(imageOf(words, (leaf & 0xffff) << 2).file);
@@ -115,7 +115,7 @@ export class Rewriter {
       if (!files.has(place.file)) return;
       isChanged = true;
       // What is in memory is written again when it leaves.
-      if (arena.isCold(ref)) moving.push({ home, place });
+      if (arena.isCold(ref)) moving.push({ db, place });
       else arena.logged.leave(arena, ref);
     });
     if (isChanged) tableGrowth.dropImage(leaf);
@@ -123,11 +123,11 @@ export class Rewriter {
   }
 
   /** The value has another place, if its record still says the old one. */
-  #settle({ home, place: from }: Moving, entry: Buffer, to: EntryPlace): void {
+  #settle({ db, place: from }: Moving, entry: Buffer, to: EntryPlace): void {
     const store = this.#store;
-    if (home.dropped || store.byId[home.id] !== home) return;
+    if (db.dropped || store.byId[db.id] !== db) return;
     const view = viewOf(entry);
-    const ref: Ref = store.locate(home, entry, view, ENTRY_HEAD_BYTES, keyLengthOf(entry, 0));
+    const ref: Ref = store.locate(db, entry, view, ENTRY_HEAD_BYTES, keyLengthOf(entry, 0));
     if (ref === 0 || !store.arena.isLogged(ref)) return;
     const now = placeOf(store.arena, ref);
     if (now.file !== from.file || now.offset !== from.offset) return;

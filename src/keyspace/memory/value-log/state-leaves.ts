@@ -76,7 +76,7 @@ export class StateLeaves {
   #expected: Expected[] = [];
   #partBytes = 0;
   /** A long value has to be in the log before its leaf: the pin holds its record (`Pin.span`). */
-  #long: { readonly home: Database; readonly hash: number } | null = null;
+  #long: { readonly db: Database; readonly hash: number } | null = null;
   /** Memory for them, which is used again when they are written. */
   #room: Buffer | null = null;
 
@@ -133,9 +133,9 @@ export class StateLeaves {
   }
 
   /** Records of the state in the range of a leaf, at most. */
-  recordsMax(home: Database, leaf: number): number {
+  recordsMax(db: Database, leaf: number): number {
     const { leaves } = this.#store.residency!;
-    const images = this.#images.count(home.id, this.#pin.slot);
+    const images = this.#images.count(db.id, this.#pin.slot);
     return leaves.keysOf(leaf) + Math.min(images, LEAF_IMAGES_MAX);
   }
 
@@ -143,7 +143,7 @@ export class StateLeaves {
    * What a snapshot says of a leaf at the pin's place; null: it has to have the records themselves,
    * or to ask again ({@link isWaiting}).
    */
-  factsOf(home: Database, leaf: number): ColdFacts | null {
+  factsOf(db: Database, leaf: number): ColdFacts | null {
     const store = this.#store;
     const pin = this.#pin;
     const words = store.arena.words[leaf >>> 16]!;
@@ -155,13 +155,13 @@ export class StateLeaves {
     if (!this.#writes || pin.numbers[pin.at] === SYSTEM_DATABASE) return null;
     // It left memory with what came later: only the records tell one from the other.
     const isCold = (words[base]! & 0xff) === PageKind.cold;
-    return this.#writeLeaf(home, isCold ? store.table.warm(leaf) : leaf);
+    return this.#writeLeaf(db, isCold ? store.table.warm(leaf) : leaf);
   }
 
-  #writeLeaf(home: Database, leaf: number): ColdFacts | null {
+  #writeLeaf(db: Database, leaf: number): ColdFacts | null {
     const { arena } = this.#store;
     const end = hashEndOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
-    const images = this.#imagesOf(home, end);
+    const images = this.#imagesOf(db, end);
     const records = this.#recordsOf(leaf, images);
     if (records.refs.length === 0) return null;
     const isShort = images.length <= LEAF_IMAGES_MAX;
@@ -171,23 +171,23 @@ export class StateLeaves {
     }
     const long = records.refs.findIndex((ref) => this.#isLong(ref));
     if (long !== -1) {
-      this.#writeLong(home, records.refs[long]!, records.hashes[long]! >>> 0, images);
+      this.#writeLong(db, records.refs[long]!, records.hashes[long]! >>> 0, images);
       return null;
     }
-    const facts = this.#write(home, leaf, records, images.length === 0);
+    const facts = this.#write(db, leaf, records, images.length === 0);
     for (const { ref } of images) arena.retire(ref);
     return facts;
   }
 
   /** The pin leaves a slot: old records whose leaf was not written have none any more. */
-  leaveSlot(home: Database): void {
-    for (const { ref } of this.#imagesOf(home, Infinity)) this.loose.push(ref);
+  leaveSlot(db: Database): void {
+    for (const { ref } of this.#imagesOf(db, Infinity)) this.loose.push(ref);
   }
 
   /** Takes the old records of the pin's slot with lower hashes. */
-  #imagesOf(home: Database, end: number): HashedRecord[] {
+  #imagesOf(db: Database, end: number): HashedRecord[] {
     const { arena } = this.#store;
-    const taken = this.#images.take(home.id, this.#pin.slot, end);
+    const taken = this.#images.take(db.id, this.#pin.slot, end);
     for (const { ref } of taken) this.#imageBytes -= arena.unitsOf(ref) * UNIT_BYTES;
     return taken;
   }
@@ -206,16 +206,16 @@ export class StateLeaves {
   }
 
   /** The next {@link flush} writes a value of a leaf, which is then asked for again. */
-  #writeLong(home: Database, ref: Ref, hash: number, images: readonly HashedRecord[]): void {
+  #writeLong(db: Database, ref: Ref, hash: number, images: readonly HashedRecord[]): void {
     const pin = this.#pin;
     invariant(pin.span === 0, "one record is written at a time");
     pin.span = ref;
     pin.spanIsImage = false;
     for (const image of images) {
       if (image.ref === ref) pin.spanIsImage = true;
-      else this.#keep(home.id, pin.slot, image);
+      else this.#keep(db.id, pin.slot, image);
     }
-    this.#long = { home, hash };
+    this.#long = { db, hash };
   }
 
   /** The records of the state in the range of a leaf, in the order of the table. */
@@ -258,7 +258,7 @@ export class StateLeaves {
     );
   }
 
-  #write(home: Database, leaf: number, records: LeafRecords, isWhole: boolean): ColdFacts {
+  #write(db: Database, leaf: number, records: LeafRecords, isWhole: boolean): ColdFacts {
     const { arena, residency } = this.#store;
     const { refs, slot, prefix } = records;
     const needsEntry = (ref: Ref): boolean => !isSettled(arena, ref);
@@ -286,7 +286,7 @@ export class StateLeaves {
     // Nothing of it was changed, or has come, since the state was pinned.
     const isSame = isWhole && refs.length === residency!.leaves.keysOf(leaf);
     if (isSame) expectImage(this.#store, leaf, this.#batch, this.#pin.index, POSITION_MAX);
-    const leafPlace = { home, slot, hash: prefix };
+    const leafPlace = { db, slot, hash: prefix };
     this.#expected.push({ place: leafPlace, values: saved, image: isSame ? image : null });
     const { index } = this.#pin;
     return {
@@ -318,7 +318,7 @@ export class StateLeaves {
     if (this.#long !== null) await this.#finishLong(this.#long);
   }
 
-  async #finishLong({ home, hash }: { home: Database; hash: number }): Promise<void> {
+  async #finishLong({ db, hash }: { db: Database; hash: number }): Promise<void> {
     const [store, pin] = [this.#store, this.#pin];
     const place = pin.isReleased ? null : await writeLongEntry(store, pin);
     this.#long = null;
@@ -326,7 +326,7 @@ export class StateLeaves {
     const { span, spanIsImage } = pin;
     noteEntry(store, span, place);
     pin.span = 0;
-    if (spanIsImage) this.#keep(home.id, pin.slot, { ref: span, hash });
+    if (spanIsImage) this.#keep(db.id, pin.slot, { ref: span, hash });
   }
 
   async #finish(parts: readonly Part[], expected: readonly Expected[]): Promise<void> {

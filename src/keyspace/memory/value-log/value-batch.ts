@@ -28,7 +28,7 @@ export async function writeBatches(log: ValueLog, batches: readonly LogBatch[]):
 
 /** A value of the batch: its record's database and version, and its entry. */
 interface Written {
-  readonly home: Database;
+  readonly db: Database;
   readonly index: number;
   readonly position: number;
   readonly at: number;
@@ -36,7 +36,7 @@ interface Written {
 }
 
 /** Told of a record whose value the log has now, and which is still the same. */
-export type OnPlace = (home: Database, ref: Ref, place: EntryPlace) => void;
+export type OnPlace = (db: Database, ref: Ref, place: EntryPlace) => void;
 
 export class ValueBatch implements LogBatch {
   readonly entries: Buffer;
@@ -56,9 +56,9 @@ export class ValueBatch implements LogBatch {
     let at = 0;
     for (const ref of refs) {
       const length = residency.writeEntry(ref, this.entries, at);
-      const home = byId[arena.databaseOf(ref)]!;
+      const db = byId[arena.databaseOf(ref)]!;
       const [index, position] = [arena.versionIndex(ref), arena.versionPosition(ref)];
-      this.#written.push({ home, index, position, at, length });
+      this.#written.push({ db, index, position, at, length });
       at += length;
     }
   }
@@ -67,22 +67,22 @@ export class ValueBatch implements LogBatch {
     const { arena, byId, pins } = this.#store;
     const { entries } = this;
     const view = viewOf(entries);
-    for (const { home, index, position, at, length } of this.#written) {
-      if (home.dropped || byId[home.id] !== home) continue;
-      const ref = this.#find(home, view, at);
+    for (const { db, index, position, at, length } of this.#written) {
+      if (db.dropped || byId[db.id] !== db) continue;
+      const ref = this.#find(db, view, at);
       if (ref === 0 || arena.isCold(ref) || pins.isBeingWritten(ref)) continue;
       if (arena.versionIndex(ref) !== index || arena.versionPosition(ref) !== position) continue;
-      this.#onPlace(home, ref, { file: first.file, offset: first.offset + at, length });
+      this.#onPlace(db, ref, { file: first.file, offset: first.offset + at, length });
     }
   }
 
   /** The record that the key of an entry has now; 0: none, or none in memory. */
-  #find(home: Database, view: DataView, at: number): Ref {
+  #find(db: Database, view: DataView, at: number): Ref {
     const store = this.#store;
     const { entries } = this;
     const [keyAt, keyLength] = [at + ENTRY_HEAD_BYTES, keyLengthOf(entries, at)];
     store.noteKey(view, keyAt, keyLength);
-    if (store.residency!.leaves.find(home, store.slot, store.keyHash) !== 0) return 0;
-    return store.locate(home, entries, view, keyAt, keyLength);
+    if (store.residency!.leaves.find(db, store.slot, store.keyHash) !== 0) return 0;
+    return store.locate(db, entries, view, keyAt, keyLength);
   }
 }

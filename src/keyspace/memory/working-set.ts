@@ -1,8 +1,65 @@
-// Working sets: a run of changes that `commit` makes final and `rollback` takes back.
-import { invariant } from "../../../base/invariant.ts";
-import { linkExpiry, unlinkExpiry } from "../expiry/expiry-links.ts";
-import type { Store } from "../store.ts";
-import { Change } from "./undo-log.ts";
+// Working sets: a run of changes that `commit` makes final and `rollback` takes back by their log.
+import { invariant } from "../../base/invariant.ts";
+import { linkExpiry, unlinkExpiry } from "./expiry/expiry-links.ts";
+import type { Store } from "./store.ts";
+import type { Database } from "./tables/database.ts";
+
+/** Kinds of changes. */
+export const Change = {
+  /** A key got record `newRef` in place of `oldRef` (0: had none). */
+  put: 1,
+  /** A key's record `oldRef` went; `removalIndex` was its slot's last removal before. */
+  remove: 2,
+  /**
+   * Database number `newRef` was emptied: `database` stood there; `removalIndex` is the last flush
+   * before.
+   */
+  flush: 3,
+  /** Databases `oldRef` and `newRef` were swapped; `removalIndex` as for flush. */
+  swap: 4,
+  /** The tree with root `oldRef` and so many levels (`newRef`) lost its key. */
+  doom: 5,
+} as const;
+
+/** Longer arrays are not kept: 8 MiB together. */
+const KEPT_MAX = 262_144;
+
+/** Parallel arrays, reused from set to set: no object per change. */
+export class UndoLog {
+  length = 0;
+  readonly kinds: number[] = [];
+  readonly databases: (Database | undefined)[] = [];
+  readonly oldRefs: number[] = [];
+  readonly newRefs: number[] = [];
+  readonly removalIndexes: number[] = [];
+
+  push(
+    kind: number,
+    database: Database | undefined,
+    oldRef: number,
+    newRef: number,
+    removalIndex: number,
+  ): void {
+    const at = this.length++;
+    this.kinds[at] = kind;
+    this.databases[at] = database;
+    this.oldRefs[at] = oldRef;
+    this.newRefs[at] = newRef;
+    this.removalIndexes[at] = removalIndex;
+  }
+
+  /** Forgets all changes; arrays that grew very long are given up. */
+  clear(): void {
+    const keep = this.length <= KEPT_MAX;
+    this.length = 0;
+    this.databases.length = 0;
+    if (keep) return;
+    this.kinds.length = 0;
+    this.oldRefs.length = 0;
+    this.newRefs.length = 0;
+    this.removalIndexes.length = 0;
+  }
+}
 
 /** Opens a working set: from here on no record is overwritten in place or freed. */
 export function beginSet(store: Store): void {
@@ -41,9 +98,9 @@ export function rollbackSet(store: Store): void {
 function letGoOld(store: Store, at: number): void {
   const ref = store.undo.oldRefs[at]!;
   if (ref === 0) return;
-  const home = store.undo.databases[at]!;
-  if (store.pins.count > 0) store.locateKeyOf(home, ref);
-  store.letGo(home, ref);
+  const db = store.undo.databases[at]!;
+  if (store.pins.count > 0) store.locateKeyOf(db, ref);
+  store.letGo(db, ref);
 }
 
 function takeBack(store: Store, at: number): void {
@@ -75,25 +132,25 @@ function takeFlushBack(store: Store, at: number): void {
 function takeRemovalBack(store: Store, at: number): void {
   const { undo } = store;
   const ref = undo.oldRefs[at]!;
-  const home = undo.databases[at]!;
-  store.locateKeyOf(home, ref);
-  store.adopt(home, ref);
+  const db = undo.databases[at]!;
+  store.locateKeyOf(db, ref);
+  store.adopt(db, ref);
   store.removals[store.slot] = undo.removalIndexes[at]!;
 }
 
 function takePutBack(store: Store, at: number): void {
   const { undo } = store;
-  const home = undo.databases[at]!;
+  const db = undo.databases[at]!;
   const oldRef = undo.oldRefs[at]!;
   const newRef = undo.newRefs[at]!;
-  invariant(store.locateKeyOf(home, newRef) === newRef, "a record of the set is in its table");
-  unlinkExpiry(store, home, newRef);
+  invariant(store.locateKeyOf(db, newRef) === newRef, "a record of the set is in its table");
+  unlinkExpiry(store, db, newRef);
   if (oldRef === 0) {
-    store.table.remove(home, store.slot);
-    home.keys--;
+    store.table.remove(db, store.slot);
+    db.keys--;
   } else {
     store.table.replace(oldRef);
-    linkExpiry(store, home, oldRef);
+    linkExpiry(store, db, oldRef);
   }
   store.arena.retire(newRef);
 }
