@@ -1,13 +1,14 @@
-// What commands see of the engine: records found, made, changed and walked. The
-// engine in memory/ implements it.
-
+// What commands see of the engine: records found, made, changed and walked. An interface, so that
+// the insides of the engine in memory/ are out of their reach.
 import type { KeySignals } from "./key-signals.ts";
-import type { KeyLoans } from "./loans.ts";
+import type { KeyLender } from "./memory/slots/key-lender.ts";
 import type { SlotOwnership } from "./ownership.ts";
-import type { SlotMoves } from "./slot-moves.ts";
-import type { StreamValue } from "./stream-value.ts";
-import type { HashValue, ListValue, SetValue, SortedSetValue, ValuePool } from "./values.ts";
+import type { SlotMover } from "./memory/slots/slot-mover.ts";
+import type { HashValue, ListValue, SetValue, SortedSetValue, StreamValue } from "./values.ts";
+import type { ValuePool } from "./memory/collections/pool.ts";
 import type { KeyPrefetch } from "./key-prefetch.ts";
+import type { SnapshotStream } from "./memory/snapshots/stream.ts";
+import type { PinnedDatabase } from "./memory/snapshots/pinned-database.ts";
 
 /** Number of databases, chosen by `SELECT`. */
 export const DATABASE_COUNT = 16;
@@ -77,38 +78,6 @@ export interface KeyspaceStats {
   readonly freesSoon: boolean;
 }
 
-/** A state of a keyspace as a sequence of chunks, written while the keyspace goes on changing. */
-export interface SnapshotChunks {
-  /** Version of the last entry whose changes the state holds: see `Keyspace.writeVersion`. */
-  readonly index: number;
-  /**
-   * Fills `target` (1 KiB or more) with the next chunk, in well below 1 ms per 64 KiB; not within a
-   * working set. Returns the chunk's bytes, 0 when the state has been written completely.
-   */
-  next(target: Uint8Array): number;
-  /** Gives the state up; needed only when it is not read to its end. */
-  release(): void;
-}
-
-/**
- * One database as it was at one moment, expiries included, to be read in steps while the keyspace
- * goes on changing. It is either walked or searched.
- */
-export interface DatabaseView {
-  /** The record of a key, or 0; good until the next change of the keyspace. */
-  find(bytes: Uint8Array, view: DataView, offset: number, length: number): Ref;
-  /**
-   * Goes on with the walk, in no order: looks at some `limit` records and visits each live key
-   * once, until the visitor stops this step (a few more may come). Not within a working set; the
-   * visitor must not change the keyspace. Returns whether there may be more.
-   */
-  walk(limit: number, visit: KeyVisitor): boolean;
-  /** Reads the keys that the next steps of the walk come to; null: they are in memory. */
-  prepare(): Promise<void> | null;
-  /** Gives the state up: always the last call. */
-  release(): void;
-}
-
 /**
  * One shard's data: 16 databases of keys.
  *
@@ -130,8 +99,8 @@ export interface Keyspace {
    */
   readonly writeVersion: number;
   readonly ownership: SlotOwnership;
-  readonly slotMoves: SlotMoves;
-  readonly loans: KeyLoans;
+  readonly slotMoves: SlotMover;
+  readonly loans: KeyLender;
   /**
    * Whether fields that are put into small hashes go behind the others, and not where their hashes
    * belong: part of what a log entry means. What stands already stays where it is.
@@ -354,12 +323,12 @@ export interface Keyspace {
    * Pins the present state, between entries: what is written later must have a greater
    * `writeIndex`. At most `snapshotsMax` at once, and one more.
    */
-  pin(): SnapshotChunks;
+  pin(): SnapshotStream;
   /**
    * Pins the present state of a database, as `pin` does. What is open makes every write a little
    * dearer: the caller limits how many there are.
    */
-  view(database: number): DatabaseView;
+  view(database: number): PinnedDatabase;
   /**
    * Gives memory back for about `budgetMs` milliseconds; between commands, not within a working
    * set. Counts as a change. Returns whether there is more to do.

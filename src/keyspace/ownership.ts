@@ -1,5 +1,5 @@
 // Which slots a shard has, which of them stand still because they are leaving, and where the others
-// are. Facts alone: keys are moved by `memory/slot-mover.ts`.
+// are. Facts alone: keys are moved by `memory/slots/slot-mover.ts`.
 import { invariant } from "../base/invariant.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
 
@@ -37,6 +37,12 @@ export interface SlotLock {
   readonly slots: readonly number[];
 }
 
+/** A slot that comes, with its new version: see `Ownership.movesOf`. */
+export interface SlotArrival {
+  readonly slot: number;
+  readonly moves: number;
+}
+
 /**
  * Neighbouring slots of which the same is known, where that is not what every shard begins with.
  */
@@ -50,61 +56,27 @@ export interface SlotRun {
   readonly to: number;
 }
 
-/**
- * What one shard knows of all slots. Of two shards that disagree, the higher `movesOf` is right.
- */
-export interface SlotOwnership {
-  /** The shard's own number. */
-  readonly shard: number;
-  /** Rises whenever slots have left: a route that was chosen before may be wrong. */
-  readonly epoch: number;
-  /** It has all slots, and none is locked. */
-  readonly isWhole: boolean;
-  /** How many slots it has. */
-  readonly count: number;
-  /** Those, ascending. */
-  readonly slots: Uint16Array;
-  /** Whether any slot is locked. */
-  readonly hasLocks: boolean;
-  /** The highest number of a move from here so far: the next one needs a higher one. */
-  readonly lastMove: number;
-  /** Moves from here, and loans, that are under way. */
-  readonly locks: Iterable<SlotLock>;
-  /** Rises whenever a slot is elsewhere than before, as far as this shard knows. */
-  readonly changes: number;
-  /** How many locks have ended here, since this node knows: who waited for one may try again. */
-  readonly releases: number;
-  /** The slots that a move holds, while it is under way. */
-  lockOf(move: number): SlotLock | undefined;
-  /** Whether a slot is here, locked or not. */
-  has(slot: number): boolean;
-  isLocked(slot: number): boolean;
-  /** Whether it knows of any slot that has ever moved. */
-  readonly knowsMoves: boolean;
-  /**
-   * Rises with each move of a slot, as far as this shard knows: the version of the plan by which it
-   * came, or below level 8 how often it has moved.
-   */
-  movesOf(slot: number): number;
-  /**
-   * The shard that has a slot, as far as this one knows: itself, or where the slot went from here.
-   */
-  wentTo(slot: number): number;
-  /** All that is known beyond what every shard begins with, in order. */
-  runs(): SlotRun[];
-}
-
 /** Shared by all shards that know of no moves; never written. */
 const ALL_FIRST = new Uint32Array(SLOT_COUNT).fill(FIRST_SHARD);
 const NO_MOVES = new Uint32Array(SLOT_COUNT);
 const NO_LOCKS = new Uint8Array(SLOT_COUNT);
 const ALL_SLOTS = Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
 
-/** Replicated state: changes only by what is applied from the log. */
-export class Ownership implements SlotOwnership {
+/** For those who only look. */
+export type SlotOwnership = Readonly<Omit<Ownership, "lock" | "unlock" | "note" | "restore">>;
+
+/**
+ * What one shard knows of all slots. Of two shards that disagree, the higher `movesOf` is right.
+ * Replicated state: changes only by what is applied from the log.
+ */
+export class Ownership {
+  /** The shard's own number. */
   shard: number;
+  /** Rises whenever slots have left: a route that was chosen before may be wrong. */
   epoch = 0;
+  /** It has all slots, and none is locked. */
   isWhole: boolean;
+  /** The highest number of a move from here so far: the next one needs a higher one. */
   lastMove = 0;
   /**
    * What versions of writes are above the log's index: so much that those of all logs in which the
@@ -114,9 +86,11 @@ export class Ownership implements SlotOwnership {
   #owners = ALL_FIRST;
   #moves = NO_MOVES;
   #locked = NO_LOCKS;
+  /** How many locks have ended here, since this node knows: who waited for one may try again. */
   releases = 0;
+  /** Rises whenever a slot is elsewhere than before, as far as this shard knows. */
   changes = 0;
-  /** Slots that are here. */
+  /** How many slots are here. */
   count: number;
   /** Null: to be found out anew. */
   #slots: Uint16Array | null = null;
@@ -135,18 +109,22 @@ export class Ownership implements SlotOwnership {
     return lastMove === 0 && versionBase === 0 && this.#moves === NO_MOVES;
   }
 
+  /** Whether it knows of any slot that has ever moved. */
   get knowsMoves(): boolean {
     return this.#moves !== NO_MOVES;
   }
 
+  /** Moves from here, and loans, that are under way. */
   get locks(): Iterable<SlotLock> {
     return this.#locks.values();
   }
 
+  /** Whether any slot is locked. */
   get hasLocks(): boolean {
     return this.#locks.size > 0;
   }
 
+  /** Whether a slot is here, locked or not. */
   has(slot: number): boolean {
     return this.#owners[slot] === this.shard;
   }
@@ -155,14 +133,22 @@ export class Ownership implements SlotOwnership {
     return this.#locked[slot] === 1;
   }
 
+  /**
+   * Rises with each move of a slot, as far as this shard knows: the version of the plan by which it
+   * came, or below level 8 how often it has moved.
+   */
   movesOf(slot: number): number {
     return this.#moves[slot]!;
   }
 
+  /**
+   * The shard that has a slot, as far as this one knows: itself, or where the slot went from here.
+   */
   wentTo(slot: number): number {
     return this.#owners[slot]!;
   }
 
+  /** The slots that a move holds, while it is under way. */
   lockOf(move: number): SlotLock | undefined {
     return this.#locks.get(move);
   }
@@ -185,6 +171,7 @@ export class Ownership implements SlotOwnership {
     this.#seeWhole();
   }
 
+  /** The slots that are here, ascending. */
   get slots(): Uint16Array {
     if (this.count === SLOT_COUNT) return ALL_SLOTS;
     this.#slots ??= ALL_SLOTS.filter((slot) => this.has(slot));

@@ -4,7 +4,7 @@ import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { type KeyspaceKind, start } from "../../src/keyspace/testing/keyspace-kind.ts";
 import { same } from "../../src/keyspace/testing/same.ts";
 import { bytesOf, elements, textAt } from "../../src/keyspace/testing/value-reader.ts";
-import { STREAM_FACT_BYTES, type StreamValue } from "../../src/keyspace/stream-value.ts";
+import { STREAM_FACT_BYTES, type StreamValue } from "../../src/keyspace/values.ts";
 import { describeElements, type ElementKind, filled, nameOf, namesOf, SIZES } from "./elements.ts";
 
 const streams: ElementKind<StreamValue> = {

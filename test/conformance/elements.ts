@@ -4,7 +4,8 @@ import { describe, expect, test } from "vitest";
 import { bytesOf, elements, textAt } from "../../src/keyspace/testing/value-reader.ts";
 import { type KeyspaceKind, start } from "../../src/keyspace/testing/keyspace-kind.ts";
 import type { Keyspace } from "../../src/keyspace/keyspace.ts";
-import type { CollectionValue, ValuePool } from "../../src/keyspace/values.ts";
+import type { CollectionValue } from "../../src/keyspace/values.ts";
+import type { ValuePool } from "../../src/keyspace/memory/collections/pool.ts";
 
 /** How the suite speaks of the elements of one type. */
 export interface ElementKind<Value extends CollectionValue> {

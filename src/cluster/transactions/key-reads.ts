@@ -5,15 +5,15 @@ import type { DataCommand } from "../../commands/command.ts";
 import { LoanStatus, NameRanges } from "../../commands/log/loan-format.ts";
 import {
   readArguments,
-  ReadPurpose,
-  type ReadPurposeCode,
   type ReadKeys,
   readKeysCommand,
   readKeysReply,
+  ReadPurpose,
+  type ReadPurposeCode,
   sameAtMs,
 } from "../../commands/log/read-keys.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
-import { MemoryWorkbench } from "../../keyspace/memory/slots/memory-workbench.ts";
+import { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
@@ -54,7 +54,7 @@ export interface ShardKeys {
 export class KeyReads {
   readonly #port: LogPort;
   readonly #host: KeyReadsHost;
-  #bench: MemoryWorkbench | null = null;
+  #bench: Workbench | null = null;
   readonly #writer = new RespWriter(4096);
   /** How long the last read ran, once its keys were there. */
   usec = 0;
@@ -117,7 +117,7 @@ export class KeyReads {
     const { hashSeed, random, workMax, reading } = this.#host;
     const [seed0, seed1] = hashSeed;
     const startMs = this.#host.clock.monotonicMs();
-    this.#bench ??= new MemoryWorkbench(new MemoryKeyspace({ seed0, seed1 }));
+    this.#bench ??= new Workbench(new MemoryKeyspace({ seed0, seed1 }));
     const bench = this.#bench;
     try {
       for (const [place, { keys }] of groups.entries()) {

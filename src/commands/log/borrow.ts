@@ -5,7 +5,8 @@ import { argsOfParts } from "../../resp/argument-words.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import type { LentNames, Workbench } from "../../keyspace/loans.ts";
+import type { LentNames } from "../../keyspace/loans.ts";
+import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -16,32 +17,32 @@ import { BenchContext } from "./bench-context.ts";
 import { hasEnded } from "./end-shard.ts";
 import { keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
+  BEHIND_LOAN,
   behindLoan,
   behindLock,
-  isStatus,
-  LOAN_ID_BYTES,
-  type LoanId,
-  loanIdAt,
-  LOCK_NUMBER_BYTES,
-  putLoanId,
-  type StepPlaces,
-  BEHIND_LOAN,
   BORROWED_COUNT_AT,
   BORROWED_KEYS,
   damaged,
   flagBits,
   flagsFrom,
+  isStatus,
   type LentKeys,
   type Loan,
+  LOAN_ID_BYTES,
   type LoanFlags,
   loanHead,
+  type LoanId,
+  loanIdAt,
   type LoanOutcome,
   type LoanPart,
   LoanStatus,
+  LOCK_NUMBER_BYTES,
   NameRanges,
   type NamesToLend,
   packNames,
+  putLoanId,
   readLoan,
+  type StepPlaces,
 } from "./loan-format.ts";
 import { answer, packLent, readLentKeys, slotsOfKeys, statusOf } from "./loans.ts";
 import { stampedOnceCommand } from "./once.ts";

@@ -1,6 +1,6 @@
 // Reading entries by id: XRANGE and XREVRANGE.
 import { RecordType } from "../../keyspace/keyspace.ts";
-import type { StreamValue } from "../../keyspace/stream-value.ts";
+import type { StreamValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import type { Reply } from "../../resp/reply.ts";

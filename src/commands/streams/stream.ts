@@ -1,7 +1,7 @@
 // One opened stream: its facts and its entries. Groups are in consumer-group.ts.
 import { copyBytes } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
-import type { StreamValue } from "../../keyspace/stream-value.ts";
+import type { StreamValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { refuseWrongType } from "../arguments.ts";

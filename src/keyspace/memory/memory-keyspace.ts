@@ -13,12 +13,11 @@ import {
   type Ref,
   type ScanPosition,
 } from "../keyspace.ts";
-import type { ValuePool } from "../values.ts";
+import { ValuePool } from "./collections/pool.ts";
 import { Cleaner } from "./records/cleaner.ts";
 import { HashCollection } from "./collections/hash-collection.ts";
 import { ListCollection } from "./collections/list-collection.ts";
 import { bytesOfKey, footprintOf, statsOf } from "./measure.ts";
-import { Pool } from "./collections/pool.ts";
 import { SetCollection } from "./collections/set-collection.ts";
 import { SortedSetCollection } from "./collections/sorted-set-collection.ts";
 import { StreamCollection } from "./collections/stream-collection.ts";
@@ -27,19 +26,17 @@ import { transferValue } from "./collections/transfer.ts";
 import { digestOf } from "./snapshots/digest.ts";
 import { relinkFields } from "./expiry/expiry-links.ts";
 import { type MemoryKeyspaceOptions, Store } from "./store.ts";
-import { PinnedView } from "./snapshots/pinned-view.ts";
+import { PinnedDatabase } from "./snapshots/pinned-database.ts";
 import { randomKey, sampleKeys } from "./tables/sampling.ts";
 import { SnapshotStream } from "./snapshots/stream.ts";
 import { flushDatabase, swapDatabases } from "./tables/whole-databases.ts";
 import { Cooler } from "./value-log/cooler.ts";
 import { beginSet, commitSet, rollbackSet } from "./working-set.ts";
 import type { KeySignals } from "../key-signals.ts";
-import type { KeyLoans } from "../loans.ts";
-import type { SlotOwnership } from "../ownership.ts";
-import type { SlotMoves } from "../slot-moves.ts";
-import type { AccessClocks } from "./records/access-clocks.ts";
 import { KeyLender } from "./slots/key-lender.ts";
+import type { SlotOwnership } from "../ownership.ts";
 import { SlotMover } from "./slots/slot-mover.ts";
+import type { AccessClocks } from "./records/access-clocks.ts";
 import { countEntries } from "./tables/table-page.ts";
 
 /** A {@link Keyspace} in memory. */
@@ -48,8 +45,8 @@ export class MemoryKeyspace implements Keyspace {
   readonly store: Store;
 
   readonly signals: KeySignals;
-  readonly slotMoves: SlotMoves;
-  readonly loans: KeyLoans;
+  readonly slotMoves: SlotMover;
+  readonly loans: KeyLender;
   /** Where uses of keys are noted; null: nowhere, which costs least. Not part of the state. */
   access: AccessClocks | null = null;
   readonly prefetch: KeyPrefetch;
@@ -69,11 +66,11 @@ export class MemoryKeyspace implements Keyspace {
     this.slotMoves = new SlotMover(store);
     this.loans = new KeyLender(store, () => this.access);
     this.prefetch = store.lookAhead;
-    this.hashes = new Pool(store.nodes, () => new HashCollection(store));
-    this.lists = new Pool(store.nodes, () => new ListCollection(store));
-    this.sets = new Pool(store.nodes, () => new SetCollection(store));
-    this.sortedSets = new Pool(store.nodes, () => new SortedSetCollection(store));
-    this.streams = new Pool(store.nodes, () => new StreamCollection(store));
+    this.hashes = new ValuePool(store.nodes, () => new HashCollection(store));
+    this.lists = new ValuePool(store.nodes, () => new ListCollection(store));
+    this.sets = new ValuePool(store.nodes, () => new SetCollection(store));
+    this.sortedSets = new ValuePool(store.nodes, () => new SortedSetCollection(store));
+    this.streams = new ValuePool(store.nodes, () => new StreamCollection(store));
     this.#cleaner = new Cleaner(store);
     this.cooler = store.residency === null ? null : new Cooler(store, store.residency);
   }
@@ -513,8 +510,8 @@ export class MemoryKeyspace implements Keyspace {
     return new SnapshotStream(this.store, isLocal, writesLeaves);
   }
 
-  view(database: number): PinnedView {
-    return new PinnedView(this.store, database);
+  view(database: number): PinnedDatabase {
+    return new PinnedDatabase(this.store, database);
   }
 
   cleanStep(budgetMs: number): boolean {

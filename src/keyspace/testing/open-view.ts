@@ -1,7 +1,8 @@
 // A view of one database beside what the model held when it was opened. For the random play.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
-import type { DatabaseView, Keyspace } from "../keyspace.ts";
+import type { PinnedDatabase } from "../memory/snapshots/pinned-database.ts";
+import type { Keyspace } from "../keyspace.ts";
 import { KeyspaceTester } from "./keyspace-tester.ts";
 import { isLive, type ModelRecord } from "./model.ts";
 import { same } from "./same.ts";
@@ -12,7 +13,7 @@ const KEYS_PER_SEARCH = 20;
 /** A view that is walked or searched while the keyspace changes. */
 export class OpenView {
   readonly #tester: KeyspaceTester;
-  readonly #view: DatabaseView;
+  readonly #view: PinnedDatabase;
   readonly #nowMs: number;
   readonly #state: ReadonlyMap<string, ModelRecord>;
   readonly #isWalk: boolean;

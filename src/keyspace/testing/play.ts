@@ -3,13 +3,8 @@
 import { Buffer } from "node:buffer";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import {
-  DATABASE_COUNT,
-  KEEP_EXPIRY,
-  type Keyspace,
-  NO_EXPIRY,
-  type SnapshotChunks,
-} from "../keyspace.ts";
+import { DATABASE_COUNT, KEEP_EXPIRY, type Keyspace, NO_EXPIRY } from "../keyspace.ts";
+import type { SnapshotStream } from "../memory/snapshots/stream.ts";
 import { KeyspaceTester } from "./keyspace-tester.ts";
 import { copyState, emptyState, isLive, type ModelState, slotOfText } from "./model.ts";
 import { OpenView } from "./open-view.ts";
@@ -36,7 +31,7 @@ export interface PlayOptions {
 }
 
 interface OpenPin {
-  readonly chunks: SnapshotChunks;
+  readonly chunks: SnapshotStream;
   readonly loader: ChunkLoader;
   readonly state: ModelState;
   readonly digest: string;

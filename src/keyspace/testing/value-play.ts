@@ -1,11 +1,6 @@
 // A random play with values of every type that have elements, beside a model of plain JavaScript.
-import {
-  KEEP_EXPIRY,
-  type Keyspace,
-  NO_EXPIRY,
-  RecordType,
-  type SnapshotChunks,
-} from "../keyspace.ts";
+import { KEEP_EXPIRY, type Keyspace, NO_EXPIRY, RecordType } from "../keyspace.ts";
+import type { SnapshotStream } from "../memory/snapshots/stream.ts";
 import { type CollectionValue, LISTED_BYTES_MAX, LISTED_FIELDS_MAX } from "../values.ts";
 import type { KeyspaceKind } from "./keyspace-kind.ts";
 import { same } from "./same.ts";
@@ -19,7 +14,7 @@ const PINS_MAX = 2;
 type Model = Map<string, ModelValue>;
 
 interface OpenPin {
-  readonly chunks: SnapshotChunks;
+  readonly chunks: SnapshotStream;
   readonly written: Uint8Array[];
   readonly digest: string;
 }

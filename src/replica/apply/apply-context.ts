@@ -8,7 +8,7 @@ import type {
 import { SystemChanges } from "../../commands/log/system-changes.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
-import { MemoryWorkbench } from "../../keyspace/memory/slots/memory-workbench.ts";
+import { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 
 /** Chance and time of the command that runs: a function of the entry alone. */
 export class ApplyContext implements CommandContext {
@@ -34,7 +34,7 @@ export class ApplyContext implements CommandContext {
   askedFor = 0;
   /** Who asked for it at another node, as far as the entry tells. */
   farWriter = 0;
-  #workbench: MemoryWorkbench | null = null;
+  #workbench: Workbench | null = null;
   #state0 = 0;
   #state1 = 0;
 
@@ -45,8 +45,8 @@ export class ApplyContext implements CommandContext {
   }
 
   /** Made when the first operation on keys of several shards comes. */
-  get workbench(): MemoryWorkbench {
-    return (this.#workbench ??= new MemoryWorkbench(this.keyspace));
+  get workbench(): Workbench {
+    return (this.#workbench ??= new Workbench(this.keyspace));
   }
 
   get writer(): Writer {

@@ -21,7 +21,8 @@ import {
   operationDatabase,
   type OperationOrigin,
 } from "../../commands/log/operation.ts";
-import type { Strays, Workbench } from "../../keyspace/loans.ts";
+import type { Strays } from "../../keyspace/loans.ts";
+import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/null-reply.ts";
 import { ApplyContext } from "../apply/apply-context.ts";

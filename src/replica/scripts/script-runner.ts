@@ -9,7 +9,7 @@ import { OperationBuffer, operationCommandId } from "../../commands/log/operatio
 import { isScripted } from "../../commands/log/script.ts";
 import { letGo } from "../../commands/log/steps.ts";
 import { Semantics } from "../../commands/semantics.ts";
-import type { Workbench } from "../../keyspace/loans.ts";
+import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
@@ -33,7 +33,7 @@ import { Effects } from "./effects.ts";
 import type { EndedScript } from "./script-run.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
-import { type WorkingRules, WorkingEntry } from "./working-entry.ts";
+import { WorkingEntry, type WorkingRules } from "./working-entry.ts";
 
 /** Scripts of one entry take about so long together, unless one alone takes longer. */
 const ENTRY_MS_MAX = 20;

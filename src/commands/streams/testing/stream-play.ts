@@ -2,7 +2,7 @@
 // of a keyspace that knew of neither, and of one that loads a snapshot.
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
 import { SnapshotLoader } from "../../../keyspace/memory/snapshots/loader.ts";
-import type { SnapshotChunks } from "../../../keyspace/keyspace.ts";
+import type { SnapshotStream } from "../../../keyspace/memory/snapshots/stream.ts";
 import { checkStore } from "../../../keyspace/testing/check-store.ts";
 import { same } from "../../../keyspace/testing/same.ts";
 import { CommandTester, type Word } from "../../testing/command-tester.ts";
@@ -21,7 +21,7 @@ export interface StreamPlayShape {
 }
 
 interface OpenPin {
-  readonly chunks: SnapshotChunks;
+  readonly chunks: SnapshotStream;
   readonly written: Uint8Array[];
   readonly digest: string;
 }

@@ -2,7 +2,7 @@
 // expiry, and its entry has the flag.
 import { copyBytes } from "../../../base/bytes.ts";
 import { KEEP_EXPIRY, NO_EXPIRY, RecordType } from "../../keyspace.ts";
-import { type HashValue, LISTED_BYTES_MAX, LISTED_FIELDS_MAX } from "../../values.ts";
+import { LISTED_BYTES_MAX, LISTED_FIELDS_MAX } from "../../values.ts";
 import { relinkFields } from "../expiry/expiry-links.ts";
 import { FLAG_TIMED_FIELDS } from "../records/record.ts";
 import type { Store } from "../store.ts";
@@ -18,8 +18,12 @@ export const HASH_KIND: CollectionKind = {
   staysEmpty: false,
 };
 
-/** A {@link HashValue} in memory. */
-export class HashCollection extends HashedCollection implements HashValue, SecondTree {
+/**
+ * Fields with values, and perhaps expiries of their own. A field that is expired is not found, and
+ * a hash without others does not exist. Until it is removed, an expired field counts and is met on
+ * the way, unless {@link HashCollection.hideExpired} was called.
+ */
+export class HashCollection extends HashedCollection implements SecondTree {
   /** Those of a hash in a tree: opened before each use, since all hashes share it. */
   readonly #timed: TimedFields;
   /** The record does not know yet where their tree is. */
@@ -56,11 +60,13 @@ export class HashCollection extends HashedCollection implements HashValue, Secon
     return this.entries.valueLength - this.entries.flag * FIELD_EXPIRY_BYTES;
   }
 
+  /** Expiry of the current field, Unix ms or `NO_EXPIRY`. */
   get expireAt(): number {
     const { entries } = this;
     return entries.flag === 0 ? NO_EXPIRY : entries.view.getFloat64(entries.valueAt);
   }
 
+  /** Whether the current field is expired: to be passed over. */
   get isExpired(): boolean {
     return this.entries.flag === 1 && this.expireAt <= this.store.nowMs;
   }
@@ -119,6 +125,10 @@ export class HashCollection extends HashedCollection implements HashValue, Secon
     return 0;
   }
 
+  /**
+   * Sets a field and goes to it; true when it is new. `expireAtMs` is Unix ms, `NO_EXPIRY` or
+   * `KEEP_EXPIRY`.
+   */
   put(
     bytes: Uint8Array,
     view: DataView,
@@ -193,12 +203,18 @@ export class HashCollection extends HashedCollection implements HashValue, Secon
     super.remove();
   }
 
+  /** Removes up to `limit` expired fields; returns how many. Some others are left. */
   removeExpired(limit: number): number {
     let removed = 0;
     for (; removed < limit && this.#seekExpired(); removed++) this.remove();
     return removed;
   }
 
+  /**
+   * For reading all: `count`, `first`, `next` and `seekIndex` know nothing of expired fields from
+   * here on, until the value is opened again, and `find` goes by the time of this call. To change
+   * it, open it again.
+   */
   hideExpired(): void {
     if (!this.#hasTimedFields()) return;
     this.#hiddenMs = this.store.nowMs;

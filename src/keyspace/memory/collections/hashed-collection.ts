@@ -1,15 +1,15 @@
 // Collections whose elements are found by name: entries in order of (hash, bytes).
-import type { HashedValue } from "../../values.ts";
 import { Target } from "./target.ts";
 import { TypedCollection } from "./typed-collection.ts";
 
 /** Bytes of the hash before a name in an entry's key. */
 export const NAME_HASH_BYTES = 4;
 
-/** What hashes and sets have in common. */
-export class HashedCollection extends TypedCollection implements HashedValue {
+/** Values whose elements are found by name; they stand in order of (hash, bytes). */
+export class HashedCollection extends TypedCollection {
   protected readonly target: Target = new Target(NAME_HASH_BYTES);
 
+  /** Goes to the element with a name (field or member); false when there is none. */
   find(bytes: Uint8Array, view: DataView, offset: number, length: number): boolean {
     if (this.collection.count === 0) return false;
     this.target.set(this.store.hashOf(view, offset, length), 0, bytes, view, offset, length);
@@ -27,6 +27,14 @@ export class HashedCollection extends TypedCollection implements HashedValue {
     return this.entries.view.getUint32(this.entries.keyAt);
   }
 
+  /**
+   * Visits elements from a hash on, whole hashes at a time, until the visitor returns false. The
+   * visitor reads the current element and changes nothing.
+   *
+   * @param from 0 for a new walk, then what the call before returned.
+   * @returns The hash to go on from, 0 when all were visited. What is there from the first call to
+   *   the last is visited, whatever changes in between.
+   */
   scan(from: number, visit: () => boolean): number {
     if (this.count === 0) return 0;
     this.target.setWords(from, 0);

@@ -1,7 +1,6 @@
 // Lists in memory: elements are values of entries without keys.
 import { copyBytes } from "../../../base/bytes.ts";
 import { RecordType } from "../../keyspace.ts";
-import type { ListValue } from "../../values.ts";
 import type { Store } from "../store.ts";
 import type { CollectionKind } from "./collection.ts";
 import { TypedCollection } from "./typed-collection.ts";
@@ -14,8 +13,8 @@ export const LIST_KIND: CollectionKind = {
   staysEmpty: false,
 };
 
-/** A {@link ListValue} in memory. */
-export class ListCollection extends TypedCollection implements ListValue {
+/** Elements in the order in which they were put, found by their number. */
+export class ListCollection extends TypedCollection {
   constructor(store: Store) {
     super(store, LIST_KIND);
   }
@@ -28,15 +27,18 @@ export class ListCollection extends TypedCollection implements ListValue {
     return this.entries.valueLength;
   }
 
+  /** Goes behind the last element. */
   seekEnd(): void {
     this.collection.seekEnd();
   }
 
+  /** Puts an element before the place, the last one at the end, and goes to it. */
   insert(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
     this.collection.insertEntry(null, 0, length);
     this.#fill(bytes, view, offset, length);
   }
 
+  /** Gives the current element other bytes. */
   replace(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
     this.collection.resizeValue(0, length);
     this.#fill(bytes, view, offset, length);

@@ -1,6 +1,6 @@
 // What the record of a tree holds in the entries' stead: drawn in docs/internals/collections.md.
 import { RecordType, type Ref } from "../../keyspace.ts";
-import { STREAM_FACT_BYTES } from "../../stream-value.ts";
+import { STREAM_FACT_BYTES } from "../../values.ts";
 import type { Arena } from "../records/arena.ts";
 import { ENTRY_IS_AS_PUT, ENTRY_IS_TREE, placeOf } from "../value-log/logged-bytes.ts";
 import { ENTRY_HEAD_BYTES } from "../value-log/value-log.ts";

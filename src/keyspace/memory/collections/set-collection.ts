@@ -1,6 +1,5 @@
 // Sets in memory: members are the entries' keys.
 import { RecordType } from "../../keyspace.ts";
-import type { SetValue } from "../../values.ts";
 import type { Store } from "../store.ts";
 import type { CollectionKind } from "./collection.ts";
 import { HashedCollection, NAME_HASH_BYTES } from "./hashed-collection.ts";
@@ -13,8 +12,8 @@ export const SET_KIND: CollectionKind = {
   staysEmpty: false,
 };
 
-/** A {@link SetValue} in memory. */
-export class SetCollection extends HashedCollection implements SetValue {
+/** Members. */
+export class SetCollection extends HashedCollection {
   constructor(store: Store) {
     super(store, SET_KIND);
   }
@@ -27,6 +26,7 @@ export class SetCollection extends HashedCollection implements SetValue {
     return this.entries.keyLength - NAME_HASH_BYTES;
   }
 
+  /** Adds a member and goes to it; false when it is there already. */
   add(bytes: Uint8Array, view: DataView, offset: number, length: number): boolean {
     if (this.findPlace(bytes, view, offset, length)) return false;
     this.collection.insertEntry(this.target, 0, 0);

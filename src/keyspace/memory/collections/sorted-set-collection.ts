@@ -3,7 +3,6 @@
 import { equalBytes, viewOf } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { RecordType, type Ref } from "../../keyspace.ts";
-import type { SortedSetValue } from "../../values.ts";
 import type { Store } from "../store.ts";
 import { Entries } from "./entries.ts";
 import { NAME_HASH_BYTES } from "./hashed-collection.ts";
@@ -32,8 +31,8 @@ const SIGN = 0x8000_0000;
 /** Turns a score into two words in the order of scores, and back. */
 const scoreView = new DataView(new ArrayBuffer(SCORE_BYTES));
 
-/** A {@link SortedSetValue} in memory. */
-export class SortedSetCollection extends TypedCollection implements SortedSetValue, SecondTree {
+/** Members with scores, in order of (score, bytes). The place is one in that order. */
+export class SortedSetCollection extends TypedCollection implements SecondTree {
   readonly #members: TreeEditor;
   readonly #byScore = new Target(SCORE_BYTES);
   readonly #byHash = new Target(NAME_HASH_BYTES);
@@ -132,11 +131,20 @@ export class SortedSetCollection extends TypedCollection implements SortedSetVal
     return false;
   }
 
+  /**
+   * Sets a member's score and goes to it; true when the member is new.
+   *
+   * @param score Not NaN. -0 becomes 0.
+   */
   put(score: number, bytes: Uint8Array, view: DataView, offset: number, length: number): boolean {
     this.find(bytes, view, offset, length);
     return this.putFound(score);
   }
 
+  /**
+   * As `put`, for the name that `find` has just looked for, whether it was there or not. Its bytes
+   * must still be what they were.
+   */
   putFound(score: number): boolean {
     const { collection } = this;
     // Adding 0 makes -0 an ordinary zero.
@@ -173,6 +181,9 @@ export class SortedSetCollection extends TypedCollection implements SortedSetVal
     super.remove();
   }
 
+  /**
+   * Goes to the first element with at least (or, `isAbove`, more than) a score; false at the end.
+   */
   seekScore(score: number, isAbove: boolean): boolean {
     this.#isFound = false;
     const high = wordsOf(score);
@@ -185,6 +196,10 @@ export class SortedSetCollection extends TypedCollection implements SortedSetVal
     return !this.isAtEnd;
   }
 
+  /**
+   * Goes to the first element not less than (score, bytes), or (`isAbove`) greater; false at the
+   * end. With all scores equal: the start of a range by bytes.
+   */
   seekMember(
     score: number,
     bytes: Uint8Array,

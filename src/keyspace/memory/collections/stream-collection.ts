@@ -1,6 +1,6 @@
-// Streams in memory: the ordered map itself, with the facts in the key's record.
+// Streams in memory: an ordered map of bytes, with a few facts in the key's record. What keys,
+// values and facts mean is the business of commands/streams: see docs/internals/stream-format.md.
 import { RecordType } from "../../keyspace.ts";
-import type { StreamValue } from "../../stream-value.ts";
 import type { Store } from "../store.ts";
 import type { CollectionKind } from "./collection.ts";
 import { Target } from "./target.ts";
@@ -14,8 +14,15 @@ export const STREAM_KIND: CollectionKind = {
   staysEmpty: true,
 };
 
-/** A {@link StreamValue} in memory. */
-export class StreamCollection extends TypedCollection implements StreamValue {
+/**
+ * An ordered map of bytes, and a place in it. Its key stays when the last entry goes.
+ *
+ * @example
+ * const stream = keyspace.streams.get(0);
+ * stream.open(database, args.bytes, args.view, args.offset(1), args.length(1), ref);
+ * for (stream.seekKey(key, 4); !stream.isAtEnd; stream.next()) visit(stream.entryKeyOffset);
+ */
+export class StreamCollection extends TypedCollection {
   readonly #target = new Target(0);
   /** The place is one of this value's. */
   #isPlaced = false;
@@ -24,6 +31,7 @@ export class StreamCollection extends TypedCollection implements StreamValue {
     super(store, STREAM_KIND);
   }
 
+  /** The current entry, in `bytes` and `view`. */
   get entryKeyOffset(): number {
     return this.entries.keyAt;
   }
@@ -40,10 +48,12 @@ export class StreamCollection extends TypedCollection implements StreamValue {
     return this.entries.valueLength;
   }
 
+  /** Whether the key has a record. */
   get exists(): boolean {
     return this.collection.ref !== 0;
   }
 
+  /** Memory of the facts, and where they begin. They are changed only after {@link touch}. */
   get factView(): DataView {
     return this.collection.recordView;
   }
@@ -56,10 +66,15 @@ export class StreamCollection extends TypedCollection implements StreamValue {
     this.#isPlaced = false;
   }
 
+  /** Makes the record of a key that has none: no entries, all facts zero. */
   make(): void {
     this.collection.make();
   }
 
+  /**
+   * Goes to the first entry whose key is not less than the first `length` bytes, or to the end.
+   * Returns whether it has that very key. Quick for the key behind the current one.
+   */
   seekKey(bytes: Uint8Array, view: DataView, length: number): boolean {
     this.#target.set(0, 0, bytes, view, 0, length);
     const { collection } = this;
@@ -70,11 +85,19 @@ export class StreamCollection extends TypedCollection implements StreamValue {
     return false;
   }
 
+  /**
+   * Puts an entry at the place that `seekKey` found for a key that is not there, and goes to it.
+   * The key's bytes are still the same; the value is to be filled at once.
+   */
   insert(valueLength: number): void {
     this.collection.insertEntry(this.#target, 0, valueLength);
     this.#isPlaced = true;
   }
 
+  /**
+   * Gives a key a value of some length and goes to it; true when the key is new. The value is to be
+   * filled at once, at `valueOffset`.
+   */
   put(bytes: Uint8Array, view: DataView, length: number, valueLength: number): boolean {
     const isNew = !this.seekKey(bytes, view, length);
     if (isNew) this.insert(valueLength);
@@ -82,12 +105,17 @@ export class StreamCollection extends TypedCollection implements StreamValue {
     return isNew;
   }
 
+  /** The same for a key that is greater than all there are: without looking for its place. */
   append(bytes: Uint8Array, view: DataView, length: number, valueLength: number): void {
     this.#target.set(0, 0, bytes, view, 0, length);
     this.collection.seekEnd();
     this.insert(valueLength);
   }
 
+  /**
+   * Gives the key a new version, so that facts can be changed at once; every change of entries does
+   * so too. The current entry is good no longer.
+   */
   touch(): void {
     this.#isPlaced = false;
     this.collection.extraAt(true);

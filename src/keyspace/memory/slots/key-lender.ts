@@ -9,7 +9,7 @@ import {
   SYSTEM_DATABASE,
 } from "../../keyspace.ts";
 import { slotOf } from "../../../base/slot.ts";
-import type { KeyLoans, LentNames } from "../../loans.ts";
+import type { LentNames } from "../../loans.ts";
 import type { SlotLock } from "../../ownership.ts";
 import type { AccessClocks } from "../records/access-clocks.ts";
 import type { Database } from "../tables/database.ts";
@@ -33,8 +33,8 @@ import { flushDatabase, swapDatabases } from "../tables/whole-databases.ts";
 /** Removals in one item. */
 const REMOVALS_MAX = 0xffff;
 
-/** See {@link KeyLoans}. */
-export class KeyLender implements KeyLoans {
+/** Lends keys, and takes them back. The bytes in between mean something to a workbench alone. */
+export class KeyLender {
   readonly #store: Store;
   readonly #access: () => AccessClocks | null;
   #writer: RecordWriter | null = null;
@@ -46,6 +46,7 @@ export class KeyLender implements KeyLoans {
     this.#access = access;
   }
 
+  /** Somebody uses these keys, which counts when keys are evicted. */
   noteUse(names: LentNames): void {
     const access = this.#access();
     if (access === null) return;
@@ -55,6 +56,7 @@ export class KeyLender implements KeyLoans {
     });
   }
 
+  /** Slots stand still: nobody writes to them, nothing in them expires or is evicted. */
   lock(lock: SlotLock): void {
     invariant(!this.#store.isSetOpen, "no slots are locked within a working set");
     this.#store.ownership.lock(lock);
@@ -65,6 +67,13 @@ export class KeyLender implements KeyLoans {
     this.#store.ownership.unlock(lock);
   }
 
+  /**
+   * The records of keys as they are, with the last removals in their slots.
+   *
+   * @param isBrief Nobody will look at the values: most come as empty strings.
+   * @param knownMs Keys that have expired later than this are left out.
+   * @returns Null when that would be more than `limitBytes`.
+   */
   read(
     names: LentNames,
     limitBytes: number,
@@ -91,6 +100,7 @@ export class KeyLender implements KeyLoans {
     return bytes > limitBytes ? null : records.write(bytes, removals);
   }
 
+  /** When time alone first changes one of the keys, in Unix ms; `Infinity`: never. */
   dueAt(names: LentNames): number {
     let first = Infinity;
     this.#eachRecord(names, (ref) => {
@@ -101,6 +111,7 @@ export class KeyLender implements KeyLoans {
     return first;
   }
 
+  /** Whether nothing was written to the keys after a version and position; in doubt false. */
   areSame(names: LentNames, version: number, position: number): boolean {
     const { arena, removals, lastFlushIndex, writeIndex, writePosition } = this.#store;
     // Nothing at all was written since.
@@ -131,6 +142,7 @@ export class KeyLender implements KeyLoans {
     return true;
   }
 
+  /** Does to the keys what {@link Workbench.changesOf} tells, as the write that runs now. */
   take(changes: Uint8Array): void {
     const store = this.#store;
     const { wholes, removed, content } = readChanges(changes);
@@ -161,7 +173,7 @@ export class RecordList {
   readonly #isBrief: boolean;
   readonly #knownMs: number;
 
-  /** For the last two see `KeyLoans.read`. */
+  /** For the last two see `KeyLender.read`. */
   constructor(store: Store, writer: RecordWriter, isBrief = false, knownMs: number = Infinity) {
     this.#knownMs = knownMs;
     this.#store = store;

@@ -1,8 +1,14 @@
-// Takes the keys of slots out of a keyspace and puts them into another, table by table.
+// Takes the keys of slots out of a keyspace and puts them into another, table by table. Which step
+// comes when, and what is to be done when one comes twice, is in `commands/log/slots.ts`.
 import { invariant } from "../../../base/invariant.ts";
 import { DATABASE_COUNT, type KeyVisitor, type Ref } from "../../keyspace.ts";
-import { isLoan, Ownership, type SlotLock, type SlotRun } from "../../ownership.ts";
-import type { SlotArrival, SlotMoves } from "../../slot-moves.ts";
+import {
+  isLoan,
+  Ownership,
+  type SlotArrival,
+  type SlotLock,
+  type SlotRun,
+} from "../../ownership.ts";
 import type { Database } from "../tables/database.ts";
 import { dueAt, unlinkExpiry } from "../expiry/expiry-links.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
@@ -24,14 +30,15 @@ import { TOUCHED_ENTRIES } from "../tables/table-cursor.ts";
 /** Called for a record that stands in its table; must change no table. */
 type RecordVisitor = (ref: Ref, number: number, db: Database, slot: number) => void;
 
-/** See {@link SlotMoves}. */
-export class SlotMover implements SlotMoves {
+/** Changes which slots a keyspace has. Not within a working set. */
+export class SlotMover {
   readonly #store: Store;
 
   constructor(store: Store) {
     this.#store = store;
   }
 
+  /** Slots stand still: nothing in them expires or is evicted, and nobody writes to them. */
   lock(lock: SlotLock): void {
     const store = this.#store;
     invariant(!store.isSetOpen, "no slots are locked within a working set");
@@ -39,6 +46,7 @@ export class SlotMover implements SlotMoves {
     unlinkLocked(store, lock);
   }
 
+  /** The slots of a lock stay, and go on. */
   unlock(lock: SlotLock): void {
     const store = this.#store;
     const { arena, expiry, ownership } = store;
@@ -50,6 +58,7 @@ export class SlotMover implements SlotMoves {
     });
   }
 
+  /** Bytes that {@link read} would give. O(keys in the slots). */
   bytesOf(slots: readonly number[]): number {
     const writer = new RecordWriter(this.#store);
     let bytes = CHUNK_HEADER_BYTES + REMOVALS_HEADER_BYTES + slots.length * REMOVAL_BYTES;
@@ -59,6 +68,7 @@ export class SlotMover implements SlotMoves {
     return bytes;
   }
 
+  /** All keys of some slots, of all databases that clients can select: as one snapshot chunk. */
   read(slots: readonly number[]): Uint8Array {
     const store = this.#store;
     const content = Buffer.allocUnsafeSlow(this.bytesOf(slots));
@@ -84,6 +94,12 @@ export class SlotMover implements SlotMoves {
     return content;
   }
 
+  /**
+   * Makes slots the keyspace's own.
+   *
+   * @param version The highest version in the keyspace that had them: later ones here are higher.
+   * @param content What {@link read} gave there.
+   */
   take(arrivals: readonly SlotArrival[], version: number, content: Uint8Array): void {
     const store = this.#store;
     const { ownership, pins, signals } = store;
@@ -104,6 +120,11 @@ export class SlotMover implements SlotMoves {
     if (signals.watched > 0) for (const { slot } of arrivals) signals.signal(slot);
   }
 
+  /**
+   * The slots of a lock have arrived elsewhere: their keys go.
+   *
+   * @param moves The version that they have there; absent: one more than each had here.
+   */
   leave(lock: SlotLock, moves?: number): void {
     const store = this.#store;
     const { ownership, signals } = store;
@@ -122,10 +143,12 @@ export class SlotMover implements SlotMoves {
     store.stamps++;
   }
 
+  /** A move will never happen: its slots are where they were, and count as moved. */
   decline(arrivals: readonly SlotArrival[], shard: number): void {
     for (const { slot, moves } of arrivals) this.#store.ownership.note(slot, shard, moves);
   }
 
+  /** Visits the live keys of one slot of any database, in no order, until the visitor stops it. */
   visit(database: number, slot: number, visit: KeyVisitor): void {
     const { cursor, databases } = this.#store;
     const root = databases[database]!.roots[slot]!;

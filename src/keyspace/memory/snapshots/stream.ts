@@ -2,7 +2,7 @@
 import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { type Ref, type SnapshotChunks, SYSTEM_DATABASE } from "../../keyspace.ts";
+import { type Ref, SYSTEM_DATABASE } from "../../keyspace.ts";
 import type { SlotRun } from "../../ownership.ts";
 import type { Pin } from "./pins.ts";
 import type { RefQueue } from "../records/ref-queue.ts";
@@ -36,8 +36,8 @@ import {
   DEPTH_MASK,
   DEPTH_SHIFT,
   hashEndOf,
-  leafOf,
   isColdLeaf,
+  leafOf,
   WORD_COUNT,
   WORD_PREFIX,
 } from "../tables/table-page.ts";
@@ -52,8 +52,9 @@ const HASH_MAX = 0xffffffff;
 /** Besides the outcomes of writing a record: a leaf has to be written record by record. */
 const AS_RECORDS = 3;
 
-/** A state of a keyspace as a sequence of chunks. Made by `MemoryKeyspace.pin`. */
-export class SnapshotStream implements SnapshotChunks {
+/** A state of a keyspace as a sequence of chunks, written while the keyspace goes on changing. */
+export class SnapshotStream {
+  /** Version of the last entry whose changes the state holds: see `Keyspace.writeVersion`. */
   readonly index: number;
   readonly #version: number;
   readonly #store: Store;

@@ -2,7 +2,7 @@
 import { equalBytes } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { slotOf } from "../../../base/slot.ts";
-import { type DatabaseView, type KeyVisitor, type Ref } from "../../keyspace.ts";
+import type { KeyVisitor, Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
 import type { Pin } from "./pins.ts";
 import type { Store } from "../store.ts";
@@ -13,10 +13,11 @@ const HASH_MAX = 0xffffffff;
 const TWO_32 = 2 ** 32;
 
 /**
- * A {@link DatabaseView} over a pin: what still stands in the table with an old version is of the
- * state, and what has left the table since waits among the pin's images.
+ * One database as it was at one moment, expiries included, to be read in steps while the keyspace
+ * goes on changing. It is either walked or searched. What still stands in the table with an old
+ * version is of the state, and what has left the table since waits among the pin's images.
  */
-export class PinnedView implements DatabaseView {
+export class PinnedDatabase {
   readonly #store: Store;
   readonly #database: Database;
   readonly #pin: Pin;
@@ -37,6 +38,7 @@ export class PinnedView implements DatabaseView {
     this.#ahead = new KeysAhead(store, this.#pin, false);
   }
 
+  /** The record of a key, or 0; good until the next change of the keyspace. */
   find(bytes: Uint8Array, view: DataView, offset: number, length: number): Ref {
     const store = this.#store;
     const slot = slotOf(view, offset, length);
@@ -58,10 +60,16 @@ export class PinnedView implements DatabaseView {
     return store.withValue(this.#database, ref);
   }
 
+  /** Reads the keys that the next steps of the walk come to; null: they are in memory. */
   prepare(): Promise<void> | null {
     return this.#pin.isReleased ? null : this.#ahead.read();
   }
 
+  /**
+   * Goes on with the walk, in no order: looks at some `limit` records and visits each live key
+   * once, until the visitor stops this step (a few more may come). Not within a working set; the
+   * visitor must not change the keyspace. Returns whether there may be more.
+   */
   walk(limit: number, visit: KeyVisitor): boolean {
     const pin = this.#pin;
     let steps = limit;
@@ -94,6 +102,7 @@ export class PinnedView implements DatabaseView {
     return false;
   }
 
+  /** Gives the state up: always the last call. */
   release(): void {
     if (this.#pin.isReleased) return;
     for (const refs of this.#images.values()) {

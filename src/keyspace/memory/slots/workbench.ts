@@ -1,4 +1,4 @@
-// A small keyspace for one operation on keys that were lent; see `Workbench` in `loans.ts`.
+// A small keyspace for one operation on keys that were lent.
 import {
   DATABASE_COUNT,
   type KeyVisitor,
@@ -6,7 +6,7 @@ import {
   type ScanPosition,
   SYSTEM_DATABASE,
 } from "../../keyspace.ts";
-import type { LentNames, Strays, Workbench } from "../../loans.ts";
+import type { LentNames, Strays } from "../../loans.ts";
 import type { Database } from "../tables/database.ts";
 import { type RemovedKey, type WholeChange, writeChanges } from "./key-changes.ts";
 import { RecordList } from "./key-lender.ts";
@@ -89,7 +89,11 @@ class LentLoader extends RecordLoader {
   }
 }
 
-export class MemoryWorkbench implements Workbench {
+/**
+ * A small keyspace for one operation on keys from everywhere: they are put in, the operation runs,
+ * and what it changed is told for each shard.
+ */
+export class Workbench {
   readonly #like: MemoryKeyspace;
   #keyspace: LentKeyspace;
   #loader: LentLoader;
@@ -119,24 +123,29 @@ export class MemoryWorkbench implements Workbench {
     return this.#keyspace;
   }
 
+  /** The operation has asked for a key that was not put in, or for all keys. */
   get isAstray(): boolean {
     const { strays, wantsAll } = this.#keyspace;
     return wantsAll || strays.size > 0;
   }
 
+  /** The same in detail: some of them, where there are many. */
   get strays(): Strays {
     const { strays, wantsAll } = this.#keyspace;
     return { keys: [...strays.values()], wantsAll };
   }
 
+  /** All keys of all shards are put in: the operation may walk through them. */
   holdAll(): void {
     this.#keyspace.hasAll = true;
   }
 
+  /** It has emptied or swapped databases. */
   get hasWholeChanges(): boolean {
     return this.#keyspace.wholes.length > 0;
   }
 
+  /** Puts in what {@link KeyLender.read} gave; `names` may be used from then on. */
   add(names: LentNames, content: Uint8Array): void {
     const { lent, store } = this.#keyspace;
     const { view, offsets, lengths, keys } = names;
@@ -160,11 +169,13 @@ export class MemoryWorkbench implements Workbench {
     }
   }
 
+  /** Whether a key was put in, there or not. */
   has(view: DataView, offset: number, length: number): boolean {
     this.#keyspace.store.noteKey(view, offset, length);
     return this.#keyspace.lent.has(this.#keyspace.place);
   }
 
+  /** What happened to some of the keys; empty: nothing. */
   changesOf(names: LentNames): Uint8Array {
     const { store, wholes } = this.#keyspace;
     this.#noteDatabases();
@@ -188,6 +199,11 @@ export class MemoryWorkbench implements Workbench {
     return writeChanges({ wholes, removed, content });
   }
 
+  /**
+   * Empties it for the next operation.
+   *
+   * @param isStrange It may hold keys that were not put in.
+   */
   clear(isStrange: boolean = this.isAstray): void {
     const keyspace = this.#keyspace;
     const { store } = keyspace;
