@@ -1,4 +1,4 @@
-// Where commands name their first key.
+// Where commands name their first key. Loaded only when needed: it brings all commands with it.
 import { dataCommands } from "../commands/table.ts";
 import type { Command } from "./link.ts";
 import type { Word } from "./values.ts";

@@ -80,3 +80,11 @@ export interface Link {
   pause(ms: number): Promise<void>;
   close(): Promise<void>;
 }
+
+const NO_CHANNEL = "No permissions to access a channel";
+
+/** The same error, naming the channel or pattern that the user has no right to. */
+export function missingRight(error: DbError, name: string): DbError {
+  if (error.message !== NO_CHANNEL) return error;
+  return new DbError(error.code, `${NO_CHANNEL}: ${JSON.stringify(name)}`, { channel: name });
+}

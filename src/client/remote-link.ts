@@ -101,13 +101,13 @@ export class RemoteLink implements Link {
 
   async call(command: Command, repeat: Repeat, asBytes: boolean): Promise<Value> {
     const [reply] = await this.#retry(repeat, async () => {
-      const home = await this.#connection();
+      const main = await this.#connection();
       const isNear = this.#options.read === "near";
-      const wire = isNear ? home : (this.#places.wireFor(command, home) ?? home);
+      const wire = isNear ? main : (this.#places.wireFor(command, main) ?? main);
       const replies = await wire.send([command], asBytes);
-      if (wire === home) this.#leaveIfFull([command], replies, wire);
+      if (wire === main) this.#leaveIfFull([command], replies, wire);
       if (replies[0] instanceof DbError) {
-        if (wire !== home && isNotNow(replies[0])) this.#places.turnFrom(wire, replies[0]);
+        if (wire !== main && isNotNow(replies[0])) this.#places.turnFrom(wire, replies[0]);
         throw replies[0];
       }
       return replies;

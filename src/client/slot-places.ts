@@ -70,11 +70,11 @@ export class SlotPlaces {
   }
 
   /** The connection to the node that leads the key of a command; null: any other will do. */
-  wireFor(command: Command, home: Wire): Wire | null {
+  wireFor(command: Command, main: Wire): Wire | null {
     const nowMs = this.#clock.monotonicMs();
     if (!this.#isRefused && nowMs >= this.#lookAtMs) {
       this.#lookAtMs = nowMs + LOOK_MS;
-      void this.#look(home);
+      void this.#look(main);
     }
     const key = this.#places === null ? null : this.#keyOf(command);
     if (key === null) return null;
@@ -136,9 +136,9 @@ export class SlotPlaces {
   }
 
   /** Asks how the cluster is divided, on a connection of its own when it is. */
-  async #look(home: Wire): Promise<void> {
+  async #look(main: Wire): Promise<void> {
     try {
-      const [info] = await home.send([["CLUSTER", "INFO"]], false);
+      const [info] = await main.send([["CLUSTER", "INFO"]], false);
       this.#isRefused = info instanceof DbError && info.code === "NOPERM";
       if (typeof info !== "string") return;
       if (/^cluster_size:[01]\r?$/m.test(info)) this.#forget();

@@ -7,9 +7,8 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { Timer } from "../platform/clock.ts";
 import type { ConnectOptions, Target } from "./connect.ts";
 import type { ChannelNames } from "../server/features/channels/local-listener.ts";
-import type { Command } from "./link.ts";
+import { type Command, missingRight } from "./link.ts";
 import { type Message, ReceivedMessage } from "./message.ts";
-import { missingRight } from "./missing-right.ts";
 import { badWord, errorFrom, integerFrom, isBytes, type Value, type Word } from "./values.ts";
 
 const GOODBYE_MS = 100;

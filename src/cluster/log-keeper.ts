@@ -2,7 +2,7 @@
 // quicker than a whole state, for who is catching up whatever the disk has room for.
 import { limits } from "../base/limits/limits.ts";
 import { membersOf } from "../raft/conf-change.ts";
-import type { Raft } from "../raft/types.ts";
+import type { Raft } from "../raft/raft-core.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { LogHistory } from "../wal/log-history.ts";
 import type { NodeEnvironment } from "./node-environment.ts";

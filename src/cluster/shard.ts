@@ -10,7 +10,7 @@ import { loadAhead } from "../keyspace/memory/value-log/load-ahead.ts";
 import { ValueFiles } from "../keyspace/memory/value-log/value-files.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import { resolveRaftConfig } from "../raft/raft-config.ts";
-import { RaftCore } from "../raft/raft-core.ts";
+import { Raft } from "../raft/raft-core.ts";
 import type { ConfState, Entry, InitialState, SnapshotMark } from "../raft/types.ts";
 import { Applier } from "../replica/apply/applier.ts";
 import { Expirer } from "../replica/removals/expirer.ts";
@@ -280,7 +280,7 @@ export class Shard implements ShardEntrance {
       inflightMessagesMax,
       applyingBytesMax: APPLYING_BYTES_MAX,
     });
-    const raft = new RaftCore(config, initial, () => environment.random.uint32());
+    const raft = new Raft(config, initial, () => environment.random.uint32());
     if (!isTrusted) raft.distrust();
     const own = {
       shard: this.id,

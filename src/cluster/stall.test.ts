@@ -1,7 +1,7 @@
 // Nodes whose loop stands still for a while: their leader is well, and stays.
 import { describe, expect, test } from "vitest";
 import { Role } from "../raft/types.ts";
-import type { Raft } from "../raft/types.ts";
+import type { Raft } from "../raft/raft-core.ts";
 import type { SimProcess } from "../platform/simulated/sim-process.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { EMPTY_CONF } from "./conf-change.ts";
 import { encodeConf } from "./conf-codec.ts";
-import { RaftCore } from "./raft-core.ts";
+import { Raft } from "./raft-core.ts";
 import { resolveRaftConfig } from "./raft-config.ts";
 import { EntryType, MessageType, Role } from "./types.ts";
 import type { ConfState, Entry, InitialState, Message, RaftConfig } from "./types.ts";
@@ -31,8 +31,8 @@ function initialOf(given: Partial<InitialState> = {}): InitialState {
   };
 }
 
-function coreOf(initial: Partial<InitialState> = {}, config: Partial<RaftConfig> = {}): RaftCore {
-  return new RaftCore(resolveRaftConfig({ id: 1, ...config }), initialOf(initial), () => 7);
+function coreOf(initial: Partial<InitialState> = {}, config: Partial<RaftConfig> = {}): Raft {
+  return new Raft(resolveRaftConfig({ id: 1, ...config }), initialOf(initial), () => 7);
 }
 
 function message(given: Partial<Message> & { readonly type: MessageType }): Message {
@@ -55,7 +55,7 @@ function message(given: Partial<Message> & { readonly type: MessageType }): Mess
 }
 
 /** A shell with an instant disk; returns what was sent. */
-function pump(core: RaftCore): Message[] {
+function pump(core: Raft): Message[] {
   const sent: Message[] = [];
   while (core.hasReady()) {
     const ready = core.ready();
@@ -68,7 +68,7 @@ function pump(core: RaftCore): Message[] {
   return sent;
 }
 
-function leaderOfThree(config: Partial<RaftConfig> = {}): RaftCore {
+function leaderOfThree(config: Partial<RaftConfig> = {}): Raft {
   const core = coreOf({}, { preVote: false, ...config });
   core.campaign();
   pump(core);
@@ -288,7 +288,7 @@ describe("elections", () => {
   test("come after one to two election timeouts of silence, drawn anew each time", () => {
     let draw = 0;
     const config = resolveRaftConfig({ id: 1, electionTicks: 10, heartbeatTicks: 1 });
-    const core = new RaftCore(config, initialOf(), () => draw++ * 4);
+    const core = new Raft(config, initialOf(), () => draw++ * 4);
     const ticks: number[] = [];
     for (let round = 0; round < 3; round++) {
       let count = 0;
@@ -345,7 +345,7 @@ describe("elections", () => {
 
 describe("a node that may have lost the end of its log", () => {
   /** One in doubt, and the number that its answers carry. */
-  function doubtful(...terms: number[]): { core: RaftCore; life: number } {
+  function doubtful(...terms: number[]): { core: Raft; life: number } {
     const core = coreOf({ entries: entries(...terms) });
     core.distrust();
     core.step(message({ type: MessageType.heartbeat, commit: terms.length }));

@@ -5,7 +5,7 @@ import { appliedCommands } from "../commands/log/applied-commands.ts";
 import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
 import { type Message, MessageType } from "../raft/types.ts";
 import { Args } from "../resp/args.ts";
-import { NullReply } from "../resp/null-reply.ts";
+import { NullReply } from "../resp/reply.ts";
 import { Applier } from "./apply/applier.ts";
 import { Lease, LeaseGuard } from "./reads/lease.ts";
 import { Operations } from "./operations/operations.ts";

@@ -4,16 +4,16 @@ import { invariant } from "../base/invariant.ts";
 import { plantedBugs } from "../base/planted-bugs.ts";
 import type { CommandContext, DataCommand } from "../commands/command.ts";
 import {
-  EntryType,
-  type Message,
-  Role,
-  type Entry,
-  type HardState,
-  type Raft,
-  type Ready,
-  type SnapshotMark,
   type EntriesRequest,
+  type Entry,
+  EntryType,
+  type HardState,
+  type Message,
+  type Ready,
+  Role,
+  type SnapshotMark,
 } from "../raft/types.ts";
+import type { Raft } from "../raft/raft-core.ts";
 import type { Args } from "../resp/args.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";

@@ -205,11 +205,6 @@ export class CommandParser {
     return INCOMPLETE;
   }
 
-  /** True when finished arguments are remembered as offsets into the buffer that was given. */
-  get resuming(): boolean {
-    return this.#resumeAt !== 0;
-  }
-
   #incomplete(neededBytes: number): number {
     this.neededBytes = neededBytes;
     return INCOMPLETE;

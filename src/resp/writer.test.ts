@@ -2,8 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
-import { NullReply } from "./null-reply.ts";
-import type { Reply } from "./reply.ts";
+import { NullReply, type Reply } from "./reply.ts";
 import { RespWriter } from "./writer.ts";
 
 /** What is written, in both protocols, one character per byte. */

@@ -3,8 +3,7 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { damaged } from "../base/testing/damaged.ts";
 import { viewOf } from "../base/bytes.ts";
-import { FRAME_HEADER_BYTES, sealFrameBefore } from "./frame.ts";
-import { FrameReader } from "./frame-reader.ts";
+import { FRAME_HEADER_BYTES, FrameReader, sealFrameBefore } from "./frame.ts";
 import { FrameType } from "./generated/messages.ts";
 import type { PeerHandler } from "./handler.ts";
 import {
@@ -20,7 +19,7 @@ import {
 import { MessageDispatcher } from "./message-dispatcher.ts";
 import { frameTypeOf, writePeerMessage } from "./peer-codec.ts";
 import type { PeerMessage } from "./peer-message.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoWriter } from "./proto.ts";
 import { writeRaftMessage } from "./raft-codec.ts";
 import { messagesByKind, raftMessage } from "./testing/arbitraries.ts";
 

@@ -1,9 +1,9 @@
 // The end of a slab: whatever room is left there, a message that asked for its bytes fits.
 import { describe, expect, test } from "vitest";
-import { FrameWriter } from "./frame-writer.ts";
+import { FrameWriter } from "./frame.ts";
 import { frameTypeOf, peerMessageBytesMax, writePeerMessage } from "./peer-codec.ts";
 import type { PeerMessage } from "./peer-message.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoWriter } from "./proto.ts";
 
 const SLAB_BYTES = 64 * 1024;
 const FRAME_HEADER_BYTES = 12;

@@ -2,9 +2,13 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
-import { FRAME_HEADER_BYTES, sealFrameBefore, type FrameFault } from "./frame.ts";
-import { FrameReader } from "./frame-reader.ts";
-import { FrameWriter } from "./frame-writer.ts";
+import {
+  FRAME_HEADER_BYTES,
+  type FrameFault,
+  FrameReader,
+  FrameWriter,
+  sealFrameBefore,
+} from "./frame.ts";
 
 const BODY_BYTES_MAX = 2_000;
 

@@ -7,8 +7,11 @@ import {
   encodeHello,
   encodeProof,
   encodeRefusal,
+  type Hello,
   HELLO_PREFIX_BYTES,
   helloLength,
+  isClusterId,
+  type LinkKind,
   MAGIC,
   PROOF_BYTES,
   PROOF_MARK,
@@ -16,12 +19,11 @@ import {
   PROTOCOL_VERSION_MIN,
   REFUSAL_BYTES,
   REFUSAL_MARK,
-  UNTRUSTED_BYTES_MAX,
-  type Hello,
-  type LinkKind,
   type RefusalReason,
   type Role,
+  UNTRUSTED_BYTES_MAX,
 } from "./handshake-format.ts";
+import { DbError } from "../base/errors.ts";
 
 /** Who this node is, and the secret it shares with its cluster. */
 export interface Identity {
@@ -249,4 +251,24 @@ function versionMinOf({ versionMin = PROTOCOL_VERSION_MIN }: Identity): number {
 
 function asciiBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));
+}
+
+/**
+ * Who a node says it is, looked at before others hear it.
+ *
+ * @throws DbError BAD_CONFIG when it is none that others would take.
+ */
+export function checkedIdentity(given: Identity): Identity {
+  const { clusterId, nodeId, incarnation } = given;
+  if (!isClusterId(clusterId)) {
+    throw new DbError("BAD_CONFIG", "a cluster id is up to 64 printable ASCII characters");
+  }
+  if (!isUint53(nodeId) || !isUint53(incarnation)) {
+    throw new DbError("BAD_CONFIG", "node id and incarnation are 0 to 2^53 - 1");
+  }
+  return given;
+}
+
+function isUint53(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 0;
 }

@@ -7,9 +7,9 @@ import { invariant, InvariantError } from "../base/invariant.ts";
 import { FrameType } from "./generated/messages.ts";
 import type { PeerHandler } from "./handler.ts";
 import { MessageDispatcher } from "./message-dispatcher.ts";
-import { writePeerMessage, frameTypeOf } from "./peer-codec.ts";
+import { frameTypeOf, writePeerMessage } from "./peer-codec.ts";
 import type { PeerMessage, RaftMessage } from "./peer-message.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoWriter } from "./proto.ts";
 import { writeRaftMessage } from "./raft-codec.ts";
 import { messagesByKind, raftMessage } from "./testing/arbitraries.ts";
 

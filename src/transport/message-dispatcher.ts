@@ -5,7 +5,7 @@ import type { CallReply, CallRequest, MemberMessage, PeerHandler } from "./handl
 import type { FrameRefusal } from "./peer-connection.ts";
 import { readPeerMessage } from "./peer-codec.ts";
 import type { NodeId, PeerMessage, RaftMessage } from "./peer-message.ts";
-import { ProtoReader } from "./proto-reader.ts";
+import { ProtoReader } from "./proto.ts";
 import { RaftMessageReader } from "./raft-codec.ts";
 
 const UNKNOWN_TYPE: FrameRefusal = { fault: "unexpected", detail: "a frame type not known here" };

@@ -2,8 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import type { Connection } from "../platform/network.ts";
-import { FrameReader } from "./frame-reader.ts";
-import type { FrameFault } from "./frame.ts";
+import { type FrameFault, FrameReader } from "./frame.ts";
 import { FrameType } from "./generated/messages.ts";
 import { BULK_BODY_BYTES_MAX, PIECE_BYTES } from "./limits.ts";
 import { Outbox } from "./outbox.ts";

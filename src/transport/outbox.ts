@@ -3,11 +3,10 @@
 import { Buffer } from "node:buffer";
 import { viewOf } from "../base/bytes.ts";
 import type { Connection } from "../platform/network.ts";
-import { FRAME_HEADER_BYTES, sealFrame, sealFrameBefore } from "./frame.ts";
-import { FrameWriter } from "./frame-writer.ts";
+import { FRAME_HEADER_BYTES, FrameWriter, sealFrame, sealFrameBefore } from "./frame.ts";
 import { FrameType } from "./generated/messages.ts";
 import { BULK_BODY_BYTES_MAX, PIECE_BYTES } from "./limits.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoWriter } from "./proto.ts";
 
 /** Pieces are handed to the socket until it holds this much. */
 const SOCKET_BYTES_WANTED: number = 2 * PIECE_BYTES;

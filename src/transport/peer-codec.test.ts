@@ -12,8 +12,7 @@ import {
   writePeerMessage,
 } from "./peer-codec.ts";
 import type { PeerMessage } from "./peer-message.ts";
-import { ProtoReader } from "./proto-reader.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoReader, ProtoWriter } from "./proto.ts";
 import { messagesByKind } from "./testing/arbitraries.ts";
 
 const kinds = Object.keys(messagesByKind) as PeerMessage["kind"][];

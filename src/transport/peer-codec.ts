@@ -3,7 +3,7 @@
 import type { PbfReader, PbfWriter } from "pbf";
 import * as wire from "./generated/messages.ts";
 import type { Forward, ForwardReply, PeerMessage, SnapshotChunk } from "./peer-message.ts";
-import { MalformedMessage, type ProtoReader } from "./proto-reader.ts";
+import { MalformedMessage, type ProtoReader } from "./proto.ts";
 import { readMark, snapshotMarkBytesMax } from "./raft-codec.ts";
 
 const { FrameType } = wire;

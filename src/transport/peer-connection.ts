@@ -2,18 +2,17 @@
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import type { Authenticator } from "../platform/authenticator.ts";
-import type { Timer, Scheduler } from "../platform/clock.ts";
+import type { Scheduler, Timer } from "../platform/clock.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
 import type { Random } from "../platform/random.ts";
 import type { EventReporter, TransportEventKind } from "./event-reporter.ts";
-import type { FrameFault } from "./frame.ts";
-import { FrameReader, type FrameSink } from "./frame-reader.ts";
+import { type FrameFault, FrameReader, type FrameSink } from "./frame.ts";
 import { FrameType } from "./generated/messages.ts";
 import { Handshake, type Identity } from "./handshake.ts";
 import {
-  NONCE_BYTES,
   type Hello,
   type LinkKind,
+  NONCE_BYTES,
   type RefusalReason,
   type Role,
 } from "./handshake-format.ts";

@@ -8,12 +8,11 @@ import type { Scheduler, Timer } from "../platform/clock.ts";
 import type { Network } from "../platform/network.ts";
 import type { Random } from "../platform/random.ts";
 import { Acceptor } from "./acceptor.ts";
-import { checkedIdentity } from "./checked-identity.ts";
+import { checkedIdentity, type Identity } from "./handshake.ts";
 import { Dialer, type DialerOwner, type PeerAddress } from "./dialer.ts";
 import { EventReporter, type TransportEvent } from "./event-reporter.ts";
 import { FrameType } from "./generated/messages.ts";
 import type { CallReply, CallRequest, MemberMessage, PeerHandler } from "./handler.ts";
-import type { Identity } from "./handshake.ts";
 import {
   BULK_BYTES_MIN,
   CONTROL_RESERVE_BYTES,
@@ -26,7 +25,7 @@ import { PeerCall } from "./peer-call.ts";
 import { bulkKinds, frameTypeOf, peerMessageBytesMax, writePeerMessage } from "./peer-codec.ts";
 import type { ConnectionEnv, PeerConnection } from "./peer-connection.ts";
 import type { NodeId, PeerMessage, RaftMessage, ShardId } from "./peer-message.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoWriter } from "./proto.ts";
 import { raftMessageBytesMax, writeRaftMessage } from "./raft-codec.ts";
 
 /** The world around a transport. */

@@ -5,8 +5,7 @@ import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import * as wire from "./generated/messages.ts";
 import type { RaftMessage } from "./peer-message.ts";
-import { ProtoReader } from "./proto-reader.ts";
-import { ProtoWriter } from "./proto-writer.ts";
+import { ProtoReader, ProtoWriter } from "./proto.ts";
 import { raftMessageBytesMax, RaftMessageReader, writeRaftMessage } from "./raft-codec.ts";
 import { raftMessage, uint53 } from "./testing/arbitraries.ts";
 

@@ -4,7 +4,7 @@ import type { PbfWriter } from "pbf";
 import { invariant } from "../base/invariant.ts";
 import { readSnapshotMark, writeSnapshotMark } from "./generated/messages.ts";
 import type { NodeId, RaftEntry, RaftMessage, ShardId, SnapshotMark } from "./peer-message.ts";
-import { MalformedMessage, type ProtoReader } from "./proto-reader.ts";
+import { MalformedMessage, type ProtoReader } from "./proto.ts";
 
 /** Entries in one message; a bound on objects that a peer can make this node allocate. */
 export const RAFT_ENTRIES_MAX: number = 1 << 20;

@@ -3,8 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import type { Disk } from "../platform/disk.ts";
-import type { EntryRange, Segment } from "./segment.ts";
-import type { SegmentList } from "./segment-list.ts";
+import type { EntryRange, Segment, SegmentList } from "./segments.ts";
 import type { FileGate } from "./file-gate.ts";
 import { type FrameVisitor, SegmentReader } from "./segment-reader.ts";
 import type { ShardTrack } from "./shard-track.ts";

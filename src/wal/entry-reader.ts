@@ -6,7 +6,7 @@ import { invariant } from "../base/invariant.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { FileGate } from "./file-gate.ts";
 import { HalfEntries } from "./half-entries.ts";
-import { END_UNKNOWN, type Segment } from "./segment.ts";
+import { END_UNKNOWN, type Segment } from "./segments.ts";
 import { type Place, SegmentContents, type ShardContents } from "./segment-contents.ts";
 import { type FrameVisitor, SegmentReader } from "./segment-reader.ts";
 import { RecordKind, RecordReader } from "./wal-records.ts";

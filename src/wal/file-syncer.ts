@@ -2,7 +2,7 @@
 import { failpoints } from "../base/failpoints.ts";
 import type { Scheduler, Timer } from "../platform/clock.ts";
 import type { DiskFile } from "../platform/disk.ts";
-import type { Segment } from "./segment.ts";
+import type { Segment } from "./segments.ts";
 import type { WalSync } from "./wal-types.ts";
 
 const EVERY_MS = 1_000;

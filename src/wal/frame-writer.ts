@@ -7,10 +7,8 @@ import type { Random } from "../platform/random.ts";
 import type { Scheduler, Timer } from "../platform/clock.ts";
 import type { DiskFile } from "../platform/disk.ts";
 import { type FileSyncer, syncerFor } from "./file-syncer.ts";
-import { FRAME_AT, type FrameBuffer } from "./frame-buffer.ts";
-import type { FrameQueue } from "./frame-queue.ts";
-import type { Segment } from "./segment.ts";
-import type { SegmentList } from "./segment-list.ts";
+import { FRAME_AT, type FrameBuffer, type FrameQueue } from "./frame-queue.ts";
+import type { Segment, SegmentList } from "./segments.ts";
 import { isNoSpace, type SegmentPool } from "./segment-pool.ts";
 import {
   emptyFrameHeader,

@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import type { Disk } from "../platform/disk.ts";
-import { END_UNKNOWN, Segment } from "./segment.ts";
+import { END_UNKNOWN, Segment } from "./segments.ts";
 import { keptPath, type SegmentPool } from "./segment-pool.ts";
 import { readSegmentHeader } from "./wal-format.ts";
 import { SECTOR_BYTES } from "./wal-types.ts";

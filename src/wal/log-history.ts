@@ -4,7 +4,7 @@ import type { DbError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
 import { EntryReader, type ReadEntries } from "./entry-reader.ts";
 import type { KeptLimits, KeptSegments } from "./kept-segments.ts";
-import type { SegmentList } from "./segment-list.ts";
+import type { SegmentList } from "./segments.ts";
 import type { SegmentPool } from "./segment-pool.ts";
 import type { ShardTrack } from "./shard-track.ts";
 

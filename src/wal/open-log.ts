@@ -10,12 +10,16 @@ import { findKept, KeptSegments } from "./kept-segments.ts";
 import { LogHistory } from "./log-history.ts";
 import { findLog, type FoundLog, requireFrame } from "./recovery.ts";
 import { replay } from "./replay.ts";
-import type { Segment } from "./segment.ts";
-import { SegmentList } from "./segment-list.ts";
+import { type Segment, SegmentList } from "./segments.ts";
 import { isKeptName, isSegmentName, SegmentPool, type SegmentPoolEvents } from "./segment-pool.ts";
 import type { ShardTrack } from "./shard-track.ts";
-import { frameBytesMax } from "./wal-types.ts";
-import type { WalEnvironment, WalOptions, WalReport, WalVisitor } from "./wal-types.ts";
+import {
+  frameBytesMax,
+  type WalEnvironment,
+  type WalOptions,
+  type WalReport,
+  type WalVisitor,
+} from "./wal-types.ts";
 
 const MIB = 1024 * 1024;
 /** The first segment of a new log is small, so that a first start need not wait for its zeros. */

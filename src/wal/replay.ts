@@ -4,7 +4,7 @@ import { invariant } from "../base/invariant.ts";
 import { HalfEntries } from "./half-entries.ts";
 import type { FoundFrame, FoundLog, FoundSegment } from "./recovery.ts";
 import { planRecord, ShardPlan } from "./replay-plan.ts";
-import { Segment } from "./segment.ts";
+import { Segment } from "./segments.ts";
 import { ShardTrack } from "./shard-track.ts";
 import { RecordKind, RecordReader } from "./wal-records.ts";
 import type { WalVisitor } from "./wal-types.ts";

@@ -1,5 +1,5 @@
 // What the log knows of each shard: where its log ends, which terms it has, where its state lies.
-import type { Segment } from "./segment.ts";
+import type { Segment } from "./segments.ts";
 
 /** A run of entries of one term. */
 interface TermRun {

@@ -3,13 +3,11 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { Compactor } from "./compactor.ts";
-import type { FrameBuffer } from "./frame-buffer.ts";
-import type { FrameQueue } from "./frame-queue.ts";
+import type { FrameBuffer, FrameQueue } from "./frame-queue.ts";
 import { FrameWriter } from "./frame-writer.ts";
 import type { LogHistory } from "./log-history.ts";
 import { type OpenedLog, openLog } from "./open-log.ts";
-import type { Segment } from "./segment.ts";
-import type { SegmentList } from "./segment-list.ts";
+import type { Segment, SegmentList } from "./segments.ts";
 import type { SegmentPool } from "./segment-pool.ts";
 import { ShardTrack } from "./shard-track.ts";
 import { FrameFlag } from "./wal-format.ts";

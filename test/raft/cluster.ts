@@ -1,5 +1,5 @@
 // Cores with a disk, a state machine and a network whose every step is taken by command.
-import { RaftCore } from "../../src/raft/raft-core.ts";
+import { Raft } from "../../src/raft/raft-core.ts";
 import { resolveRaftConfig } from "../../src/raft/raft-config.ts";
 import { snapshotMessage } from "./snapshot-message.ts";
 import { EMPTY_CONF } from "../../src/raft/conf-change.ts";
@@ -114,7 +114,7 @@ export class TestNode {
   readonly id: NodeId;
   readonly config: RaftConfig;
   disk: Disk;
-  core: RaftCore;
+  core: Raft;
   alive = true;
   /** It may have lost entries it acknowledged, and has not caught up since. */
   forgetful = false;
@@ -137,7 +137,7 @@ export class TestNode {
     this.machine = [...disk.snapshotState];
   }
 
-  #newCore(): RaftCore {
+  #newCore(): Raft {
     const { hardState, snapshot, entries } = this.disk;
     const initial: InitialState = {
       hardState,
@@ -147,7 +147,7 @@ export class TestNode {
       snapshotTerm: snapshot.term,
       appliedIndex: snapshot.index,
     };
-    return new RaftCore(this.config, initial, this.#cluster.random);
+    return new Raft(this.config, initial, this.#cluster.random);
   }
 
   /** Loses everything but the disk and the first `landed` writes under way. */

@@ -1,6 +1,6 @@
 // Words for what cores do: one line per message, write and state, as transcripts show them.
 import { decodeConf } from "../../src/raft/conf-codec.ts";
-import type { RaftCore } from "../../src/raft/raft-core.ts";
+import type { Raft } from "../../src/raft/raft-core.ts";
 import { EntryType, MessageType, Role } from "../../src/raft/types.ts";
 import type { ConfState, Entry, Message, ProgressView } from "../../src/raft/types.ts";
 
@@ -96,7 +96,7 @@ function describeBody(message: Message): string {
   }
 }
 
-export function describeStatus(core: RaftCore): string {
+export function describeStatus(core: Raft): string {
   const leader = core.leader === 0 ? "" : ` leader ${core.leader}`;
   const log = `log ${core.firstIndex}..${core.lastIndex}`;
   const done = `commit ${core.commitIndex} applied ${core.appliedIndex}`;

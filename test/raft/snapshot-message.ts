@@ -1,10 +1,10 @@
 // The message that begins a snapshot.
-import type { RaftCore } from "../../src/raft/raft-core.ts";
+import type { Raft } from "../../src/raft/raft-core.ts";
 import { MessageType } from "../../src/raft/types.ts";
 import type { Message, NodeId, SnapshotMark } from "../../src/raft/types.ts";
 
 /** What tells a follower that a snapshot is on its way, as the product sends it. */
-export function snapshotMessage(core: RaftCore, to: NodeId, snapshot: SnapshotMark): Message {
+export function snapshotMessage(core: Raft, to: NodeId, snapshot: SnapshotMark): Message {
   return {
     type: MessageType.snapshot,
     from: core.id,

@@ -5,7 +5,7 @@ import { nodeRandom } from "../../platform/system/node-random.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
 import { EMPTY_CONF } from "../../raft/conf-change.ts";
 import { resolveRaftConfig } from "../../raft/raft-config.ts";
-import { RaftCore } from "../../raft/raft-core.ts";
+import { Raft } from "../../raft/raft-core.ts";
 import type { WalReport } from "../../wal/wal-types.ts";
 import { defaultNodeOptions, type NodeEnvironment, type NodeOptions } from "../node-environment.ts";
 import { decodeRun, encodeRun, mayTrust, readLastRun, type Run, RUN_FILE, Trust } from "./trust.ts";
@@ -112,7 +112,7 @@ describe("trust", () => {
     }
   }
 
-  function loneVoter(): RaftCore {
+  function loneVoter(): Raft {
     const initial = {
       hardState: { term: 0, vote: 0, commit: 0 },
       conf: { ...EMPTY_CONF, voters: [1] },
@@ -121,7 +121,7 @@ describe("trust", () => {
       snapshotTerm: 0,
       appliedIndex: 0,
     };
-    return new RaftCore(resolveRaftConfig({ id: 1 }), initial, () => 7);
+    return new Raft(resolveRaftConfig({ id: 1 }), initial, () => 7);
   }
 
   test("is noted before the node serves, and regained on disk", async () => {

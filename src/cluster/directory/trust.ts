@@ -5,7 +5,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { writeAll } from "../../platform/disk-file.ts";
-import type { Raft } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import type { WalReport, WalSync } from "../../wal/wal-types.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import { readWhole, replaceFile } from "./small-file.ts";

@@ -2,7 +2,7 @@
 // happens to copies and leaders meanwhile.
 import { expect, test } from "vitest";
 import { parseClasses } from "../../replica/notifications/event-classes.ts";
-import type { Raft } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import { KeyEvents } from "../../replica/notifications/key-events.ts";
 import { spreadPlan } from "../sharding/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";

@@ -3,8 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
 import { applyObserved, takesCount } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";

@@ -2,8 +2,7 @@
 import { RecordType } from "../../keyspace/keyspace.ts";
 import type { StreamValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
 import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, LongForm } from "../command.ts";
 import { defineCommands } from "../define.ts";

@@ -1,7 +1,6 @@
 // What XREAD and XREADGROUP have in common: options, and the frame of the reply.
 import type { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
 import { integerArgument } from "../arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import type { Stream } from "./stream.ts";

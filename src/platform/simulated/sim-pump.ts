@@ -1,5 +1,6 @@
 // Runs events one by one and lets all promise callbacks finish in between, as cheaply as it can be.
-import { afterPromises, inNextTurn, watchPromises } from "../system/node-scheduler.ts";
+import { setImmediate } from "node:timers";
+import { promiseHooks } from "node:v8";
 
 /** Steps after which the real loop gets a turn, so that timeouts of tests are heard. */
 const STEPS_PER_TURN = 2_048;
@@ -24,7 +25,7 @@ export function pump(step: () => boolean): Promise<void> {
           if (--leftInTurn === 0) {
             leftInTurn = STEPS_PER_TURN;
             seen = -1;
-            inNextTurn(go);
+            setImmediate(go);
             return;
           }
           if (!step()) {
@@ -33,11 +34,33 @@ export function pump(step: () => boolean): Promise<void> {
           }
         }
         seen = watch.activity;
-        afterPromises(go);
+        queueMicrotask(go);
       } catch (error) {
         reject(error);
       }
     };
     go();
   });
+}
+
+/** How much promises have done so far in this process. */
+interface PromiseWatch {
+  /** Grows whenever a promise is made or settled: while it stands still, no callback is due. */
+  readonly activity: number;
+}
+
+let watch: { activity: number } | null = null;
+
+/** Begins to watch promises; makes them a little slower from then on. */
+function watchPromises(): PromiseWatch {
+  if (watch === null) {
+    const made = { activity: 0 };
+    watch = made;
+    const count = (): void => {
+      made.activity++;
+    };
+    promiseHooks.onInit(count);
+    promiseHooks.onSettled(count);
+  }
+  return watch;
 }

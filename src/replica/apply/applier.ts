@@ -10,7 +10,7 @@ import { LOOK_AHEAD_MAX } from "../../keyspace/key-prefetch.ts";
 import type { SlotLock } from "../../keyspace/ownership.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { decodeConf } from "../../raft/conf-codec.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import { ApplyContext } from "./apply-context.ts";
 import { BatchRunner } from "./batch-runner.ts";
 import { OperationRunner } from "./operation-runner.ts";

@@ -16,8 +16,7 @@ import {
 import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/wrong-shard.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
-import type { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
+import type { NullReply, Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import type { SessionTable } from "./session-table.ts";

@@ -3,7 +3,8 @@
 import { largeBuffers } from "../../base/large-buffers.ts";
 import { hasOneVoter } from "../../raft/conf-change.ts";
 import { entryBytes } from "../../raft/log.ts";
-import type { Entry, Raft } from "../../raft/types.ts";
+import type { Entry } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import type { ReplicaLog } from "../replica-host.ts";
 
 /** Bytes of entries that a node without followers keeps in memory at most. */

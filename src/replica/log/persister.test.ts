@@ -1,7 +1,7 @@
 // The order in which a write of the core goes to the log: a crash may keep any beginning of it.
 import { describe, expect, test } from "vitest";
-import { EntryType } from "../../raft/types.ts";
-import type { Entry, HardState, Raft, Ready } from "../../raft/types.ts";
+import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import { Persister } from "./persister.ts";
 import type { ReplicaLog } from "../replica-host.ts";
 

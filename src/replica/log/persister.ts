@@ -1,6 +1,7 @@
 // Puts what the core wants on disk into the log, and tells the core when it is durable.
 import { failpoints } from "../../base/failpoints.ts";
-import { EntryType, type Entry, type HardState, type Raft, type Ready } from "../../raft/types.ts";
+import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import type { ReplicaLog } from "../replica-host.ts";
 
 const COMPACT_AT = 1024;

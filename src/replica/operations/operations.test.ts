@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { DataCommand } from "../../commands/command.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import type { Batch } from "./batch.ts";
 import { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";

@@ -2,7 +2,8 @@
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { hasOneVoter } from "../../raft/conf-change.ts";
-import { type Entry, EntryType, type Raft, type ConfState } from "../../raft/types.ts";
+import { type ConfState, type Entry, EntryType } from "../../raft/types.ts";
+import type { Raft } from "../../raft/raft-core.ts";
 import { scriptEngine } from "../../scripts/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { Batch } from "./batch.ts";

@@ -5,7 +5,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { FIRST_SHARD, Ownership, type SlotLock } from "../../keyspace/ownership.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import type { Applier } from "../apply/applier.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import type { Batch } from "./batch.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../commands/log/operation.ts";
 import { argsOf, CommandTester } from "../../commands/testing/command-tester.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import { LongReads, type LongReadsHost } from "./long-reads.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { ColdKeyspace } from "../../keyspace/memory/testing/cold-kind.ts";

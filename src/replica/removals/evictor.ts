@@ -5,9 +5,8 @@ import { evictKeysCommand, VERSION_BYTES, writeVersion } from "../../commands/lo
 import type { AccessClocks } from "../../keyspace/memory/records/access-clocks.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
-import { type EvictionSettings, evictionRules } from "./eviction-policy.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
+import { evictionRules, type EvictionSettings } from "./eviction-policy.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { type Victim, Victims } from "./victims.ts";

@@ -7,8 +7,7 @@ import { EXPIRED_FIELDS_MAX, expireKeysCommand } from "../../commands/log/expire
 import { type Keyspace, NO_EXPIRY, type Ref } from "../../keyspace/keyspace.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 

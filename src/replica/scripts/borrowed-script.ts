@@ -24,7 +24,7 @@ import {
 import type { Strays } from "../../keyspace/loans.ts";
 import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
 import type { Effects } from "./effects.ts";
 import type { WorkingContexts } from "./script-runner.ts";

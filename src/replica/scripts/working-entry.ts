@@ -23,7 +23,7 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
-import { NullReply } from "../../resp/null-reply.ts";
+import { NullReply } from "../../resp/reply.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import type { FunctionEngine } from "../../scripts/script-engine.ts";
 import type { Applier } from "../apply/applier.ts";
@@ -31,7 +31,7 @@ import { ENTRY_HEADER_BYTES } from "../apply/entry-header.ts";
 import { originOfBorrowed, runBorrowed, timeBroughtBy } from "./borrowed-script.ts";
 import { type Effects, tooMuch } from "./effects.ts";
 import { type EndedScript, replyEnd, type ScriptEnd, ScriptRun } from "./script-run.ts";
-import type { WorkingContexts, ScriptRunner } from "./script-runner.ts";
+import type { ScriptRunner, WorkingContexts } from "./script-runner.ts";
 import type { ScriptMessage } from "./script-services.ts";
 import { LoanStatus } from "../../commands/log/loan-format.ts";
 

@@ -1,7 +1,7 @@
-// Strict reading on top of pbf: what a peer sends may be anything, and a read must end inside its
-// frame.
+// Protobuf on top of pbf. Reading is strict: what a peer sends may be anything, and a read must end
+// inside its frame.
 import { Buffer } from "node:buffer";
-import { PbfReader } from "pbf";
+import { PbfReader, PbfWriter } from "pbf";
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
@@ -75,5 +75,20 @@ export class ProtoReader extends PbfReader {
   override readString(): string {
     const bytes = this.view(this.length);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("utf8");
+  }
+}
+
+/** Writes protobuf fields into memory that is given, and grows it only if told too little. */
+export class ProtoWriter extends PbfWriter {
+  constructor(bytes: Uint8Array = new Uint8Array(64)) {
+    super(bytes);
+  }
+
+  /**
+   * UTF-8 with its length; lone surrogates become U+FFFD. In pbf 5.1.2 itself, characters beyond
+   * U+1FFFF come out as other characters.
+   */
+  override writeString(text: string): void {
+    this.writeBytes(Buffer.from(text, "utf8"));
   }
 }
