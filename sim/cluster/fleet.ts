@@ -2,7 +2,7 @@
 import type { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { isPlannedAt } from "../../src/cluster/sharding/shard-plan.ts";
-import { sharesFrame } from "../../src/raft/conf-change.ts";
+import { isJoint } from "../../src/raft/conf-change.ts";
 import type { ConfState } from "../../src/raft/types.ts";
 import { FIRST_SHARD } from "../../src/keyspace/ownership.ts";
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
@@ -86,7 +86,7 @@ export class Fleet {
   /** How many vote, by the leader; 0 without a leader, or while that is being changed. */
   get voters(): number {
     const { conf } = this;
-    return conf === null || sharesFrame(conf) ? 0 : conf.voters.length;
+    return conf === null || isJoint(conf) ? 0 : conf.voters.length;
   }
 
   /** Whether all voters are machines that serve. */
@@ -94,7 +94,7 @@ export class Fleet {
     const { conf } = this;
     if (conf === null) return false;
     const ids = new Set(this.serving.map(({ server }) => server!.cluster.node.identity.nodeId));
-    return !sharesFrame(conf) && conf.voters.every((id) => ids.has(id));
+    return !isJoint(conf) && conf.voters.every((id) => ids.has(id));
   }
 
   /**

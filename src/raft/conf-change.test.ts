@@ -1,7 +1,14 @@
 // Which configuration follows which: tables, and a property over random walks.
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { confFault, EMPTY_CONF, isVoter, nextConf, standsAlone } from "./conf-change.ts";
+import {
+  confFault,
+  EMPTY_CONF,
+  isVoter,
+  nextConf,
+  quorumsOverlap,
+  standsAlone,
+} from "./conf-change.ts";
 import type { ConfState, ConfStep } from "./types.ts";
 
 const THREE: ConfState = { ...EMPTY_CONF, voters: [1, 2, 3] };
@@ -144,5 +151,21 @@ describe("confFault", () => {
 
   test("accepts nobody at all", () => {
     expect(confFault(EMPTY_CONF)).toBeNull();
+  });
+});
+
+describe("quorumsOverlap", () => {
+  const five = { ...EMPTY_CONF, voters: [1, 2, 3, 4, 5] };
+  const joint = { ...five, votersOutgoing: THREE.voters };
+
+  test.each([
+    { name: "one voter more", before: THREE, after: { ...five, voters: [1, 2, 3, 4] }, is: true },
+    { name: "two voters more at once", before: THREE, after: five, is: false },
+    { name: "into a joint change", before: THREE, after: joint, is: true },
+    { name: "into one that leaves other voters", before: five, after: joint, is: false },
+    { name: "out of a joint change", before: joint, after: five, is: true },
+    { name: "out of one, to other voters", before: joint, after: THREE, is: false },
+  ])("$name: $is", ({ before, after, is }) => {
+    expect(quorumsOverlap(before, after)).toBe(is);
   });
 });

@@ -14,7 +14,7 @@ export const EMPTY_CONF: ConfState = Object.freeze({
 });
 
 /** Whether `conf` is in the middle of a joint change. */
-export function sharesFrame(conf: ConfState): boolean {
+export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
 
@@ -49,10 +49,10 @@ export function isVoter(conf: ConfState, id: NodeId): boolean {
 export function nextConf(conf: ConfState, change: ConfChange, leader: NodeId): ConfState | string {
   if (change.steps.length === 0) {
     // Nobody changes: the entry is there for the caller's bytes alone.
-    if (!sharesFrame(conf) && (change.context?.length ?? 0) > 0) return conf;
+    if (!isJoint(conf) && (change.context?.length ?? 0) > 0) return conf;
     return leaveJoint(conf, leader);
   }
-  if (sharesFrame(conf)) return "a joint change is under way";
+  if (isJoint(conf)) return "a joint change is under way";
   const wishes = new Map<NodeId, ConfStep["action"]>();
   for (const step of change.steps) {
     if (!isNodeId(step.id)) return `node id ${step.id} is not an integer from 1 to 2^53 - 1`;
@@ -63,7 +63,7 @@ export function nextConf(conf: ConfState, change: ConfChange, leader: NodeId): C
 }
 
 function leaveJoint(conf: ConfState, leader: NodeId): ConfState | string {
-  if (!sharesFrame(conf)) return "there is no joint change to leave";
+  if (!isJoint(conf)) return "there is no joint change to leave";
   if (!conf.voters.includes(leader)) return "the leader does not stay: transfer leadership first";
   return {
     voters: conf.voters,
@@ -115,6 +115,14 @@ function combine(
   };
 }
 
+/** Whether no quorum of `after` can decide without a voter of each quorum of `before`. */
+export function quorumsOverlap(before: ConfState, after: ConfState): boolean {
+  const differences = (voters: readonly NodeId[]): number =>
+    changedCount(before.voters, new Set(voters));
+  if (isJoint(after)) return !isJoint(before) && differences(after.votersOutgoing) === 0;
+  return differences(after.voters) <= (isJoint(before) ? 0 : 1);
+}
+
 /** How many ids are in exactly one of the two. */
 function changedCount(before: readonly NodeId[], after: ReadonlySet<NodeId>): number {
   let kept = 0;
@@ -137,8 +145,8 @@ export function confFault(conf: ConfState): string | null {
       if (at > 0 && list[at]! <= list[at - 1]!) return "ids are not in rising order";
     }
   }
-  if (sharesFrame(conf) && length === 0) return "a joint configuration needs incoming voters";
-  if (!sharesFrame(conf) && conf.autoLeave) return "only a joint configuration can be left";
+  if (isJoint(conf) && length === 0) return "a joint configuration needs incoming voters";
+  if (!isJoint(conf) && conf.autoLeave) return "only a joint configuration can be left";
   if (conf.learners.some((id) => voting.has(id))) return "a learner also votes";
   for (const id of conf.learnersNext) {
     if (!conf.votersOutgoing.includes(id)) return "a later learner is not an outgoing voter";

@@ -149,6 +149,11 @@ export function onSnapshot(raft: RaftState, message: Message): void {
 }
 
 function restore(raft: RaftState, snapshot: SnapshotMark): void {
+  invariant(!raft.isLeader, "a leader never gives up its own log");
+  invariant(
+    snapshot.index > raft.commit,
+    "a snapshot that replaces the log has all that is committed",
+  );
   raft.isStateLost = false;
   raft.log.reset(snapshot.index, snapshot.term);
   raft.durable.onReset(snapshot.index);
@@ -160,5 +165,7 @@ function restore(raft: RaftState, snapshot: SnapshotMark): void {
   raft.installing = snapshot.index;
   raft.confIndex = snapshot.index;
   raft.members.install(snapshot.conf, snapshot.index + 1);
+  invariant(raft.applied < raft.installing, "a snapshot takes the state forward");
+  invariant(raft.log.lastIndex === raft.commit, "the log goes on behind the snapshot");
   failpoints.reached?.("raft.snapshot.restored");
 }

@@ -79,6 +79,7 @@ export class RaftLog {
     const term = index - 1 === this.snapshotIndex ? this.snapshotTerm : this.get(index - 1).term;
     this.lastIndex = index - 1;
     this.lastTerm = term;
+    this.#checkBytes();
   }
 
   /** Drops everything up to `index`, which becomes the snapshot mark. */
@@ -93,6 +94,7 @@ export class RaftLog {
     const capacity = this.#mask + 1;
     const count = this.lastIndex - this.snapshotIndex;
     if (capacity > CAPACITY_KEPT && count * 8 < capacity) this.#resize(capacity / 4);
+    this.#checkBytes();
   }
 
   /** Forgets everything: the log now continues a snapshot. */
@@ -135,6 +137,12 @@ export class RaftLog {
    */
   isUpToDate(term: Term, index: Index): boolean {
     return term > this.lastTerm || (term === this.lastTerm && index >= this.lastIndex);
+  }
+
+  #checkBytes(): void {
+    const count = this.lastIndex - this.snapshotIndex;
+    const isSound = count === 0 ? this.bytes === 0 : this.bytes >= count * ENTRY_OVERHEAD_BYTES;
+    invariant(isSound, "the log counts the bytes of the entries that it holds");
   }
 
   #clear(index: Index): void {

@@ -4,8 +4,8 @@ import { failpoints } from "../base/failpoints.ts";
 import { resign } from "./membership-change.ts";
 import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
-import { Role } from "./types.ts";
-import type { SnapshotMark } from "./types.ts";
+import { Role, type SnapshotMark } from "./types.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** Nothing is applied any more, and this member leads nobody until it has a state again. */
 export function loseState(raft: RaftState): void {
@@ -24,6 +24,10 @@ export function mayReplaceState(raft: RaftState, { index, term }: SnapshotMark):
 
 /** Takes a state over whose entries this log has: the log stays as it is. */
 export function replaceState(raft: RaftState, mark: SnapshotMark): void {
+  invariant(
+    mayReplaceState(raft, mark),
+    "only a lost state is replaced, by one that the log continues",
+  );
   raft.isStateLost = false;
   raft.applying = mark.index;
   raft.applyingBytes = 0;

@@ -3,13 +3,22 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { decodeConf, encodeConf } from "./conf-codec.ts";
-import { sharesFrame, nextConf } from "./conf-change.ts";
+import { isJoint, nextConf, quorumsOverlap } from "./conf-change.ts";
 import { appendOwn, flushAppends, maybeCommit, updateOwnProgress } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
 import { bestSuccessor, sendTimeoutNow, startTransfer } from "./transfer.ts";
-import { EntryType, Role } from "./types.ts";
-import type { ConfChange, ConfOutcome, ConfState, Entry, Refusal } from "./types.ts";
+import {
+  type ConfChange,
+  type ConfOutcome,
+  type ConfState,
+  type Entry,
+  EntryType,
+  type Refusal,
+  Role,
+} from "./types.ts";
+import { invariant } from "../base/invariant.ts";
+import { plantedBugs } from "../base/planted-bugs.ts";
 
 const NO_CONTEXT = new Uint8Array(0);
 
@@ -39,15 +48,24 @@ function refused(reason: Refusal, detail: string): ConfOutcome {
 }
 
 function appendConf(raft: RaftState, conf: ConfState, context: Uint8Array): number {
+  invariant(raft.isLeader, "only a leader changes members");
+  invariant(raft.confIndexes.length === 0, "members change one step at a time");
+  invariant(
+    quorumsOverlap(raft.members.conf, conf) || plantedBugs.jointChangeSkipped,
+    "every quorum after a change shares a voter with every quorum before it",
+  );
   const entry = raft.newEntry(EntryType.config, encodeConf(conf, context));
   appendOwn(raft, entry);
   raft.confBarrier = entry.index;
+  invariant(raft.confIndexes[0] === entry.index, "a change waits to be applied");
   failpoints.reached?.("raft.members.proposed");
   return entry.index;
 }
 
 /** Puts an applied `config` entry in force. */
 export function applyConf(raft: RaftState, entry: Entry): void {
+  invariant(entry.index <= raft.commit, "only a committed change of members comes into force");
+  invariant(entry.index > raft.confIndex, "changes of members come into force in the log's order");
   const { conf } = decodeConf(entry.data);
   raft.members.install(conf, Math.max(raft.log.lastIndex, 1));
   raft.confIndex = entry.index;
@@ -85,7 +103,7 @@ export function resign(raft: RaftState): void {
  */
 export function maybeLeaveJoint(raft: RaftState): void {
   const { conf } = raft.members;
-  if (raft.role !== Role.leader || !conf.autoLeave || !sharesFrame(conf)) return;
+  if (raft.role !== Role.leader || !conf.autoLeave || !isJoint(conf)) return;
   if (raft.confBarrier > raft.applied) return;
   if (!raft.members.staysVoter(raft.id)) {
     // One who does not know the joint configuration to be committed might not stand yet.

@@ -1,8 +1,9 @@
 // The configuration in force and the leader's progress of each member: who counts, and what a
 // quorum has.
-import { sharesFrame } from "./conf-change.ts";
+import { isJoint } from "./conf-change.ts";
 import { Progress } from "./progress.ts";
 import type { ConfState, Index, NodeId, RaftConfig, Vote } from "./types.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** State of an election: `pending` while more answers could turn it either way. */
 export type Tally = "won" | "lost" | "pending";
@@ -52,6 +53,10 @@ export class Membership {
     this.conf = conf;
     this.#voters = conf.voters.map((id) => this.#byId.get(id)!);
     this.#outgoing = conf.votersOutgoing.map((id) => this.#byId.get(id)!);
+    invariant(
+      this.#byId.size === members.size,
+      "there is a progress for each member, and no other",
+    );
     const largest = Math.max(this.#voters.length, this.#outgoing.length);
     if (largest > this.#scratch.length) this.#scratch = new Float64Array(largest);
   }
@@ -89,7 +94,7 @@ export class Membership {
 
   tally(votes: ReadonlyMap<NodeId, Vote>): Tally {
     const incoming = tallyOf(this.conf.voters, votes);
-    if (!sharesFrame(this.conf)) return incoming;
+    if (!isJoint(this.conf)) return incoming;
     const outgoing = tallyOf(this.conf.votersOutgoing, votes);
     if (incoming === "lost" || outgoing === "lost") return "lost";
     return incoming === "won" && outgoing === "won" ? "won" : "pending";

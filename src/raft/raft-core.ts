@@ -324,6 +324,7 @@ export class Raft {
     const { log, applied, durable } = this.#state;
     invariant(index <= applied, "only applied entries are compacted");
     log.compact(Math.min(index, durable.handedIndex));
+    invariant(log.snapshotIndex <= this.#state.commit, "the log holds all that is not committed");
     failpoints.reached?.("raft.log.compacted");
   }
 

@@ -180,10 +180,13 @@ export class RaftState {
 
   /** Cuts the log before `index`, at a follower whose leader has other entries there. */
   truncateFrom(index: Index): void {
+    invariant(!this.isLeader, "a leader never cuts its own log");
     invariant(index > this.commit, "a committed entry is never cut");
     this.log.truncateFrom(index);
     this.durable.onTruncate(index);
     while (this.confIndexes.length > 0 && this.confIndexes.at(-1)! >= index) this.confIndexes.pop();
+    invariant(this.log.lastIndex === index - 1, "the log ends before the entry that differs");
+    invariant(this.durable.persistedIndex < index, "what was cut does not count as durable");
     failpoints.reached?.("raft.log.truncated");
   }
 

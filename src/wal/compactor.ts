@@ -9,6 +9,7 @@ import { type FrameVisitor, SegmentReader } from "./segment-reader.ts";
 import type { ShardTrack } from "./shard-track.ts";
 import { RecordKind, RecordReader } from "./wal-records.ts";
 import { copyBytesMax, type WalOptions } from "./wal-types.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** What the compactor asks of the log. */
 export interface CompactorHost {
@@ -56,6 +57,7 @@ export class Compactor {
     if (this.#segments.all.length <= this.#options.segmentsKept) return;
     const { oldest } = this.#segments;
     if (oldest === this.#copied || this.#askForSnapshots(oldest)) return;
+    invariant(oldest !== this.#segments.active, "the segment that is written is never copied");
     failpoints.reached?.("wal.copy.begun");
     this.#running = this.#copy(oldest);
   }

@@ -8,6 +8,7 @@ import { END_UNKNOWN, Segment } from "./segments.ts";
 import { keptPath, type SegmentPool } from "./segment-pool.ts";
 import { readSegmentHeader } from "./wal-format.ts";
 import { SECTOR_BYTES } from "./wal-types.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** The part of the room that there would be without them which they may take. */
 const ROOM_PART = 1 / 2;
@@ -80,7 +81,8 @@ export class KeptSegments {
   }
 
   #release(): void {
-    const segment = this.all.shift()!;
+    const segment = this.all.shift();
+    invariant(segment?.isSpent === true, "only a file that the log does not need is given back");
     failpoints.reached?.("wal.kept.released");
     // Its new name may be on its way.
     void this.#pool.gate.idle().then(() => this.#pool.giveBack(segment.path));

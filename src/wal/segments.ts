@@ -54,6 +54,11 @@ export class Segment {
     return this.header.number;
   }
 
+  /** It holds no entry, hard state or mark that counts. */
+  get isSpent(): boolean {
+    return this.pins === 0 && this.ranges.size === 0;
+  }
+
   /** Bytes that frames can still take. */
   get roomBytes(): number {
     return this.header.capacityBytes - this.position;
@@ -147,6 +152,11 @@ export class SegmentList {
     return this.#freed.length > 0;
   }
 
+  /** Whether any segment counts entries of a shard from `index` on. */
+  holds(shard: number, index: number): boolean {
+    return this.all.some(({ ranges }) => (ranges.get(shard)?.last ?? -1) >= index);
+  }
+
   /** Appends an empty segment. */
   begin(
     spare: { path: string; file: Segment["file"]; filledBytes: number },
@@ -182,6 +192,9 @@ export class SegmentList {
     let any = false;
     while (this.all.length > 1 && !isNeeded(this.oldest, tracks)) {
       const segment = this.all.shift()!;
+      invariant(segment.isSpent, "a segment is freed when it holds nothing that the log needs");
+      const before = this.#freed.at(-1)?.sequence ?? 0;
+      invariant(before <= openSequence, "segments are freed in the order of frames");
       this.#freed.push({ segment, sequence: openSequence });
       any = true;
     }
@@ -192,6 +205,7 @@ export class SegmentList {
   settle(durableSequence: number): void {
     while (this.#freed.length > 0 && this.#freed[0]!.sequence <= durableSequence) {
       const { segment } = this.#freed.shift()!;
+      invariant(segment.isSpent, "nothing comes into a segment that was freed");
       failpoints.reached?.("wal.segment.returned");
       this.#kept.add(segment);
     }

@@ -1,5 +1,6 @@
 // What the log knows of each shard: where its log ends, which terms it has, where its state lies.
 import type { Segment } from "./segments.ts";
+import { invariant } from "../base/invariant.ts";
 
 /** A run of entries of one term. */
 interface TermRun {
@@ -104,14 +105,12 @@ export class ShardTrack {
   }
 
   moveHardState(to: Segment | null): void {
-    if (this.hardSegment !== null) this.hardSegment.pins--;
-    if (to !== null) to.pins++;
+    movePin(this.hardSegment, to);
     this.hardSegment = to;
   }
 
   moveMark(to: Segment | null): void {
-    if (this.markSegment !== null) this.markSegment.pins--;
-    if (to !== null) to.pins++;
+    movePin(this.markSegment, to);
     this.markSegment = to;
   }
 
@@ -124,4 +123,12 @@ export class ShardTrack {
   needs(first: number, last: number): boolean {
     return Math.max(first, this.floor + 1) <= Math.min(last, this.last);
   }
+}
+
+function movePin(from: Segment | null, to: Segment | null): void {
+  if (from !== null) {
+    invariant(from.pins > 0, "a segment is pinned as long as it has a newest hard state or mark");
+    from.pins--;
+  }
+  if (to !== null) to.pins++;
 }

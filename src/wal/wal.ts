@@ -31,6 +31,7 @@ import {
   type WalReport,
   type WalVisitor,
 } from "./wal-types.ts";
+import { invariant } from "../base/invariant.ts";
 
 const SILENT: WalListener = { onDurable() {}, onFull() {}, onFailed() {}, onSnapshotWanted() {} };
 
@@ -214,6 +215,7 @@ export class Wal {
     track.markTerm = term;
     track.markReplaces = replaces;
     this.#writeMark(track, false);
+    invariant(track.last >= index, "a shard's log never ends before its snapshot");
     failpoints.reached?.("wal.mark.appended");
   }
 
@@ -340,10 +342,12 @@ export class Wal {
 
   /** Entries of a shard from `index` on do not count any more. */
   #voidFrom(track: ShardTrack, index: number): void {
+    invariant(!track.dropped, "the log of a shard that has left is not cut again");
     if (index > track.last) return;
     failpoints.reached?.("wal.entries.voided");
     this.#segments.cutEntries(track.shard, index);
     this.#queue.cutTouches(track, index);
+    invariant(!this.#segments.holds(track.shard, index), "no segment is kept for void entries");
   }
 
   /** A frame lies in a segment now: so do the entries and states in it. */

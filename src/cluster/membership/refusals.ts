@@ -2,7 +2,7 @@
 // `living-majority.ts`, applied to what one node knows of all shards.
 import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
-import { sharesFrame, membersOf } from "../../raft/conf-change.ts";
+import { isJoint, membersOf } from "../../raft/conf-change.ts";
 import type { ConfStep } from "../../raft/types.ts";
 import type { KvorumNode } from "../node.ts";
 import { placeCopies } from "../placement/place-copies.ts";
@@ -25,7 +25,7 @@ const KNOWN_MS_MAX = 3_000;
 interface Copies {
   readonly voters: readonly number[];
   readonly holders: readonly number[];
-  readonly sharesFrame: boolean;
+  readonly isJoint: boolean;
 }
 
 /** What tells a node who lives, and where shards would be made. */
@@ -89,7 +89,7 @@ function needOf(node: KvorumNode, shard: PlannedShard, id: number, living: Livin
     return `${what}: start the nodes that are down, and try again`;
   }
   const { voters, holders } = copies;
-  if (copies.sharesFrame && holders.includes(id)) return `${name} changes its members: try again`;
+  if (copies.isJoint && holders.includes(id)) return `${name} changes its members: try again`;
   const rest = livingWithout(living, id);
   const missed = voters.includes(id) ? missedIn(voters, rest) : null;
   if (missed !== null) {
@@ -126,7 +126,7 @@ function copiesOf({ shards, farShards, environment }: KvorumNode, id: number): C
     return {
       voters: [...new Set(voters)],
       holders: [...voters, ...learners],
-      sharesFrame: isChanging,
+      isJoint: isChanging,
     };
   }
   if (copy === undefined || copy.ageMs > KNOWN_MS_MAX) return null;
@@ -134,7 +134,7 @@ function copiesOf({ shards, farShards, environment }: KvorumNode, id: number): C
   // A new copy knows the first voters alone.
   if (raft.termAt(raft.appliedIndex) !== raft.term) return null;
   const { conf } = raft;
-  return { voters: conf.voters, holders: [...membersOf(conf)], sharesFrame: sharesFrame(conf) };
+  return { voters: conf.voters, holders: [...membersOf(conf)], isJoint: isJoint(conf) };
 }
 
 /**
