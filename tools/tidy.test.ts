@@ -262,6 +262,21 @@ describe("lengths", () => {
     expect(findingsOf({ "src/base/a.test.ts": inner })).toHaveLength(1);
   });
 
+  test.each([
+    { name: "as many as the limit", path: "src/cli/a.ts", count: 25, allowed: 0, says: [] },
+    { name: "one more", path: "src/cli/a.ts", count: 26, allowed: 0, says: ["26 imports"] },
+    { name: "a listed file", path: "src/cli/a.ts", count: 30, allowed: 30, says: [] },
+    { name: "growth", path: "src/cli/a.ts", count: 31, allowed: 30, says: ["31 imports"] },
+    { name: "a test", path: "src/cli/a.test.ts", count: 26, allowed: 0, says: [] },
+  ])("imports: $name", ({ path, count, allowed, says }) => {
+    const lines = Array.from({ length: count }, (_, at) => `import "package-${at}";\n`);
+    const found = findingsOf({
+      [path]: `${lines.join("")}import type { A } from "package-0";\n`,
+      "tools/ratchet.json": JSON.stringify({ [`imports ${path}`]: allowed }),
+    });
+    expect(found).toEqual(says.map((text) => expect.stringContaining(text) as string));
+  });
+
   test("does not measure generated files", () => {
     expect(findingsOf({ "sim/generated/a.ts": "act();\n".repeat(500) })).toEqual([]);
   });

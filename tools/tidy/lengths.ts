@@ -1,9 +1,12 @@
-// Length of files, functions and lines, with a ratchet: listed exceptions may shrink, never grow.
+// Length of files, functions and lines, and the number of imports, with a ratchet: listed
+// exceptions may shrink, never grow.
 import {
   child,
   children,
   findingAt,
+  importsOf,
   isGenerated,
+  isProduct,
   isTestCode,
   lineAt,
   textOf,
@@ -17,6 +20,8 @@ const FILE_LINES_MAX = 600;
 /** Tests hold tables of cases. */
 const TEST_FILE_LINES_MAX = 800;
 const FUNCTION_LINES_MAX = 70;
+/** Modules that a file of the product imports, types included: a reader has to know them all. */
+const IMPORTS_MAX = 25;
 /** Width of a line, comments included. */
 export const LINE_CHARACTERS_MAX = 100;
 
@@ -62,7 +67,12 @@ export function tightenRatchet(sources: readonly Source[], ratchet: Ratchet): Ra
 /** Everything in a file that is over a limit. */
 export function measureLengths(source: Source): Excess[] {
   if (isGenerated(source.path)) return [];
-  return [...measureFile(source), ...measureLines(source), ...measureFunctions(source)];
+  return [
+    ...measureFile(source),
+    ...measureImports(source),
+    ...measureLines(source),
+    ...measureFunctions(source),
+  ];
 }
 
 function measureFile(source: Source): Excess[] {
@@ -71,6 +81,14 @@ function measureFile(source: Source): Excess[] {
   if (size <= limit) return [];
   const message = `a file of ${size} lines, limit ${limit}; split it by subject`;
   return [{ key: `file ${source.path}`, size, finding: findingAt(source, 0, message) }];
+}
+
+function measureImports(source: Source): Excess[] {
+  if (!isProduct(source.path)) return [];
+  const { size } = new Set(importsOf(source).map(({ specifier }) => specifier));
+  if (size <= IMPORTS_MAX) return [];
+  const message = `${size} imports, limit ${IMPORTS_MAX}; move a job out, with what only it needs`;
+  return [{ key: `imports ${source.path}`, size, finding: findingAt(source, 0, message) }];
 }
 
 /** All long lines of a file are one entry of the ratchet: their number. */
