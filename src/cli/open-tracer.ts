@@ -33,5 +33,5 @@ export function openTracer(server: RespServer, config: ServerConfig, report: Rep
       "kvorum.node": nodeId,
     },
   );
-  server.tracer = new Tracer(server, exporter, nodeRandom, traceSample);
+  server.get(Tracer).start(exporter, nodeRandom, traceSample);
 }

@@ -12,7 +12,7 @@ import { spareDescriptors } from "../platform/system/descriptors.ts";
 import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { readScriptEngine } from "../scripts/loaded-engine.ts";
-import { Lobby } from "../server/startup-port.ts";
+import { StartupPort } from "../server/startup-port.ts";
 import { findParameter, setParameters } from "../server/config/parameters.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { openLog, reportTo } from "./node-log.ts";
@@ -56,8 +56,8 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   let isEnding = false;
   const state = (): string => (isEnding ? "stopping" : progress.toString());
   const http = given.servesHttp ? await openHttp(given, networks, state) : null;
-  const lobby = new Lobby(networks.clients, () => progress.read(), Date.now);
-  const port = await listen(lobby, given);
+  const startupPort = new StartupPort(networks.clients, () => progress.read(), Date.now);
+  const port = await listen(startupPort, given);
   const config = { ...given, port, httpPort: http?.port ?? 0 };
   const cluster = await openCluster(machine, config, networks.peers, report, onFatal);
   const server = openServer(machine, cluster, config, networks.clients, report, {
@@ -71,7 +71,7 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   setAtStart(server, config.parameters);
   cluster.start();
   if (config.worker !== 0) await joinWorkers(server);
-  lobby.open(server);
+  startupPort.open(server);
   const isReady = cluster.membership.whenReady().then(() => server.level.whenRaised());
   // It takes the loop a tenth of a second to load: clients of RESP come first.
   stop.begin();
@@ -88,7 +88,10 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
 
 /** Their texts were checked when they were read. */
 function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void {
-  const assignments = [...given].map(([name, text]) => ({ parameter: findParameter(name)!, text }));
+  const assignments = [...given].map(([name, text]) => ({
+    parameter: findParameter(server, name)!,
+    text,
+  }));
   const failure = setParameters(server, assignments);
   if (failure !== null) throw new DbError("BAD_CONFIG", `${failure.name}: ${failure.why}`);
 }
@@ -128,11 +131,11 @@ async function openWeb(
   });
 }
 
-async function listen(lobby: Lobby, config: ServerConfig): Promise<number> {
+async function listen(startupPort: StartupPort, config: ServerConfig): Promise<number> {
   let port = config.port;
   for (const host of config.bind) {
-    port = await lobby.listen(host, port);
-    if (config.clusterPort !== 0) await lobby.listen(host, config.clusterPort, true);
+    port = await startupPort.listen(host, port);
+    if (config.clusterPort !== 0) await startupPort.listen(host, config.clusterPort, true);
   }
   return port;
 }

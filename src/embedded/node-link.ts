@@ -19,6 +19,8 @@ import type { Reply } from "../resp/reply.ts";
 import type { Backend } from "../server/core/backend.ts";
 import type { CommandEntry } from "../server/core/command-entry.ts";
 import { type ChannelNames, listenTo } from "../server/features/channels/local-listener.ts";
+import { ClientPause } from "../server/features/pause/feature.ts";
+import { AccessControl } from "../server/features/users/access-control.ts";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { OpenCalls } from "./open-calls.ts";
@@ -38,6 +40,7 @@ export class NodeLink implements Link, ReplyTarget {
   readonly sessionId: number;
   readonly words: WordBuffer = new WordBuffer();
   readonly #server: RespServer;
+  readonly #pause: ClientPause;
   readonly #backend: Backend;
   readonly #direct = new Map<string, CommandEntry>();
   readonly #get: DataCommand;
@@ -63,6 +66,7 @@ export class NodeLink implements Link, ReplyTarget {
   ) {
     this.random = random;
     this.#server = server;
+    this.#pause = server.get(ClientPause);
     this.#backend = server.backend;
     this.scheduler = server.scheduler;
     this.clock = server.clock;
@@ -88,9 +92,8 @@ export class NodeLink implements Link, ReplyTarget {
 
   /** Whether all calls are answered, or wait for what others do, or for time to pass. */
   get isQuiet(): boolean {
-    const { waiting, pause } = this.#server;
     const open = [...this.#sessions].filter((client) => !client.isIdle);
-    return this.#calls.isEmpty && open.length <= waiting.count + pause.count;
+    return this.#calls.isEmpty && open.length <= this.#server.blockedCount;
   }
 
   /** The context for looking at a key now; null when this node may not answer alone. */
@@ -124,7 +127,7 @@ export class NodeLink implements Link, ReplyTarget {
   call(command: Command, _repeat: Repeat, asBytes: boolean): Promise<Value> {
     const entry = this.#direct.get(command[0] as string);
     if (this.#ended !== null) return Promise.reject(this.#ended);
-    if (entry === undefined || this.#server.pause.holdsWrites) {
+    if (entry === undefined || this.#pause.holdsWrites) {
       return this.#callShared(command, asBytes);
     }
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
@@ -187,7 +190,7 @@ export class NodeLink implements Link, ReplyTarget {
     const client = new LocalClient(this.#server, {
       remote: "embedded",
       isOwn: true,
-      user: this.#server.access.owner,
+      user: this.#server.get(AccessControl).owner,
     });
     this.#sessions.add(client);
     return client;

@@ -1,6 +1,7 @@
 // The sessions that requests share: whose they are, and when they end.
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../base/limits/limits.ts";
+import { AccessControl } from "../server/features/users/access-control.ts";
 import { basic, HttpTester } from "./testing/http-tester.ts";
 
 const RULES = ["on", ">secret", "~*", "+@all"];
@@ -41,7 +42,7 @@ test("they end with their user, and when nobody has used them for long", async (
   await askAs("ann");
   await askAs("bob");
   expect(sessions()).toBe(2);
-  await open.settling(open.tester.server.access.removeUser("ann"));
+  await open.settling(open.tester.server.get(AccessControl).removeUser("ann"));
   expect(sessions()).toBe(1);
   open.tester.advance(limits.httpSessionIdleMs);
   expect(sessions()).toBe(1);

@@ -5,6 +5,7 @@ import { request } from "node:https";
 import type { SecureContextOptions, TLSSocket } from "node:tls";
 import { afterEach, describe, expect, test } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
+import { ClientPause } from "../server/features/pause/feature.ts";
 import type { HttpCredentials } from "./http-port.ts";
 import { HttpTester, type HttpTesterOptions } from "./testing/http-tester.ts";
 
@@ -135,10 +136,11 @@ describe("logins", () => {
 
 test("whoever leaves while writes are held takes his own along", async () => {
   const tester = await start();
-  const { pause, replies } = tester.tester.server;
+  const { replies } = tester.tester.server;
+  const pause = tester.tester.server.get(ClientPause);
   const held = (): number => {
     replies.flush();
-    return pause.count;
+    return pause.blockedCount;
   };
   pause.begin(true, 60_000);
   const stop = new AbortController();

@@ -5,6 +5,7 @@ import type { z } from "zod";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { ServerReport } from "../server/core/resp-server.ts";
+import { AccessControl } from "../server/features/users/access-control.ts";
 import { Clients, type User } from "./clients.ts";
 import { apiHeaders, guard } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
@@ -92,7 +93,7 @@ export class HttpServer {
     const { port, server } = this.#options;
     const cut = server.scheduler.after(limitMs, () => port.cut());
     const answered = port.release();
-    server.waiting.unblockAll();
+    server.unblockAll();
     await answered;
     cut.cancel();
     await this.#app.close();
@@ -115,7 +116,7 @@ export class HttpServer {
     });
     app.addHook("onRequest", (request, reply, done) => {
       reply.headers(apiHeaders);
-      guard(request.method, request.headers, this.#context.server.access.isOpen);
+      guard(request.method, request.headers, this.#context.server.get(AccessControl).isOpen);
       done();
     });
     app.setErrorHandler((error, _request, reply) => this.#fail(error, reply));

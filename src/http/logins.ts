@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { FastifyRequest } from "fastify";
-import { USERS_UNKNOWN } from "../server/features/users/access-control.ts";
+import { AccessControl, USERS_UNKNOWN } from "../server/features/users/access-control.ts";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { User } from "./clients.ts";
@@ -70,7 +70,7 @@ export class Logins {
   /** The same where nobody is not enough. @throws Problem */
   requiredUserOf(request: Pick<FastifyRequest, "headers" | "socket">): User | Promise<User> {
     const user = this.userOf(request);
-    if (user === null && !this.#server.access.isOpen) {
+    if (user === null && !this.#server.get(AccessControl).isOpen) {
       throw new Problem("NOAUTH", "log in: Authorization: Basic or Bearer, or POST /v1/login");
     }
     return user;
@@ -79,7 +79,7 @@ export class Logins {
   #byCertificate(socket: Socket): User {
     if (this.#provedName === null) return null;
     const name = userNamed(this.#provedName(socket));
-    return this.#server.access.find(name)?.isOn === true ? name : null;
+    return this.#server.get(AccessControl).find(name)?.isOn === true ? name : null;
   }
 
   #readToken(token: string): Proof | null {
@@ -132,7 +132,7 @@ export class Logins {
     if (colon < 0) throw new Problem("NOAUTH", "Basic wants base64 of USER:PASSWORD");
     const user = userNamed(text.slice(0, colon) || "default");
     // Before: it may change while the password is checked.
-    const mark = this.#server.access.find(user)?.loginMark;
+    const mark = this.#server.get(AccessControl).find(user)?.loginMark;
     await this.#check(user, text.slice(colon + 1), remote);
     return { user, mark, untilMs: Infinity, signature: "" };
   }

@@ -1,8 +1,9 @@
 // Settings with what they mean and who said so.
 import { hintParameters } from "../server/config/hints.ts";
-import { parameters } from "../server/config/parameters.ts";
+import { SharedSettings } from "../server/config/shared-settings.ts";
 import { singleValueParameters } from "../server/config/single-value.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import { parameters } from "../server/server.ts";
 
 /** One setting. */
 export interface DescribedSetting {
@@ -50,7 +51,7 @@ export class SettingSources {
   }
 
   #sourceOf(name: string, value: string): string {
-    if (this.#server.sharedSettings.has(name)) return "CONFIG SET, for all nodes";
+    if (this.#server.get(SharedSettings).has(name)) return "CONFIG SET, for all nodes";
     if (value !== this.#atStart.get(name)) return "CONFIG SET";
     return this.#given.get(name) ?? "default";
   }

@@ -1,6 +1,7 @@
 // The end of a server's work: nothing new is taken, what is under way is answered.
 import type { RespServer } from "./core/resp-server.ts";
 import type { Session } from "./core/session.ts";
+import { AccessControl } from "./features/users/access-control.ts";
 
 /** How our library names itself. */
 const LIBRARY_NAME = "kvorum";
@@ -21,10 +22,10 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
   for (const session of sessions.values()) {
     // Our library goes on elsewhere; other clients would take the refusal for the command's. What
     // they send from now on is not read, and their connections end.
-    if (isOurLibrary(session)) server.access.sendAway(session);
+    if (isOurLibrary(session)) server.get(AccessControl).sendAway(session);
     else session.holds.hold();
   }
-  server.waiting.unblockAll();
+  server.unblockAll();
   await closing;
   // Our library leaves when it is told to. If we went first, what it has just sent would have no
   // reply, and its caller would have to take it for a write that may have happened.

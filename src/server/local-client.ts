@@ -4,6 +4,7 @@ import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
+import { AccessControl } from "./features/users/access-control.ts";
 import type { User } from "./features/users/user.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
@@ -168,7 +169,7 @@ export class LocalClient {
     session.state.failed = this.#failed;
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
-    const user = typeof who.user === "string" ? server.access.find(who.user) : who.user;
+    const user = typeof who.user === "string" ? server.get(AccessControl).find(who.user) : who.user;
     if (user?.isOn === true) session.logIn(user);
     else {
       this.close();

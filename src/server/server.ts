@@ -1,22 +1,61 @@
-// Every command that clients can call, in one list.
+// The one list of what a server is made of. A feature is its folder and its line here.
 import type { DataCommand } from "../commands/command.ts";
 import { recordCommand } from "../commands/keys/keys.ts";
-import { dataCommands } from "../commands/table.ts";
+import { clientsFeature } from "./commands/client.ts";
+import { commandCommands } from "./commands/command.ts";
+import { configFeature } from "./commands/config.ts";
+import { connectionCommands } from "./commands/connection.ts";
+import { statusFeature } from "./commands/status.ts";
+import { nodeCommands } from "./commands/table.ts";
+import type { Parameter } from "./config/parameter.ts";
 import type { SessionCommand } from "./core/command-entry.ts";
-import { sessionCommands } from "./commands/table.ts";
-import { onceCommands } from "./features/transactions/once.ts";
-import { transactionCommands } from "./features/transactions/feature.ts";
+import { commandsOf, type Feature, parametersOf } from "./core/feature.ts";
+import { channelsFeature } from "./features/channels/feature.ts";
+import { clientMemoryFeature } from "./features/client-memory/feature.ts";
+import { explainFeature } from "./features/explain/feature.ts";
+import { hotKeysFeature } from "./features/hot-keys/feature.ts";
+import { latencyFeature } from "./features/latency/feature.ts";
+import { monitorFeature } from "./features/monitor/feature.ts";
+import { notificationsFeature } from "./features/notifications/feature.ts";
+import { pauseFeature } from "./features/pause/feature.ts";
+import { scriptsFeature } from "./features/scripts/feature.ts";
+import { slowLogFeature } from "./features/slow-log/feature.ts";
+import { tracingFeature } from "./features/tracing/feature.ts";
+import { trackingFeature } from "./features/tracking/feature.ts";
+import { transactionsFeature } from "./features/transactions/feature.ts";
+import { usersFeature } from "./features/users/feature.ts";
+import { waitFeature } from "./features/wait/feature.ts";
+import { waitingFeature } from "./features/waiting/feature.ts";
+
+/** Hooks are called, and commands are shown, in this order. */
+export const features: readonly Feature[] = [
+  { commands: connectionCommands },
+  usersFeature,
+  clientsFeature,
+  clientMemoryFeature,
+  channelsFeature,
+  { commands: commandCommands },
+  configFeature,
+  statusFeature,
+  waitFeature,
+  scriptsFeature,
+  slowLogFeature,
+  latencyFeature,
+  monitorFeature,
+  trackingFeature,
+  notificationsFeature,
+  waitingFeature,
+  pauseFeature,
+  hotKeysFeature,
+  explainFeature,
+  tracingFeature,
+  { commands: nodeCommands },
+  transactionsFeature,
+  { commands: [recordCommand] },
+];
 
 /** Commands that the server adds to those on data. */
-export const ownCommands: readonly (DataCommand | SessionCommand)[] = [
-  ...sessionCommands,
-  ...transactionCommands,
-  ...onceCommands,
-  recordCommand,
-];
+export const ownCommands: readonly (DataCommand | SessionCommand)[] = commandsOf(features);
 
-/** What a server is made with. */
-export const serverCommands: readonly (DataCommand | SessionCommand)[] = [
-  ...dataCommands,
-  ...ownCommands,
-];
+/** The parameters of CONFIG, for who needs them before there is a server. */
+export const parameters: readonly Parameter[] = parametersOf(features);

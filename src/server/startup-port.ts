@@ -14,10 +14,10 @@ const WAITING_BYTES_MAX = 64 * 1024;
 const LOADING = "LOADING this node has not read its log yet: try again soon";
 
 /** Ports before there is a server. */
-export class Lobby {
+export class StartupPort {
   readonly parser: CommandParser = new CommandParser(unauthenticatedLimits);
   readonly args: Args = new Args();
-  readonly guests: Set<Guest> = new Set();
+  readonly connections: Set<EarlyConnection> = new Set();
   readonly #network: Network;
   readonly #info: () => string;
   readonly #listeners: Listener[] = [];
@@ -36,7 +36,7 @@ export class Lobby {
   async listen(host: string, port: number, forClusters = false): Promise<number> {
     const accept = (connection: Connection): ConnectionHandler | null => {
       if (this.#server !== null) return this.#server.take(connection, forClusters);
-      return new Guest(this, connection, forClusters);
+      return new EarlyConnection(this, connection, forClusters);
     };
     const listener = await this.#network.listen(host, port, accept);
     this.#listeners.push(listener);
@@ -47,8 +47,8 @@ export class Lobby {
   open(server: RespServer): void {
     this.#server = server;
     server.adopt(this.#listeners);
-    for (const guest of this.guests) guest.enter(server);
-    this.guests.clear();
+    for (const early of this.connections) early.enter(server);
+    this.connections.clear();
   }
 
   /**
@@ -69,8 +69,8 @@ export class Lobby {
 }
 
 /** A connection that came early. */
-class Guest implements ConnectionHandler {
-  readonly #lobby: Lobby;
+class EarlyConnection implements ConnectionHandler {
+  readonly #port: StartupPort;
   readonly #connection: Connection;
   readonly #forClusters: boolean;
   /** The beginning of a command. */
@@ -81,11 +81,11 @@ class Guest implements ConnectionHandler {
   #hasEnded = false;
   #next: ConnectionHandler | null = null;
 
-  constructor(lobby: Lobby, connection: Connection, forClusters: boolean) {
-    this.#lobby = lobby;
+  constructor(port: StartupPort, connection: Connection, forClusters: boolean) {
+    this.#port = port;
     this.#connection = connection;
     this.#forClusters = forClusters;
-    lobby.guests.add(this);
+    port.connections.add(this);
   }
 
   /** The server listens to this connection from now on. */
@@ -119,12 +119,12 @@ class Guest implements ConnectionHandler {
   }
 
   onClose(error: Error | null): void {
-    this.#lobby.guests.delete(this);
+    this.#port.connections.delete(this);
     this.#next?.onClose(error);
   }
 
   #answerAll(bytes: Uint8Array): void {
-    const { parser, args } = this.#lobby;
+    const { parser, args } = this.#port;
     const replies: string[] = [];
     let at = 0;
     let ends = false;
@@ -133,14 +133,14 @@ class Guest implements ConnectionHandler {
       args.setMemory(bytes, viewOf(bytes));
       const next = parser.parse(bytes, at, bytes.length, args);
       if (next === INCOMPLETE) break;
-      if (next > 0 && args.count > 0 && this.#lobby.waits) {
+      if (next > 0 && args.count > 0 && this.#port.waits) {
         this.#waits = true;
         break;
       }
       // Long commands are not waited for.
       ends = next < 0 || args.is(0, "QUIT");
       if (next < 0) replies.push(`-${LOADING}\r\n`);
-      else if (args.count > 0) replies.push(this.#lobby.answer());
+      else if (args.count > 0) replies.push(this.#port.answer());
       at = next;
     }
     if (replies.length > 0) this.#connection.write(Buffer.from(replies.join("")));
@@ -148,7 +148,7 @@ class Guest implements ConnectionHandler {
       this.#rest = bytes.subarray(at);
       return;
     }
-    this.#lobby.guests.delete(this);
+    this.#port.connections.delete(this);
     this.#connection.end();
   }
 }

@@ -1,10 +1,11 @@
 // What the REPL knows of commands: completion of names and words of syntax, and HELP.
 import { displaySyntax } from "../../commands/description/syntax.ts";
 import type { CommandDescription } from "../../commands/command.ts";
-import { serverCommands } from "../../server/server.ts";
+import { dataCommands } from "../../commands/table.ts";
+import { ownCommands } from "../../server/server.ts";
 
-const commands: readonly CommandDescription[] = serverCommands.toSorted((left, right) =>
-  left.name < right.name ? -1 : 1,
+const commands: readonly CommandDescription[] = [...dataCommands, ...ownCommands].toSorted(
+  (left, right) => (left.name < right.name ? -1 : 1),
 );
 
 const LOCAL = ["help", "clear", "exit", "quit"];

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { findParameter } from "../../server/config/parameters.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { parameters } from "../../server/server.ts";
 import { ServerTester } from "../../server/testing/server-tester.ts";
 import { parseConfig } from "./config-file.ts";
 import { resolveServerConfig } from "./server-config.ts";
@@ -73,7 +74,7 @@ test("what is said to be live is, and defaults are what a server has", async () 
   const session = tester.connect();
   for (const { parameter, standard, group } of serverSettings) {
     if (parameter === undefined) continue;
-    expect(findParameter(parameter)?.prepare).toBeTypeOf("function");
+    expect(findParameter({ parameters }, parameter)?.prepare).toBeTypeOf("function");
     if (group !== "Tuning") continue;
     const before = session.ask(`CONFIG GET ${parameter}`);
     expect(await tester.replyOf(session, `CONFIG SET ${parameter} "${standard}"`)).toBe("+OK");

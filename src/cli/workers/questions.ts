@@ -2,11 +2,10 @@
 // them, on the channels that it has to its children anyway. The lines of MONITOR go the same way.
 import { limits } from "../../base/limits/limits.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import type { Pause } from "../../server/features/pause/feature.ts";
-import { pauseOf } from "../../server/commands/client.ts";
+import { Monitors } from "../../server/features/monitor/monitors.ts";
+import { ClientPause, type Pause, pauseOf } from "../../server/features/pause/feature.ts";
 import type { RespServer } from "../../server/core/resp-server.ts";
-import { answerWorker } from "../../server/worker-answers.ts";
-import type { Answered, WorkerQuestion } from "../../server/core/workers.ts";
+import { type Answered, answerWorker, type WorkerQuestion } from "../../server/core/workers.ts";
 import { MonitorRelay, UnsentLines } from "./monitor-relay.ts";
 
 /** What a worker sends. */
@@ -46,7 +45,7 @@ interface Round {
  * from before its start hold here, too.
  */
 export function joinWorkers(server: RespServer): Promise<void> {
-  const { monitors } = server;
+  const monitors = server.get(Monitors);
   const open = new Map<number, (answered: Answered) => void>();
   const unsent = new UnsentLines();
   let lastId = 0;
@@ -58,6 +57,8 @@ export function joinWorkers(server: RespServer): Promise<void> {
       open.set(++lastId, onAnswered);
       send({ kind: "asks", id: lastId, question });
     },
+  };
+  monitors.relay = {
     watch: (isOn) => send({ kind: "watches", isOn }),
     show(lines) {
       if (!unsent.isFull) return send({ kind: "shows", lines }, unsent.add(lines));
@@ -70,7 +71,7 @@ export function joinWorkers(server: RespServer): Promise<void> {
       switch (message.kind) {
         case "joined": {
           const { pause } = message;
-          if (pause !== null) server.pause.begin(pause.writesOnly, pause.timeoutMs);
+          if (pause !== null) server.get(ClientPause).begin(pause.writesOnly, pause.timeoutMs);
           return resolve();
         }
         case "asked": {

@@ -1,5 +1,6 @@
 // Logins for browsers and tools.
 import { z } from "zod";
+import { AccessControl } from "../../server/features/users/access-control.ts";
 import { remoteOf, shownName } from "../logins.ts";
 import { route, type Route } from "../route.ts";
 
@@ -21,7 +22,7 @@ const whoAmI = route({
   example: "$URL/v1/login",
   run: async ({ context, request }) => {
     const found = await context.logins.userOf(request);
-    const isPasswordless = context.server.access.isOpen;
+    const isPasswordless = context.server.get(AccessControl).isOpen;
     return {
       user: found === null ? (isPasswordless ? DEFAULT_USER : null) : shownName(found),
       mustLogIn: found === null && !isPasswordless,

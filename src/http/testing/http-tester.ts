@@ -3,6 +3,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterNode } from "../../cluster/cluster-node.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { NodeNetwork } from "../../platform/system/node-network.ts";
+import { AccessControl } from "../../server/features/users/access-control.ts";
 import { ServerTester } from "../../server/testing/server-tester.ts";
 import { type HttpCredentials, HttpPort } from "../http-port.ts";
 import { HttpServer } from "../http-server.ts";
@@ -60,7 +61,7 @@ export class HttpTester {
 
   /** Makes a user as an administrator would. */
   async setUser(name: string, ...rules: readonly string[]): Promise<void> {
-    await this.settling(this.tester.server.access.setUser(name, rules));
+    await this.settling(this.tester.server.get(AccessControl).setUser(name, rules));
   }
 
   /** Sends a request, and lets the server run until its answer begins. */

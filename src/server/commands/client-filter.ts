@@ -5,6 +5,7 @@ import type { Args } from "../../resp/args.ts";
 import { refusalOfWorker } from "../core/sessions.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
+import { AccessControl } from "../features/users/access-control.ts";
 import { echoed, word } from "./family.ts";
 
 /** Says whether a client is meant. */
@@ -18,8 +19,8 @@ const BAD_KILL_ID = "ERR client-id should be greater than 0";
 function typeFilter(args: Args, index: number): ClientFilter | string {
   const type = word(args, index).toLowerCase();
   if (!TYPES.has(type)) return `ERR Unknown client type '${echoed(args, index)}'`;
-  if (type === "pubsub") return ({ state }) => state.subscriber !== null;
-  return ({ state }) => type === "normal" && state.subscriber === null;
+  if (type === "pubsub") return ({ state }) => state.isSubscribed;
+  return ({ state }) => type === "normal" && !state.isSubscribed;
 }
 
 /**
@@ -101,7 +102,7 @@ function oneKillFilter(
   if (args.is(at, "ADDR")) return (session) => session.connection.remote === value;
   if (args.is(at, "LADDR")) return (session) => session.connection.local === value;
   if (args.is(at, "USER")) {
-    if (server.access.find(value) === undefined)
+    if (server.get(AccessControl).find(value) === undefined)
       return `ERR No such user '${echoed(args, at + 1)}'`;
     return (session) => session.state.authenticated && session.state.user.name === value;
   }

@@ -1,9 +1,11 @@
 // The line on one client in CLIENT LIST and CLIENT INFO, with the fields of Redis 8.
+import type { ClientFacts } from "../core/feature.ts";
 import type { Session } from "../core/session.ts";
-import { redirectOf } from "../features/tracking/feature.ts";
 
 /** A session's own state and objects, roughly, in bytes. */
 const SESSION_BYTES = 2048;
+/** In the order in which they are shown. */
+const FLAGS = "xbPOtRBeT".split("");
 
 /** The line on a session, without a line end. */
 export function clientLine(session: Session): string {
@@ -14,6 +16,8 @@ export function clientLine(session: Session): string {
   const queued = state.transaction;
   const queuedBytes = queued === null ? 0 : queued.operations.length;
   const totalBytes = SESSION_BYTES + queryBytes + unsentBytes + queuedBytes;
+  const added = server.parts.map((part) => part.describe?.(session) ?? {});
+  const { sub = 0, psub = 0, ssub = 0, redir = -1 } = Object.assign({}, ...added) as ClientFacts;
   const fields = [
     `id=${session.id}`,
     `addr=${connection.remote}`,
@@ -22,9 +26,9 @@ export function clientLine(session: Session): string {
     `name=${state.name}`,
     `age=${seconds(nowMs - state.createdMs)}`,
     `idle=${seconds(nowMs - state.lastInteractionMs)}`,
-    `flags=${flagsOf(session)}`,
+    `flags=${flagsOf(session, added)}`,
     `db=${state.database}`,
-    listening(session),
+    `sub=${sub} psub=${psub} ssub=${ssub}`,
     `multi=${queued === null ? -1 : queued.starts.length}`,
     `watch=${state.watched?.count ?? 0}`,
     `qbuf=${queryBytes}`,
@@ -36,7 +40,7 @@ export function clientLine(session: Session): string {
     `events=${unsentBytes > 0 ? "rw" : "r"}`,
     `cmd=${session.lastEntry?.name ?? "NULL"}`,
     `user=${state.authenticated ? state.user.name : "(none)"}`,
-    `redir=${redirectOf(session)}`,
+    `redir=${redir}`,
     `resp=${session.protocol}`,
     `lib-name=${state.libraryName}`,
     `lib-ver=${state.libraryVersion}`,
@@ -51,23 +55,11 @@ function seconds(ms: number): number {
   return Math.max(0, Math.floor(ms / 1000));
 }
 
-function listening({ state }: Session): string {
-  const [channels, patterns, sharded] = state.subscriber?.names ?? [];
-  return `sub=${channels?.size ?? 0} psub=${patterns?.size ?? 0} ssub=${sharded?.size ?? 0}`;
-}
-
 /** `N` for a client about which there is nothing special, as in Redis. */
-function flagsOf(session: Session): string {
-  const { state } = session;
-  const { pause, waiting } = session.server;
-  let flags = state.transaction === null ? "" : "x";
-  if (waiting.has(session) || pause.has(session)) flags += "b";
-  if (state.subscriber !== null) flags += "P";
-  if (state.isMonitor) flags += "O";
-  if (state.tracking !== null) flags += "t";
-  if (state.tracking?.isRedirectBroken === true) flags += "R";
-  if (state.tracking?.options.isBroadcast === true) flags += "B";
+function flagsOf({ state }: Session, added: readonly ClientFacts[]): string {
+  let flags = added.map((facts) => facts.flags ?? "").join("");
+  if (state.transaction !== null) flags += "x";
   if (state.noEvict) flags += "e";
   if (state.noTouch) flags += "T";
-  return flags === "" ? "N" : flags;
+  return FLAGS.filter((flag) => flags.includes(flag)).join("") || "N";
 }

@@ -1,19 +1,38 @@
-// CLIENT: what clients say of themselves, who is connected, and ending or holding connections.
+// CLIENT: what clients say of themselves, who is connected, and ending connections. Features add
+// subcommands of their own.
 import { invariant } from "../../base/invariant.ts";
-import { integerArgument } from "../../commands/arguments.ts";
-import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../commands/errors.ts";
+import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { refusalOfWorker } from "../core/sessions.ts";
-import type { Pause } from "../features/pause/feature.ts";
-import type { SessionCommand } from "../core/command-entry.ts";
+import type { Feature } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { trackingRows } from "../features/tracking/feature.ts";
-import { askEveryWorker, meansAllWorkers, seesOneServer } from "../core/workers.ts";
+import { askEveryWorker, meansAllWorkers } from "../core/workers.ts";
 import { type ClientFilter, killFilter, listedSessions } from "./client-filter.ts";
 import { clientLine } from "./client-line.ts";
 import { container, echoed, isPlainName, onOrOff } from "./family.ts";
+
+/** Longest name, in bytes; Redis has no limit, but every name is repeated in CLIENT LIST. */
+const NAME_BYTES_MAX = 1024;
+
+const BAD_CLIENT_NAME = "ERR Client names cannot contain spaces, newlines or special characters.";
+const CLIENT_NAME_TOO_LONG = `ERR names of clients are limited to ${NAME_BYTES_MAX} bytes`;
+
+/** Null when an argument may be a client's name, or the error. */
+export function clientNameError(args: Args, index: number): string | null {
+  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
+  return isPlainName(args, index) ? null : BAD_CLIENT_NAME;
+}
+
+/** Null when an argument may be the value of `lib-name` or `lib-ver`, or the error. */
+function libraryNameError(args: Args, index: number, option: string): string | null {
+  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
+  if (isPlainName(args, index)) return null;
+  return `ERR ${option} cannot contain spaces, newlines or special characters.`;
+}
+
+const listTask = { kind: "list", run: listForWorker };
+const killTask = { kind: "kill", run: killForWorker };
 
 function setName(session: Session, args: Args, reply: Reply): void {
   const error = clientNameError(args, 2);
@@ -55,7 +74,7 @@ function list(session: Session, args: Args, reply: Reply): void {
   }
   const own = linesOf(sessions);
   if (!isOfAll) return reply.verbatim("txt", own);
-  askEveryWorker(session, "list", args, (others, late) => {
+  askEveryWorker(session, listTask, args, (others, late) => {
     late.verbatim("txt", own + others.join(""));
   });
 }
@@ -67,7 +86,7 @@ function linesOf(sessions: readonly Session[]): string {
 }
 
 /** This worker's part of a CLIENT LIST at another one. */
-export function listForWorker(server: RespServer, args: Args): string {
+function listForWorker(server: RespServer, args: Args): string {
   const sessions = listedSessions(server, args, true);
   invariant(typeof sessions !== "string", "the worker that asks has read the same words");
   return linesOf(sessions);
@@ -88,12 +107,12 @@ function kill(session: Session, args: Args, reply: Reply): void {
     else if (killed > 0) to.ok();
     else to.error("ERR No such client");
   };
-  if (isOfAll) askEveryWorker(session, "kill", args, write);
+  if (isOfAll) askEveryWorker(session, killTask, args, write);
   else write([], reply);
 }
 
 /** This worker's part of a CLIENT KILL at another one. */
-export function killForWorker(server: RespServer, args: Args): number {
+function killForWorker(server: RespServer, args: Args): number {
   const filter = killFilter(server, null, args, true);
   // A user of whom this worker has not heard yet has no clients here.
   return typeof filter === "string" ? 0 : endAll(server, null, filter);
@@ -107,33 +126,6 @@ function endAll(server: RespServer, self: Session | null, filter: ClientFilter):
     else other.destroy();
   }
   return meant.length;
-}
-
-function unblock(session: Session, args: Args, reply: Reply): void {
-  if (args.count > 3 && !args.is(3, "ERROR") && !args.is(3, "TIMEOUT")) {
-    reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-    return;
-  }
-  const id = integerArgument(args, 2);
-  if (Number.isNaN(id)) {
-    reply.error(NOT_AN_INTEGER);
-    return;
-  }
-  const refusal = refusalOfWorker(session.server, id);
-  if (refusal === null) reply.integer(unblockHere(session.server, args));
-  else if (!meansAllWorkers(session, reply)) reply.error(refusal);
-  else {
-    askEveryWorker(session, "unblock", args, (counts, late) => {
-      late.integer(Math.max(0, ...counts));
-    });
-  }
-}
-
-/** CLIENT UNBLOCK with words that are right; 1 when that client has waited at this node. */
-export function unblockHere({ sessions, waiting }: RespServer, args: Args): number {
-  const other = sessions.get(integerArgument(args, 2));
-  const withError = args.count > 3 && args.is(3, "ERROR");
-  return other !== undefined && waiting.unblock(other, withError) ? 1 : 0;
 }
 
 function replies(session: Session, args: Args, reply: Reply): void {
@@ -166,49 +158,7 @@ function noTouch(session: Session, args: Args, reply: Reply): void {
   reply.ok();
 }
 
-function pause(session: Session, args: Args, reply: Reply): void {
-  const { writesOnly, timeoutMs } = pauseOf(args);
-  if (args.count > 4) reply.error(SYNTAX_ERROR);
-  else if (args.count === 4 && !writesOnly && !args.is(3, "ALL")) {
-    reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
-  } else if (Number.isNaN(timeoutMs)) {
-    reply.error("ERR timeout is not an integer or out of range");
-  } else if (timeoutMs < 0) reply.error("ERR timeout is negative");
-  else if (meansAllWorkers(session, reply)) {
-    askEveryWorker(session, "pause", args, (_answers, late) => late.ok());
-  } else {
-    pauseHere(session.server, args);
-    reply.ok();
-  }
-}
-
-/** What the words of a CLIENT PAUSE ask for. */
-export function pauseOf(args: Args): Pause {
-  const writesOnly = args.count === 4 && args.is(3, "WRITE");
-  return { writesOnly, timeoutMs: integerArgument(args, 2) };
-}
-
-/** CLIENT PAUSE with words that are right, at this node. */
-export function pauseHere(server: RespServer, args: Args): void {
-  const { writesOnly, timeoutMs } = pauseOf(args);
-  server.pause.begin(writesOnly, timeoutMs);
-}
-
-function unpause(session: Session, args: Args, reply: Reply): void {
-  const { server } = session;
-  if (meansAllWorkers(session, reply)) {
-    askEveryWorker(session, "unpause", args, (_answers, late) => late.ok());
-    return;
-  }
-  server.pause.end();
-  // A transaction cannot wait for the others, but must not leave them paused. One that hangs ends
-  // its pause when it goes on.
-  if (seesOneServer(session)) server.workers!.ask({ kind: "unpause", words: [] }, () => {});
-  reply.ok();
-}
-
-/** CLIENT and its subcommands. */
-export const clientCommands: readonly SessionCommand[] = container(
+const commands = container(
   {
     name: "client",
     group: "connection",
@@ -216,7 +166,6 @@ export const clientCommands: readonly SessionCommand[] = container(
     since: "2.4.0",
   },
   [
-    ...trackingRows,
     {
       name: "getname",
       flags: ["noscript", "loading", "stale"],
@@ -276,14 +225,6 @@ export const clientCommands: readonly SessionCommand[] = container(
       run: noTouch,
     },
     {
-      name: "pause",
-      flags: ["admin", "noscript", "loading", "stale", "no_multi"],
-      summary: "Holds the commands of all clients, or only writes, for some milliseconds.",
-      syntax: "timeout:integer [WRITE|ALL]",
-      since: "3.0.0",
-      run: pause,
-    },
-    {
       name: "reply",
       flags: ["noscript", "loading", "stale", "no_multi"],
       barrier: true,
@@ -308,41 +249,7 @@ export const clientCommands: readonly SessionCommand[] = container(
       since: "2.6.9",
       run: setName,
     },
-    {
-      name: "unblock",
-      flags: ["admin", "noscript", "loading", "stale"],
-      summary: "Ends the waiting of a client in a blocking command, as its timeout or an error.",
-      syntax: "client-id:integer [TIMEOUT|ERROR]",
-      complexity: "O(log N) in the connections",
-      since: "5.0.0",
-      run: unblock,
-    },
-    {
-      name: "unpause",
-      flags: ["admin", "noscript", "loading", "stale"],
-      summary: "Ends a CLIENT PAUSE.",
-      complexity: "O(N) in the held connections",
-      since: "6.2.0",
-      run: unpause,
-    },
   ],
 );
 
-/** Longest name, in bytes; Redis has no limit, but every name is repeated in CLIENT LIST. */
-const NAME_BYTES_MAX = 1024;
-
-const BAD_CLIENT_NAME = "ERR Client names cannot contain spaces, newlines or special characters.";
-const CLIENT_NAME_TOO_LONG = `ERR names of clients are limited to ${NAME_BYTES_MAX} bytes`;
-
-/** Null when an argument may be a client's name, or the error. */
-export function clientNameError(args: Args, index: number): string | null {
-  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
-  return isPlainName(args, index) ? null : BAD_CLIENT_NAME;
-}
-
-/** Null when an argument may be the value of `lib-name` or `lib-ver`, or the error. */
-export function libraryNameError(args: Args, index: number, option: string): string | null {
-  if (args.length(index) > NAME_BYTES_MAX) return CLIENT_NAME_TOO_LONG;
-  if (isPlainName(args, index)) return null;
-  return `ERR ${option} cannot contain spaces, newlines or special characters.`;
-}
+export const clientsFeature: Feature = { commands, tasks: [listTask, killTask] };

@@ -3,6 +3,8 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { CommandDescription } from "../../commands/command.ts";
+import { dataCommands } from "../../commands/table.ts";
+import { ownCommands } from "../server.ts";
 import {
   whyCommand,
   whyGroup,
@@ -17,13 +19,12 @@ import {
   countSupport,
   readRedisCommands,
 } from "../testing/compatibility-page.ts";
-import { serverCommands } from "../server.ts";
 
 const LISTS = new URL("../../commands/testing/", import.meta.url);
 const read = (file: string): string => readFileSync(new URL(file, LISTS), "utf8");
 const redis = readRedisCommands(read("redis-7.2-commands.txt"));
 const newer = readRedisCommands(read("newer-commands.txt"));
-const ours: readonly CommandDescription[] = serverCommands;
+const ours: readonly CommandDescription[] = [...dataCommands, ...ownCommands];
 
 const report = compareWithRedis(redis, ours, {
   partial: whyPartial,

@@ -3,8 +3,8 @@ import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { describe, expect, test } from "vitest";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { evictionDefaults } from "../../replica/removals/eviction-policy.ts";
-import { parameters } from "../config/parameters.ts";
 import { readInteger, readMemory } from "../config/values.ts";
+import { parameters } from "../server.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
 const failed = (name: string, why: string): string =>

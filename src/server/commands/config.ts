@@ -3,18 +3,19 @@ import { globMatches } from "../../commands/glob.ts";
 import { wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../core/command-entry.ts";
-import { parametersOf, reportAct } from "../core/audit.ts";
+import type { Parameter } from "../config/parameter.ts";
+import { SharedSettings } from "../config/shared-settings.ts";
+import { reportAct } from "../core/audit.ts";
 import {
   type Assignment,
+  baseParameters,
   checkParameters,
   type Failure,
   findParameter,
-  isOfAllWorkers,
-  parameters,
   setParameters,
   shownValue,
 } from "../config/parameters.ts";
+import type { Feature } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { actLater } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
@@ -28,29 +29,28 @@ const NO_REWRITE =
   "ERR CONFIG REWRITE is not supported: put the setting into the file given with --config, " +
   "or into a KVORUM_... variable";
 
-const names = parameters.map(({ name }) => ({ name, bytes: Buffer.from(name) }));
-
-function get(session: Session, args: Args, reply: Reply): void {
-  const found = new Set<string>();
+function get({ server }: Session, args: Args, reply: Reply): void {
+  const found = new Set<Parameter>();
+  const named = server.parameters.map((each) => [each, Buffer.from(each.name)] as const);
   for (let at = 2; at < args.count; at++) {
     // Longer patterns match nothing: no name is as long.
     const pattern = Buffer.from(word(args, at).toLowerCase(), "latin1");
-    for (const { name, bytes } of names) {
-      if (globMatches(pattern, 0, pattern.length, bytes, 0, bytes.length)) found.add(name);
+    for (const [parameter, name] of named) {
+      if (globMatches(pattern, 0, pattern.length, name, 0, name.length)) found.add(parameter);
     }
   }
   reply.map(found.size);
-  for (const name of found) {
-    reply.bulkText(name);
-    reply.bulkText(shownValue(findParameter(name)!, session.server));
+  for (const parameter of found) {
+    reply.bulkText(parameter.name);
+    reply.bulkText(shownValue(parameter, server));
   }
 }
 
 /** Reads the pairs of CONFIG SET; an error text when a name is unknown or comes twice. */
-function assignments(args: Args): Assignment[] | string {
+function assignments(server: RespServer, args: Args): Assignment[] | string {
   const given: Assignment[] = [];
   for (let at = 2; at < args.count; at += 2) {
-    const parameter = findParameter(word(args, at));
+    const parameter = findParameter(server, word(args, at));
     if (parameter === undefined) {
       return `ERR Unknown option or number of arguments for CONFIG SET - '${echoed(args, at)}'`;
     }
@@ -78,9 +78,19 @@ function failed(name: string, why: string): string {
   return `ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`;
 }
 
+/** For the audit log: names only. A word that is no name may be a value in the wrong place. */
+function namesIn(args: Args): string {
+  const names: string[] = [];
+  for (let at = 2; at + 1 < args.count && names.length < 16; at += 2) {
+    const name = args.length(at) <= 64 ? args.text(at) : "";
+    names.push(/^[a-z][a-z-]*$/i.test(name) ? name.toLowerCase() : "?");
+  }
+  return names.join(" ");
+}
+
 function set(session: Session, args: Args, reply: Reply): void {
-  const subject = parametersOf(args);
-  const given = args.count % 2 === 0 ? assignments(args) : wrongArity("config|set");
+  const subject = namesIn(args);
+  const given = args.count % 2 === 0 ? assignments(session.server, args) : wrongArity("config|set");
   const error = typeof given === "string" ? given : change(session, given, subject, reply);
   if (error === LATER) return;
   const outcome = error === "" ? "done" : "refused";
@@ -100,7 +110,7 @@ function change(
   const isShared = ({ parameter }: Assignment): boolean => parameter.isShared === true;
   const shared = given.filter(isShared);
   const isOfAll = meansAllWorkers(session, reply);
-  const passed = given.filter(({ parameter }) => isOfAll && isOfAllWorkers(parameter));
+  const passed = given.filter(({ parameter }) => isOfAll && parameter.isOfAllWorkers);
   if (shared.length + passed.length === 0) return errorOf(setParameters(server, given));
   const refusal = errorOf(checkParameters(server, given));
   if (refusal !== "") return refusal;
@@ -111,13 +121,9 @@ function change(
     );
   }
   actLater(session, subject, async () => {
-    if (shared.length > 0) await server.sharedSettings.change(shared);
-    const failure = errorOf(
-      setParameters(
-        server,
-        given.filter((each) => !isShared(each)),
-      ),
-    );
+    if (shared.length > 0) await server.get(SharedSettings).change(shared);
+    const local = given.filter((each) => !isShared(each));
+    const failure = errorOf(setParameters(server, local));
     const error = failure === "" && passed.length > 0 ? await passOn(server, passed) : failure;
     return (late) => (error === "" ? late.ok() : late.error(error));
   });
@@ -129,15 +135,15 @@ async function passOn({ workers }: RespServer, given: readonly Assignment[]): Pr
   const texts = given.flatMap(({ parameter, text }) => [parameter.name, text]);
   const words = texts.map((text) => Buffer.from(text));
   const { silent } = await new Promise<Answered>((resolve) => {
-    workers!.ask({ kind: "configure", words }, resolve);
+    workers!.ask({ kind: setTask.kind, words }, resolve);
   });
   return silent.length === 0 ? "" : silenceError(silent);
 }
 
-/** This worker's part of a CONFIG SET at another one. */
-export function setForWorker(server: RespServer, args: Args): void {
+/** This worker's part of a CONFIG SET at another one: names and values, in turn. */
+function setForWorker(server: RespServer, args: Args): void {
   const given = Array.from({ length: args.count / 2 }, (_, at) => ({
-    parameter: findParameter(args.text(2 * at))!,
+    parameter: findParameter(server, args.text(2 * at))!,
     text: args.text(2 * at + 1),
   }));
   const failure = setParameters(server, given);
@@ -146,12 +152,14 @@ export function setForWorker(server: RespServer, args: Args): void {
     server.reportFailure("CONFIG SET of another worker", new Error(errorOf(failure)));
 }
 
+const setTask = { kind: "configure", run: setForWorker };
+const resetTask = { kind: "resetStats", run: (server: RespServer) => server.resetStats() };
+
 function errorOf(failure: Failure | null): string {
   return failure === null ? "" : failed(failure.name, failure.why);
 }
 
-/** CONFIG and its subcommands. */
-export const configCommands: readonly SessionCommand[] = container(
+const commands = container(
   {
     name: "config",
     group: "server",
@@ -176,7 +184,7 @@ export const configCommands: readonly SessionCommand[] = container(
       since: "2.0.0",
       run: (session, args, reply) => {
         session.server.resetStats();
-        withOtherWorkers(session, "resetStats", args, reply, (_answers, to) => to.ok());
+        withOtherWorkers(session, resetTask, args, reply, (_answers, to) => to.ok());
       },
     },
     {
@@ -199,3 +207,10 @@ export const configCommands: readonly SessionCommand[] = container(
     },
   ],
 );
+
+export const configFeature: Feature = {
+  parts: [SharedSettings],
+  commands,
+  parameters: baseParameters,
+  tasks: [setTask, resetTask],
+};

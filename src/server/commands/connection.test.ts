@@ -1,6 +1,8 @@
 // PING to QUIT, HELLO and AUTH: replies, protocols, failed logins, secrets.
 import { describe, expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
+import { SlowLog } from "../features/slow-log/feature.ts";
+import { AccessControl } from "../features/users/access-control.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
 const PASSWORD = "s3cret";
@@ -260,7 +262,7 @@ describe("AUTH", () => {
       client.command("AUTH", `${each}${"x".repeat(8_000)}`, "wrong");
       tester.advance(2_000);
     }
-    const entries = tester.server.access.log.newest(Infinity);
+    const entries = tester.server.get(AccessControl).log.newest(Infinity);
     expect(entries.map(({ username }) => username.length)).toEqual([1024, 1024, 1024]);
   });
 
@@ -364,7 +366,7 @@ describe("AUTH", () => {
 
   test("passwords appear in no slow log, no client list and no report", async () => {
     const tester = await start();
-    tester.server.slowLog.thresholdUsec = 0;
+    tester.server.get(SlowLog).thresholdUsec = 0;
     const client = tester.connect();
     client.ask("AUTH wr0ng");
     tester.advance(100);

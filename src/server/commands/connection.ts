@@ -12,7 +12,7 @@ import { NOT_KNOWN_YET } from "../core/system-data.ts";
 import type { Session } from "../core/session.ts";
 import { logIn } from "../features/users/auth.ts";
 import { clientNameError } from "./client.ts";
-import { echoed, family } from "./family.ts";
+import { echoed, family, writeMap } from "./family.ts";
 
 const NO_PROTOCOL = "NOPROTO unsupported protocol version";
 const HELLO_NEEDS_LOGIN =
@@ -109,54 +109,30 @@ function hello(session: Session, args: Args, reply: Reply): void {
 
 function writeHello(session: Session, reply: Reply): void {
   const { node } = session.server;
-  reply.map(8);
-  // With the version behind it: whose replies these are. Who we are stands at the end.
-  reply.bulkText("server");
-  reply.bulkText("redis");
-  reply.bulkText("version");
-  reply.bulkText(SPOKEN_VERSION);
-  reply.bulkText("proto");
-  reply.integer(session.protocol);
-  reply.bulkText("id");
-  reply.integer(session.id);
-  reply.bulkText("mode");
-  reply.bulkText(node.identity.announcesCluster ? "cluster" : "standalone");
-  reply.bulkText("role");
-  reply.bulkText(isMaster(session) ? "master" : "replica");
-  reply.bulkText("modules");
-  reply.array(0);
-  reply.bulkText("kvorum_version");
-  reply.bulkText(node.identity.version);
+  writeMap(reply, {
+    // With the version behind it: whose replies these are. Who we are stands at the end.
+    server: "redis",
+    version: SPOKEN_VERSION,
+    proto: session.protocol,
+    id: session.id,
+    mode: node.identity.announcesCluster ? "cluster" : "standalone",
+    role: isMaster(session) ? "master" : "replica",
+    modules: () => reply.array(0),
+    kvorum_version: node.identity.version,
+  });
 }
 
 /** So old reads may be after READONLY at a node that only follows. */
 const REPLICA_AGE_MS_MAX = 10_000;
 
 function reset(session: Session, _args: Args, reply: Reply): void {
-  const { state, server } = session;
-  server.channels.leave(session);
-  server.monitors.remove(session);
-  server.notifications.tracking.end(session);
-  state.transaction = null;
-  state.watched = null;
-  state.database = 0;
-  state.name = "";
-  state.noEvict = false;
-  state.noTouch = false;
-  state.asksTopology = false;
-  state.asksClusterState = false;
-  state.readsHere = false;
-  state.freshness = LATEST;
-  session.setProtocol(2);
-  session.output.setReplies("on");
-  session.logOut();
+  session.reset();
   reply.simple("RESET");
 }
 
 function quit(session: Session, _args: Args, reply: Reply): void {
   session.ends = true;
-  // It may take its time to hang up.
-  session.server.notifications.tracking.end(session);
+  for (const part of session.server.parts) part.onQuit?.(session);
   reply.ok();
 }
 

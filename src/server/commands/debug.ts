@@ -8,7 +8,7 @@ import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { echoed, family, word } from "./family.ts";
+import { echoed, family, word, writeHelp } from "./family.ts";
 import { SAMPLE_NAMES, writeSample, writeScriptSample } from "./reply-samples.ts";
 
 const SLEEP_SECONDS_MAX = 60;
@@ -72,10 +72,6 @@ export function debugInScript(server: RespServer, args: Args, reply: Reply): boo
   return true;
 }
 
-function setActiveExpire(_session: Session, _args: Args, reply: Reply): void {
-  reply.ok();
-}
-
 const RESTART = "stop the node and start it again: it reads its newest snapshot and its log";
 const CRASH = "kill the process with SIGKILL: no acknowledged write is lost";
 const OTHER_INSIDES = "values are not stored as Redis stores them";
@@ -130,7 +126,7 @@ const subcommands: ReadonlyMap<string, DebugCommand> = new Map([
       summary:
         "Accepted, without effect: an expired key is never seen, and the leader always removes it.",
       isGuarded: false,
-      run: setActiveExpire,
+      run: (_session, _args, reply) => reply.ok(),
     },
   ],
   [
@@ -145,23 +141,12 @@ const subcommands: ReadonlyMap<string, DebugCommand> = new Map([
   ],
 ]);
 
-function help(reply: Reply): void {
-  const lines = [...subcommands.values()].flatMap(({ syntax, summary }) => [
-    syntax,
-    `    ${summary}`,
-  ]);
-  const title = "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:";
-  const all = [title, ...lines, "HELP", "    Prints this help."];
-  reply.array(all.length);
-  for (const line of all) reply.simple(line);
-}
-
 function debug(session: Session, args: Args, reply: Reply): void {
   const name = word(args, 1).toUpperCase();
   const command = subcommands.get(name);
   const instead = REFUSED.get(name);
   const isAllowed = session.server.node.identity.debugAllowed;
-  if (name === "HELP" && args.count === 2) help(reply);
+  if (name === "HELP" && args.count === 2) writeHelp("debug", [...subcommands.values()], reply);
   else if (instead !== undefined)
     reply.error(`ERR DEBUG ${name} is not used in Kvorum: ${instead}`);
   else if (!isAllowed && command?.isGuarded !== false) reply.error(NOT_ALLOWED);

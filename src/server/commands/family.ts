@@ -1,13 +1,14 @@
 // What every family of server commands shares: rows without keys, containers with HELP, plain
 // arguments.
+import { viewOf } from "../../base/bytes.ts";
 import { NO_KEYS } from "../../commands/arguments.ts";
 import { derivedFrom, type RowOf } from "../../commands/define.ts";
 import { unknownSubcommand } from "../../commands/errors.ts";
 import { displaySyntax } from "../../commands/description/syntax.ts";
-import { dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
+import type { RespServer } from "../core/resp-server.ts";
 
 /** What one row of a family says for itself; the rest comes from the family. */
 export type Row = Omit<RowOf<SessionCommand>, "group">;
@@ -15,13 +16,6 @@ export type Row = Omit<RowOf<SessionCommand>, "group">;
 /** Makes commands of one documentation group from their rows. */
 export function family(group: string, rows: readonly Row[]): SessionCommand[] {
   return rows.map((row) => commandOf(row, group, row.name));
-}
-
-/** What HELP says of a subcommand. */
-interface HelpTopic {
-  readonly name: string;
-  readonly syntax?: string | undefined;
-  readonly summary: string;
 }
 
 function commandOf(row: Row, group: string, name: string): SessionCommand {
@@ -38,26 +32,18 @@ export interface Container {
 }
 
 /**
- * Makes a container command and its subcommands, HELP included. Subcommands that are data commands
- * (`object|encoding`) are in the data table: HELP lists them too.
+ * Makes a container command and its subcommands, HELP included. That lists all of the server's
+ * table: data commands (`object|encoding`) and those of other features too.
  *
  * @param rows Subcommands, named without the container: `list`.
  */
 export function container(about: Container, rows: readonly Row[]): SessionCommand[] {
-  const prefix = `${about.name}|`;
-  const inData = dataCommands.filter(({ name }) => name.startsWith(prefix));
-  const lines = helpLines(about.name, [
-    ...inData.map(({ name, syntax, summary }) => {
-      return { name: name.slice(prefix.length), syntax, summary };
-    }),
-    ...rows,
-  ]);
   const help: Row = {
     name: "help",
     flags: ["loading", "stale"],
     summary: "Prints this help.",
     since: "5.0.0",
-    run: (_session, _args, reply) => writeHelp(lines, reply),
+    run: ({ server }, _args, reply) => writeHelp(about.name, topicsOf(server, about.name), reply),
   };
   const parent: SessionCommand = {
     ...about,
@@ -68,22 +54,35 @@ export function container(about: Container, rows: readonly Row[]): SessionComman
     isContainer: true,
     run: (_session, args, reply) => reply.error(unknownSubcommand(about.name, args)),
   };
-  const all = [...rows, help];
-  return [parent, ...all.map((row) => commandOf(row, about.group, `${prefix}${row.name}`))];
+  return [parent, ...subcommands(about.name, about.group, [...rows, help])];
 }
 
-function helpLines(name: string, rows: readonly HelpTopic[]): string[] {
-  const title = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
-  const lines = [title];
-  for (const row of rows) {
-    const syntax = displaySyntax(row.syntax ?? "");
-    lines.push(`${row.name.toUpperCase()} ${syntax}`.trimEnd(), `    ${row.summary}`);
-  }
-  lines.push("HELP", "    Prints this help.");
-  return lines;
+/** Makes subcommands of a container from rows that are named without it. */
+export function subcommands(name: string, group: string, rows: readonly Row[]): SessionCommand[] {
+  return rows.map((row) => commandOf(row, group, `${name}|${row.name}`));
 }
 
-function writeHelp(lines: readonly string[], reply: Reply): void {
+/** What HELP says of a subcommand: its name with its arguments, and what it does. */
+interface HelpTopic {
+  readonly syntax: string;
+  readonly summary: string;
+}
+
+function topicsOf({ commands }: RespServer, parent: string): HelpTopic[] {
+  return commands.all.flatMap(({ description: { name, syntax = "", summary } }) => {
+    const [first, own = "help"] = name.split("|");
+    if (first !== parent || own === "help") return [];
+    return { syntax: `${own.toUpperCase()} ${displaySyntax(syntax)}`.trimEnd(), summary };
+  });
+}
+
+/** Answers the HELP of a command. */
+export function writeHelp(name: string, topics: readonly HelpTopic[], reply: Reply): void {
+  const lines = [
+    `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,
+    ...topics.flatMap(({ syntax, summary }) => [syntax, `    ${summary}`]),
+    ...["HELP", "    Prints this help."],
+  ];
   reply.array(lines.length);
   for (const line of lines) reply.simple(line);
 }
@@ -120,8 +119,22 @@ export function word(args: Args, index: number): string {
 /** Writes text that holds one byte per character. */
 export function writeBytes(text: string, reply: Reply): void {
   const bytes = Buffer.from(text, "latin1");
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  reply.bulk(bytes, view, 0, bytes.length);
+  reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
+}
+
+/** Writes a map: numbers as integers, texts as bulk strings; a function writes its value itself. */
+export function writeMap(
+  reply: Reply,
+  fields: Readonly<Record<string, number | string | (() => void)>>,
+): void {
+  const entries = Object.entries(fields);
+  reply.map(entries.length);
+  for (const [name, value] of entries) {
+    reply.bulkText(name);
+    if (typeof value === "number") reply.integer(value);
+    else if (typeof value === "string") reply.bulkText(value);
+    else value();
+  }
 }
 
 const FIRST_GRAPHIC = 0x21;

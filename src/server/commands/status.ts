@@ -1,8 +1,8 @@
 // What operators and tools ask of a server: INFO, ROLE, TIME, LOLWUT, MODULE LIST.
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { SessionCommand } from "../core/command-entry.ts";
-import { info } from "../info/info.ts";
+import type { Feature } from "../core/feature.ts";
+import { info, infoTask } from "../info/info.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { Session } from "../core/session.ts";
 import { comparable, sumOf } from "../report/shard-sums.ts";
@@ -105,5 +105,4 @@ const modules = container(
   ],
 );
 
-/** Commands that tell how the node is. */
-export const statusCommands: readonly SessionCommand[] = [...own, ...modules];
+export const statusFeature: Feature = { commands: [...own, ...modules], tasks: [infoTask] };

@@ -2,7 +2,7 @@
 // whatever they are set to, nobody gets less than they promise.
 import type { RespServer } from "../core/resp-server.ts";
 import { live, type Parameter } from "./parameter.ts";
-import { type Read, readInteger, readMemory, readWord } from "./values.ts";
+import { type Read, readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
 
 /** Parameters of one subject, with the values they have at first. */
 interface Subject {
@@ -93,7 +93,6 @@ const subjects: readonly Subject[] = [
 ];
 
 const NUMBER_MAX = 2 ** 31 - 1;
-const BYTES_MAX = 2 ** 53 - 1;
 const YES_OR_NO = ["yes", "no"];
 const WORDS: ReadonlyMap<string, readonly string[]> = new Map([
   ["sanitize-dump-payload", ["no", "yes", "clients"]],
@@ -120,7 +119,7 @@ function readHint(name: string, first: string, text: string): Read<string> {
   if (words !== null) return readWord(text, words);
   const min = LIST_SIZE.test(name) ? LIST_CLASS_MIN : 0;
   const read = BYTES_NAMES.test(name)
-    ? readMemory(text, 0, BYTES_MAX)
+    ? readMemory(text, 0, UNBOUNDED)
     : readInteger(text, min, NUMBER_MAX);
   return "error" in read ? read : { value: String(read.value) };
 }
@@ -136,7 +135,6 @@ export const hintParameters: readonly Parameter[] = subjects.flatMap(({ summary,
       set: (server, value) => {
         const all = chosen.get(server) ?? new Map<string, string>();
         chosen.set(server, all.set(keyOf(name), value));
-        return null;
       },
     }),
   ),

@@ -1,24 +1,11 @@
-// Parameters of memory: its limit, what goes at it, and what the buffers of clients may take.
+// Parameters of memory: its limit, and what goes at it.
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
-import { type ClientMemoryLimit, NO_CLIENT_LIMIT } from "../features/client-memory/feature.ts";
 import { live, type Parameter, shared, tunable } from "./parameter.ts";
-import { type Read, readInteger, readMemory, readWord } from "./values.ts";
+import { readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
 
-const BYTES_MAX = 2 ** 53 - 1;
 const INTEGER_MAX = 2 ** 31 - 1;
 const SAMPLES_MAX = 64;
-
-/** Reads bytes, or a part of `maxmemory` such as `5%`. */
-function readClientLimit(text: string): Read<ClientMemoryLimit> {
-  if (!text.endsWith("%")) {
-    const bytes = readMemory(text, 0, BYTES_MAX);
-    return "error" in bytes ? bytes : { value: { ...NO_CLIENT_LIMIT, bytes: bytes.value } };
-  }
-  const percent = readInteger(text.slice(0, -1), 0, 100);
-  if ("error" in percent) return { error: "argument must be a memory or percent value" };
-  return { value: { ...NO_CLIENT_LIMIT, percent: percent.value } };
-}
 
 /** Set for all nodes: whoever leads writes it into the log. */
 const workParameter: Parameter = tunable({
@@ -38,7 +25,7 @@ const evictionParameters: readonly Parameter[] = [
     name: "maxmemory",
     summary: "Bytes of data above which keys are evicted or writes refused; 0: no limit.",
     get: ({ node }) => String(node.settings.maxMemoryBytes),
-    read: (text) => readMemory(text, 0, BYTES_MAX),
+    read: (text) => readMemory(text, 0, UNBOUNDED),
     set: ({ node }, value) => node.change("maxMemoryBytes", value),
   }),
   live({
@@ -81,33 +68,4 @@ const evictionParameters: readonly Parameter[] = [
 export const memoryParameters: readonly Parameter[] = [
   ...evictionParameters.map(shared),
   shared(workParameter),
-  tunable({
-    name: "maxmemory-clients",
-    value: "bytes|percent",
-    standard: "0",
-    summary:
-      "Bytes that the buffers of all clients may take, or per cent of maxmemory; 0: no limit.",
-    get: ({ options }) => {
-      const { bytes, percent } = options.clientMemory;
-      return percent > 0 ? `${percent}%` : String(bytes);
-    },
-    read: readClientLimit,
-    set: ({ clientMemory, options }, value) => {
-      options.clientMemory = value;
-      clientMemory.wantCheck();
-      return null;
-    },
-  }),
-  live({
-    name: "tracking-table-max-keys",
-    summary:
-      "Keys that are noted for CLIENT TRACKING; with more, clients drop some. 0: any number.",
-    get: ({ notifications }) => String(notifications.tracking.keys.max),
-    read: (text) => readInteger(text, 0, BYTES_MAX),
-    set: ({ notifications: { tracking } }, value) => {
-      tracking.keys.max = value;
-      tracking.shrink();
-      return null;
-    },
-  }),
 ];

@@ -20,6 +20,8 @@ export interface Parameter {
   readonly prepare: ((server: RespServer, text: string) => Change | string) | null;
   /** Set at one node, it holds at all, also when they start again. */
   readonly isShared?: boolean;
+  /** Set at one worker, it is set at the other workers of the machine, too. */
+  readonly isOfAllWorkers?: boolean;
   /** Present: this is an old name, and what is set for all nodes is kept under the new one. */
   readonly newName?: string;
   /** Present: it can be given at start as well, by flag, variable or file. */
@@ -52,7 +54,8 @@ export function fixed(
 /** How a parameter is read and changed: `read` checks the text, `set` takes the value into use. */
 interface Live<T> extends Pick<Parameter, "name" | "summary" | "get" | "show"> {
   readonly read: (text: string, server: RespServer) => Read<T>;
-  readonly set: (server: RespServer, value: T) => string | null;
+  /** Returns why that failed, if it can fail. */
+  readonly set: (server: RespServer, value: T) => string | null | void;
 }
 
 /** A parameter that may be changed while the server runs. */
@@ -66,7 +69,7 @@ export function live<T>(about: Live<T>): Parameter {
     prepare: (server, text) => {
       const result = read(text, server);
       if ("error" in result) return result.error;
-      return () => set(server, result.value);
+      return () => set(server, result.value) ?? null;
     },
   };
 }
@@ -87,6 +90,11 @@ export function tunable<T>(
 /** The same parameter for all nodes together. */
 export function shared(parameter: Parameter): Parameter {
   return { ...parameter, isShared: true };
+}
+
+/** The same parameter for all workers of a machine together. */
+export function ofAllWorkers(parameter: Parameter): Parameter {
+  return { ...parameter, isOfAllWorkers: true };
 }
 
 /** The same parameter by the name that it had before; at start there is only the new one. */

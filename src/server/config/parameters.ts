@@ -1,10 +1,6 @@
-// The parameters of CONFIG GET and SET: those that mean something here, and those that clients ask
-// for.
+// The parameters of CONFIG that belong to no other feature, and how parameters are set.
 import { limits } from "../../base/limits/limits.ts";
-import { parseClasses } from "../../replica/notifications/event-classes.ts";
-import { MUST_HAVE_PASSWORD } from "../loopback.ts";
 import type { RespServer } from "../core/resp-server.ts";
-import { timeAll } from "../core/reads.ts";
 import { outputBufferLimit } from "./buffer-limit.ts";
 import { hintParameters } from "./hints.ts";
 import { memoryParameters } from "./memory-parameters.ts";
@@ -12,7 +8,7 @@ import {
   type Change,
   fixed,
   live,
-  oldNameOf,
+  ofAllWorkers,
   only,
   type Parameter,
   shared,
@@ -20,14 +16,11 @@ import {
 } from "./parameter.ts";
 import { singleValueParameters } from "./single-value.ts";
 import { tlsParameters } from "./tls-parameters.ts";
-import { readInteger, readMemory, readWord } from "./values.ts";
+import { readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
 
 const MIB = 1024 * 1024;
-const BYTES_MAX = 2 ** 53 - 1;
 const CLIENTS_MAX = 1_000_000;
 const SECONDS_MAX = 2 ** 31 - 1;
-/** Nobody is heard while a script runs: an hour is as good as for ever. */
-const SCRIPT_MS_MAX = 3_600_000;
 const FSYNC = ["always", "everysec", "no"] as const;
 const BALANCE = ["on", "advise", "off"] as const;
 const ORDER = ["all", "shard"] as const;
@@ -35,9 +28,6 @@ const REDIRECT = ["auto", "always", "never"] as const;
 const LOG_LEVELS = ["debug", "verbose", "notice", "warning"] as const;
 const OUR_LEVELS = { debug: "debug", verbose: "debug", notice: "info", warning: "warn" } as const;
 const THEIR_LEVELS = { debug: "debug", info: "notice", warn: "warning", error: "warning" } as const;
-
-/** Told instead of a secret. */
-const HIDDEN = "(secret)";
 
 const HOLDS = "acknowledged writes are always logged";
 
@@ -55,7 +45,6 @@ const clientParameters: readonly Parameter[] = [
     },
     set: ({ options }, value) => {
       options.clientsMax = value;
-      return null;
     },
   }),
   tunable({
@@ -67,7 +56,6 @@ const clientParameters: readonly Parameter[] = [
     read: (text) => readInteger(text, 0, SECONDS_MAX),
     set: ({ options }, value) => {
       options.idleMsMax = value * 1000;
-      return null;
     },
   }),
   tunable({
@@ -76,10 +64,9 @@ const clientParameters: readonly Parameter[] = [
     standard: "128mb",
     summary: "Bytes of input that may wait in one connection.",
     get: ({ options }) => String(options.queryBufferBytesMax),
-    read: (text) => readMemory(text, MIB, BYTES_MAX),
+    read: (text) => readMemory(text, MIB, UNBOUNDED),
     set: ({ options }, value) => {
       options.queryBufferBytesMax = value;
-      return null;
     },
   }),
   outputBufferLimit,
@@ -93,26 +80,6 @@ const clientParameters: readonly Parameter[] = [
     set: ({ options }, value) => {
       const requestBytesMax = value + limits.requestExtraBytes;
       options.limits = { ...options.limits, argumentBytesMax: value, requestBytesMax };
-      return null;
-    },
-  }),
-  live({
-    name: "requirepass",
-    summary: "Password of this node's clients; empty: none is asked for.",
-    get: ({ options }) => options.password,
-    show: ({ access }) => (access.defaultUser.needsNoPassword ? "" : HIDDEN),
-    read: (text, { node, access }) => {
-      if (!access.defaultUser.hasNodePassword) {
-        return { error: "the default user has a password by ACL SETUSER" };
-      }
-      if (text === HIDDEN) return { error: `'${HIDDEN}' only stands for the password` };
-      return text === "" && !node.identity.loopbackOnly
-        ? { error: MUST_HAVE_PASSWORD }
-        : { value: text };
-    },
-    set: (server, value) => {
-      server.setPassword(value);
-      return null;
     },
   }),
 ];
@@ -164,22 +131,6 @@ const nodeParameters: readonly Parameter[] = [
   ),
 ];
 
-/** Of whoever leads, so it holds at all nodes. */
-const scriptTime = shared(
-  tunable({
-    name: "busy-reply-threshold",
-    value: "ms",
-    standard: "5000",
-    summary: "Milliseconds after which others no longer wait for a script, but get BUSY.",
-    get: ({ options }) => String(options.scriptMsMax),
-    read: (text) => readInteger(text, 1, SCRIPT_MS_MAX),
-    set: ({ options }, value) => {
-      options.scriptMsMax = value;
-      return null;
-    },
-  }),
-);
-
 /** Clients of all nodes find the same. */
 const connectionOrder = shared(
   tunable({
@@ -193,7 +144,6 @@ const connectionOrder = shared(
     read: (text) => readWord(text, ORDER),
     set: ({ backend }, value) => {
       backend.isOrderRelaxed = value === "shard";
-      return null;
     },
   }),
 );
@@ -211,50 +161,11 @@ const balance = shared(
     read: (text) => readWord(text, BALANCE),
     set: ({ node }, value) => {
       node.sharding.balance = value;
-      return null;
     },
   }),
 );
 
-/** Watching it. */
-const watchParameters: readonly Parameter[] = [
-  tunable({
-    name: "slowlog-log-slower-than",
-    value: "microseconds",
-    standard: "10000",
-    summary: "Microseconds from which a command is logged as slow; 0: all are, negative: none is.",
-    get: ({ slowLog }) => String(slowLog.thresholdUsec),
-    read: (text) => readInteger(text, -1, BYTES_MAX),
-    set: (server, value) => {
-      server.slowLog.thresholdUsec = value;
-      timeAll(server, value === 0);
-      return null;
-    },
-  }),
-  tunable({
-    name: "slowlog-max-len",
-    value: "n",
-    standard: "128",
-    summary: "Entries of the slow log.",
-    get: ({ slowLog }) => String(slowLog.lengthMax),
-    read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
-    set: ({ slowLog }, value) => {
-      slowLog.resize(value);
-      return null;
-    },
-  }),
-  tunable({
-    name: "acllog-max-len",
-    value: "n",
-    standard: "128",
-    summary: "Entries of the log of refused commands and logins.",
-    get: ({ access }) => String(access.log.lengthMax),
-    read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
-    set: ({ access }, value) => {
-      access.log.resize(value);
-      return null;
-    },
-  }),
+const logLevel = ofAllWorkers(
   live({
     name: "loglevel",
     summary: "What is logged, in Redis's words: debug, verbose, notice, warning.",
@@ -262,65 +173,27 @@ const watchParameters: readonly Parameter[] = [
     read: (text) => readWord(text, LOG_LEVELS),
     set: ({ node }, value) => node.change("logLevel", OUR_LEVELS[value]),
   }),
-  tunable({
-    name: "latency-monitor-threshold",
-    value: "ms",
-    standard: "100",
-    summary: "Milliseconds from which LATENCY records what took long; 0: nothing.",
-    get: ({ latency }) => String(latency.thresholdMs),
-    read: (text) => readInteger(text, 0, BYTES_MAX),
-    set: ({ latency }, value) => {
-      latency.thresholdMs = value;
-      return null;
-    },
-  }),
-];
-
-/** Whether all workers take a change of it: the password, and those of their logs. */
-export function isOfAllWorkers(parameter: Parameter): boolean {
-  return parameter.name === "requirepass" || watchParameters.includes(parameter);
-}
-
-const notificationParameter = shared(
-  tunable({
-    name: "notify-keyspace-events",
-    value: "classes",
-    standard: "",
-    summary: "Events on keys that clients can listen to, by the letters of their classes.",
-    get: ({ notifications }) => notifications.letters,
-    read: (text) => {
-      const value = parseClasses(text);
-      const error = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
-      return value === null ? { error } : { value };
-    },
-    set: ({ notifications }, value) => {
-      notifications.classes = value;
-      return null;
-    },
-  }),
 );
 
-/** All parameters, by name. */
-export const parameters: readonly Parameter[] = [
+export const baseParameters: readonly Parameter[] = [
   ...clientParameters,
   ...dataParameters,
   ...nodeParameters,
   ...tlsParameters,
   balance,
   connectionOrder,
-  scriptTime,
-  oldNameOf(scriptTime, "lua-time-limit"),
-  ...watchParameters,
-  notificationParameter,
+  logLevel,
   ...singleValueParameters,
   ...hintParameters,
-].toSorted((left, right) => (left.name < right.name ? -1 : 1));
-
-const byName = new Map(parameters.map((parameter) => [parameter.name, parameter]));
+];
 
 /** The parameter of that name, letters compared without case. */
-export function findParameter(name: string): Parameter | undefined {
-  return byName.get(name.toLowerCase());
+export function findParameter(
+  { parameters }: Pick<RespServer, "parameters">,
+  name: string,
+): Parameter | undefined {
+  const wanted = name.toLowerCase();
+  return parameters.find((parameter) => parameter.name === wanted);
 }
 
 /** The value as anybody may see it. */

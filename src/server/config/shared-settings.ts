@@ -1,5 +1,6 @@
 // Parameters that concern all nodes alike, such as what is evicted: set at one, they hold at all
 // and stay, since they are in the log. What a node was started with counts until then.
+import type { Part } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { type Assignment, findParameter, setParameters } from "./parameters.ts";
 
@@ -7,7 +8,7 @@ import { type Assignment, findParameter, setParameters } from "./parameters.ts";
 const KEY = "settings";
 
 /** As one node knows them. */
-export class SharedSettings {
+export class SharedSettings implements Part {
   readonly #server: RespServer;
   #text = "";
   #values: ReadonlyMap<string, string> = new Map();
@@ -37,7 +38,7 @@ export class SharedSettings {
   }
 
   /** Takes over what the log says. */
-  reload(): void {
+  onSystemData(): void {
     const server = this.#server;
     const text = server.systemData.get(KEY) ?? "";
     if (text === this.#text) return;
@@ -45,7 +46,7 @@ export class SharedSettings {
     this.#text = text;
     this.#values = decode(text);
     for (const [name, value] of this.#values) {
-      const parameter = findParameter(name);
+      const parameter = findParameter(server, name);
       // Parameters of a newer release mean nothing to this one.
       if (before.get(name) === value || parameter?.isShared !== true) continue;
       const failure = setParameters(server, [{ parameter, text: value }]);

@@ -4,6 +4,9 @@
 /** A value that was read, or why it cannot be. */
 export type Read<T> = { readonly value: T } | { readonly error: string };
 
+/** The upper bound of a parameter that has none. */
+export const UNBOUNDED: number = Number.MAX_SAFE_INTEGER;
+
 const MEMORY_FORM = /^(\d{1,15})(b|k|kb|m|mb|g|gb)?$/i;
 const MEMORY_UNITS: Readonly<Record<string, number>> = {
   b: 1,

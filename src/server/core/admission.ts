@@ -1,11 +1,18 @@
 // Whether a command may run: known, of the right shape, allowed to this client, at this node, now.
-import { unknownSubcommand, wrongArity } from "../../commands/errors.ts";
+import { unknownCommand, unknownSubcommand, wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
 import type { Session } from "./session.ts";
 import type { Backend } from "./backend.ts";
-import type { RespServer } from "./resp-server.ts";
+
+/** All that is left to a client that listens in RESP2, where a message looks like a reply. */
+const LISTENER_COMMANDS: ReadonlySet<string> = new Set([
+  ...["subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe"],
+  ...["ping", "quit", "reset"],
+]);
+/** A removed node refuses these beside those on data: probes take a PONG for "it serves". */
+const NEED_CLUSTER: ReadonlySet<string> = new Set(["watch", "exec", "ping"]);
 
 /**
  * Finds the command that `args` name, and answers it when it may not run.
@@ -15,61 +22,80 @@ import type { RespServer } from "./resp-server.ts";
 export function admit(session: Session, args: Args): CommandEntry | null | undefined {
   const { server, state } = session;
   const named = server.commands.lookup(args.bytes, args.offsets[0]!, args.lengths[0]!);
-  if (named === undefined) {
-    server.failUnknown(session, args);
-    return null;
-  }
-  const entry = named.isContainer && args.count > 1 ? subcommandOf(session, named, args) : named;
-  if (entry === null) return null;
+  if (named === undefined) return rejectUnknown(session, args);
+  const entry = named.isContainer && args.count > 1 ? server.findSubcommand(named, args) : named;
+  if (entry === undefined) return reject(session, named, unknownSubcommand(named.name, args));
   if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
-    entry.rejectedCalls++;
-    if (entry.name === "exec") abortTransaction(session, wrongArity(entry.name));
-    else refuse(session, wrongArity(entry.name));
-    return null;
+    return reject(session, entry, wrongArity(entry.name));
   }
   if (server.removal !== null && state.authenticated && needsCluster(entry)) {
-    entry.rejectedCalls++;
-    if (entry.name === "exec") abortTransaction(session, server.removal);
-    else refuse(session, server.removal);
-    return null;
+    return reject(session, entry, server.removal);
   }
   if (!state.isUnlimited) {
-    const refusal = server.access.refuse(session, entry, args);
-    if (refusal !== null) {
-      entry.rejectedCalls++;
-      if (entry.name === "exec" && state.authenticated) abortTransaction(session, refusal);
-      else refuse(session, refusal);
-      return null;
-    }
-    if (state.tracking !== null) server.notifications.tracking.expect(state.tracking, entry, args);
+    const refusal = missingRight(session, entry, args);
+    if (refusal !== null) return reject(session, entry, refusal, state.authenticated);
+    if (state.observer !== null) state.observer(entry, args);
   }
-  if (server.pause.holdsWrites && server.pause.mustHold(session, entry, args)) return undefined;
+  if (server.watchesCommands && !partsAdmit(session, entry, args)) return undefined;
   session.lastEntry = entry;
-  if (server.tracer !== null) server.tracer.admitted(session, entry, args);
   if (entry.firstKey > 0 && server.redirectsNow) {
     const redirection = redirectionOf(session, entry, args);
-    if (redirection !== null) {
-      entry.rejectedCalls++;
-      refuse(session, redirection);
-      return null;
-    }
+    if (redirection !== null) return reject(session, entry, redirection);
   }
-  if (server.monitors.isOn) server.monitors.expect(session);
+  if (server.watchesCommands) for (const part of server.activeParts) part.beforeCommand?.(session);
   return entry;
 }
 
-function subcommandOf(session: Session, container: CommandEntry, args: Args): CommandEntry | null {
-  const subcommand = session.server.findSubcommand(container, args);
-  if (subcommand !== undefined) return subcommand;
-  container.rejectedCalls++;
-  refuse(session, unknownSubcommand(container.name, args));
+function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean {
+  for (const part of session.server.activeParts) {
+    if (part.admit?.(session, entry, args) === false) return false;
+  }
+  return true;
+}
+
+/**
+ * The error for a command that this client may not run; null: it may.
+ *
+ * @param isQueued The command comes out of a transaction.
+ */
+export function missingRight(
+  session: Session,
+  entry: CommandEntry,
+  args: Args,
+  isQueued = false,
+): string | null {
+  const { server, state } = session;
+  if (state.isUnlimited) return null;
+  if (!state.authenticated) return entry.needsNoLogin ? null : "NOAUTH Authentication required.";
+  if (state.onlyListens && !LISTENER_COMMANDS.has(entry.name)) {
+    const allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
+    return `ERR Can't execute '${entry.name}': only ${allowed} are allowed in this context`;
+  }
+  for (const refuse of server.judges) {
+    const refusal = refuse(session, entry, args, isQueued);
+    if (refusal !== null) return refusal;
+  }
   return null;
 }
 
-/** Answers with an error, which a transaction that is being queued does not get over. */
-function refuse(session: Session, error: string): void {
-  if (session.state.transaction !== null) session.state.transaction.failed = true;
-  session.replyError(error);
+function needsCluster({ data, operation, channels, name }: CommandEntry): boolean {
+  return data !== null || operation !== null || channels !== null || NEED_CLUSTER.has(name);
+}
+
+function rejectUnknown(session: Session, args: Args): null {
+  if (args.is(0, "POST") || args.is(0, "HOST:")) {
+    const facts = { client: session.connection.remote };
+    session.server.report("warn", "cross-protocol request from client", facts);
+    session.destroy();
+  } else session.refuse(unknownCommand(args));
+  return null;
+}
+
+function reject(session: Session, entry: CommandEntry, error: string, mayAbort = true): null {
+  entry.rejectedCalls++;
+  if (entry.name === "exec" && mayAbort) abortTransaction(session, error);
+  else session.refuse(error);
+  return null;
 }
 
 /** An EXEC that is refused ends the transaction, as in Redis. */
@@ -80,7 +106,7 @@ export function abortTransaction(session: Session, error: string): void {
   session.replyError(`EXECABORT Transaction discarded because of: ${why}`);
 }
 
-/** Remembers the database's answers for the present batch of input. */
+/** Why writes are refused: asked of the database once for each burst of input. */
 export class WriteRefusal {
   readonly #backend: Backend;
   /** Undefined until the first write of the batch asks. */
@@ -118,27 +144,4 @@ export class WriteRefusal {
     if (this.#any === undefined) this.#any = this.#backend.writeRefusal(false);
     return this.#any;
   }
-}
-
-/** Probes take a PONG for "it serves". */
-const OTHERS: ReadonlySet<string> = new Set(["watch", "exec", "ping"]);
-
-/** Whether a command is of no use without the cluster. */
-export function needsCluster({ data, operation, channels, name }: CommandEntry): boolean {
-  return data !== null || operation !== null || channels !== null || OTHERS.has(name);
-}
-
-/** @param error What commands are answered from now on; null: the node is a member. */
-export function tellRemoval(server: RespServer, error: string | null): void {
-  server.removal = error;
-  if (error === null) return;
-  server.waiting.unblockAll(error);
-  // Not in the middle of applying an entry.
-  server.scheduler.soon(() => {
-    for (const session of [...server.sessions.values()]) {
-      const { subscriber, tracking } = session.state;
-      // They would take the silence for "nothing has happened".
-      if (subscriber !== null || tracking !== null) session.destroy();
-    }
-  });
 }

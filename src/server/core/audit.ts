@@ -1,6 +1,5 @@
 // The audit log: who did which administrative act, from where, with what outcome. Never keys,
 // values, passwords or rules.
-import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
 
@@ -61,14 +60,4 @@ export function reportCommand(session: Session, { name }: CommandEntry, hasFaile
 export function reportBegun(session: Session, { name }: CommandEntry): void {
   const user = session.state.user.name;
   reportAct(session, { command: name, subject: "", user, outcome: "begun" });
-}
-
-/** Those of CONFIG SET: names only. A word that is no name may be a value in the wrong place. */
-export function parametersOf(args: Args): string {
-  const names: string[] = [];
-  for (let at = 2; at + 1 < args.count && names.length < 16; at += 2) {
-    const name = args.length(at) <= 64 ? args.text(at) : "";
-    names.push(/^[a-z][a-z-]*$/i.test(name) ? name.toLowerCase() : "?");
-  }
-  return names.join(" ");
 }

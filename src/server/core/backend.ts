@@ -9,10 +9,13 @@ import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";
 import type { KeySignals } from "../../keyspace/key-signals.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { BatchObserver } from "../../replica/operations/stage-times.ts";
-import type { ChangeListener } from "../../replica/notifications/key-changes.ts";
+import { type ChangeListener, KeyChanges } from "../../replica/notifications/key-changes.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
+import type { Failure } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
+import type { Reply } from "../../resp/reply.ts";
+import { RespWriter } from "../../resp/writer.ts";
 
 /** Where a session's data commands go. */
 export interface Backend {
@@ -150,4 +153,60 @@ export interface Backend {
    *   is a limit.
    */
   writeRefusal(growsMemory: boolean, bytesTaken?: () => number): string | null;
+}
+
+/** The backend has room for one observer of commands; those who want to be it share it here. */
+export class KeyObservers {
+  readonly #backend: Backend;
+  #listener: ChangeListener | null = null;
+  #events: KeyEvents | null = null;
+
+  constructor(backend: Backend) {
+    this.#backend = backend;
+  }
+
+  /** Who hears which keys change; null: nobody. */
+  setListener(listener: ChangeListener | null): void {
+    this.#listener = listener;
+    this.#install();
+  }
+
+  /** Who takes events on keys; null: nobody. */
+  setEvents(events: KeyEvents | null): void {
+    this.#events = events;
+    this.#install();
+  }
+
+  #install(): void {
+    const changes = this.#listener === null ? null : new KeyChanges(this.#listener);
+    if (changes !== null) changes.other = this.#events;
+    this.#backend.listen(this.#listener, this.#events);
+    this.#backend.observe(changes ?? this.#events);
+  }
+}
+
+/** The target of operations that the server submits for itself: it takes each reply as bytes. */
+export abstract class RawReplyTarget implements ReplyTarget {
+  readonly protocol: number;
+  readonly sessionId: number;
+  abstract readonly acknowledged: number;
+  readonly #writer = new RespWriter(256);
+
+  /** @param sessionId Its identity for retried writes. */
+  constructor(protocol: number, sessionId: number) {
+    this.protocol = protocol;
+    this.sessionId = sessionId;
+    this.#writer.protocol = protocol;
+  }
+
+  openReply(_sequence: number): Reply {
+    return this.#writer;
+  }
+
+  closeReply(sequence: number): void {
+    this.rawReply(sequence, this.#writer.take());
+  }
+
+  abstract rawReply(sequence: number, bytes: Uint8Array): void;
+  abstract failReply(sequence: number, failure: Failure): void;
 }

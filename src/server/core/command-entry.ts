@@ -1,11 +1,11 @@
 // A command as the server runs it: the table's description with its hot facts as plain fields.
 import type { CommandDescription, DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { LatencyHistogram } from "../../observe/latency-histogram.ts";
 import { Sampling } from "../../observe/sampling.ts";
 import { isAct } from "./audit.ts";
-import { isOnce } from "../features/transactions/once.ts";
 import type { Session } from "./session.ts";
 
 /**
@@ -52,6 +52,9 @@ export interface ChannelArguments {
   readonly arePatterns: boolean;
 }
 
+/** Arguments before the command that KV.ONCE wraps: its own name and the token. */
+export const ONCE_ARGUMENTS = 2;
+
 /** One row of the server's command table. */
 export class CommandEntry {
   readonly description: CommandDescription;
@@ -82,8 +85,10 @@ export class CommandEntry {
   readonly mayBeLong: boolean;
   /** Who did that is asked afterwards. */
   readonly emptiesData: boolean;
-  /** It may be long, may wait or has a token: see apart.ts. */
+  /** It may be long, may wait or has a token: see `runSpecial` in session.ts. */
   readonly isSpecial: boolean;
+  /** KV.ONCE: behind its token stands another command. */
+  readonly isOnce: boolean;
   /** It runs at the database as it comes: see repeated-commands.ts. */
   readonly isPlain: boolean;
   /** Place of the first key among the arguments; 0: none. */
@@ -140,14 +145,11 @@ export class CommandEntry {
     this.usesValues = this.usesKeys && usesValues(command);
     this.mayBeLong = this.data?.long !== undefined;
     this.emptiesData = /^flush(all|db)$/.test(command.name);
-    this.isSpecial =
-      this.operation !== null ||
-      this.mayBeLong ||
-      this.emptiesData ||
-      (data !== null && (data.waits !== undefined || isOnce(data)));
-    const isApart = this.isSpecial && !this.mayBeLong;
+    this.isOnce = data?.id === CommandId.once;
+    const runsSingly = this.emptiesData || this.isOnce || data?.waits !== undefined;
+    this.isSpecial = runsSingly || this.mayBeLong || this.operation !== null;
     // A subcommand's name is an argument.
-    this.isPlain = data !== null && !isApart && !command.name.includes("|");
+    this.isPlain = data !== null && (!runsSingly || this.mayBeLong) && !command.name.includes("|");
     this.isBarrier = this.session?.barrier === true;
     this.isContainer = this.session?.isContainer === true;
     this.hidesArguments = this.session?.hidesArguments === true;

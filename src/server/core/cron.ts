@@ -1,5 +1,5 @@
-// What a server does once a second: measures its traffic and what was slow, closes connections that
-// were idle for too long.
+// What a server does once a second: measures its traffic, closes connections that were idle for
+// too long, and calls the features.
 import { LatencyHistogram } from "../../observe/latency-histogram.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { RespServer } from "./resp-server.ts";
@@ -57,12 +57,12 @@ export class ServerCron {
     this.#timer = this.#server.scheduler.after(PERIOD_MS, () => {
       this.#wait();
       this.#measure();
-      this.#noteStalls();
+      const { node, parts, systemData } = this.#server;
+      const stalls = node.takeStalls();
+      this.stalls.record(stalls.loopMs * 1000);
       this.#closeIdle();
-      this.#server.hotKeys.tick();
-      this.#server.systemData.refresh();
-      this.#server.clientMemory.check();
-      this.#server.channels.tick();
+      systemData.refresh();
+      for (const part of parts) part.onSecond?.(stalls);
     });
   }
 
@@ -92,14 +92,6 @@ export class ServerCron {
     this.#outputBytes = stats.outputBytes;
   }
 
-  #noteStalls(): void {
-    const { latency, node } = this.#server;
-    const { loopMs, logWriteMs } = node.takeStalls();
-    this.stalls.record(loopMs * 1000);
-    latency.record("event-loop", loopMs, this.#server.nowMs());
-    latency.record("log-write", logWriteMs, this.#server.nowMs());
-  }
-
   #closeIdle(): void {
     const { idleMsMax } = this.#server.options;
     if (idleMsMax === 0) return;
@@ -107,8 +99,7 @@ export class ServerCron {
     for (const session of [...this.#server.sessions.values()]) {
       const { lastInteractionMs, isListener } = session.state;
       if (session.openOperations > 0 || isListener || lastInteractionMs > since) continue;
-      this.#server.reportClosed(session, "idle");
-      session.destroy();
+      session.closeFor("idle");
     }
   }
 }

@@ -47,8 +47,7 @@ export class SessionInput {
       return;
     }
     if (!this.#pending.append(bytes, length, holds.inputBytesMax)) {
-      server.reportClosed(session, "query buffer limit");
-      session.destroy();
+      session.closeFor("query buffer limit");
       return;
     }
     if (!holds.paused) this.proceed();
@@ -111,7 +110,7 @@ export class SessionInput {
     const session = this.#session;
     const { holds, server } = session;
     server.startBurst(session);
-    const { readAhead: ahead, hotKeys, monitors } = server;
+    const ahead = server.readAhead;
     let at = this.#skip(bytes, from, end);
     while (at < end) {
       args.setMemory(bytes, view);
@@ -119,9 +118,7 @@ export class SessionInput {
       if (next < 0) {
         if (next === INCOMPLETE) return at;
         if (next === OVERLONG) {
-          session.replyError(`ERR ${parser.error}`);
-          const { transaction } = session.state;
-          if (transaction !== null) transaction.failed = true;
+          session.refuse(`ERR ${parser.error}`);
           this.#skipped = parser.rest;
           at = this.#skip(bytes, parser.restAt, end);
           continue;
@@ -134,8 +131,10 @@ export class SessionInput {
           if (holds.awaitsValues) ahead.look(session, bytes, view, next, end);
           return at;
         }
-        hotKeys.passed(session, args);
-        if (monitors.running === session) monitors.show(session, args);
+        if (--server.untilSample === 0) server.sample(session, args);
+        if (server.watchesCommands) {
+          for (const part of server.activeParts) part.afterCommand?.(session, args);
+        }
         if (session.ends || session.closed) return end;
       }
       const start = at;
@@ -171,7 +170,8 @@ export class SessionInput {
   /** What comes is not RESP. */
   #endAt(end: number, error: string): number {
     const session = this.#session;
-    session.server.reportProtocolError(session, error);
+    const facts = { client: session.connection.remote, error };
+    session.server.report("warn", "protocol error from client", facts);
     session.replyError(`ERR ${error}`);
     session.ends = true;
     return end;
@@ -184,7 +184,7 @@ const WAITING_BYTES_MAX = 256 * 1024;
 /** Arguments of reads of one session that may wait for the log: all of them run in one turn. */
 const OPEN_READ_ARGUMENTS_MAX = 16_384;
 
-/** Reasons to hold a session's input. */
+/** Why a session's input stands still: it goes on when no reason is left. */
 export class InputHolds {
   /** Its socket is paused; the other reasons say why. */
   paused = false;
@@ -202,6 +202,8 @@ export class InputHolds {
   hasAwaited = false;
   /** A command took charge of its reply; input waits until it is given. */
   deferred = false;
+  /** That command waits for data, which may never come. */
+  blocked = false;
   /** Arguments of the reads submitted since nothing was open. */
   #openReadArguments = 0;
   readonly #session: Session;
@@ -215,6 +217,12 @@ export class InputHolds {
     if (this.paused) return;
     this.paused = true;
     this.#session.connection.pause();
+  }
+
+  /** Stops the input until all that is open is answered. */
+  awaitReplies(): void {
+    this.awaitsReplies = true;
+    this.pause();
   }
 
   /** Runs no more commands until {@link release}; the one that runs now is finished. */
@@ -261,13 +269,11 @@ export class InputHolds {
    */
   noteOpen(argumentCount: number, isOnly: boolean): void {
     this.#openReadArguments = argumentCount + (isOnly ? 0 : this.#openReadArguments);
-    if (this.#openReadArguments < OPEN_READ_ARGUMENTS_MAX) return;
-    this.awaitsReplies = true;
-    this.pause();
+    if (this.#openReadArguments >= OPEN_READ_ARGUMENTS_MAX) this.awaitReplies();
   }
 
   /** Whether the input may go on, with so many open operations of which `openMax` are too many. */
-  over(open: number, openMax: number): boolean {
+  mayResume(open: number, openMax: number): boolean {
     if (this.awaitsDrain || this.deferred || this.continues || this.held) return false;
     if (this.awaitsValues || (this.awaitsReplies && open > 0)) return false;
     return open <= openMax;
@@ -281,8 +287,8 @@ const ROOM_BEHIND_BYTES = 64 * 1024;
 /** After so much of an unfinished command the other sessions have their turn. */
 const REST_BYTES = 1024 * 1024;
 
-/** A growing buffer with the parser state that belongs to it. */
-export class PendingInput {
+/** Input that waits, an unfinished command or commands behind a pause, with its parser. */
+class PendingInput {
   bytes: Uint8Array;
   view: DataView;
   /** What waits is `bytes[start, end)`. */
@@ -360,7 +366,10 @@ export class PendingInput {
   }
 }
 
-/** The queue of one server. */
+/**
+ * Sessions whose burst was cut: each goes on in a turn of its own, so that those who came with
+ * little need not wait for all of them.
+ */
 export class CutSessions {
   readonly #scheduler: Scheduler;
   readonly #waiting = new Set<Session>();

@@ -1,4 +1,4 @@
-// Administrative acts that take a while: answered and reported when they are done.
+// Replies of the server's own commands that cannot answer at once.
 import { DbError } from "../../base/errors.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { reportAct } from "./audit.ts";
@@ -6,8 +6,30 @@ import type { Session } from "./session.ts";
 import { invariant } from "../../base/invariant.ts";
 
 /**
- * Runs an act and answers with what it resolves with, or with the error reply that a `DbError`
- * holds.
+ * Takes charge of the reply to the command that runs: the session's input is held until the
+ * returned function is called, with what writes the reply.
+ */
+export function deferReply(session: Session): (write: (reply: Reply) => void) => void {
+  const { holds, server } = session;
+  invariant(!holds.deferred, "one deferred reply at a time");
+  holds.deferred = true;
+  holds.pause();
+  const sequence = session.order.last;
+  return (write) => {
+    holds.deferred = false;
+    if (session.closed) return;
+    write(session.openReply(sequence));
+    session.closeReply(sequence);
+    // Never at once: this may be the middle of applying a batch. The input goes on with the next
+    // flush.
+    server.replies.resumeSoon(session);
+    server.replies.wantFlush();
+  };
+}
+
+/**
+ * Runs an administrative act that takes a while, and reports it when it is done. It answers with
+ * what the act resolves with, or with the error reply that a `DbError` holds.
  *
  * @param subject Names of what it is done to, for the audit log.
  */
@@ -33,26 +55,4 @@ export function actLater(
     }
   };
   void finish();
-}
-
-/**
- * Takes charge of the reply to the command that runs: the session's input is held until the
- * returned function is called, with what writes the reply.
- */
-export function deferReply(session: Session): (write: (reply: Reply) => void) => void {
-  const { holds, server } = session;
-  invariant(!holds.deferred, "one deferred reply at a time");
-  holds.deferred = true;
-  holds.pause();
-  const sequence = session.order.last;
-  return (write) => {
-    holds.deferred = false;
-    if (session.closed) return;
-    write(session.openReply(sequence));
-    session.closeReply(sequence);
-    // Never at once: this may be the middle of applying a batch. The input goes on with the next
-    // flush.
-    server.replies.resumeSoon(session);
-    server.replies.wantFlush();
-  };
 }

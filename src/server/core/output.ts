@@ -1,5 +1,5 @@
-// What one session has to send: gathered over a turn, sent in one write, held to the limits of
-// readers.
+// What sessions have to send: written into one buffer by each in its turn, gathered over a turn of
+// the loop, sent in one write each, and held to the limits of slow readers.
 import { RespWriter } from "../../resp/writer.ts";
 import type { Session } from "./session.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -18,6 +18,8 @@ export class SessionOutput {
   readonly #session: Session;
   #first: Buffer | null = null;
   #more: Buffer[] | null = null;
+  /** Since when more waits than a listener may leave unread for long; monotonic ms. */
+  #slowSinceMs = Infinity;
 
   constructor(session: Session) {
     this.#session = session;
@@ -126,7 +128,7 @@ export class SessionOutput {
     const flows = server.replies.isPassing(bytes)
       ? this.#writePassing(bytes)
       : connection.write(bytes);
-    if (!flows) server.clientMemory.grew(bytes.length);
+    if (!flows) server.noteBuffersGrew(bytes.length);
     return flows;
   }
 
@@ -154,21 +156,31 @@ export class SessionOutput {
     return connection.bufferedBytes <= Math.max(UNREAD_BYTES_MIN, queryBufferBytes);
   }
 
+  /** Once a second for a listener: closes it when too much has waited for it for too long. */
+  checkSoftLimit(): void {
+    const { connection, server } = this.#session;
+    const { softBytes, softMs } = server.options.subscriberBuffer;
+    if (softBytes === 0) return;
+    const nowMs = server.clock.monotonicMs();
+    const isSlow = connection.bufferedBytes > softBytes;
+    this.#slowSinceMs = isSlow ? Math.min(this.#slowSinceMs, nowMs) : Infinity;
+    if (nowMs - this.#slowSinceMs < softMs) return;
+    this.#session.closeFor("output buffer limit of subscribers");
+  }
+
   #onSlowReader(): void {
     const session = this.#session;
     const { connection, server } = session;
     if (!session.state.authenticated) {
       // CVE-2025-21605: who does not read refusals gets no memory for more of them.
-      server.reportClosed(session, "output buffer limit before login");
-      session.destroy();
+      session.closeFor("output buffer limit before login");
       return;
     }
     if (this.mayGrow) return;
     const { outputBufferBytesMax, subscriberBuffer } = server.options;
     const ownBytesMax = session.state.isListener ? subscriberBuffer.hardBytes : 0;
     if (connection.bufferedBytes > (ownBytesMax || outputBufferBytesMax)) {
-      server.reportClosed(session, "output buffer limit");
-      session.destroy();
+      session.closeFor("output buffer limit");
       return;
     }
     session.holds.awaitsDrain = true;
@@ -228,7 +240,7 @@ export class TurnReplies {
   }
 
   /** Adds to what a session has written so far what is too long to be copied. */
-  sendApart(session: Session, pieces: readonly Buffer[]): void {
+  sendWithoutCopy(session: Session, pieces: readonly Buffer[]): void {
     this.cut(session);
     for (const piece of pieces) if (session.output.gather(piece)) this.#dirty.push(session);
   }

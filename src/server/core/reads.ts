@@ -1,10 +1,8 @@
-// How long commands take: for the slow log, INFO commandstats, and the budget of a burst.
+// Reads that do not go through the log: at once, in steps when they are long, or when their values
+// have come into memory.
 import { invariant } from "../../base/invariant.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
-import type { Clock } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
-import type { Reply } from "../../resp/reply.ts";
-import { reportCommand } from "./audit.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
@@ -14,42 +12,48 @@ import { DAMAGED_VALUE_ERROR, isValueDamage } from "../../keyspace/memory/value-
 import { type KeyPrefetch, LOOK_AHEAD_MAX } from "../../keyspace/key-prefetch.ts";
 import { KeyScanner } from "../../resp/key-scanner.ts";
 
-/** In the place of a time. */
-const NOT_TIMED = -1;
-
-/** Runs a read that is quick: one in some is timed, for the figures alone. */
-export function runQuick(
-  { clock, writer }: RespServer,
+/** Runs a read at once: nothing of its session is open, and this node may answer. */
+export function readNow(
+  session: Session,
   entry: CommandEntry,
   context: CommandContext,
   args: Args,
 ): void {
-  const startMs = entry.sampling.isDue ? clock.monotonicMs() : NOT_TIMED;
-  entry.data!.apply(context, args, writer);
-  if (startMs === NOT_TIMED) entry.sampling.pass(1);
-  else noteQuick(entry, clock, startMs);
+  const { server } = session;
+  const { writer } = server;
+  entry.calls++;
+  server.readAhead.want();
+  const from = writer.length;
+  try {
+    if (entry.isFast) runQuick(server, entry, context, args);
+    else runTimed(session, entry, context, args);
+  } catch (error) {
+    // A damaged value of a key that the read found only as it ran.
+    if (!isValueDamage(error)) throw error;
+    writer.length = from;
+    writer.error(DAMAGED_VALUE_ERROR);
+  }
+  if (writer.length - from > BURST_REPLY_BYTES_MAX) session.output.refuseLong(from);
 }
 
-/** The same for a command of the server's own. */
-export function runQuickSession(
-  session: Session,
+/** Of reads that take constant time one in some is timed, for the figures alone. */
+function runQuick(
+  server: RespServer,
   entry: CommandEntry,
+  context: CommandContext,
   args: Args,
-  reply: Reply,
 ): void {
-  const { clock } = session.server;
-  const startMs = entry.sampling.isDue ? clock.monotonicMs() : NOT_TIMED;
-  entry.session!.run(session, args, reply);
-  if (startMs === NOT_TIMED) entry.sampling.pass(1);
-  else noteQuick(entry, clock, startMs);
+  const { clock, writer } = server;
+  const { isDue } = entry.sampling;
+  const startMs = isDue ? clock.monotonicMs() : 0;
+  server.timedUntilMs = 0;
+  entry.data!.apply(context, args, writer);
+  if (isDue) entry.noteTime((clock.monotonicMs() - startMs) * 1000, entry.sampling.take(1));
+  else entry.sampling.pass(1);
 }
 
-function noteQuick(entry: CommandEntry, clock: Clock, startMs: number): void {
-  entry.noteTime((clock.monotonicMs() - startMs) * 1000, entry.sampling.take(1));
-}
-
-/** Runs a read whose cost depends on data. */
-export function runTimed(
+/** A read whose cost depends on data counts towards the work of its burst. */
+function runTimed(
   session: Session,
   entry: CommandEntry,
   context: CommandContext,
@@ -65,74 +69,14 @@ export function runTimed(
   const endMs = clock.monotonicMs();
   const usec = (endMs - startMs) * 1000;
   server.work += Math.ceil(usec);
-  noteTime(session, entry, usec, args);
+  session.noteTime(entry, usec, args);
   server.timedUntilMs = endMs;
 }
 
-/** Runs a command of the server's own. */
-export function runTimedSession(
-  session: Session,
-  entry: CommandEntry,
-  args: Args,
-  reply: Reply,
-): void {
-  const { server } = session;
-  const startMs = server.clock.monotonicMs();
-  invariant(entry.session !== null, "a timed session command is one");
-  const errorsBefore = server.writer.errors;
-  entry.session.run(session, args, reply);
-  if (entry.isAct) reportCommand(session, entry, server.writer.errors !== errorsBefore);
-  const usec = (server.clock.monotonicMs() - startMs) * 1000;
-  server.timedUntilMs = 0;
-  server.work += Math.ceil(usec);
-  noteTime(session, entry, usec, args);
-}
-
-/** A command of the session took so long. */
-export function noteTime(session: Session, entry: CommandEntry, usec: number, args: Args): void {
-  entry.noteTime(usec);
-  const { latency, slowLog } = session.server;
-  const ms = usec / 1000;
-  if (latency.wants(ms)) latency.record("command", ms, session.server.nowMs());
-  if (!slowLog.wants(usec)) return;
-  const nameWords = entry.name.includes("|") ? 2 : 1;
-  const shownCount = entry.hidesArguments ? nameWords : args.count;
-  const { connection, server, state } = session;
-  const client = { address: connection.remote, name: state.name };
-  slowLog.add(usec, server.nowMs(), entry.name, args, shownCount, client);
-}
-
-/** Has every command timed, or only those that may be slow: a look at the clock costs more. */
-export function timeAll(server: RespServer, isAll: boolean): void {
-  for (const entry of server.commands.all) {
-    entry.isFast = !isAll && entry.description.flags.includes("fast");
-  }
-  server.backend.timeAll(isAll);
-}
-
-/** Runs a read at once: nothing of its session is open, and this node may answer. */
-export function readNow(
-  session: Session,
-  entry: CommandEntry,
-  context: CommandContext,
-  args: Args,
-): void {
-  const { server } = session;
-  entry.calls++;
-  server.readAhead.want();
-  const from = server.writer.length;
-  try {
-    if (entry.isFast) {
-      server.timedUntilMs = 0;
-      runQuick(server, entry, context, args);
-    } else runTimed(session, entry, context, args);
-  } catch (error) {
-    refuseDamaged(session, from, error);
-  }
-  if (server.writer.length - from > BURST_REPLY_BYTES_MAX) session.output.refuseLong(from);
-}
-
-/** Only while the server's `readableNow`; null: this very read must be submitted. */
+/**
+ * The data that a read sees which runs at once; only while the server's `readableNow`. Null: this
+ * very read must be submitted.
+ */
 export function readContextOf(
   { server, state }: Session,
   command: DataCommand,
@@ -161,8 +105,7 @@ export function submitLong(session: Session, entry: CommandEntry, args: Args): b
     entry.calls++;
     server.backend.submitLong(entry.data!, state.database, args, session, order.issued++);
   }
-  holds.awaitsReplies = true;
-  holds.pause();
+  holds.awaitReplies();
   // Who leaves meanwhile must be noticed.
   holds.listen();
   return isAlone;
@@ -188,8 +131,7 @@ export function awaitValues(
     arrival = server.backend.fetch(description.keys, state.database, args, usesValues);
   } catch (error) {
     if (!isValueDamage(error)) throw error;
-    if (state.transaction !== null) state.transaction.failed = true;
-    session.replyError(DAMAGED_VALUE_ERROR);
+    session.refuse(DAMAGED_VALUE_ERROR);
     return true;
   }
   if (arrival === null || hasAwaited) return null;
@@ -206,17 +148,9 @@ export function awaitValues(
 }
 
 /**
- * Answers a read that ran into a value which is damaged: one of a key that it found only as it ran.
- *
- * @param from Where its reply began in the server's writer.
+ * Looks ahead over pipelined reads: while the first of them runs, nobody knows the keys of those
+ * behind it, and each would wait for memory in turn.
  */
-export function refuseDamaged({ server }: Session, from: number, error: unknown): void {
-  if (!isValueDamage(error)) throw error;
-  server.writer.length = from;
-  server.writer.error(DAMAGED_VALUE_ERROR);
-}
-
-/** The commands behind the present one, in the input of a session. */
 export class ReadAhead {
   /** Commands that were looked at and have not run. */
   left = 0;

@@ -76,7 +76,7 @@ export class RepeatedCommands {
   #write(session: Session, entry: CommandEntry, from: number, workMax: number): number {
     const args = this.#args;
     const { server, order, state } = session;
-    const { backend, hotKeys } = server;
+    const { backend } = server;
     if (state.written.isKnown || server.readAhead.left > 0) return from;
     const batch = backend.batchOf(session, order.last);
     if (batch === null) return from;
@@ -84,7 +84,12 @@ export class RepeatedCommands {
     const { database } = state;
     const first = order.issued;
     const openMax = backend.openMax - order.open - 1;
-    const countMax = Math.min(order.untilAsked, openMax, hotKeys.unseen, workMax / args.count);
+    const countMax = Math.min(
+      order.untilAsked,
+      openMax,
+      server.untilSample - 1,
+      workMax / args.count,
+    );
     let at = from;
     let count = 0;
     while (count < countMax && this.#isAlike(at)) {
@@ -96,7 +101,7 @@ export class RepeatedCommands {
     }
     order.issued += count;
     entry.calls += count;
-    hotKeys.pass(count);
+    server.untilSample -= count;
     server.work += count * args.count;
     return at;
   }
@@ -104,10 +109,10 @@ export class RepeatedCommands {
   #read(session: Session, entry: CommandEntry, from: number, workMax: number): number {
     const args = this.#args;
     const { server, order } = session;
-    const { hotKeys, readAhead, writer } = server;
+    const { readAhead, writer } = server;
     if (!server.readableNow || !order.plain) return from;
     const workEnd = server.work + workMax;
-    const countMax = hotKeys.unseen;
+    const countMax = server.untilSample - 1;
     let at = from;
     let count = 0;
     while (count < countMax && this.#isAlike(at)) {
@@ -123,7 +128,7 @@ export class RepeatedCommands {
       server.work += args.count;
       if (session.ends || server.work > workEnd || writer.length > BURST_REPLY_BYTES_MAX) break;
     }
-    hotKeys.pass(count);
+    server.untilSample -= count;
     return at;
   }
 }
@@ -136,8 +141,6 @@ function areAdmitted({ server, state }: Session): boolean {
     server.removal === null &&
     !server.redirectsNow &&
     !server.hasColdValues &&
-    !server.pause.holdsWrites &&
-    server.tracer === null &&
-    !server.monitors.isOn
+    !server.watchesCommands
   );
 }

@@ -1,10 +1,11 @@
-// The RESP port: accepts clients, holds what all sessions share, sends replies once per turn.
+// The RESP port: accepts clients, holds what all sessions share, and calls the hooks of features.
+import { invariant } from "../../base/invariant.ts";
 import type { LogMessage } from "../../base/log-messages.ts";
 import { Microseconds } from "../../base/microseconds.ts";
+import type { ChannelRelay } from "../../cluster/channel-relay.ts";
 import { CommandTable } from "../../commands/table.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandDocs } from "../../commands/description/docs.ts";
-import { unknownCommand } from "../../commands/errors.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Connection, ConnectionHandler, Listener, Network } from "../../platform/network.ts";
 import type { Random } from "../../platform/random.ts";
@@ -12,40 +13,29 @@ import type { WriterIdentities } from "../../replica/forwarding/writer-identitie
 import { Args } from "../../resp/args.ts";
 import { CommandParser, defaultLimits } from "../../resp/parser.ts";
 import type { RespWriter } from "../../resp/writer.ts";
-import { AccessControl } from "../features/users/access-control.ts";
-import type { Backend } from "./backend.ts";
-import { type ChannelLinks, Channels } from "../features/channels/channels.ts";
-import { ClientMemory } from "../features/client-memory/feature.ts";
-import { ClientPause } from "../features/pause/feature.ts";
+import type { Parameter } from "../config/parameter.ts";
+import { type Backend, KeyObservers } from "./backend.ts";
 import { ClusterLevel } from "./cluster-level.ts";
+import { commandsOf, type Feature, parametersOf, type Part, type PartClass } from "./feature.ts";
 import { CutSessions } from "./input.ts";
-import { entryIds, SessionList } from "./sessions.ts";
-import { CommandEntry, type SessionCommand } from "./command-entry.ts";
-import { LoginGuard } from "../features/users/login-guard.ts";
-import { LatencyMonitor } from "../features/latency/latency-monitor.ts";
-import { HotKeys } from "../features/hot-keys/hot-keys.ts";
-import { Monitors } from "../features/monitor/monitors.ts";
+import { SessionList } from "./sessions.ts";
+import { CommandEntry } from "./command-entry.ts";
 import type { NodeView } from "../node-view.ts";
-import { Notifications } from "../features/notifications/feature.ts";
 import { ReadAhead } from "./reads.ts";
 import { RepeatedCommands } from "./repeated-commands.ts";
 import { ASKED_EVERY } from "./reply-order.ts";
 import { ServerCron } from "./cron.ts";
 import type { RespServerOptions } from "./server-options.ts";
 import { Session } from "./session.ts";
-import { LibraryStore } from "../features/scripts/library-store.ts";
-import { ScriptStore } from "../features/scripts/script-store.ts";
-import { SlowLog } from "../features/slow-log/feature.ts";
-import { Waiting } from "../features/waiting/waiting.ts";
-import { SharedSettings } from "../config/shared-settings.ts";
 import { SystemData } from "./system-data.ts";
-import type { Tracer } from "../features/tracing/tracer.ts";
 import { TurnReplies } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteRefusal } from "./admission.ts";
 
 /** Longer operations count at once towards the bytes that may be open. */
 const PENDING_ASKED_BYTES = 16 * 1024;
+/** Stands for "never", and is still a small integer to V8. */
+const UNSAMPLED_MAX = 2 ** 29;
 
 /** A connection beyond the limit: it is told so and closed, and not listened to. */
 const REFUSED: ConnectionHandler = { onData() {}, onDrain() {}, onClose() {} };
@@ -66,7 +56,7 @@ export interface ServerEnvironment {
   readonly backend: Backend;
   readonly node: NodeView;
   readonly report: ServerReport;
-  readonly channels: ChannelLinks;
+  readonly channels: ChannelRelay;
   /** For what the server's sessions and the server itself write. */
   readonly identities: WriterIdentities;
 }
@@ -89,28 +79,22 @@ export class RespServer {
   readonly readAhead: ReadAhead = new ReadAhead();
   readonly repeated: RepeatedCommands = new RepeatedCommands();
   readonly sessions: SessionList = new SessionList();
-  readonly slowLog: SlowLog = new SlowLog(entryIds(this));
-  readonly hotKeys: HotKeys = new HotKeys();
-  readonly latency: LatencyMonitor = new LatencyMonitor();
-  readonly logins: LoginGuard = new LoginGuard();
   /** What all nodes share. */
   readonly systemData: SystemData;
-  readonly access: AccessControl;
-  readonly sharedSettings: SharedSettings;
   readonly level: ClusterLevel;
-  readonly scripts: ScriptStore;
-  readonly libraries: LibraryStore;
-  readonly pause: ClientPause;
-  readonly clientMemory: ClientMemory = new ClientMemory(this);
-  /** Clients in blocking commands. */
-  readonly waiting: Waiting;
-  readonly channels: Channels;
-  readonly notifications: Notifications;
-  readonly monitors: Monitors = new Monitors(this);
+  readonly keyObservers: KeyObservers;
   readonly cron: ServerCron;
   /** Monotonic ms when the server was made. */
   readonly startedMs: number;
-  readonly stats: ServerStats = newStats();
+  /** `reads` and `writes` count pieces of input and output. */
+  readonly stats = {
+    connectionsReceived: 0,
+    connectionsRejected: 0,
+    inputBytes: 0,
+    outputBytes: 0,
+    reads: 0,
+    writes: 0,
+  };
   /** Sessions whose burst was cut. */
   readonly cutSessions: CutSessions;
   /** Of the present burst in about microseconds; an argument counts as one. */
@@ -127,18 +111,34 @@ export class RespServer {
   removal: string | null = null;
   /** Null: this node has its port for itself. */
   workers: OtherWorkers | null = null;
-  /** Null: no requests are traced. */
-  tracer: Tracer | null = null;
-  readonly #environment: ServerEnvironment;
+  readonly environment: ServerEnvironment;
+  readonly features: readonly Feature[];
+  readonly parameters: readonly Parameter[];
+  /** In the order of their features. */
+  readonly parts: Part[] = [];
+  /** Those that are switched on. */
+  activeParts: readonly Part[] = [];
+  /** One of them looks at each command. */
+  watchesCommands = false;
+  /** Commands until one is shown to `onSample`. */
+  untilSample = 1;
+  /** Microseconds from which a command is shown to `onSlow`. */
+  slowUsec: number = Infinity;
+  /** Each feature's `refuse` and `runSpecial`, so that a command visits no other feature. */
+  readonly judges: readonly NonNullable<Feature["refuse"]>[];
+  readonly specials: readonly NonNullable<Feature["runSpecial"]>[];
+  readonly #partsByClass = new Map<PartClass, Part>();
+  readonly #slowUsecs = new Map<Part, number>();
   readonly #listeners: Listener[] = [];
   #commandDocs: CommandDocs | null = null;
 
   constructor(
     environment: ServerEnvironment,
     options: RespServerOptions,
-    commands: readonly (DataCommand | SessionCommand)[],
+    dataCommands: readonly DataCommand[],
+    features: readonly Feature[],
   ) {
-    this.#environment = environment;
+    this.environment = environment;
     this.backend = environment.backend;
     this.node = environment.node;
     this.scheduler = environment.scheduler;
@@ -148,33 +148,52 @@ export class RespServer {
     this.replies = new TurnReplies(this.scheduler);
     this.writer = this.replies.writer;
     this.commands = new CommandTable(
-      commands.map((command, place) => new CommandEntry(command, place)),
+      [...dataCommands, ...commandsOf(features)].map(
+        (command, place) => new CommandEntry(command, place),
+      ),
     );
-    const { identities } = environment;
-    this.systemData = new SystemData(this.backend, identities.take("systemData"));
-    this.access = new AccessControl(this);
-    this.sharedSettings = new SharedSettings(this);
+    this.systemData = new SystemData(this.backend, environment.identities.take("systemData"));
     this.level = new ClusterLevel(this);
-    this.scripts = new ScriptStore(this);
-    this.libraries = new LibraryStore(this);
     this.systemData.onChange = (names) => {
-      this.scripts.reload(names);
-      this.libraries.reload(names);
-      this.access.reload(names);
-      this.sharedSettings.reload();
+      for (const part of this.parts) part.onSystemData?.(names);
       this.level.reload();
     };
     this.writeRefusal = new WriteRefusal(this.backend);
-    this.pause = new ClientPause(this);
-    this.waiting = new Waiting(this, [
-      identities.take("waitingClientsResp2"),
-      identities.take("waitingClientsResp3"),
-    ]);
-    this.channels = new Channels(this, environment.channels);
-    this.notifications = new Notifications(this);
+    this.keyObservers = new KeyObservers(this.backend);
     this.cron = new ServerCron(this);
     this.cutSessions = new CutSessions(this.scheduler);
     this.startedMs = this.clock.monotonicMs();
+    this.features = features;
+    this.parameters = parametersOf(features);
+    this.judges = features.flatMap(({ refuse }) => refuse ?? []);
+    this.specials = features.flatMap(({ runSpecial }) => runSpecial ?? []);
+    for (const Made of features.flatMap(({ parts = [] }) => parts)) {
+      const part = new Made(this);
+      this.parts.push(part);
+      this.#partsByClass.set(Made, part);
+    }
+  }
+
+  /** The part of a feature at this server. */
+  get<Made extends Part>(partClass: PartClass<Made>): Made {
+    const part = this.#partsByClass.get(partClass);
+    invariant(part !== undefined, "a part that is asked for is in the list of features");
+    return part as Made;
+  }
+
+  /** A part hears of frequent events while it is on; one that is off costs commands nothing. */
+  switchPart(part: Part, isOn: boolean): void {
+    const before = this.activeParts;
+    if (before.includes(part) === isOn) return;
+    this.activeParts = this.parts.filter((each) => (each === part ? isOn : before.includes(each)));
+    this.watchesCommands = this.activeParts.some(
+      (each) => each.admit !== undefined || each.beforeCommand !== undefined,
+    );
+  }
+
+  /** A part wants to hear of commands that take so many microseconds; `Infinity`: of none. */
+  watchSlow(part: Part, usec: number): void {
+    this.slowUsec = Math.min(...this.#slowUsecs.set(part, usec).values());
   }
 
   /** Unix ms, for what users see. */
@@ -190,7 +209,7 @@ export class RespServer {
   async listen(host: string, port: number, forClusters = false): Promise<number> {
     const accept = (connection: Connection): ConnectionHandler =>
       this.take(connection, forClusters);
-    const listener = await this.#environment.network.listen(host, port, accept);
+    const listener = await this.environment.network.listen(host, port, accept);
     this.adopt([listener]);
     return listener.port;
   }
@@ -230,23 +249,18 @@ export class RespServer {
       return null;
     }
     const id = this.sessions.newId(this.options.clientIds);
-    const session = new Session(this, connection, id, this.#environment.identities.ofClient(id));
-    this.access.enter(session);
+    const session = new Session(this, connection, id, this.environment.identities.ofClient(id));
     session.state.onClusterPort = forClusters;
     session.state.createdMs = session.state.lastInteractionMs = this.clock.monotonicMs();
     this.sessions.enter(session, isShared);
-    this.pause.onAccepted(session);
+    for (const part of this.parts) part.onAccepted?.(session);
     return session;
   }
 
   onSessionClosed(session: Session): void {
     this.sessions.delete(session.id);
-    this.#environment.identities.clients.leave(session, this.clock.monotonicMs());
-    this.waiting.onClosed(session);
-    this.channels.leave(session);
-    this.monitors.remove(session);
-    this.notifications.tracking.end(session);
-    this.pause.onClosed(session);
+    this.environment.identities.clients.leave(session, this.clock.monotonicMs());
+    for (const part of this.parts) part.onClosed?.(session);
     this.replies.drop(session);
   }
 
@@ -254,8 +268,42 @@ export class RespServer {
   onApplied(): void {
     this.systemData.refresh();
     this.level.maybeRaise();
-    this.waiting.onTurn();
-    this.notifications.deliver();
+    for (const part of this.activeParts) part.onApplied?.();
+    this.deliver();
+  }
+
+  /** Pushes to clients what has happened to keys so far. */
+  deliver(): void {
+    for (const part of this.activeParts) part.deliver?.();
+  }
+
+  /** Answers all who wait for data with an error: nothing will come here any more. */
+  unblockAll(error?: string): void {
+    for (const part of this.parts) part.unblockAll?.(error);
+  }
+
+  /** Clients that wait in a command, or for the end of a pause. */
+  get blockedCount(): number {
+    return this.parts.reduce((sum, { blockedCount = 0 }) => sum + blockedCount, 0);
+  }
+
+  /**
+   * A node that was removed from its cluster answers with an error at once, by which clients go to
+   * another one.
+   *
+   * @param error Null: the node is a member.
+   */
+  setRemoval(error: string | null): void {
+    this.removal = error;
+    if (error === null) return;
+    this.unblockAll(error);
+    // Not in the middle of applying an entry.
+    this.scheduler.soon(() => {
+      for (const session of [...this.sessions.values()]) {
+        // Who waits to be told of changes would take the silence for "nothing has happened".
+        if (session.state.isSubscribed || session.state.observer !== null) session.destroy();
+      }
+    });
   }
 
   // ---- bursts
@@ -272,12 +320,23 @@ export class RespServer {
   noteRead(bytes: number): void {
     this.stats.reads++;
     this.stats.inputBytes += bytes;
-    this.clientMemory.grew(bytes);
+    this.noteBuffersGrew(bytes);
+  }
+
+  /** The server holds so many bytes more for some client. */
+  noteBuffersGrew(bytes: number): void {
+    if (this.activeParts.length === 0) return;
+    for (const part of this.activeParts) part.onBuffersGrew?.(bytes);
   }
 
   /** Input of a session is about to run. */
   startBurst(session: Session): void {
-    this.work = this.tracer?.begins(session) === true ? Infinity : 0; // A burst of its own.
+    this.work = 0;
+    if (this.watchesCommands) {
+      for (const part of this.activeParts) {
+        if (part.beforeBurst?.(session) === true) this.work = Infinity;
+      }
+    }
     this.timedUntilMs = 0;
     this.systemData.refresh();
     this.readableNow = this.#readableFor(session);
@@ -300,12 +359,19 @@ export class RespServer {
   /** Input of a session has run. */
   finishBurst(session: Session): void {
     this.readAhead.forget();
-    this.tracer?.ran(session);
+    if (this.watchesCommands) for (const part of this.activeParts) part.afterBurst?.(session);
     this.replies.endBurst(session);
     session.output.endWhenDone();
   }
 
   // ---- commands
+
+  /** `untilSample` has run out with the command that has just run. */
+  sample(session: Session, args: Args): void {
+    let count = UNSAMPLED_MAX;
+    for (const part of this.parts) count = Math.min(count, part.onSample?.(session, args) ?? count);
+    this.untilSample = count;
+  }
 
   /** Commands run since start or the last reset of statistics. */
   commandsProcessed(): number {
@@ -323,22 +389,12 @@ export class RespServer {
   /** Sets the counters behind INFO to zero, here and in the node. */
   resetStats(): void {
     const { stats, writer } = this;
-    this.clientMemory.evictedClients = 0;
-    Object.assign(stats, newStats());
-    this.access.log.resetStats();
+    for (const name of Object.keys(stats) as (keyof typeof stats)[]) stats[name] = 0;
+    for (const part of this.parts) part.resetStats?.();
     writer.errors = 0;
     writer.errorsByCode.clear();
     for (const entry of this.commands.all) entry.resetStats();
     this.node.resetStats();
-  }
-
-  /**
-   * Changes the default user's password on this node. Who has logged in stays so; without a
-   * password everyone is logged in.
-   */
-  setPassword(password: string): void {
-    this.options.password = password;
-    this.access.reload(new Set());
   }
 
   /** The command that a line names: a subcommand where the name is a container's. */
@@ -357,59 +413,14 @@ export class RespServer {
     );
   }
 
-  /** Answers a name that is no command, in Redis's words. */
-  failUnknown(session: Session, args: Args): void {
-    if (session.state.transaction !== null) session.state.transaction.failed = true;
-    if (args.is(0, "POST") || args.is(0, "HOST:")) {
-      const facts = { client: session.connection.remote };
-      this.report("warn", "cross-protocol request from client", facts);
-      session.destroy();
-      return;
-    }
-    session.replyError(unknownCommand(args));
-  }
-
   /** To the node's log. */
   get report(): ServerReport {
-    return this.#environment.report;
-  }
-
-  reportProtocolError({ connection }: Session, error: string): void {
-    const facts = { client: connection.remote, error };
-    this.#environment.report("warn", "protocol error from client", facts);
+    return this.environment.report;
   }
 
   /** A command that was answered before it was finished has failed. */
   reportFailure(command: string, cause: unknown): void {
     const error = cause instanceof Error ? cause.message : String(cause);
-    this.#environment.report("warn", "command failed after its reply", { command, error });
+    this.report("warn", "command failed after its reply", { command, error });
   }
-
-  reportClosed(session: Session, reason: string): void {
-    const facts = { client: session.connection.remote, reason };
-    this.#environment.report("warn", "client closed", facts);
-  }
-}
-
-/** Counters of one port. */
-export interface ServerStats {
-  connectionsReceived: number;
-  connectionsRejected: number;
-  inputBytes: number;
-  outputBytes: number;
-  /** Pieces of input and output. */
-  reads: number;
-  writes: number;
-}
-
-/** Nothing yet. */
-export function newStats(): ServerStats {
-  return {
-    connectionsReceived: 0,
-    connectionsRejected: 0,
-    inputBytes: 0,
-    outputBytes: 0,
-    reads: 0,
-    writes: 0,
-  };
 }

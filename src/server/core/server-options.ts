@@ -1,7 +1,6 @@
 // Limits of the RESP port, with safe defaults; what of them can change is in config/.
 import { defaultLimits, type RequestLimits } from "../../resp/parser.ts";
 import type { ClientIds } from "./sessions.ts";
-import { type ClientMemoryLimit, NO_CLIENT_LIMIT } from "../features/client-memory/feature.ts";
 
 const MIB = 1024 * 1024;
 
@@ -24,8 +23,6 @@ export interface RespServerOptions {
   outputBufferBytesMax: number;
   /** The same for clients that listen to channels, which are sent what they did not ask for. */
   subscriberBuffer: SubscriberBuffer;
-  /** On the buffers of all clients together. */
-  clientMemory: ClientMemoryLimit;
   /** Bytes of open operations of all sessions above which sessions are paused. */
   pendingBytesMax: number;
   /** How long a script may run, in milliseconds. */
@@ -46,7 +43,6 @@ export const defaultServerOptions: RespServerOptions = {
   queryBufferBytesMax: 128 * 1024 * 1024,
   outputBufferBytesMax: 128 * 1024 * 1024,
   subscriberBuffer: { hardBytes: 32 * MIB, softBytes: 8 * MIB, softMs: 60_000 },
-  clientMemory: NO_CLIENT_LIMIT,
   pendingBytesMax: 64 * 1024 * 1024,
   scriptMsMax: 5_000,
   idleMsMax: 0,

@@ -1,10 +1,6 @@
 // What a session remembers between commands, apart from input and output.
-import type { TraceParent } from "../../observe/trace-parent.ts";
-import type { User } from "../features/users/user.ts";
-import type { Subscriber } from "../features/channels/channels.ts";
-import type { TrackedClient } from "../features/tracking/tracked-client.ts";
-import type { OpenTransaction } from "../features/transactions/queued-commands.ts";
-import type { WatchedKeys } from "./transaction-state.ts";
+import type { CommandEntry } from "./command-entry.ts";
+import type { OpenTransaction, WatchedKeys } from "./transaction-state.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-slots.ts";
 import { isScripted } from "../../commands/log/script.ts";
@@ -28,26 +24,30 @@ export interface Freshness {
 /** What holds unless somebody asks for something else. */
 export const LATEST: Freshness = { consistency: "linearizable", ageMsMax: Infinity };
 
+/** Whose rights a session has, as far as the core needs to know. */
+export interface SessionUser {
+  readonly name: string;
+  /** He may do everything: no feature is asked to `refuse` his commands. */
+  readonly isUnlimited: boolean;
+}
+
 /** State that commands read and set. */
 export class SessionState {
   database = 0;
   authenticated = false;
   /** Whose rights its commands have, once it is authenticated. */
-  user: User;
+  user: SessionUser = { name: "default", isUnlimited: false };
   /** Nothing of its commands needs to be checked or noted. */
   isUnlimited = false;
   /** It is the program's in which the node runs: the limits of clients are not for its input. */
   isOwn = false;
   /** Of a client in this process: sequences that have a failure in the place of their reply. */
   failed: Set<number> | null = null;
-  /** Null: it listens to no channel. */
-  subscriber: Subscriber | null = null;
-  /** Null: it keeps no copies of values. */
-  tracking: TrackedClient | null = null;
-  /** `MONITOR`: it is shown what others run. */
+  /** Modes of the protocol in which a client is sent what it did not ask for. */
+  isSubscribed = false;
   isMonitor = false;
-  /** Since when more waits for it than a listener may leave unread for long; monotonic ms. */
-  slowSinceMs: number = Infinity;
+  /** Sees each of its commands that has the rights, before it runs; null: nobody does. */
+  observer: ((entry: CommandEntry, args: Args) => void) | null = null;
   /** In RESP2 a client cannot tell messages from replies: who listens does little else. */
   onlyListens = false;
   name = "";
@@ -74,8 +74,6 @@ export class SessionState {
    * something else when its condition does not hold any more.
    */
   request: Uint8Array | null = null;
-  /** Its next command belongs to this span. */
-  traceParent: TraceParent | null = null;
   /** This connection asked for the topology: it gets redirects (`--redirect auto`). */
   asksTopology = false;
   /** It asked how the cluster is, as some cluster clients do with each connection. */
@@ -90,27 +88,26 @@ export class SessionState {
   onMainPort = false;
 
   /** @param isDivided There are several shards. */
-  constructor(user: User, isDivided: boolean) {
-    this.user = user;
+  constructor(isDivided: boolean) {
     this.written = new WrittenSlots(isDivided);
   }
 
   /** It is sent what it did not ask for: messages, or what others run. */
   get isListener(): boolean {
-    return this.subscriber !== null || this.isMonitor;
+    return this.isSubscribed || this.isMonitor;
   }
 
   /** Takes a user's rights; not authenticated, it has none but to log in. */
-  become(user: User, authenticated: boolean): void {
+  become(user: SessionUser, authenticated: boolean): void {
     this.user = user;
     this.authenticated = authenticated;
-    const isPlain = !this.onlyListens && this.tracking === null;
+    const isPlain = !this.onlyListens && this.observer === null;
     this.isUnlimited = authenticated && user.isUnlimited && isPlain;
   }
 
-  /** It has begun or ceased to listen or to track, or speaks another protocol. */
+  /** To be called when `isSubscribed`, `observer` or the protocol has changed. */
   limit(protocol: number): void {
-    this.onlyListens = this.subscriber !== null && protocol === 2;
+    this.onlyListens = this.isSubscribed && protocol === 2;
     this.become(this.user, this.authenticated);
   }
 }

@@ -1,34 +1,23 @@
 // One client connection: runs or submits its commands, and sends the replies in order.
+import { invariant } from "../../base/invariant.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Connection, ConnectionHandler } from "../../platform/network.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { RespWriter } from "../../resp/writer.ts";
-import type { User } from "../features/users/user.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { partFor } from "./cluster-masters.ts";
 import { admit } from "./admission.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
-import {
-  awaitValues,
-  isLong,
-  noteTime,
-  readContextOf,
-  readNow,
-  runQuickSession,
-  runTimedSession,
-  submitLong,
-} from "./reads.ts";
+import { awaitValues, isLong, readContextOf, readNow, submitLong } from "./reads.ts";
 import { InputHolds, SessionInput } from "./input.ts";
 import { ReplyOrder } from "./reply-order.ts";
 import { SessionOutput } from "./output.ts";
-import { SessionState } from "./session-state.ts";
-import { queueInTransaction } from "../features/transactions/feature.ts";
+import { LATEST, SessionState, type SessionUser } from "./session-state.ts";
 import { type Failure, refused } from "../../replica/outcome.ts";
-import { reportBegun } from "./audit.ts";
-import { isOnce, submitOnce } from "../features/transactions/once.ts";
+import { reportBegun, reportCommand } from "./audit.ts";
 
 /** A client session; also the target of the replies of its own operations. */
 export class Session implements ConnectionHandler, ReplyTarget {
@@ -46,34 +35,29 @@ export class Session implements ConnectionHandler, ReplyTarget {
   lastEntry: CommandEntry | null = null;
   /** It ends when all is answered and sent, and takes no more input. */
   ends = false;
-  readonly #order = new ReplyOrder();
+  readonly order: ReplyOrder = new ReplyOrder();
   #closed = false;
-  /** The client sends no more. */
-  #isHeard = false;
-  #heardMs = 0;
+  /** The client sends no more, since this time. */
+  #inputEnded = false;
+  #inputEndedMs = 0;
 
   constructor(server: RespServer, connection: Connection, id: number, sessionId: number) {
     this.server = server;
     this.connection = connection;
     this.id = id;
     this.sessionId = sessionId;
-    this.state = new SessionState(server.access.defaultUser, server.backend.isDivided);
+    this.state = new SessionState(server.backend.isDivided);
     this.holds = new InputHolds(this);
     this.output = new SessionOutput(this);
     this.#input = new SessionInput(this);
   }
 
-  /** For the server's files that submit operations in ways of their own. */
-  get order(): ReplyOrder {
-    return this.#order;
-  }
-
   get acknowledged(): number {
-    return this.#order.answered;
+    return this.order.answered;
   }
 
   get openOperations(): number {
-    return this.#order.open;
+    return this.order.open;
   }
 
   get shardsMeant(): readonly number[] | null {
@@ -104,23 +88,23 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   /**
-   * The client sends no more; what it has sent is answered first. For the end of a pause, or for
-   * something to take, Redis does not keep it either.
+   * The client sends no more; what it has sent is answered first. Redis, too, drops a client that
+   * stops sending while it is paused or blocked.
    */
   onEnd(): void {
-    this.#isHeard = true;
-    this.#heardMs = this.server.clock.monotonicMs();
+    this.#inputEnded = true;
+    this.#inputEndedMs = this.server.clock.monotonicMs();
     if (this.holds.held || !this.holds.paused) this.#endInput();
-    else this.server.waiting.onHeard(this);
+    else for (const part of this.server.parts) part.onInputEnded?.(this);
   }
 
   hasLeft(): boolean {
-    return this.#closed || this.#isHeard;
+    return this.#closed || this.#inputEnded;
   }
 
   isGone(): boolean {
-    if (!this.#isHeard || this.#closed) return this.#closed;
-    return this.server.clock.monotonicMs() - this.#heardMs > limits.silentReaderMsMax;
+    if (!this.#inputEnded || this.#closed) return this.#closed;
+    return this.server.clock.monotonicMs() - this.#inputEndedMs > limits.silentReaderMsMax;
   }
 
   onClose(): void {
@@ -136,15 +120,34 @@ export class Session implements ConnectionHandler, ReplyTarget {
     this.onClose();
   }
 
+  /** Closes at once, and says why in the node's log. */
+  closeFor(reason: string): void {
+    this.server.report("warn", "client closed", { client: this.connection.remote, reason });
+    this.destroy();
+  }
+
   /** The client has proved to be this user. */
-  logIn(user: User): void {
+  logIn(user: SessionUser): void {
     this.state.become(user, true);
     this.#input.limitParser();
   }
 
-  /** As it was when the client connected. */
-  logOut(): void {
-    this.server.access.enter(this);
+  /** RESET: all is as it was when the client connected. Only from a barrier command. */
+  reset(): void {
+    const { state } = this;
+    for (const part of this.server.parts) part.onReset?.(this);
+    state.transaction = null;
+    state.watched = null;
+    state.database = 0;
+    state.name = "";
+    state.noEvict = false;
+    state.noTouch = false;
+    state.asksTopology = false;
+    state.asksClusterState = false;
+    state.readsHere = false;
+    state.freshness = LATEST;
+    this.setProtocol(2);
+    this.output.setReplies("on");
     this.#input.limitParser();
   }
 
@@ -173,16 +176,16 @@ export class Session implements ConnectionHandler, ReplyTarget {
       const isAnswered = awaitValues(this, entry, args);
       if (isAnswered !== null) return isAnswered;
     }
-    if (this.state.transaction !== null && queueInTransaction(this, entry, args)) return true;
-    const apart = entry.isSpecial ? runApart(this, entry, args) : null;
-    if (apart !== null) return apart;
+    if (this.state.transaction?.take(this, entry, args) === true) return true;
+    const isTaken = entry.isSpecial ? runSpecial(this, entry, args) : null;
+    if (isTaken !== null) return isTaken;
     if (entry.data === null) return this.#executeSession(entry, args);
     return this.#executeData(entry, args);
   }
 
   #executeData(entry: CommandEntry, args: Args): boolean {
     const server = this.server;
-    const order = this.#order;
+    const order = this.order;
     const readsNow = !entry.isLogged && server.readableNow && order.plain;
     const context = readsNow ? readContextOf(this, entry.data!, args) : null;
     if (context !== null) {
@@ -203,7 +206,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   /** Hands a data command to the database; its reply comes later, in order. */
   submit(entry: CommandEntry, command: DataCommand, args: Args): void {
-    const order = this.#order;
+    const order = this.order;
     const sequence = order.issued++;
     const { backend } = this.server;
     const isLogged = entry.isLogged || this.state.freshness.consistency === "quorum";
@@ -214,32 +217,57 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   #executeSession(entry: CommandEntry, args: Args): boolean {
-    if (entry.isBarrier && this.#order.open > 0) {
-      this.holds.awaitsReplies = true;
-      this.holds.pause();
+    if (entry.isBarrier && this.order.open > 0) {
+      this.holds.awaitReplies();
       return false;
     }
     entry.calls++;
-    const sequence = this.#order.issued++;
+    const sequence = this.order.issued++;
     const reply = this.openReply(sequence);
-    const { writer } = this.server;
+    const { server } = this;
+    const { clock, writer } = server;
+    const { isFast, sampling } = entry;
     const errorsBefore = writer.errors;
-    if (entry.isFast) runQuickSession(this, entry, args, reply);
-    else runTimedSession(this, entry, args, reply);
-    if (writer.errors !== errorsBefore) entry.failedCalls++;
-    if (this.#closed || this.holds.deferred) return true;
-    this.closeReply(sequence);
+    const isTimed = !isFast || sampling.isDue;
+    const startMs = isTimed ? clock.monotonicMs() : 0;
+    invariant(entry.session !== null, "a command that is not on data is the server's own");
+    entry.session.run(this, args, reply);
+    const hasFailed = writer.errors !== errorsBefore;
+    if (hasFailed) entry.failedCalls++;
+    if (!isTimed) sampling.pass(1);
+    else if (isFast) entry.noteTime((clock.monotonicMs() - startMs) * 1000, sampling.take(1));
+    else {
+      if (entry.isAct) reportCommand(this, entry, hasFailed);
+      const usec = (clock.monotonicMs() - startMs) * 1000;
+      server.timedUntilMs = 0;
+      server.work += Math.ceil(usec);
+      this.noteTime(entry, usec, args);
+    }
+    if (!this.#closed && !this.holds.deferred) this.closeReply(sequence);
     return true;
+  }
+
+  /** One of its commands that may be slow took so long. */
+  noteTime(entry: CommandEntry, usec: number, args: Args): void {
+    entry.noteTime(usec);
+    if (usec < this.server.slowUsec) return;
+    for (const part of this.server.parts) part.onSlow?.(this, entry, usec, args);
+  }
+
+  /** As {@link replyError}, and a transaction that is being queued will abort. */
+  refuse(error: string): void {
+    if (this.state.transaction !== null) this.state.transaction.failed = true;
+    this.replyError(error);
   }
 
   /** Answers the present command with an error, in its turn. */
   replyError(error: string): void {
-    this.failReply(this.#order.issued++, refused(error));
+    this.failReply(this.order.issued++, refused(error));
   }
 
   /** Answers the present command with text such as `+QUEUED`, in its turn. */
   replySimple(text: string): void {
-    const sequence = this.#order.issued++;
+    const sequence = this.order.issued++;
     this.openReply(sequence).simple(text);
     this.closeReply(sequence);
   }
@@ -258,12 +286,13 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   #resume(openMax: number): void {
-    if (!this.holds.paused || this.#closed || !this.holds.over(this.#order.open, openMax)) return;
+    if (!this.holds.paused || this.#closed || !this.holds.mayResume(this.order.open, openMax))
+      return;
     this.holds.paused = false;
     this.holds.awaitsReplies = false;
     this.#input.proceed();
     if (this.holds.paused || this.#closed) return;
-    if (this.#isHeard) this.#endInput();
+    if (this.#inputEnded) this.#endInput();
     else this.connection.resume();
   }
 
@@ -272,29 +301,29 @@ export class Session implements ConnectionHandler, ReplyTarget {
   openReply(_sequence: number): Reply {
     const server = this.server;
     server.replies.writeFor(this);
-    this.#order.begin(server.writer);
+    this.order.begin(server.writer);
     return server.writer;
   }
 
   openReplies(sequence: number): RespWriter | null {
-    if (!this.#order.isPlainFrom(sequence)) return null;
+    if (!this.order.isPlainFrom(sequence)) return null;
     const { replies, writer } = this.server;
     replies.writeFor(this);
     return writer;
   }
 
   closeReplies(count: number): void {
-    this.#order.endMany(count, this.server.writer);
+    this.order.endMany(count, this.server.writer);
     if (this.holds.paused && !this.holds.continues) this.server.replies.resumeSoon(this);
   }
 
   dropReply(): void {
-    this.server.writer.length = this.#order.from;
+    this.server.writer.length = this.order.from;
   }
 
   closeReply(sequence: number, isRead = false): void {
-    if (isRead) this.output.refuseLong(this.#order.from);
-    const isInTurn = this.#order.end(sequence, this.server.writer);
+    if (isRead) this.output.refuseLong(this.order.from);
+    const isInTurn = this.order.end(sequence, this.server.writer);
     if (isInTurn && this.holds.paused && !this.holds.continues)
       this.server.replies.resumeSoon(this);
   }
@@ -313,7 +342,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const refusal = this.output.refusalOf(pieces.reduce((sum, { length }) => sum + length, 0));
     if (refusal !== null) return this.failReply(sequence, refused(refusal));
     this.openReply(sequence);
-    if (this.#order.isPlainNext(sequence)) this.server.replies.sendApart(this, pieces);
+    if (this.order.isPlainNext(sequence)) this.server.replies.sendWithoutCopy(this, pieces);
     else for (const piece of pieces) this.server.writer.raw(piece);
     this.closeReply(sequence);
   }
@@ -322,7 +351,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const entry = this.server.commands.byName(command.name);
     if (entry === undefined) return;
     if (quickRuns > 0) entry.noteTime(usec, quickRuns);
-    else noteTime(this, entry, usec, args);
+    else this.noteTime(entry, usec, args);
   }
 
   rawReply(sequence: number, bytes: Uint8Array, isRead = false): void {
@@ -333,12 +362,12 @@ export class Session implements ConnectionHandler, ReplyTarget {
 }
 
 /**
- * Runs a special command in its own way.
+ * Runs a command that does not run as others do: a script, a long read, or one of a feature.
  *
  * @returns Whether it was taken (false: it must be seen again later), or null when it runs as any
  *   other with these arguments.
  */
-export function runApart(session: Session, entry: CommandEntry, args: Args): boolean | null {
+function runSpecial(session: Session, entry: CommandEntry, args: Args): boolean | null {
   if (entry.operation !== null) {
     const made = entry.operation(session, args);
     entry.calls++;
@@ -354,13 +383,9 @@ export function runApart(session: Session, entry: CommandEntry, args: Args): boo
   }
   if (entry.mayBeLong)
     return isLong(session, entry, args) ? submitLong(session, entry, args) : null;
-  if (isOnce(entry.data!)) {
-    submitOnce(session, entry, args);
-    return true;
+  for (const run of session.server.specials) {
+    const isTaken = run(session, entry, args);
+    if (isTaken !== null) return isTaken;
   }
-  const { server } = session;
-  if (!(entry.data!.waits!.timeoutMs(args) >= 0)) return null;
-  // A refused one is answered like any other.
-  if (entry.isWrite && server.writeRefusal.of(entry.deniesOutOfMemory) !== null) return null;
-  return server.waiting.begin(session, entry, args);
+  return null;
 }

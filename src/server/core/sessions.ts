@@ -1,7 +1,9 @@
-// The open sessions of a server by their ids, and how many of them `maxclients` counts.
+// The open sessions of a server, and the numbers that clients and entries of logs get. With
+// `--workers` several nodes serve one port as one server: each has every so many-th number.
 import type { Session } from "./session.ts";
 import type { RespServer } from "./resp-server.ts";
 
+/** The open sessions by their ids, and how many of them `maxclients` counts. */
 export class SessionList extends Map<number, Session> {
   /** Of programs in this process, whose own clients are counted elsewhere. */
   readonly #shared = new Set<number>();
@@ -63,6 +65,9 @@ export function refusalOfWorker({ options, node }: RespServer, id: number): stri
 export type EntryIds = (count: number) => number;
 
 /**
+ * Numbers for SLOWLOG and ACL LOG. Tools remember the highest that they have seen, so a later entry
+ * needs a higher one, whichever worker makes it.
+ *
  * A server alone counts. Workers go by the clock that they share, which costs no message and
  * outlives a restart: Unix microseconds, of which each has every so many-th.
  */

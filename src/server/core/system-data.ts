@@ -3,11 +3,8 @@
 import { DbError } from "../../base/errors.ts";
 import { readSystemData, readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
-import type { ReplyTarget } from "../../replica/reply-target.ts";
-import type { Reply } from "../../resp/reply.ts";
-import { RespWriter } from "../../resp/writer.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import type { Backend } from "./backend.ts";
+import { type Backend, RawReplyTarget } from "./backend.ts";
 import { errorOf, type Failure } from "../../replica/outcome.ts";
 
 /** Why a node does not know what all nodes share: without a majority the end of a log is open. */
@@ -30,13 +27,10 @@ interface Waiter {
  * await server.systemData.set("setting:maxmemory-policy", "allkeys-lru");
  * server.systemData.get("setting:maxmemory-policy"); // on every node, a moment later
  */
-export class SystemData implements ReplyTarget {
-  readonly protocol = 2;
-  readonly sessionId: number;
+export class SystemData extends RawReplyTarget {
   /** Called after the data has changed here, with the names that have other values, or none. */
   onChange: (names: ReadonlySet<string>) => void = () => {};
   readonly #backend: Backend;
-  readonly #writer = new RespWriter(256);
   /** By sequence: changes that the log has not answered. */
   readonly #open = new Map<number, Waiter>();
   /** Changes that were made and are not applied here yet, by their log index. */
@@ -47,8 +41,8 @@ export class SystemData implements ReplyTarget {
 
   /** @param sessionId An identity for retried writes, used by nobody else. */
   constructor(backend: Backend, sessionId: number) {
+    super(2, sessionId);
     this.#backend = backend;
-    this.sessionId = sessionId;
   }
 
   /** False until this node has read its log after a start. */
@@ -152,14 +146,6 @@ export class SystemData implements ReplyTarget {
   get acknowledged(): number {
     const first = this.#open.keys().next();
     return first.done === true ? this.#nextSequence : first.value;
-  }
-
-  openReply(_sequence: number): Reply {
-    return this.#writer;
-  }
-
-  closeReply(sequence: number): void {
-    this.rawReply(sequence, this.#writer.take());
   }
 
   rawReply(sequence: number, bytes: Uint8Array): void {

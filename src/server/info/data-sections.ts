@@ -1,6 +1,5 @@
 // INFO's sections on data and its copies: persistence, stats, replication, cluster, keyspace,
 // kvorum.
-import { ChannelScope } from "../../cluster/channel-relay.ts";
 import type { CertificateView, NodeView } from "../node-view.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { RespServer } from "../core/resp-server.ts";
@@ -87,7 +86,6 @@ function persistenceFields(server: RespServer): InfoField[] {
 function statsFields(server: RespServer): InfoField[] {
   const { stats, writer } = server;
   const { rates } = server.cron;
-  const { tracking } = server.notifications;
   const keyspace = server.node.keyspace();
   const kilobits = (bytes: number): string => (bytes / 1024).toFixed(2);
   return [
@@ -108,19 +106,12 @@ function statsFields(server: RespServer): InfoField[] {
     ["expired_stale_perc", "0.00"],
     ...zeros(["expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds"]),
     ["evicted_keys", keyspace.evictedKeys],
-    ["evicted_clients", server.clientMemory.evictedClients],
     ...zeros(["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
     ["keyspace_hits", keyspace.hits],
     ["keyspace_misses", keyspace.misses],
-    ["pubsub_channels", server.channels.count(ChannelScope.channel)],
-    ["pubsub_patterns", server.channels.count(ChannelScope.pattern)],
-    ["pubsubshard_channels", server.channels.count(ChannelScope.sharded)],
     ["latest_fork_usec", 0],
     ["total_forks", 0],
     ...zeros(DEFRAG_FIELDS),
-    ["tracking_total_keys", tracking.keys.size],
-    ["tracking_total_items", tracking.keys.pairs],
-    ["tracking_total_prefixes", tracking.broadcasts.size],
     ["unexpected_error_replies", 0],
     ["total_error_replies", writer.errors],
     ["dump_payload_sanitizations", 0],
@@ -129,10 +120,6 @@ function statsFields(server: RespServer): InfoField[] {
     ...zeros(THREAD_FIELDS),
     ...zeros(["reply_buffer_shrinks", "reply_buffer_expands"]),
     ...loopFields(server),
-    ["acl_access_denied_auth", server.access.log.denied.auth],
-    ["acl_access_denied_cmd", server.access.log.denied.command],
-    ["acl_access_denied_key", server.access.log.denied.key],
-    ["acl_access_denied_channel", server.access.log.denied.channel],
   ];
 }
 

@@ -2,9 +2,10 @@
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { word } from "../commands/family.ts";
+import { withAdded } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { askWorkers, meansAllWorkers, type WorkerAnswers } from "../core/workers.ts";
+import { askWorkers, meansAllWorkers, type WorkerTask } from "../core/workers.ts";
 import { clusterSections, dataSections } from "./data-sections.ts";
 import { counting, type InfoField, type InfoSection } from "./section.ts";
 import { cpuSections, serverSections } from "./server-sections.ts";
@@ -90,14 +91,14 @@ export function info(session: Session, args: Args, reply: Reply): void {
   if (!meansAllWorkers(session, reply) || told.every(({ counts }) => counts === undefined)) {
     reply.verbatim(
       "txt",
-      textOf(told, ({ fields }) => fields(server, session)),
+      textOf(told, ({ fields }) => withFeatures(server, fields(server, session))),
     );
     return;
   }
   // Without a worker that hangs: clients ask for INFO when they connect, and give up at an error.
-  askWorkers(session, "info", args, ({ answers }, late) => {
+  askWorkers(session, infoTask, args, ({ answers }, late) => {
     const fieldsOf = ({ name, fields, counts }: InfoSection): readonly InfoField[] => {
-      const own = fields(server, session);
+      const own = withFeatures(server, fields(server, session));
       if (counts === undefined) return own;
       const sums = addUp([own, ...answers.map((answer) => answer.get(name) ?? [])]);
       return name === "clients" ? [...sums, ["kvorum_workers_counted", answers.length + 1]] : sums;
@@ -106,9 +107,20 @@ export function info(session: Session, args: Args, reply: Reply): void {
   });
 }
 
-/** This worker's part of an INFO at another one. */
-export function countsForWorker(server: RespServer, args: Args): WorkerAnswers["info"] {
-  return new Map(wantedSections(args).map(({ name, counts }) => [name, counts?.(server) ?? []]));
+/** This worker's part of an INFO at another one, by the names of sections. */
+export const infoTask: WorkerTask<ReadonlyMap<string, readonly InfoField[]>> = {
+  kind: "info",
+  run: (server, args) =>
+    new Map(
+      wantedSections(args).map(({ name, counts }) => [
+        name,
+        withFeatures(server, counts?.(server) ?? []),
+      ]),
+    ),
+};
+
+function withFeatures(server: RespServer, fields: readonly InfoField[]): InfoField[] {
+  return withAdded(fields, server.features, ([name], { infoAfter }) => infoAfter?.[name]?.(server));
 }
 
 /** Tools make one table of all fields: of two with one name only the first is told. */

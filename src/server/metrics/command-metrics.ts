@@ -72,37 +72,4 @@ export const commandMetrics: readonly Metric<RespServer>[] = [
     labels: ["family"],
     read: readRuns,
   },
-  {
-    name: "kvorum_slow_commands_total",
-    type: "counter",
-    help: "Commands that took longer than `slowlog-log-slower-than`; SLOWLOG GET has the last.",
-    read: ({ slowLog }, samples) => samples.add(slowLog.total),
-  },
-  {
-    name: "kvorum_hot_key_share_ratio",
-    type: "gauge",
-    help:
-      "Share of this node's commands on keys that the most used key has (rank 1), and the next " +
-      "ones. Their names are in HOTKEYS GET alone.",
-    labels: ["rank"],
-    read: ({ hotKeys }, samples) => {
-      const { keys, accesses } = hotKeys.top(5);
-      keys.forEach((key, place) => samples.add(key.accesses / accesses, place + 1));
-    },
-  },
-  {
-    name: "kvorum_trace_spans_total",
-    type: "counter",
-    help:
-      "Spans that the collector took (`sent`), that it got and did not keep (`refused`), and " +
-      "that it did not take in time or whose requests waited too long (`dropped`). No sample " +
-      "without `--trace-endpoint`.",
-    labels: ["outcome"],
-    read: ({ tracer }, samples) => {
-      if (tracer === null) return;
-      samples.add(tracer.exporter.sent, "sent");
-      samples.add(tracer.exporter.refused, "refused");
-      samples.add(tracer.exporter.dropped, "dropped");
-    },
-  },
 ];

@@ -1,6 +1,8 @@
 // Everything that /metrics shows, in one table.
 import { type Metric, metricsText } from "../../observe/metrics-text.ts";
+import { withAdded } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import { features } from "../server.ts";
 import { balanceMetrics } from "./balance-metrics.ts";
 import { commandMetrics } from "./command-metrics.ts";
 import { dataMetrics } from "./data-metrics.ts";
@@ -8,13 +10,11 @@ import { processMetrics } from "./process-metrics.ts";
 import { shardMetrics } from "./shard-metrics.ts";
 
 /** All metrics of a node, in the order in which they are shown. */
-export const serverMetrics: readonly Metric<RespServer>[] = [
-  ...processMetrics,
-  ...commandMetrics,
-  ...shardMetrics,
-  ...balanceMetrics,
-  ...dataMetrics,
-];
+export const serverMetrics: readonly Metric<RespServer>[] = withAdded(
+  [...processMetrics, ...commandMetrics, ...shardMetrics, ...balanceMetrics, ...dataMetrics],
+  features,
+  ({ name }, { metricsAfter }) => metricsAfter?.[name],
+);
 
 /** The present metrics of a node, in Prometheus's text format. */
 export function serverMetricsText(server: RespServer): string {

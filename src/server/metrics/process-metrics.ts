@@ -97,7 +97,7 @@ const clientRows: readonly Metric<RespServer>[] = [
     name: "kvorum_connections_blocked",
     type: "gauge",
     help: "Clients that wait in a blocking command or for the end of a pause.",
-    read: ({ waiting, pause }, samples) => samples.add(waiting.count + pause.count),
+    read: ({ blockedCount }, samples) => samples.add(blockedCount),
   },
   {
     name: "kvorum_connections_received_total",
@@ -108,12 +108,6 @@ const clientRows: readonly Metric<RespServer>[] = [
       samples.add(stats.connectionsReceived - stats.connectionsRejected, "accepted");
       samples.add(stats.connectionsRejected, "rejected");
     },
-  },
-  {
-    name: "kvorum_logins_refused_total",
-    type: "counter",
-    help: "Logins with a wrong name or password.",
-    read: ({ access }, samples) => samples.add(access.log.denied.auth),
   },
   {
     name: "kvorum_network_received_bytes_total",

@@ -1,6 +1,7 @@
 // Puts together the reports that leave a node: the cluster, this node's status, this node at work,
 // and the figures of all nodes as one.
 import type { NodeUsage } from "../../transport/generated/messages.ts";
+import { Waiting } from "../features/waiting/waiting.ts";
 import type { NodeView, KeyspaceView } from "../node-view.ts";
 import {
   type ClusterReport,
@@ -107,7 +108,7 @@ export function stateReport(server: RespServer): StateReport {
     uptimeSeconds: Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000),
     keys: keyCount(keyspace),
     clients: server.sessions.counted,
-    waitingClients: server.waiting.count,
+    waitingClients: server.get(Waiting).blockedCount,
     commandsPerSecond: rates.commandsPerSecond,
     inputBytesPerSecond: rates.inputBytesPerSecond,
     outputBytesPerSecond: rates.outputBytesPerSecond,
@@ -144,7 +145,8 @@ export function stateReport(server: RespServer): StateReport {
 }
 
 /** What this node tells the others with its heartbeats. Peers take only whole numbers from 0 on. */
-export function usageOf({ node, cron, sessions, waiting }: RespServer): NodeUsage {
+export function usageOf(server: RespServer): NodeUsage {
+  const { node, cron, sessions } = server;
   const { commandsPerSecond, inputBytesPerSecond, outputBytesPerSecond } = cron.rates;
   const { hits, misses, liveBytes } = node.keyspace();
   return {
@@ -152,7 +154,7 @@ export function usageOf({ node, cron, sessions, waiting }: RespServer): NodeUsag
     inputBytesPerSecond,
     outputBytesPerSecond,
     clients: sessions.counted,
-    waitingClients: waiting.count,
+    waitingClients: server.get(Waiting).blockedCount,
     hits,
     misses,
     residentBytes: node.process().rssBytes,

@@ -3,13 +3,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { ChannelRelay } from "../../cluster/channel-relay.ts";
 import { dataCommands } from "../../commands/table.ts";
-import type { DataCommand } from "../../commands/command.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
-import type { SessionCommand } from "../core/command-entry.ts";
 import { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import { RespServer } from "../core/resp-server.ts";
 import { defaultServerOptions, type RespServerOptions } from "../core/server-options.ts";
-import { ownCommands } from "../server.ts";
+import { features } from "../server.ts";
 import { FakeBackend, fakeDataCommands } from "./fake-backend.ts";
 import { FakeNetwork, type FakeConnection } from "./fake-network.ts";
 import { FakeNode } from "./fake-node.ts";
@@ -93,10 +91,7 @@ export class ServerTester {
   readonly reports: string[] = [];
   readonly server: RespServer;
 
-  private constructor(
-    options: Partial<RespServerOptions>,
-    data: readonly (DataCommand | SessionCommand)[],
-  ) {
+  private constructor(options: Partial<RespServerOptions>) {
     const process = this.world.host("server").start();
     this.options = { ...defaultServerOptions, ...options };
     this.server = new RespServer(
@@ -114,13 +109,14 @@ export class ServerTester {
         },
       },
       this.options,
-      [...data, ...fakeDataCommands, ...ownCommands],
+      [...dataCommands, ...fakeDataCommands],
+      features,
     );
   }
 
   /** A server that listens. */
   static async start(options: Partial<RespServerOptions> = {}): Promise<ServerTester> {
-    const tester = new ServerTester(options, dataCommands);
+    const tester = new ServerTester(options);
     await tester.server.listen("127.0.0.1", 6379);
     return tester;
   }

@@ -4,6 +4,7 @@ import { changeLimits } from "../../../base/limits/limits.ts";
 import { ChannelScope } from "../../../cluster/channel-relay.ts";
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { Channels } from "./channels.ts";
 
 describe("very many channels", () => {
   const NAMES = ["a", "b", "c", "a", "d", "e", "f"];
@@ -20,7 +21,7 @@ describe("very many channels", () => {
   function watchCounts({ server }: ServerTester): Set<number> {
     const counts = new Set<number>();
     const look = (left: number): void => {
-      counts.add(server.channels.count(ChannelScope.channel));
+      counts.add(server.get(Channels).count(ChannelScope.channel));
       if (left > 0) server.scheduler.soon(() => look(left - 1));
     };
     look(20);
@@ -47,7 +48,7 @@ describe("very many channels", () => {
     const counts = watchCounts(tester);
     tester.settle();
     expect([...counts]).toEqual([4, 2, 0]);
-    expect(tester.server.channels.subscribers).toBe(0);
+    expect(tester.server.get(Channels).subscribers).toBe(0);
   });
 
   test.each([
@@ -60,7 +61,7 @@ describe("very many channels", () => {
     const [listener, operator] = [tester.connect(), tester.connect()];
     await tester.replyOf(operator, "ACL SETUSER ann on nopass +@all allchannels");
     listener.ask("AUTH ann any");
-    const { links } = tester.server.channels;
+    const { links } = tester.server.get(Channels);
     const waiting: ((isKnown: boolean) => void)[] = [];
     vi.spyOn(links, "isKnown", "get").mockReturnValue(false);
     vi.spyOn(links, "whenKnown").mockImplementation((run) => void waiting.push(run));
@@ -79,7 +80,7 @@ describe("very many channels", () => {
 
   test("wait once for a node that does not answer, not with each part", async () => {
     const tester = await start();
-    const { links } = tester.server.channels;
+    const { links } = tester.server.get(Channels);
     vi.spyOn(links, "isKnown", "get").mockReturnValue(false);
     const waited = vi.spyOn(links, "whenKnown").mockImplementation((run) => run(false));
     expect(tester.connect().ask(`SUBSCRIBE ${NAMES.join(" ")}`)).toContain("$1 f :6");

@@ -1,10 +1,13 @@
 // Messages to clients that listen: which they are, and how a message gets to each of them.
+import { viewOf } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { channelMatches, type ChannelRelay, ChannelScope } from "../../../cluster/channel-relay.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import type { ClientFacts, Part } from "../../core/feature.ts";
 import { refusedChannel } from "../users/refusal.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
+import { userOf } from "../users/user.ts";
 
 /** The clients that listen to one name. */
 interface Listeners {
@@ -21,33 +24,20 @@ const MESSAGE = Buffer.from("message");
 const SHARDED_MESSAGE = Buffer.from("smessage");
 const PATTERN_MESSAGE = Buffer.from("pmessage");
 
-/** What `RespServer` needs of the cluster for messages. */
-export type ChannelLinks = Pick<
-  ChannelRelay,
-  | "onMessage"
-  | "listen"
-  | "isKnown"
-  | "whenKnown"
-  | "publish"
-  | "countElsewhere"
-  | "countOf"
-  | "all"
->;
-
 /** Channels, as the clients of one server use them. */
-export class Channels {
-  /** Messages published here, and handed to clients here. */
-  readonly stats: { published: number; delivered: number } = { published: 0, delivered: 0 };
-  readonly links: ChannelLinks;
+export class Channels implements Part {
+  readonly links: ChannelRelay;
   readonly #server: RespServer;
   readonly #names: readonly [Names, Names, Names] = [new Map(), new Map(), new Map()];
   readonly #subscribers = new Set<Session>();
+  /** Also of clients that have gone, until all their names are detached. */
+  readonly #bySession = new Map<Session, Subscriber>();
   readonly #writer = new RespWriter(4096);
 
-  constructor(server: RespServer, links: ChannelLinks) {
+  constructor(server: RespServer) {
     this.#server = server;
-    this.links = links;
-    links.onMessage = (scope, channel, data) => {
+    this.links = server.environment.channels;
+    this.links.onMessage = (scope, channel, data) => {
       this.#deliver(scope, textOf(channel), channel, data);
       server.replies.wantFlush();
     };
@@ -63,13 +53,27 @@ export class Channels {
     return this.#names[scope].size;
   }
 
+  /** What a client listens to; undefined: to nothing. */
+  of(session: Session): Subscriber | undefined {
+    return this.#bySession.get(session);
+  }
+
+  bytesOf(session: Session): number {
+    return this.of(session)?.bytes ?? 0;
+  }
+
+  describe(session: Session): ClientFacts {
+    const names = this.of(session)?.names;
+    if (names === undefined) return {};
+    return { flags: "P", sub: names[0].size, psub: names[1].size, ssub: names[2].size };
+  }
+
   // ---- publishing
 
   /** Sends a message to all who listen, at any node. @returns How many that are. */
   publish(scope: ChannelScope, channel: Uint8Array, data: Uint8Array): number {
-    this.stats.published++;
     // What the publisher did to keys before goes first.
-    this.#server.notifications.deliver();
+    this.#server.deliver();
     const name = textOf(channel);
     const count = this.#deliver(scope, name, channel, data);
     return count + this.links.publish(scope, name, channel, data);
@@ -111,7 +115,6 @@ export class Channels {
         count += this.#send(pattern, new Message(this.#writer, parts));
       }
     }
-    this.stats.delivered += count;
     return count;
   }
 
@@ -144,8 +147,10 @@ export class Channels {
   /** A client gets the messages to a name that was announced for it. */
   attach(session: Session, scope: ChannelScope, name: string): void {
     const { state } = session;
-    state.subscriber ??= new Subscriber();
-    this.#server.clientMemory.grew(state.subscriber.add(scope, name));
+    const subscriber = this.of(session) ?? new Subscriber();
+    this.#bySession.set(session, subscriber);
+    state.isSubscribed = true;
+    this.#server.noteBuffersGrew(subscriber.add(scope, name));
     this.#subscribers.add(session);
     const listeners = this.#listenersOf(scope, name);
     listeners.coming--;
@@ -156,20 +161,26 @@ export class Channels {
   /** It gets them no more. */
   detach(session: Session, scope: ChannelScope, name: string): void {
     const { state } = session;
-    if (state.subscriber?.delete(scope, name) !== true) return;
+    const subscriber = this.of(session);
+    if (subscriber?.delete(scope, name) !== true) return;
     const listeners = this.#listenersOf(scope, name);
     listeners.sessions.delete(session);
     this.#tell(scope, name, listeners);
-    if (!state.subscriber.isIdle) return;
-    state.subscriber = null;
+    if (!subscriber.isIdle) return;
+    state.isSubscribed = false;
+    this.#bySession.delete(session);
     this.#subscribers.delete(session);
     state.limit(session.protocol);
   }
 
+  onClosed(session: Session): void {
+    this.onReset(session);
+  }
+
   /** A client listens to nothing any more. Of one that has gone, many names go in parts. */
-  leave(session: Session): void {
-    const { subscriber } = session.state;
-    if (subscriber === null) return;
+  onReset(session: Session): void {
+    const subscriber = this.of(session);
+    if (subscriber === undefined) return;
     this.#subscribers.delete(session);
     for (const scope of Object.values(ChannelScope)) {
       const names = subscriber.names[scope];
@@ -211,9 +222,9 @@ export class Channels {
   }
 
   /** Rights have changed: who listens to what he may not hear any more is cut off. */
-  recheck(session: Session): void {
-    const { subscriber } = session.state;
-    if (subscriber === null) return;
+  onRightsChanged(session: Session): void {
+    const subscriber = this.of(session);
+    if (subscriber === undefined) return;
     for (const scope of Object.values(ChannelScope)) {
       if (!session.closed) this.checkRights(session, scope, subscriber.names[scope]);
     }
@@ -221,30 +232,18 @@ export class Channels {
 
   /** Cuts a client off that may not listen to one of these names. */
   checkRights(session: Session, scope: ChannelScope, names: Iterable<string>): void {
-    const { user } = session.state;
+    const user = userOf(session);
     // Who is sent to another node leaves by himself.
     if (user.isUnlimited || user.refusal !== null) return;
     for (const name of names) {
       if (refusedChannel(user, name, scope === ChannelScope.pattern) === null) continue;
-      this.#server.reportClosed(session, "no right to its channels any more");
-      session.destroy();
+      session.closeFor("no right to its channels any more");
       return;
     }
   }
 
-  /** Once a second: clients that do not read for too long are closed. */
-  tick(): void {
-    const { options, clock } = this.#server;
-    const { softBytes, softMs } = options.subscriberBuffer;
-    if (softBytes === 0) return;
-    for (const session of [...this.#subscribers, ...this.#server.monitors.sessions]) {
-      const { state, connection } = session;
-      if (connection.bufferedBytes <= softBytes) state.slowSinceMs = Infinity;
-      else state.slowSinceMs = Math.min(state.slowSinceMs, clock.monotonicMs());
-      if (clock.monotonicMs() - state.slowSinceMs < softMs) continue;
-      this.#server.reportClosed(session, "output buffer limit of subscribers");
-      session.destroy();
-    }
+  onSecond(): void {
+    for (const session of [...this.#subscribers]) session.output.checkSoftLimit();
   }
 
   #listenersOf(scope: ChannelScope, name: string): Listeners {
@@ -283,9 +282,7 @@ class Message {
     const writer = this.#writer;
     writer.protocol = protocol;
     writer.push(this.#parts.length);
-    for (const part of this.#parts) {
-      writer.bulk(part, new DataView(part.buffer, part.byteOffset, part.length), 0, part.length);
-    }
+    for (const part of this.#parts) writer.bulk(part, viewOf(part), 0, part.length);
     return writer.take();
   }
 }

@@ -12,7 +12,9 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import { ANY_LENGTH } from "../../core/cluster-level.ts";
 import { partFor } from "../../core/cluster-masters.ts";
 import { container, family, writeBytes } from "../../commands/family.ts";
+import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
+import { Channels } from "./channels.ts";
 import { nameTooLong, subscribe, unsubscribe } from "./subscribing.ts";
 
 type Run = SessionCommand["run"];
@@ -35,11 +37,11 @@ function publish(scope: ChannelScope): Run {
     if (state.afterCommit !== null) {
       // Nobody hears of a transaction that did not happen, nor before it has.
       const [name, bytes] = [Uint8Array.from(channel), Uint8Array.from(data)];
-      state.afterCommit.push(() => server.channels.publish(scope, name, bytes));
-      reply.integer(server.channels.countListeners(scope, name));
+      state.afterCommit.push(() => server.get(Channels).publish(scope, name, bytes));
+      reply.integer(server.get(Channels).countListeners(scope, name));
       return;
     }
-    const count = server.channels.publish(scope, channel, data);
+    const count = server.get(Channels).publish(scope, channel, data);
     // This client may have been among those who listen: its reply stands behind the message.
     session.openReply(session.order.last).integer(count);
   };
@@ -59,7 +61,7 @@ function nodesMeant(session: Session): NodesMeant {
 /** Names that somebody in the cluster listens to. */
 function listNames(scope: ChannelScope): Run {
   return (session, args, reply) => {
-    const names = [...session.server.channels.links.all(scope, nodesMeant(session))];
+    const names = [...session.server.get(Channels).links.all(scope, nodesMeant(session))];
     const pattern = args.count > 2 ? args.look(2) : null;
     const found = names.filter(
       (name) => pattern === null || channelMatches(pattern, Buffer.from(name, "latin1")),
@@ -71,7 +73,7 @@ function listNames(scope: ChannelScope): Run {
 
 function countEach(scope: ChannelScope): Run {
   return (session, args, reply) => {
-    const { links } = session.server.channels;
+    const { links } = session.server.get(Channels);
     const nodes = nodesMeant(session);
     reply.array(2 * (args.count - 2));
     for (let at = 2; at < args.count; at++) {
@@ -82,7 +84,7 @@ function countEach(scope: ChannelScope): Run {
 }
 
 function countPatterns(session: Session, _args: Args, reply: Reply): void {
-  const { links } = session.server.channels;
+  const { links } = session.server.get(Channels);
   reply.integer(links.all(ChannelScope.pattern, nodesMeant(session)).size);
 }
 
@@ -223,5 +225,14 @@ const pubsub = container(
   ],
 );
 
-/** Commands on channels. */
-export const channelCommands: readonly SessionCommand[] = [...own, ...pubsub];
+export const channelsFeature: Feature = {
+  parts: [Channels],
+  commands: [...own, ...pubsub],
+  infoAfter: {
+    keyspace_misses: (server) => [
+      ["pubsub_channels", server.get(Channels).count(ChannelScope.channel)],
+      ["pubsub_patterns", server.get(Channels).count(ChannelScope.pattern)],
+      ["pubsubshard_channels", server.get(Channels).count(ChannelScope.sharded)],
+    ],
+  },
+};

@@ -9,7 +9,7 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import { writeBytes } from "../../commands/family.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
-import { takePart } from "./channels.ts";
+import { Channels, takePart } from "./channels.ts";
 
 const CONFIRMATION_BYTES = 256;
 /** Words of confirmations, by scope. */
@@ -33,7 +33,7 @@ export function nameTooLong(): string {
 export function subscribe(scope: ChannelScope): SessionCommand["run"] {
   return (session, args, reply) => {
     const count = args.count - 1;
-    const known = session.state.subscriber?.names[scope].size ?? 0;
+    const known = session.server.get(Channels).of(session)?.names[scope].size ?? 0;
     if (args.lengths.subarray(1, args.count).some((bytes) => bytes > limits.channelNameBytesMax)) {
       reply.error(nameTooLong());
     } else if (known + count > limits.channelsOfClientMax) {
@@ -42,7 +42,7 @@ export function subscribe(scope: ChannelScope): SessionCommand["run"] {
       inParts(session, namesIn(args.copy()), count, (names) => join(session, scope, names));
     } else {
       const change = join(session, scope, [...namesIn(args)]);
-      const { links } = session.server.channels;
+      const { links } = session.server.get(Channels);
       if (links.isKnown) {
         confirmation(session, change.confirm)(reply);
         return;
@@ -58,7 +58,7 @@ export function subscribe(scope: ChannelScope): SessionCommand["run"] {
 /** The command by which it ceases to. */
 export function unsubscribe(scope: ChannelScope): SessionCommand["run"] {
   return (session, args, reply) => {
-    const all = session.state.subscriber?.names[scope] ?? new Set<string>();
+    const all = session.server.get(Channels).of(session)?.names[scope] ?? new Set<string>();
     const count = args.count > 1 ? args.count - 1 : all.size;
     if (count > limits.channelsPerTurn) {
       const names = args.count > 1 ? namesIn(args.copy()) : all.values();
@@ -75,8 +75,8 @@ function* namesIn(args: Args): Generator<string, undefined> {
 }
 
 function join(session: Session, scope: ChannelScope, names: readonly string[]): Change {
-  const { channels } = session.server;
-  const known = session.state.subscriber?.names[scope];
+  const channels = session.server.get(Channels);
+  const known = channels.of(session)?.names[scope];
   const fresh = new Set(names.filter((name) => known?.has(name) !== true));
   channels.announce(scope, [...fresh]);
   return {
@@ -99,7 +99,7 @@ function leave(session: Session, scope: ChannelScope, names: readonly string[]):
   return {
     confirm: (reply) => {
       for (const name of names) {
-        session.server.channels.detach(session, scope, name);
+        session.server.get(Channels).detach(session, scope, name);
         writeChange(session, scope, "unsubscribe", name, reply);
       }
       if (names.length === 0) writeChange(session, scope, "unsubscribe", null, reply);
@@ -121,9 +121,9 @@ function inParts(
   count: number,
   begin: (names: readonly string[]) => Change,
 ): void {
-  const { channels, replies } = session.server;
+  const { server } = session;
   const answer = deferReply(session);
-  const later = channels.newPace();
+  const later = server.get(Channels).newPace();
   const next = (left: number): void => {
     const part = takePart(names);
     const change = begin(part);
@@ -132,7 +132,7 @@ function inParts(
       if (left === part.length) answer(confirmation(session, change.confirm));
       else {
         push(session, change.confirm);
-        replies.wantFlush();
+        server.replies.wantFlush();
         next(left - part.length);
       }
     });
@@ -155,7 +155,7 @@ function push(session: Session, confirm: Confirm): void {
 
 /** `subscribe`, the name, and what the client listens to now; in RESP3 as a message. */
 function writeChange(
-  { state }: Session,
+  session: Session,
   scope: ChannelScope,
   change: "subscribe" | "unsubscribe",
   name: string | null,
@@ -165,5 +165,5 @@ function writeChange(
   reply.bulkText(PREFIXES[scope] + change);
   if (name === null) reply.nil();
   else writeBytes(name, reply);
-  reply.integer(state.subscriber?.count(scope) ?? 0);
+  reply.integer(session.server.get(Channels).of(session)?.count(scope) ?? 0);
 }

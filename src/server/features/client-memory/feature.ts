@@ -1,31 +1,36 @@
 // `maxmemory-clients`: what the buffers of all clients take together, and who goes when it is too
 // much.
+import { tunable } from "../../config/parameter.ts";
+import { type Read, readInteger, readMemory, UNBOUNDED } from "../../config/values.ts";
+import type { Feature, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 
 /** A limit in bytes, or in per cent of `maxmemory`; both 0: none. */
-export interface ClientMemoryLimit {
+interface ClientMemoryLimit {
   readonly bytes: number;
   readonly percent: number;
 }
 
 /** Buffers may grow as they like. */
-export const NO_CLIENT_LIMIT: ClientMemoryLimit = { bytes: 0, percent: 0 };
+const NO_CLIENT_LIMIT: ClientMemoryLimit = { bytes: 0, percent: 0 };
 
 /** Growth of buffers by this part of the limit is worth a look. */
 const GROWTH_PART = 16;
 
-/** Bytes that a client takes: input, queued commands, watched keys, channels, unsent replies. */
-export function bufferBytesOf({ connection, queryBufferBytes, state }: Session): number {
+/** Bytes that a client takes: input, unsent replies, queued commands, and what features hold. */
+function bufferBytesOf(session: Session): number {
+  const { connection, queryBufferBytes, server, state } = session;
   const queuedBytes = (state.transaction?.operations.length ?? 0) + (state.watched?.bytes ?? 0);
-  const { subscriber } = state;
-  return queryBufferBytes + connection.bufferedBytes + queuedBytes + (subscriber?.bytes ?? 0);
+  const ownBytes = queryBufferBytes + connection.bufferedBytes + queuedBytes;
+  return server.parts.reduce((sum, part) => sum + (part.bytesOf?.(session) ?? 0), ownBytes);
 }
 
 /** Buffers of all clients of a server. */
-export class ClientMemory {
+class ClientMemory implements Part {
   /** Clients closed to make room, since start. */
   evictedClients = 0;
+  limit: ClientMemoryLimit = NO_CLIENT_LIMIT;
   readonly #server: RespServer;
   #grownBytes = 0;
   #isWanted = false;
@@ -43,31 +48,44 @@ export class ClientMemory {
 
   /** Bytes that the buffers may take; 0: no limit. */
   get bytesMax(): number {
-    const { node, options } = this.#server;
-    const { bytes, percent } = options.clientMemory;
+    const { node } = this.#server;
+    const { bytes, percent } = this.limit;
     return percent > 0 ? Math.floor((node.settings.maxMemoryBytes * percent) / 100) : bytes;
   }
 
-  /** A client's buffer has grown. */
-  grew(bytes: number): void {
+  setLimit(limit: ClientMemoryLimit): void {
+    this.limit = limit;
+    this.#server.switchPart(this, limit.bytes > 0 || limit.percent > 0);
+    this.#checkSoon();
+  }
+
+  resetStats(): void {
+    this.evictedClients = 0;
+  }
+
+  onSecond(): void {
+    this.#check();
+  }
+
+  onBuffersGrew(bytes: number): void {
     const { bytesMax } = this;
     if (bytesMax === 0) return;
     this.#grownBytes += bytes;
-    if (this.#grownBytes > bytesMax / GROWTH_PART) this.wantCheck();
+    if (this.#grownBytes > bytesMax / GROWTH_PART) this.#checkSoon();
   }
 
   /** Looks at all clients soon, when none of them is being served. */
-  wantCheck(): void {
+  #checkSoon(): void {
     if (this.#isWanted) return;
     this.#isWanted = true;
     this.#server.scheduler.soon(() => {
       this.#isWanted = false;
-      this.check();
+      this.#check();
     });
   }
 
   /** Closes clients, the biggest first, until what is left is within the limit. */
-  check(): void {
+  #check(): void {
     const { bytesMax } = this;
     this.#grownBytes = 0;
     if (bytesMax === 0) return;
@@ -78,8 +96,7 @@ export class ClientMemory {
       if (bytes <= bytesMax || sessionBytes === 0) return;
       bytes -= sessionBytes;
       this.evictedClients++;
-      this.#server.reportClosed(session, "client memory limit");
-      session.destroy();
+      session.closeFor("client memory limit");
     }
   }
 
@@ -88,3 +105,35 @@ export class ClientMemory {
     return sessions.toSorted((left, right) => bufferBytesOf(right) - bufferBytesOf(left));
   }
 }
+
+/** Reads bytes, or a part of `maxmemory` such as `5%`. */
+function readClientLimit(text: string): Read<ClientMemoryLimit> {
+  if (!text.endsWith("%")) {
+    const bytes = readMemory(text, 0, UNBOUNDED);
+    return "error" in bytes ? bytes : { value: { ...NO_CLIENT_LIMIT, bytes: bytes.value } };
+  }
+  const percent = readInteger(text.slice(0, -1), 0, 100);
+  if ("error" in percent) return { error: "argument must be a memory or percent value" };
+  return { value: { ...NO_CLIENT_LIMIT, percent: percent.value } };
+}
+
+const parameter = tunable({
+  name: "maxmemory-clients",
+  value: "bytes|percent",
+  standard: "0",
+  summary: "Bytes that the buffers of all clients may take, or per cent of maxmemory; 0: no limit.",
+  get: (server) => {
+    const { bytes, percent } = server.get(ClientMemory).limit;
+    return percent > 0 ? `${percent}%` : String(bytes);
+  },
+  read: readClientLimit,
+  set: (server, value) => server.get(ClientMemory).setLimit(value),
+});
+
+export const clientMemoryFeature: Feature = {
+  parts: [ClientMemory],
+  parameters: [parameter],
+  infoAfter: {
+    evicted_keys: (server) => [["evicted_clients", server.get(ClientMemory).evictedClients]],
+  },
+};

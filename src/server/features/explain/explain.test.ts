@@ -1,6 +1,7 @@
 // KV.EXPLAIN: the reply of the command, and how it came about.
 import { expect, test } from "vitest";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { AccessControl } from "../users/access-control.ts";
 
 const times = "$4 usec *12 $5 queue :250 $4 sync :1000 $9 replicate :2000 $5 apply :500 ";
 
@@ -33,7 +34,7 @@ test("who is sent away meanwhile gets nothing, not even as the default user", as
   const client = tester.connect();
   const [session] = tester.server.sessions.values();
   client.connection.receiveInFlight("KV.EXPLAIN SEE a\r\n");
-  session!.state.become(tester.server.access.defaultUser, false);
+  session!.state.become(tester.server.get(AccessControl).defaultUser, false);
   tester.settle();
   expect(client.replies()).toBe("-NOAUTH Authentication required.");
   expect(tester.backend.open).toEqual([]);

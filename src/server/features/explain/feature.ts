@@ -13,10 +13,11 @@ import { argsFrom } from "../../../resp/argument-words.ts";
 import { encodeCommand } from "../../../resp/command-encoder.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { viewOf } from "../../../base/bytes.ts";
-import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Feature } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
-import { echoed, family } from "../../commands/family.ts";
+import { echoed, family, writeMap } from "../../commands/family.ts";
 
 const CUT = Buffer.from("-ERR the command's session was closed\r\n");
 const NOT_EXPLAINED = "ERR KV.EXPLAIN takes a command on data that does not wait";
@@ -121,13 +122,11 @@ class Explanation implements Connection, BatchObserver {
     const { server } = this.#asker;
     const tookMs = server.clock.monotonicMs() - this.#startedMs;
     this.#answer((reply) => {
-      reply.map(3);
-      reply.bulkText("reply");
-      reply.raw(Buffer.concat(this.#result));
-      reply.bulkText("route");
-      this.#writeRoute(reply);
-      reply.bulkText("usec");
-      this.#writeTimes(reply, tookMs);
+      writeMap(reply, {
+        reply: () => reply.raw(Buffer.concat(this.#result)),
+        route: () => this.#writeRoute(reply),
+        usec: () => this.#writeTimes(reply, tookMs),
+      });
     });
   }
 
@@ -137,26 +136,20 @@ class Explanation implements Connection, BatchObserver {
     const leader =
       this.#leader ||
       (node.report.localShards().find(({ number }) => number === shard)?.leader ?? 0);
-    const facts: readonly (readonly [string, number | string])[] = [
-      ["node", node.identity.nodeId],
-      ["slot", this.#slot],
-      ["shard", shard ?? 0],
-      ["leader", leader],
-      ["way", this.#way(leader)],
-      ["index", this.#stages?.index ?? 0],
-      ["term", this.#stages?.term ?? 0],
-    ];
-    const isShared = this.#shards.length > 1;
-    reply.map(facts.length + (isShared ? 1 : 0));
-    for (const [name, value] of facts) {
-      reply.bulkText(name);
-      if (typeof value === "number") reply.integer(value);
-      else reply.bulkText(value);
-    }
-    if (!isShared) return;
-    reply.bulkText("shards");
-    reply.array(this.#shards.length);
-    for (const each of this.#shards) reply.integer(each);
+    const shards = (): void => {
+      reply.array(this.#shards.length);
+      for (const each of this.#shards) reply.integer(each);
+    };
+    writeMap(reply, {
+      node: node.identity.nodeId,
+      slot: this.#slot,
+      shard: shard ?? 0,
+      leader,
+      way: this.#way(leader),
+      index: this.#stages?.index ?? 0,
+      term: this.#stages?.term ?? 0,
+      ...(this.#shards.length > 1 && { shards }),
+    });
   }
 
   /** How the command reached the data, if it did. */
@@ -185,11 +178,8 @@ class Explanation implements Connection, BatchObserver {
 function explain(session: Session, args: Args, reply: Reply): void {
   const { server } = session;
   const words = Array.from({ length: args.count - 1 }, (_, at) => Buffer.from(args.look(at + 1)));
-  const named = server.commands.lookup(args.bytes, args.offset(1), args.length(1));
-  const entry =
-    named?.isContainer === true && words.length > 1
-      ? server.commands.lookupSubcommand(named.name, args.bytes, args.offset(2), args.length(2))
-      : named;
+  const inner = argsFrom(args, 1);
+  const entry = server.findCommand(inner);
   if (entry === undefined) reply.error(`ERR unknown command '${echoed(args, 1)}'`);
   else if (entry.data === null || entry.data.waits !== undefined) reply.error(NOT_EXPLAINED);
   else {
@@ -197,15 +187,14 @@ function explain(session: Session, args: Args, reply: Reply): void {
     const hasKey = keys.first > 0 && keys.first <= lastKeyIndex(keys, words.length);
     const key = words[keys.first]!;
     const slot = hasKey ? slotOf(viewOf(key), 0, key.length) % SLOT_COUNT : -1;
-    const shards = server.backend.shardsOf(entry.data, argsFrom(args, 1));
+    const shards = server.backend.shardsOf(entry.data, inner);
     const explanation = new Explanation(session, entry, slot, shards);
     // Not at once: the sessions of a server share what a command runs with.
     server.scheduler.soon(() => explanation.run(encodeCommand(words)));
   }
 }
 
-/** KV.EXPLAIN. */
-export const explainCommands: readonly SessionCommand[] = family("server", [
+const commands = family("server", [
   {
     name: "kv.explain",
     flags: ["noscript", "no_multi"],
@@ -219,3 +208,5 @@ export const explainCommands: readonly SessionCommand[] = family("server", [
     run: explain,
   },
 ]);
+
+export const explainFeature: Feature = { commands };

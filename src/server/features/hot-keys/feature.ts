@@ -2,10 +2,10 @@
 import { integerArgument } from "../../../commands/arguments.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
-import type { HotKey } from "./hot-keys.ts";
+import type { Feature } from "../../core/feature.ts";
+import { type HotKey, HotKeys } from "./hot-keys.ts";
 import type { Session } from "../../core/session.ts";
-import { container, writeBytes } from "../../commands/family.ts";
+import { container, writeBytes, writeMap } from "../../commands/family.ts";
 
 const SHOWN = 10;
 const SHOWN_MAX = 128;
@@ -17,33 +17,28 @@ function get({ server }: Session, args: Args, reply: Reply): void {
     reply.error(BAD_COUNT);
     return;
   }
-  const { keys, accesses, seconds } = server.hotKeys.top(wanted);
-  reply.map(4);
-  reply.bulkText("tracking-active");
-  reply.integer(1);
-  reply.bulkText("collection-duration-ms");
-  reply.integer(Math.round(seconds * 1000));
-  reply.bulkText("all-accesses");
-  reply.integer(accesses);
-  reply.bulkText("by-accesses");
-  reply.array(keys.length);
-  for (const key of keys) writeKey(key, reply);
+  const { keys, accesses, seconds } = server.get(HotKeys).top(wanted);
+  writeMap(reply, {
+    "tracking-active": 1,
+    "collection-duration-ms": Math.round(seconds * 1000),
+    "all-accesses": accesses,
+    "by-accesses": () => {
+      reply.array(keys.length);
+      for (const key of keys) writeKey(key, reply);
+    },
+  });
 }
 
 function writeKey({ database, key, accesses, perSecond }: HotKey, reply: Reply): void {
-  reply.map(4);
-  reply.bulkText("key");
-  writeBytes(key, reply);
-  reply.bulkText("database");
-  reply.integer(database);
-  reply.bulkText("accesses");
-  reply.integer(accesses);
-  reply.bulkText("per-second");
-  reply.double(String(Math.round(perSecond * 100) / 100));
+  writeMap(reply, {
+    key: () => writeBytes(key, reply),
+    database,
+    accesses,
+    "per-second": () => reply.double(String(Math.round(perSecond * 100) / 100)),
+  });
 }
 
-/** HOTKEYS and its subcommands. */
-export const hotKeysCommands: readonly SessionCommand[] = container(
+const commands = container(
   {
     name: "hotkeys",
     group: "server",
@@ -66,9 +61,30 @@ export const hotKeysCommands: readonly SessionCommand[] = container(
       summary: "Starts to count anew.",
       since: "8.6.0",
       run: ({ server }, _args, reply) => {
-        server.hotKeys.reset();
+        server.get(HotKeys).reset();
         reply.ok();
       },
     },
   ],
 );
+
+export const hotKeysFeature: Feature = {
+  parts: [HotKeys],
+  commands,
+  metricsAfter: {
+    kvorum_command_run_seconds: [
+      {
+        name: "kvorum_hot_key_share_ratio",
+        type: "gauge",
+        help:
+          "Share of this node's commands on keys that the most used key has (rank 1), and the " +
+          "next ones. Their names are in HOTKEYS GET alone.",
+        labels: ["rank"],
+        read: (server, samples) => {
+          const { keys, accesses } = server.get(HotKeys).top(5);
+          keys.forEach((key, place) => samples.add(key.accesses / accesses, place + 1));
+        },
+      },
+    ],
+  },
+};

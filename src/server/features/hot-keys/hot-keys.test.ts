@@ -1,6 +1,7 @@
 // HOTKEYS, and the count behind it.
 import { expect, test } from "vitest";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { HotKeys } from "./hot-keys.ts";
 
 test("HOTKEYS GET shows the keys that are used most, by reads and writes", async () => {
   const tester = await ServerTester.start();
@@ -13,7 +14,7 @@ test("HOTKEYS GET shows the keys that are used most, by reads and writes", async
     tester.backend.answerAll();
   }
   tester.advance(10_000);
-  const { keys, accesses, seconds } = tester.server.hotKeys.top(3);
+  const { keys, accesses, seconds } = tester.server.get(HotKeys).top(3);
   expect(seconds).toBe(10);
   expect(accesses).toBe(600);
   expect(keys[0]).toEqual({ database: 0, key: "hot\xe9", accesses: 400, perSecond: 40 });
@@ -25,7 +26,7 @@ test("HOTKEYS GET shows the keys that are used most, by reads and writes", async
       "$10 per-second $2 40",
   );
   expect(client.ask("HOTKEYS RESET")).toBe("+OK");
-  expect(tester.server.hotKeys.top(3).keys).toEqual([]);
+  expect(tester.server.get(HotKeys).top(3).keys).toEqual([]);
 });
 
 test("the keys of writes with tokens are counted", async () => {
@@ -37,7 +38,7 @@ test("the keys of writes with tokens are counted", async () => {
       client.command("KV.ONCE", ...rest);
     }
   }
-  const { keys } = tester.server.hotKeys.top(3);
+  const { keys } = tester.server.get(HotKeys).top(3);
   expect(keys).toMatchObject([{ key: "paid", accesses: 20 }]);
 });
 
@@ -46,15 +47,15 @@ test("of many commands only samples are looked at, and old ones are forgotten", 
   const client = tester.connect();
   const burst = "SEE a\r\nSEE b\r\nSEE a\r\nSEE c\r\n".repeat(2_500);
   for (let round = 0; round < 10; round++) client.send(burst);
-  const { keys, accesses } = tester.server.hotKeys.top(1);
+  const { keys, accesses } = tester.server.get(HotKeys).top(1);
   expect(accesses).toBeGreaterThan(80_000);
   expect(accesses).toBeLessThan(120_000);
   expect(keys[0]!.key).toBe("a");
   expect(keys[0]!.accesses / accesses).toBeCloseTo(0.5, 1);
   tester.advance(60_000);
-  expect(tester.server.hotKeys.top(1).keys).toHaveLength(1);
+  expect(tester.server.get(HotKeys).top(1).keys).toHaveLength(1);
   tester.advance(60_000);
-  expect(tester.server.hotKeys.top(1)).toMatchObject({ keys: [], accesses: 0 });
+  expect(tester.server.get(HotKeys).top(1)).toMatchObject({ keys: [], accesses: 0 });
 });
 
 test.each(["HOTKEYS GET 0", "HOTKEYS GET 129", "HOTKEYS GET x"])("%s is refused", async (line) => {

@@ -5,9 +5,9 @@ import { lastKeyIndex } from "../../../commands/table.ts";
 import { topOf, TopSketch } from "../../../observe/top-sketch.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";
-import type { CommandEntry } from "../../core/command-entry.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
+import type { Part } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
-import { isOnce, ONCE_ARGUMENTS } from "../transactions/once.ts";
 
 /** One command of so many is looked at while there are many. */
 const PACE_MAX = 2048;
@@ -44,11 +44,9 @@ interface Looked {
 }
 
 /** The always-on count of one server. */
-export class HotKeys {
+export class HotKeys implements Part {
   #sketch = new TopSketch();
   #last = new TopSketch();
-  /** Commands until the next one is looked at. */
-  #left = 1;
   #pace = 1;
   #samples = 0;
   #seconds = 0;
@@ -57,36 +55,22 @@ export class HotKeys {
   /** The first one of two that are looked at. */
   #before: Looked | null = null;
 
-  /** A command of a session has run: on the hot path, so most often this only counts down. */
-  passed(session: Session, args: Args): void {
-    if (--this.#left === 0) this.#look(session, args);
-  }
-
-  /** Commands that may run before one is looked at. */
-  get unseen(): number {
-    return this.#left - 1;
-  }
-
-  /** So many have run, all of them `unseen`. */
-  pass(count: number): void {
-    this.#left -= count;
-  }
-
-  #look(session: Session, line: Args): void {
+  onSample(session: Session, line: Args): number {
     const { entry, args } = commandOf(session, line);
     // Two in a row are looked at: the second one tells what is sent behind the first.
     const isFirst = this.#before === null;
     const weight = isFirst ? this.#pace : 1;
     if (++this.#samples % SAMPLES_PER_PACE === 0) this.#pace = Math.min(PACE_MAX, this.#pace * 2);
     // Never every n-th: commands come in patterns, too.
-    this.#left = isFirst ? 1 : 1 + this.#draw(2 * this.#pace - 1);
+    const left = isFirst ? 1 : 1 + this.#draw(2 * this.#pace - 1);
     const index = this.#keyOf(entry, args);
     const slot = index === 0 ? NO_SLOT : slotAt(args, index);
     const isParted = isFirst && slot !== NO_SLOT && firstSlotOf(session, entry!, args) !== slot;
     this.#countSlots({ session, slot, isParted, weight });
-    if (index === 0 || args.length(index) > KEY_BYTES_MAX) return;
+    if (index === 0 || args.length(index) > KEY_BYTES_MAX) return left;
     const key = Buffer.from(args.look(index)).toString("latin1");
     this.#sketch.add(`${session.state.database}:${key}`, weight);
+    return left;
   }
 
   #countSlots(looked: Looked): void {
@@ -119,8 +103,7 @@ export class HotKeys {
     return Math.floor((this.#random / 2 ** 32) * limit);
   }
 
-  /** A second has passed. */
-  tick(): void {
+  onSecond(): void {
     if (++this.#seconds < PERIOD_SECONDS) return;
     this.#last = this.#sketch;
     this.#lastSeconds = this.#seconds;
@@ -159,8 +142,7 @@ function commandOf(
   { lastEntry, server }: Session,
   line: Args,
 ): { readonly entry: CommandEntry | null; readonly args: Args } {
-  const data = lastEntry?.data ?? null;
-  if (data === null || !isOnce(data) || line.count <= ONCE_ARGUMENTS) {
+  if (lastEntry?.isOnce !== true || line.count <= ONCE_ARGUMENTS) {
     return { entry: lastEntry, args: line };
   }
   const args = argsFrom(line, ONCE_ARGUMENTS);

@@ -1,13 +1,51 @@
 // LATENCY: what took long on this node, and how long commands take.
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import { ofAllWorkers, tunable } from "../../config/parameter.ts";
+import { readInteger, UNBOUNDED } from "../../config/values.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Feature, Part } from "../../core/feature.ts";
+import type { NodeView } from "../../node-view.ts";
+import { SlowLog } from "../slow-log/feature.ts";
 import { latencyGraph } from "./latency-graph.ts";
-import { joinEvents, LATENCY_EVENTS, type LatencyEvent } from "./latency-monitor.ts";
+import {
+  joinEvents,
+  LATENCY_EVENTS,
+  type LatencyEvent,
+  LatencyMonitor,
+} from "./latency-monitor.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { withOtherWorkers } from "../../core/workers.ts";
 import { container, echoed, type Row, word } from "../../commands/family.ts";
+
+/** The events of one server: its commands, and the stalls of each second. */
+class Latency extends LatencyMonitor implements Part {
+  readonly #server: RespServer;
+
+  constructor(server: RespServer) {
+    super();
+    this.#server = server;
+    this.setThreshold(this.thresholdMs);
+  }
+
+  setThreshold(ms: number): void {
+    this.thresholdMs = ms;
+    this.#server.watchSlow(this, ms === 0 ? Infinity : ms * 1000);
+  }
+
+  onSlow(_session: Session, _entry: CommandEntry, usec: number): void {
+    this.record("command", usec / 1000, this.#server.nowMs());
+  }
+
+  onSecond({ loopMs, logWriteMs }: ReturnType<NodeView["takeStalls"]>): void {
+    this.record("event-loop", loopMs, this.#server.nowMs());
+    this.record("log-write", logWriteMs, this.#server.nowMs());
+  }
+}
+
+const eventsTask = { kind: "latency", run: (server: RespServer) => server.get(Latency).events() };
+const resetTask = { kind: "latencyReset", run: forgetEventsHere };
 
 /** Writes a reply from the events of this node, or of all workers where they are meant. */
 function withEvents(
@@ -16,8 +54,8 @@ function withEvents(
   reply: Reply,
   write: (events: readonly LatencyEvent[], reply: Reply) => void,
 ): void {
-  withOtherWorkers(session, "latency", args, reply, (others, to) => {
-    const own = session.server.latency.events();
+  withOtherWorkers(session, eventsTask, args, reply, (others, to) => {
+    const own = session.server.get(Latency).events();
     write(others.length === 0 ? own : joinEvents([own, ...others].flat()), to);
   });
 }
@@ -51,13 +89,14 @@ function history(session: Session, args: Args, reply: Reply): void {
 
 function reset(session: Session, args: Args, reply: Reply): void {
   const own = forgetEventsHere(session.server, args);
-  withOtherWorkers(session, "latencyReset", args, reply, (others, to) => {
+  withOtherWorkers(session, resetTask, args, reply, (others, to) => {
     to.integer(new Set([own, ...others].flat()).size);
   });
 }
 
 /** This node's part of a LATENCY RESET: the names of the events that it has forgotten. */
-export function forgetEventsHere({ latency }: RespServer, args: Args): string[] {
+function forgetEventsHere(server: RespServer, args: Args): string[] {
+  const latency = server.get(Latency);
   const names = new Set<string>();
   for (let at = 2; at < args.count; at++) names.add(word(args, at));
   const wanted = args.count === 2 ? latency.events().map(({ name }) => name) : [...names];
@@ -78,9 +117,10 @@ function doctor(session: Session, _args: Args, reply: Reply): void {
   reply.verbatim("txt", `${report(session.server).join("\n")}\n`);
 }
 
-function report({ latency, slowLog, node }: RespServer): string[] {
+function report(server: RespServer): string[] {
+  const [latency, slowLog] = [server.get(Latency), server.get(SlowLog)];
   const { thresholdMs } = latency;
-  const stall = node.process().eventLoopStallMsMax.toFixed(1);
+  const stall = server.node.process().eventLoopStallMsMax.toFixed(1);
   const lines = [`Longest stall of the event loop since start or CONFIG RESETSTAT: ${stall} ms.`];
   const events = latency.events();
   if (thresholdMs === 0) {
@@ -157,8 +197,7 @@ const subcommands: readonly About[] = [
   ["reset", "[event [event ...]]", "Forgets latency events, says how many.", reset],
 ];
 
-/** LATENCY and its subcommands. */
-export const latencyCommands: readonly SessionCommand[] = container(
+const commands = container(
   {
     name: "latency",
     group: "server",
@@ -176,3 +215,20 @@ export const latencyCommands: readonly SessionCommand[] = container(
     run,
   })),
 );
+
+const threshold = tunable({
+  name: "latency-monitor-threshold",
+  value: "ms",
+  standard: "100",
+  summary: "Milliseconds from which LATENCY records what took long; 0: nothing.",
+  get: (server) => String(server.get(Latency).thresholdMs),
+  read: (text) => readInteger(text, 0, UNBOUNDED),
+  set: (server, value) => server.get(Latency).setThreshold(value),
+});
+
+export const latencyFeature: Feature = {
+  parts: [Latency],
+  commands,
+  parameters: [ofAllWorkers(threshold)],
+  tasks: [eventsTask, resetTask],
+};

@@ -57,14 +57,9 @@ export class LatencyMonitor {
   thresholdMs: number = THRESHOLD_MS;
   readonly #events = new Map<string, RecordedEvent>();
 
-  /** Whether what took so long is an event. */
-  wants(tookMs: number): boolean {
-    return this.thresholdMs > 0 && tookMs >= this.thresholdMs;
-  }
-
   /** Something took so long; counted when it reaches the threshold. */
   record(name: string, tookMs: number, nowMs: number): void {
-    if (!this.wants(tookMs)) return;
+    if (this.thresholdMs === 0 || tookMs < this.thresholdMs) return;
     const ms = Math.floor(tookMs);
     const time = Math.floor(nowMs / 1000);
     let event = this.#events.get(name);

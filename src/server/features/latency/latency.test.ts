@@ -3,7 +3,6 @@ import { describe, expect, test } from "vitest";
 import { LatencyHistogram } from "../../../observe/latency-histogram.ts";
 import { latencyGraph } from "./latency-graph.ts";
 import { LatencyMonitor } from "./latency-monitor.ts";
-import { noteTime } from "../../core/reads.ts";
 import { argsOf } from "../../../resp/argument-words.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 
@@ -11,7 +10,7 @@ import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 function note(tester: ServerTester, name: string, ...usecs: readonly number[]): void {
   const session = tester.server.sessions.get(1)!;
   const entry = tester.server.commands.byName(name)!;
-  for (const usec of usecs) noteTime(session, entry, usec, argsOf([name]));
+  for (const usec of usecs) session.noteTime(entry, usec, argsOf([name]));
 }
 
 async function start(): Promise<{ tester: ServerTester; client: TestClient; seconds: number }> {

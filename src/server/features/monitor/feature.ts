@@ -1,10 +1,13 @@
 // MONITOR.
-import type { SessionCommand } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
+import type { Feature } from "../../core/feature.ts";
 import { askWorkers, meansAllWorkers } from "../../core/workers.ts";
+import { Monitors } from "./monitors.ts";
 
-/** The command that makes a client a monitor. */
-export const monitorCommands: readonly SessionCommand[] = family("server", [
+/** Who answers has heard of the monitor before: nothing is left to do. */
+const task = { kind: "monitor", run: () => null };
+
+const commands = family("server", [
   {
     name: "monitor",
     flags: ["admin", "noscript", "loading", "stale"],
@@ -13,7 +16,7 @@ export const monitorCommands: readonly SessionCommand[] = family("server", [
     summary: "Shows each command that the clients of this node run, until RESET or the end.",
     since: "1.0.0",
     run: (session, args, reply) => {
-      const { monitors } = session.server;
+      const monitors = session.server.get(Monitors);
       if (session.state.isMonitor || !meansAllWorkers(session, reply)) {
         monitors.add(session);
         reply.ok();
@@ -21,10 +24,12 @@ export const monitorCommands: readonly SessionCommand[] = family("server", [
       }
       const begin = monitors.addForAllWorkers(session);
       // A silent worker is no error: it runs no commands, and hears of this when it goes on.
-      askWorkers(session, "monitor", args, (_answered, late) => {
+      askWorkers(session, task, args, (_answered, late) => {
         begin();
         late.ok();
       });
     },
   },
 ]);
+
+export const monitorFeature: Feature = { parts: [Monitors], commands, tasks: [task] };

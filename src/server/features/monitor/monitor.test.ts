@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
+import { Monitors } from "./monitors.ts";
 
 async function start(): Promise<{ tester: ServerTester; monitor: TestClient; client: TestClient }> {
   const tester = await ServerTester.start();
@@ -76,7 +77,7 @@ test("it ends with RESET, with the connection, and with the right to it", async 
   expect(monitor.replies()).toBe("");
   monitor.ask("MONITOR");
   monitor.ask("QUIT");
-  expect(tester.server.monitors.sessions.size).toBe(0);
+  expect(tester.server.get(Monitors).sessions.size).toBe(0);
   await tester.replyOf(client, "ACL SETUSER ann on >p +@all");
   const ann = tester.connect();
   ann.ask("AUTH ann p");

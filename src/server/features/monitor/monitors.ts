@@ -2,21 +2,34 @@
 import { Args } from "../../../resp/args.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { ClientFacts, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
-import { isOnce } from "../transactions/once.ts";
-import { decodeQueued, type OpenTransaction } from "../transactions/queued-commands.ts";
+import { decodeQueued, type OpenTransaction } from "../../core/transaction-state.ts";
+import { AccessControl } from "../users/access-control.ts";
+import { userOf } from "../users/user.ts";
 
 /** Commands after which those that MULTI has queued have run, if it has ended. */
 const RUN_QUEUED: ReadonlySet<string> = new Set(["exec", "kv.once"]);
 
+/** The way of lines between the workers of a machine. */
+interface WorkerRelay {
+  /**
+   * Whether this worker wants the others' lines. They hear of it before any question that is asked
+   * afterwards.
+   */
+  watch(isOn: boolean): void;
+  /** Hands lines to the workers that want them. */
+  show(lines: Uint8Array): void;
+}
+
 /** The clients of one server that watch the others. */
-export class Monitors {
-  /** Whose command runs; null while nobody watches, so that a command costs one comparison. */
-  running: Session | null = null;
+export class Monitors implements Part {
   readonly sessions: Set<Session> = new Set();
-  /** Somebody watches, here or at another worker: asked for every command. */
-  isOn = false;
+  /** Null: this node has its port for itself. */
+  relay: WorkerRelay | null = null;
+  /** Whose command runs. */
+  #running: Session | null = null;
   /** Those of the sessions that watch all workers. */
   readonly #ofAll = new Set<Session>();
   /** Those of them that wait for their OK, before which no line may come. */
@@ -35,30 +48,48 @@ export class Monitors {
   add(session: Session): void {
     session.state.isMonitor = true;
     this.sessions.add(session);
-    this.isOn = true;
+    this.#switch();
   }
 
   /** Adds one that watches the other workers, too; its lines begin with the returned function. */
   addForAllWorkers(session: Session): () => void {
     this.add(session);
-    if (this.#ofAll.size === 0) this.#server.workers!.watch(true);
+    if (this.#ofAll.size === 0) this.relay!.watch(true);
     this.#ofAll.add(session);
     this.#coming.add(session);
     return () => void this.#coming.delete(session);
   }
 
-  remove(session: Session): void {
+  onClosed(session: Session): void {
+    this.onReset(session);
+  }
+
+  onReset(session: Session): void {
     session.state.isMonitor = false;
     if (!this.sessions.delete(session)) return;
-    this.isOn = this.sessions.size > 0 || this.#isWatchedElsewhere;
+    this.#switch();
     this.#coming.delete(session);
-    if (this.#ofAll.delete(session) && this.#ofAll.size === 0) this.#server.workers!.watch(false);
+    if (this.#ofAll.delete(session) && this.#ofAll.size === 0) this.relay!.watch(false);
   }
 
   /** Whether another worker has monitors that want the lines of this one. */
   setWatchedElsewhere(isWatched: boolean): void {
     this.#isWatchedElsewhere = isWatched;
-    this.isOn = this.sessions.size > 0 || isWatched;
+    this.#switch();
+  }
+
+  #switch(): void {
+    const isOn = this.sessions.size > 0 || this.#isWatchedElsewhere;
+    if (!isOn) this.#running = null;
+    this.#server.switchPart(this, isOn);
+  }
+
+  describe({ state }: Session): ClientFacts {
+    return { flags: state.isMonitor ? "O" : "" };
+  }
+
+  onSecond(): void {
+    for (const session of [...this.sessions]) session.output.checkSoftLimit();
   }
 
   /** Lines of another worker have come, with their secrets hidden there. */
@@ -70,28 +101,26 @@ export class Monitors {
   /** Lines of other workers were lost: who watches them is closed, and so knows of the gap. */
   closeThoseOfAllWorkers(): void {
     for (const session of [...this.#ofAll]) {
-      this.#server.reportClosed(session, "output of MONITOR piles up between workers");
-      session.destroy();
+      session.closeFor("output of MONITOR piles up between workers");
     }
   }
 
   /** A client's rights have changed: who may not watch any more is cut off. */
-  recheck(session: Session): void {
+  onRightsChanged(session: Session): void {
     if (!session.state.isMonitor || session.state.isUnlimited) return;
-    if (this.#server.access.mayRun(session.state.user, ["MONITOR"]) === null) return;
-    this.#server.reportClosed(session, "no right to MONITOR any more");
-    session.destroy();
+    if (this.#server.get(AccessControl).mayRun(userOf(session), ["MONITOR"]) === null) return;
+    session.closeFor("no right to MONITOR any more");
   }
 
-  /** A command may run; it is shown when it has begun, see {@link show}. */
-  expect(session: Session): void {
-    this.running = session;
+  beforeCommand(session: Session): void {
+    this.#running = session;
     this.#queued = session.state.transaction;
   }
 
-  /** Shows the command that was expected. Those in MULTI come with their EXEC. */
-  show(session: Session, args: Args): void {
-    this.running = null;
+  /** Shows the command unless it was refused. Those in MULTI come with their EXEC. */
+  afterCommand(session: Session, args: Args): void {
+    if (this.#running !== session) return;
+    this.#running = null;
     const entry = session.lastEntry!;
     const { transaction } = session.state;
     if (transaction !== null && entry.name !== "multi") return;
@@ -132,13 +161,13 @@ export class Monitors {
   #passOn(): void {
     const lines = Buffer.concat(this.#outgoing);
     this.#outgoing = [];
-    this.#server.workers!.show(lines);
+    this.relay!.show(lines);
   }
 
   /** How many arguments, the name counted, are surely no secrets. */
   #shownCount(entry: CommandEntry, args: Args): number {
     if (entry.hidesArguments) return entry.name.includes("|") ? 2 : 1;
-    if (entry.data === null || !isOnce(entry.data)) return args.count;
+    if (!entry.isOnce) return args.count;
     // Behind its token stands another command.
     const inner = argsFrom(args, 2);
     const command = this.#server.findCommand(inner);
@@ -162,12 +191,12 @@ const FIRST_PRINTED = 0x20;
 const LAST_PRINTED = 0x7e;
 
 /**
- * The line on a command.
+ * The line on a command: `+1339518083.107412 [0 127.0.0.1:60866] "keys" "*"`.
  *
  * @param from Database and address of its client.
  * @param shownCount Arguments that are shown; the rest may be secrets.
  */
-export function monitorLine(nowMs: number, from: string, args: Args, shownCount: number): Buffer {
+function monitorLine(nowMs: number, from: string, args: Args, shownCount: number): Buffer {
   let line = `+${(nowMs / 1000).toFixed(6)} [${from}]`;
   for (let index = 0; index < args.count; index++) {
     if (line.length > LINE_LENGTH_MAX) {

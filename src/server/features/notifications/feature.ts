@@ -1,21 +1,25 @@
-// What happened to keys, as the clients of this node that listen hear of it: keyspace
-// notifications here, client-side caching in `tracking/`.
-import { BY_EVENT, BY_KEY, lettersOf } from "../../../replica/notifications/event-classes.ts";
+// Keyspace notifications: what happens to keys, as messages to the clients of this node.
+import {
+  BY_EVENT,
+  BY_KEY,
+  lettersOf,
+  parseClasses,
+} from "../../../replica/notifications/event-classes.ts";
 import { type KeyEvent, KeyEvents } from "../../../replica/notifications/key-events.ts";
+import { shared, tunable } from "../../config/parameter.ts";
+import type { Feature, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { Tracking } from "../tracking/tracking.ts";
+import { Channels } from "../channels/channels.ts";
 
 /** The events of one server, which come out of what its node applies. */
-export class Notifications {
-  readonly tracking: Tracking;
+class Notifications implements Part {
   readonly #server: RespServer;
   readonly #events: KeyEvents;
 
   constructor(server: RespServer) {
     this.#server = server;
     // Events of reads: no entry is applied behind which they would be told.
-    this.#events = new KeyEvents(() => server.scheduler.soon(() => this.deliver()));
-    this.tracking = new Tracking(server, () => this.#observe());
+    this.#events = new KeyEvents(() => server.scheduler.soon(() => server.deliver()));
   }
 
   /** What is told, in the letters of `notify-keyspace-events`. */
@@ -23,24 +27,20 @@ export class Notifications {
     return lettersOf(this.#events.classes);
   }
 
-  /** Bits of what is to be told. */
-  set classes(classes: number) {
+  /** Takes the bits of what is to be told. */
+  setClasses(classes: number): void {
     this.#events.classes = classes;
-    this.#observe();
+    this.#server.keyObservers.setEvents(this.#isWanted ? this.#events : null);
+    if (this.#isWanted) this.#server.switchPart(this, true);
   }
 
-  /** Nobody watches commands while nobody wants to hear of them. */
-  #observe(): void {
-    const isWanted = (this.#events.classes & (BY_KEY | BY_EVENT)) !== 0;
-    const { backend } = this.#server;
-    const events = isWanted ? this.#events : null;
-    backend.listen(this.tracking.clients.size > 0 ? this.tracking : null, events);
-    backend.observe(this.tracking.observerBeside(events));
+  get #isWanted(): boolean {
+    return (this.#events.classes & (BY_KEY | BY_EVENT)) !== 0;
   }
 
-  /** Tells all that has happened since the last time. */
   deliver(): void {
-    if (this.tracking.clients.size > 0) this.tracking.deliver();
+    // Only here, so that no event is left over for when they are wanted again.
+    if (!this.#isWanted) this.#server.switchPart(this, false);
     const events = this.#events.take();
     if (events.length === 0) return;
     for (const event of events) this.#tell(event);
@@ -48,7 +48,7 @@ export class Notifications {
   }
 
   #tell({ name, database, key, isOurs }: KeyEvent): void {
-    const { channels } = this.#server;
+    const channels = this.#server.get(Channels);
     const { classes } = this.#events;
     if ((classes & BY_KEY) !== 0) {
       const channel = Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]);
@@ -59,3 +59,21 @@ export class Notifications {
     }
   }
 }
+
+const parameter = shared(
+  tunable({
+    name: "notify-keyspace-events",
+    value: "classes",
+    standard: "",
+    summary: "Events on keys that clients can listen to, by the letters of their classes.",
+    get: (server) => server.get(Notifications).letters,
+    read: (text) => {
+      const value = parseClasses(text);
+      const error = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+      return value === null ? { error } : { value };
+    },
+    set: (server, value) => server.get(Notifications).setClasses(value),
+  }),
+);
+
+export const notificationsFeature: Feature = { parts: [Notifications], parameters: [parameter] };

@@ -1,9 +1,20 @@
 // CLIENT PAUSE: holds all sessions, or those that want to write, until a time or UNPAUSE.
+import { integerArgument } from "../../../commands/arguments.ts";
+import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
-import type { Clock, Scheduler, Timer } from "../../../platform/clock.ts";
+import type { Timer } from "../../../platform/clock.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { subcommands } from "../../commands/family.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { ClientFacts, Feature, Part } from "../../core/feature.ts";
+import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
-import type { TurnReplies } from "../../core/output.ts";
+import {
+  askEveryWorker,
+  meansAllWorkers,
+  seesOneServer,
+  type WorkerTask,
+} from "../../core/workers.ts";
 
 /** Longest delay that timers take. */
 const PAUSE_MS_MAX = 2 ** 31 - 1;
@@ -14,55 +25,46 @@ export interface Pause {
   readonly timeoutMs: number;
 }
 
-/** What a pause needs of its server. */
-export interface PauseHost {
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly sessions: ReadonlyMap<number, Session>;
-  readonly replies: TurnReplies;
-}
-
 /**
  * The pause of one server: none, writes or all. A second one makes it longer and stricter, never
  * less.
  */
-export class ClientPause {
-  /** Writes are held: asked for every command. */
+export class ClientPause implements Part {
   holdsWrites = false;
   #holdsAll = false;
   #endsAtMs = 0;
   #timer: Timer | null = null;
   readonly #held = new Set<Session>();
-  readonly #host: PauseHost;
+  readonly #server: RespServer;
 
-  constructor(host: PauseHost) {
-    this.#host = host;
+  constructor(server: RespServer) {
+    this.#server = server;
   }
 
   /** Clients whose commands wait for the end. */
-  get count(): number {
+  get blockedCount(): number {
     return this.#held.size;
   }
 
-  has(session: Session): boolean {
-    return this.#held.has(session);
+  describe(session: Session): ClientFacts {
+    return { flags: this.#held.has(session) ? "b" : "" };
   }
 
   /** Begins a pause of `timeoutMs`, or makes the present one stricter and, if need be, longer. */
   begin(writesOnly: boolean, timeoutMs: number): void {
     const delayMs = Math.min(timeoutMs, PAUSE_MS_MAX);
-    const endsAtMs = this.#host.clock.monotonicMs() + delayMs;
-    if (writesOnly) this.holdsWrites = true;
+    const endsAtMs = this.#server.clock.monotonicMs() + delayMs;
+    if (writesOnly) this.#holdWrites(true);
     else {
       this.#holdsAll = true;
-      for (const session of this.#host.sessions.values()) this.#hold(session);
+      for (const session of this.#server.sessions.values()) this.#hold(session);
     }
     if (this.#timer !== null && endsAtMs <= this.#endsAtMs) return;
     this.#timer?.cancel();
     this.#endsAtMs = endsAtMs;
-    this.#timer = this.#host.scheduler.after(delayMs, () => {
+    this.#timer = this.#server.scheduler.after(delayMs, () => {
       this.end();
-      this.#host.replies.flush();
+      this.#server.replies.flush();
     });
   }
 
@@ -70,26 +72,29 @@ export class ClientPause {
   end(): void {
     this.#timer?.cancel();
     this.#timer = null;
-    this.holdsWrites = false;
+    this.#holdWrites(false);
     this.#holdsAll = false;
     for (const session of this.#held) session.holds.release();
     this.#held.clear();
   }
 
-  /** Whether this command has to wait; then its session is held. Ask when {@link holdsWrites}. */
-  mustHold(session: Session, entry: CommandEntry, args: Args): boolean {
-    const writes = entry.isWrite || (entry.name === "exec" && session.state.transaction?.writes);
-    if (writes !== true || onlyReads(session, entry, args)) return false;
-    this.#hold(session);
-    return true;
+  #holdWrites(isOn: boolean): void {
+    this.holdsWrites = isOn;
+    this.#server.switchPart(this, isOn);
   }
 
-  /** A client has connected. */
+  /** Holds a session that wants to write. */
+  admit(session: Session, entry: CommandEntry, args: Args): boolean {
+    const writes = entry.isWrite || (entry.name === "exec" && session.state.transaction?.writes);
+    if (writes !== true || onlyReads(session, entry, args)) return true;
+    this.#hold(session);
+    return false;
+  }
+
   onAccepted(session: Session): void {
     if (this.#holdsAll) this.#hold(session);
   }
 
-  /** A client has gone. */
   onClosed(session: Session): void {
     this.#held.delete(session);
   }
@@ -108,3 +113,82 @@ function onlyReads(session: Session, { operation }: CommandEntry, args: Args): b
   const made = operation(session, args);
   return typeof made === "string" || made.onlyReads;
 }
+
+/** What the words of a CLIENT PAUSE ask for. */
+export function pauseOf(args: Args): Pause {
+  const writesOnly = args.count === 4 && args.is(3, "WRITE");
+  return { writesOnly, timeoutMs: integerArgument(args, 2) };
+}
+
+/** The worker that asks is given these two as well: all take them in the same order. */
+const pauseTask: WorkerTask<void> = {
+  kind: "pause",
+  run: (server, args) => {
+    const { writesOnly, timeoutMs } = pauseOf(args);
+    server.get(ClientPause).begin(writesOnly, timeoutMs);
+  },
+};
+const unpauseTask: WorkerTask<void> = {
+  kind: "unpause",
+  run: (server) => {
+    server.get(ClientPause).end();
+    // No burst of a client ends here, behind which those who were held would go on.
+    server.replies.wantFlush();
+  },
+};
+
+function pause(session: Session, args: Args, reply: Reply): void {
+  const { writesOnly, timeoutMs } = pauseOf(args);
+  if (args.count > 4) reply.error(SYNTAX_ERROR);
+  else if (args.count === 4 && !writesOnly && !args.is(3, "ALL")) {
+    reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
+  } else if (Number.isNaN(timeoutMs)) {
+    reply.error("ERR timeout is not an integer or out of range");
+  } else if (timeoutMs < 0) reply.error("ERR timeout is negative");
+  else if (meansAllWorkers(session, reply)) {
+    askEveryWorker(session, pauseTask, args, (_answers, late) => late.ok());
+  } else {
+    pauseTask.run(session.server, args);
+    reply.ok();
+  }
+}
+
+function unpause(session: Session, args: Args, reply: Reply): void {
+  const { server } = session;
+  if (meansAllWorkers(session, reply)) {
+    askEveryWorker(session, unpauseTask, args, (_answers, late) => late.ok());
+    return;
+  }
+  server.get(ClientPause).end();
+  // A transaction cannot wait for the others, but must not leave them paused. One that hangs ends
+  // its pause when it goes on.
+  if (seesOneServer(session)) server.workers!.ask({ kind: "unpause", words: [] }, () => {});
+  reply.ok();
+}
+
+export const pauseFeature: Feature = {
+  parts: [ClientPause],
+  commandsAfter: {
+    "client|no-touch": subcommands("client", "connection", [
+      {
+        name: "pause",
+        flags: ["admin", "noscript", "loading", "stale", "no_multi"],
+        summary: "Holds the commands of all clients, or only writes, for some milliseconds.",
+        syntax: "timeout:integer [WRITE|ALL]",
+        since: "3.0.0",
+        run: pause,
+      },
+    ]),
+    "client|setname": subcommands("client", "connection", [
+      {
+        name: "unpause",
+        flags: ["admin", "noscript", "loading", "stale"],
+        summary: "Ends a CLIENT PAUSE.",
+        complexity: "O(N) in the held connections",
+        since: "6.2.0",
+        run: unpause,
+      },
+    ]),
+  },
+  tasks: [pauseTask, unpauseTask],
+};

@@ -1,16 +1,22 @@
 // EVAL and its kin, and SCRIPT. A script runs at the leader: here it becomes an operation for that.
+import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { shebangFlags } from "../../../scripts/shebang.ts";
-import type { SessionCommand, SessionOperation } from "../../core/command-entry.ts";
+import { oldNameOf, shared, tunable } from "../../config/parameter.ts";
+import { readInteger } from "../../config/values.ts";
+import type { SessionOperation } from "../../core/command-entry.ts";
 import { container, family, type Row } from "../../commands/family.ts";
+import type { Feature } from "../../core/feature.ts";
 import { actLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
+import { humanBytes } from "../../info/section.ts";
 import { functionCommands } from "./functions.ts";
-import { tooManyScripts } from "./script-store.ts";
+import { LibraryStore } from "./library-store.ts";
+import { ScriptStore, tooManyScripts } from "./script-store.ts";
 import {
   flagsOf,
   kill,
@@ -19,9 +25,12 @@ import {
   SCRIPT_SYNTAX,
   scriptOperation,
 } from "./script-operation.ts";
+import { ServerScripts } from "./server-scripts.ts";
 
 const NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL.";
 const SHA_DIGITS = 40;
+/** Nobody is heard while a script runs: an hour is as good as for ever. */
+const SCRIPT_MS_MAX = 3_600_000;
 
 /** `EVAL source numkeys ...`, or with a SHA-1 instead of the source. */
 function evaluate(isKnown: boolean, isReadOnly: boolean): NonNullable<Row["operation"]> {
@@ -31,14 +40,14 @@ function evaluate(isKnown: boolean, isReadOnly: boolean): NonNullable<Row["opera
     const said = shebangFlags(source);
     if (isReadOnly && said?.includes(NO_WRITES) === false) return MAY_WRITE;
     const operation = scriptOperation(session, args, source, flagsOf(said ?? [], isReadOnly));
-    if (!isKnown && typeof operation !== "string") session.server.scripts.note(source);
+    if (!isKnown && typeof operation !== "string") session.server.get(ScriptStore).note(source);
     return operation;
   };
 }
 
 function known({ server }: Session, args: Args): Uint8Array | null {
   if (args.length(1) !== SHA_DIGITS) return null;
-  return server.scripts.find(args.text(1).toLowerCase());
+  return server.get(ScriptStore).find(args.text(1).toLowerCase());
 }
 
 function load(session: Session, args: Args, reply: Reply): void {
@@ -48,7 +57,8 @@ function load(session: Session, args: Args, reply: Reply): void {
     return;
   }
   const source = Uint8Array.from(args.look(2));
-  const { node, scripts } = session.server;
+  const { node } = session.server;
+  const scripts = session.server.get(ScriptStore);
   actLater(session, "", async () => {
     // Compiling takes long, and is in vain for what is known or has no room.
     const refusal = scripts.isLoaded(source) ? null : await node.checkScript(source);
@@ -61,7 +71,7 @@ function load(session: Session, args: Args, reply: Reply): void {
 function exists({ server }: Session, args: Args, reply: Reply): void {
   reply.array(args.count - 2);
   for (let at = 2; at < args.count; at++) {
-    reply.integer(server.scripts.find(args.text(at).toLowerCase()) === null ? 0 : 1);
+    reply.integer(server.get(ScriptStore).find(args.text(at).toLowerCase()) === null ? 0 : 1);
   }
 }
 
@@ -73,16 +83,16 @@ function flush(session: Session, args: Args, reply: Reply): void {
     return;
   }
   actLater(session, "", async () => {
-    await session.server.scripts.flush();
+    await session.server.get(ScriptStore).flush();
     return (late) => late.ok();
   });
 }
 
 /** The source of a known script, as Valkey has it. */
 function show({ server }: Session, args: Args, reply: Reply): void {
-  const source = server.scripts.find(args.text(2).toLowerCase());
+  const source = server.get(ScriptStore).find(args.text(2).toLowerCase());
   if (source === null) reply.error(NO_SCRIPT);
-  else reply.bulk(source, new DataView(source.buffer, source.byteOffset), 0, source.length);
+  else reply.bulk(source, viewOf(source), 0, source.length);
 }
 
 const EVAL = {
@@ -186,9 +196,38 @@ const script = container(
   ],
 );
 
-/** Commands on scripts and functions. */
-export const scriptingCommands: readonly SessionCommand[] = [
-  ...evals,
-  ...script,
-  ...functionCommands,
-];
+/** Of whoever leads, so it holds at all nodes. */
+const scriptTime = shared(
+  tunable({
+    name: "busy-reply-threshold",
+    value: "ms",
+    standard: "5000",
+    summary: "Milliseconds after which others no longer wait for a script, but get BUSY.",
+    get: ({ options }) => String(options.scriptMsMax),
+    read: (text) => readInteger(text, 1, SCRIPT_MS_MAX),
+    set: ({ options }, value) => {
+      options.scriptMsMax = value;
+    },
+  }),
+);
+
+export const scriptsFeature: Feature = {
+  parts: [ScriptStore, LibraryStore],
+  commands: [...evals, ...script, ...functionCommands],
+  parameters: [scriptTime, oldNameOf(scriptTime, "lua-time-limit")],
+  infoAfter: {
+    used_memory_functions: (server) => {
+      const { count, bytes } = server.get(ScriptStore);
+      const { all, functionCount } = server.get(LibraryStore);
+      return [
+        ["number_of_cached_scripts", count],
+        ["number_of_libraries", all.length],
+        ["number_of_functions", functionCount],
+        ["used_memory_scripts_eval", bytes],
+        ["used_memory_scripts", bytes],
+        ["used_memory_scripts_human", humanBytes(bytes)],
+      ];
+    },
+  },
+  attach: (server, { node }) => node.shardSet.serveScripts(new ServerScripts(server)),
+};

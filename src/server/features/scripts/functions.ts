@@ -1,4 +1,5 @@
 // FCALL and FUNCTION: libraries of functions, which stay until they are deleted.
+import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { globMatches } from "../../../commands/glob.ts";
@@ -7,11 +8,18 @@ import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { ScriptLibrary } from "../../../scripts/script-engine.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
-import { container, echoed, family, type Row, writeBytes } from "../../commands/family.ts";
+import {
+  container,
+  echoed,
+  family,
+  type Row,
+  writeBytes,
+  writeMap,
+} from "../../commands/family.ts";
 import { actLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { dumpLibraries, readLibraries } from "./library-payload.ts";
-import { RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
+import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
 import {
   flagsOf,
   kill,
@@ -27,7 +35,7 @@ const MISUSED = "ERR unknown subcommand or wrong number of arguments for";
 
 function call(isReadOnly: boolean): NonNullable<Row["operation"]> {
   return (session, args) => {
-    const found = session.server.libraries.find(args.text(1));
+    const found = session.server.get(LibraryStore).find(args.text(1));
     if (found === undefined) return NOT_FOUND;
     const { name, flags } = found.function;
     if (isReadOnly && !flags.includes(NO_WRITES)) return MAY_WRITE;
@@ -59,7 +67,7 @@ function load(session: Session, args: Args, reply: Reply): void {
   }
   const source = Uint8Array.from(args.look(last));
   const replaces = last > 2;
-  const { libraries } = session.server;
+  const libraries = session.server.get(LibraryStore);
   actLater(session, "", async () => {
     // To run it takes long, and is in vain without room.
     libraries.requireRoom([source]);
@@ -72,7 +80,7 @@ function load(session: Session, args: Args, reply: Reply): void {
 function remove(session: Session, args: Args, _reply: Reply): void {
   const name = args.text(2);
   actLater(session, name, async () => {
-    await session.server.libraries.remove(name);
+    await session.server.get(LibraryStore).remove(name);
     return (late) => late.ok();
   });
 }
@@ -87,14 +95,14 @@ function flush(session: Session, args: Args, reply: Reply): void {
     return;
   }
   actLater(session, "", async () => {
-    await session.server.libraries.flush();
+    await session.server.get(LibraryStore).flush();
     return (late) => late.ok();
   });
 }
 
 function dump({ server }: Session, _args: Args, reply: Reply): void {
-  const payload = dumpLibraries(server.libraries.all.map(({ source }) => source));
-  reply.bulk(payload, new DataView(payload.buffer, payload.byteOffset), 0, payload.length);
+  const payload = dumpLibraries(server.get(LibraryStore).all.map(({ source }) => source));
+  reply.bulk(payload, viewOf(payload), 0, payload.length);
 }
 
 function restore(session: Session, args: Args, reply: Reply): void {
@@ -113,7 +121,8 @@ function restore(session: Session, args: Args, reply: Reply): void {
     reply.error(sources === "damaged" ? BAD_PAYLOAD : tooManyLibraries());
     return;
   }
-  const { libraries, scheduler, writeRefusal } = session.server;
+  const { scheduler, writeRefusal } = session.server;
+  const libraries = session.server.get(LibraryStore);
   const refusal = writeRefusal.of(true);
   if (refusal !== null) {
     reply.error(refusal);
@@ -147,7 +156,7 @@ function list({ server }: Session, args: Args, reply: Reply): void {
       return;
     }
   }
-  const found = server.libraries.all.filter(({ name }) => {
+  const found = server.get(LibraryStore).all.filter(({ name }) => {
     const bytes = Buffer.from(name, "latin1");
     return pattern === null || globMatches(pattern, 0, pattern.length, bytes, 0, bytes.length);
   });
@@ -184,17 +193,12 @@ function writeLibrary(
 }
 
 function stats({ server }: Session, _args: Args, reply: Reply): void {
-  reply.map(2);
-  reply.bulkText("running_script");
-  reply.nil();
-  reply.bulkText("engines");
-  reply.map(1);
-  reply.bulkText("LUA");
-  reply.map(2);
-  reply.bulkText("libraries_count");
-  reply.integer(server.libraries.all.length);
-  reply.bulkText("functions_count");
-  reply.integer(server.libraries.functionCount);
+  const { all, functionCount } = server.get(LibraryStore);
+  const counts = { libraries_count: all.length, functions_count: functionCount };
+  writeMap(reply, {
+    running_script: () => reply.nil(),
+    engines: () => writeMap(reply, { LUA: () => writeMap(reply, counts) }),
+  });
 }
 
 const CALL = {

@@ -4,6 +4,7 @@ import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { libraryName } from "../../../scripts/library-name.ts";
 import type { ScriptFunction, ScriptLibrary } from "../../../scripts/script-engine.ts";
+import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 
 /** Names of libraries in the system's data begin so. */
@@ -31,7 +32,7 @@ export interface FoundFunction {
   readonly function: ScriptFunction;
 }
 
-export class LibraryStore {
+export class LibraryStore implements Part {
   readonly #server: RespServer;
   readonly #libraries = new Map<string, ScriptLibrary>();
   /** By names in small letters: functions are found whatever the case. */
@@ -145,8 +146,7 @@ export class LibraryStore {
     await Promise.all(this.all.map(({ name }) => systemData.set(PREFIX + name, null)));
   }
 
-  /** Some of the system's data have changed. */
-  reload(changed: ReadonlySet<string>): void {
+  onSystemData(changed: ReadonlySet<string>): void {
     const names = [...changed].filter((name) => name.startsWith(PREFIX));
     // A function may have gone from one library to another.
     for (const name of names) this.#drop(name.slice(PREFIX.length));

@@ -7,6 +7,7 @@ import { ENCODED, ENCODED_LZF } from "../../../commands/introspection/rdb-format
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 import { dumpLibraries, readLibraries } from "./library-payload.ts";
+import { LibraryStore } from "./library-store.ts";
 
 const ROOM = 1_000;
 const NO_ROOM = "-ERR libraries have 1000 bytes at most: see FUNCTION DELETE";
@@ -50,7 +51,7 @@ async function call(...words: readonly string[]): Promise<string> {
   return (await atOnce(words))[0]!;
 }
 
-const names = (): string[] => tester.server.libraries.all.map(({ name }) => name);
+const names = (): string[] => tester.server.get(LibraryStore).all.map(({ name }) => name);
 
 describe("FUNCTION RESTORE", () => {
   test.each([
@@ -72,7 +73,9 @@ describe("FUNCTION RESTORE", () => {
     await call("FUNCTION", "LOAD", library("b", 900));
     const given = payload(library("a", 900), library("b", 100));
     expect(await call("FUNCTION", "RESTORE", given, policy)).toBe("+OK");
-    expect(tester.server.libraries.all.map(({ source }) => source.length)).toEqual([900, 100]);
+    expect(tester.server.get(LibraryStore).all.map(({ source }) => source.length)).toEqual([
+      900, 100,
+    ]);
   });
 
   test("what is compressed is not unpacked beyond the limit", () => {

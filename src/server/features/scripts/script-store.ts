@@ -5,6 +5,7 @@ import { DbError } from "../../../base/errors.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { BySource } from "../../../scripts/by-source.ts";
+import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 
 /** Names of scripts in the system's data begin so. */
@@ -22,7 +23,7 @@ export function digestOf(source: Uint8Array): string {
   return createHash("sha1").update(source).digest("hex");
 }
 
-export class ScriptStore {
+export class ScriptStore implements Part {
   readonly #server: RespServer;
   /** The one used last stands last. */
   readonly #seen = new Map<string, Uint8Array>();
@@ -113,8 +114,7 @@ export class ScriptStore {
     await systemData.change(FLUSHES, (present) => String(Number(present ?? 0) + 1));
   }
 
-  /** Some of the system's data have changed. */
-  reload(names: ReadonlySet<string>): void {
+  onSystemData(names: ReadonlySet<string>): void {
     const { systemData } = this.#server;
     for (const name of names) {
       if (!name.startsWith(PREFIX)) continue;

@@ -12,6 +12,8 @@ import type { Reply } from "../../../resp/reply.ts";
 import { debugInScript } from "../../commands/debug.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { Session } from "../../core/session.ts";
+import { Channels } from "../channels/channels.ts";
+import { AccessControl } from "../users/access-control.ts";
 
 /** Levels of `redis.log` from which on the node's log has a line. */
 const TOLD_FROM = 2;
@@ -41,13 +43,13 @@ export class ServerScripts implements ScriptServices {
   }
 
   missingRight(name: string, args: Args): MissingRight | null {
-    const { access } = this.#server;
+    const access = this.#server.get(AccessControl);
     const user = access.find(name);
     return user?.isOn === true ? access.refuseInScript(user, args) : "command";
   }
 
   mayRun(name: string, args: Args): boolean | null {
-    const { access } = this.#server;
+    const access = this.#server.get(AccessControl);
     if (this.#server.findCommand(args) === undefined) return null;
     if (name === "") return true;
     const user = access.find(name);
@@ -59,11 +61,11 @@ export class ServerScripts implements ScriptServices {
   }
 
   countListeners({ isSharded, channel }: ScriptMessage): number {
-    return this.#server.channels.countListeners(scopeOf(isSharded), channel);
+    return this.#server.get(Channels).countListeners(scopeOf(isSharded), channel);
   }
 
   publish({ isSharded, channel, data }: ScriptMessage): void {
-    this.#server.channels.publish(scopeOf(isSharded), channel, data);
+    this.#server.get(Channels).publish(scopeOf(isSharded), channel, data);
     this.#server.replies.wantFlush();
   }
 

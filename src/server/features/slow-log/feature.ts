@@ -1,14 +1,98 @@
-// SLOWLOG: the commands that took longest.
+// SLOWLOG: the commands that took longer than a threshold, newest first, in bounded memory.
+import { limits } from "../../../base/limits/limits.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
+import { ofAllWorkers, tunable } from "../../config/parameter.ts";
+import { readInteger, UNBOUNDED } from "../../config/values.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Feature, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
-import { withOtherWorkers } from "../../core/workers.ts";
+import { withOtherWorkers, type WorkerTask } from "../../core/workers.ts";
 import { container, writeBytes } from "../../commands/family.ts";
-import type { EntryIds } from "../../core/sessions.ts";
+import { type EntryIds, entryIds } from "../../core/sessions.ts";
+
+const ARGUMENTS_SHOWN_MAX = 32;
+const ARGUMENT_BYTES_SHOWN_MAX = 128;
+
+/** One slow command. */
+interface SlowEntry {
+  readonly id: number;
+  /** Unix seconds. */
+  readonly time: number;
+  readonly usec: number;
+  readonly args: readonly string[];
+  readonly client: string;
+  readonly clientName: string;
+}
+
+/** A bounded list of slow commands. */
+export class SlowLog implements Part {
+  lengthMax = 128;
+  /** The newest first. */
+  entries: SlowEntry[] = [];
+  /** Slow commands since start, those that are not kept any more among them. */
+  total = 0;
+  #thresholdUsec = Infinity;
+  readonly #server: RespServer;
+  readonly #idOf: EntryIds;
+
+  constructor(server: RespServer) {
+    this.#server = server;
+    this.#idOf = entryIds(server);
+    this.thresholdUsec = 10_000;
+  }
+
+  /** Microseconds; negative: nothing is logged. */
+  get thresholdUsec(): number {
+    return this.#thresholdUsec;
+  }
+
+  set thresholdUsec(usec: number) {
+    this.#thresholdUsec = usec;
+    this.#server.watchSlow(this, usec < 0 ? Infinity : usec);
+  }
+
+  /** Keeps at most so many entries from now on. */
+  resize(lengthMax: number): void {
+    this.lengthMax = lengthMax;
+    if (this.entries.length > lengthMax) this.entries.length = lengthMax;
+  }
+
+  onSlow({ connection, state }: Session, entry: CommandEntry, usec: number, args: Args): void {
+    if (this.#thresholdUsec < 0 || usec < this.#thresholdUsec || this.lengthMax === 0) return;
+    this.entries.unshift({
+      id: this.#idOf(this.total++),
+      time: Math.floor(this.#server.nowMs() / 1000),
+      usec: Math.round(usec),
+      args: shownArguments(entry, args),
+      client: connection.remote,
+      clientName: state.name,
+    });
+    this.resize(this.lengthMax);
+  }
+}
+
+/** Without what may be secrets. In the log's operations the name is empty, so it is put back. */
+function shownArguments({ name, hidesArguments }: CommandEntry, args: Args): string[] {
+  const nameWords = name.includes("|") ? 2 : 1;
+  const shownCount = hidesArguments ? nameWords : args.count;
+  const shown: string[] = [];
+  const count = Math.min(shownCount, ARGUMENTS_SHOWN_MAX);
+  for (let i = 0; i < count; i++) {
+    const more = args.length(i) - ARGUMENT_BYTES_SHOWN_MAX;
+    const end = args.offset(i) + Math.min(args.length(i), ARGUMENT_BYTES_SHOWN_MAX);
+    const text = Buffer.from(args.bytes.subarray(args.offset(i), end)).toString("latin1");
+    if (i === 0 && text === "") shown.push(name);
+    else shown.push(more > 0 ? `${text}... (${more} more bytes)` : text);
+  }
+  const hidden = args.count - shownCount;
+  if (hidden > 0) shown.push(`(${hidden} arguments redacted)`);
+  if (shownCount > count) shown.push(`... (${shownCount - count} more arguments)`);
+  return shown;
+}
 
 const SLOW_ENTRIES_SHOWN = 10;
 
@@ -24,18 +108,28 @@ function shownMax({ lengthMax }: SlowLog, args: Args): number {
   return count < 0 ? lengthMax : Math.min(count, lengthMax);
 }
 
-/** This node's part of a SLOWLOG GET with words that are right. */
-export function slowEntriesHere({ slowLog }: RespServer, args: Args): SlowEntry[] {
-  return slowLog.entries.slice(0, shownMax(slowLog, args));
-}
+const getTask: WorkerTask<SlowEntry[]> = {
+  kind: "slowEntries",
+  run: (server, args) => server.get(SlowLog).entries.slice(0, shownMax(server.get(SlowLog), args)),
+};
+const lengthTask: WorkerTask<number> = {
+  kind: "slowLength",
+  run: (server) => server.get(SlowLog).entries.length,
+};
+const resetTask: WorkerTask<void> = {
+  kind: "slowReset",
+  run: (server) => {
+    server.get(SlowLog).entries = [];
+  },
+};
 
 function slowGet(session: Session, args: Args, reply: Reply): void {
   if (args.count > 3) reply.error(SYNTAX_ERROR);
   else if (!(countOf(args) >= -1)) reply.error(BAD_SLOW_COUNT);
   else {
-    const own = slowEntriesHere(session.server, args);
-    const count = shownMax(session.server.slowLog, args);
-    withOtherWorkers(session, "slowEntries", args, reply, (others, to) => {
+    const own = getTask.run(session.server, args);
+    const count = shownMax(session.server.get(SlowLog), args);
+    withOtherWorkers(session, getTask, args, reply, (others, to) => {
       const all = [own, ...others].flat();
       const shown = all.toSorted((left, right) => right.id - left.id).slice(0, count);
       to.array(shown.length);
@@ -45,9 +139,9 @@ function slowGet(session: Session, args: Args, reply: Reply): void {
 }
 
 function slowLength(session: Session, args: Args, reply: Reply): void {
-  const { entries, lengthMax } = session.server.slowLog;
+  const { entries, lengthMax } = session.server.get(SlowLog);
   const own = entries.length;
-  withOtherWorkers(session, "slowLength", args, reply, (others, to) => {
+  withOtherWorkers(session, lengthTask, args, reply, (others, to) => {
     const length = others.reduce((sum, each) => sum + each, own);
     to.integer(Math.min(length, lengthMax));
   });
@@ -64,8 +158,7 @@ function writeSlowEntry(entry: SlowEntry, reply: Reply): void {
   reply.bulkText(entry.clientName);
 }
 
-/** SLOWLOG and its subcommands. */
-export const slowLogCommands: readonly SessionCommand[] = container(
+const commands = container(
   {
     name: "slowlog",
     group: "server",
@@ -99,101 +192,57 @@ export const slowLogCommands: readonly SessionCommand[] = container(
       summary: "Empties the slow log.",
       since: "2.2.12",
       run: (session, args, reply) => {
-        session.server.slowLog.clear();
-        withOtherWorkers(session, "slowReset", args, reply, (_answers, to) => to.ok());
+        resetTask.run(session.server, args);
+        withOtherWorkers(session, resetTask, args, reply, (_answers, to) => to.ok());
       },
     },
   ],
 );
 
-const ARGUMENTS_SHOWN_MAX = 32;
-const ARGUMENT_BYTES_SHOWN_MAX = 128;
-
-/** One slow command. */
-export interface SlowEntry {
-  readonly id: number;
-  /** Unix seconds. */
-  readonly time: number;
-  readonly usec: number;
-  readonly args: readonly string[];
-  readonly client: string;
-  readonly clientName: string;
+/** Has every command timed, or only those that may be slow: a look at the clock costs more. */
+function timeAll(server: RespServer, isAll: boolean): void {
+  for (const entry of server.commands.all) {
+    entry.isFast = !isAll && entry.description.flags.includes("fast");
+  }
+  server.backend.timeAll(isAll);
 }
 
-/** A bounded list of slow commands. */
-export class SlowLog {
-  /** Microseconds; negative: nothing is logged. */
-  thresholdUsec = 10_000;
-  lengthMax = 128;
-  #entries: SlowEntry[] = [];
-  #total = 0;
-  readonly #idOf: EntryIds;
+const threshold = tunable({
+  name: "slowlog-log-slower-than",
+  value: "microseconds",
+  standard: "10000",
+  summary: "Microseconds from which a command is logged as slow; 0: all are, negative: none is.",
+  get: (server) => String(server.get(SlowLog).thresholdUsec),
+  read: (text) => readInteger(text, -1, UNBOUNDED),
+  set: (server, value) => {
+    server.get(SlowLog).thresholdUsec = value;
+    timeAll(server, value === 0);
+  },
+});
 
-  constructor(idOf: EntryIds) {
-    this.#idOf = idOf;
-  }
+const length = tunable({
+  name: "slowlog-max-len",
+  value: "n",
+  standard: "128",
+  summary: "Entries of the slow log.",
+  get: (server) => String(server.get(SlowLog).lengthMax),
+  read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
+  set: (server, value) => server.get(SlowLog).resize(value),
+});
 
-  /** Slow commands since start, those that are not kept any more among them. */
-  get total(): number {
-    return this.#total;
-  }
-
-  get entries(): readonly SlowEntry[] {
-    return this.#entries;
-  }
-
-  /** Keeps at most so many entries from now on. */
-  resize(lengthMax: number): void {
-    this.lengthMax = lengthMax;
-    if (this.#entries.length > lengthMax) this.#entries.length = lengthMax;
-  }
-
-  clear(): void {
-    this.#entries = [];
-  }
-
-  /** Whether a command that took so long is to be logged. */
-  wants(usec: number): boolean {
-    return this.thresholdUsec >= 0 && usec >= this.thresholdUsec && this.lengthMax > 0;
-  }
-
-  /**
-   * Logs a command; of its arguments only the first `shownCount`, the rest may be secrets.
-   *
-   * @param name Stands for the first argument where that is empty, as in the log.
-   */
-  add(
-    usec: number,
-    nowMs: number,
-    name: string,
-    args: Args,
-    shownCount: number,
-    client: { readonly address: string; readonly name: string },
-  ): void {
-    this.#entries.unshift({
-      id: this.#idOf(this.#total++),
-      time: Math.floor(nowMs / 1000),
-      usec: Math.round(usec),
-      args: shownArguments(name, args, shownCount),
-      client: client.address,
-      clientName: client.name,
-    });
-    if (this.#entries.length > this.lengthMax) this.#entries.length = this.lengthMax;
-  }
-}
-
-function shownArguments(name: string, args: Args, shownCount: number): string[] {
-  const shown: string[] = [];
-  const count = Math.min(shownCount, ARGUMENTS_SHOWN_MAX);
-  for (let i = 0; i < count; i++) {
-    const more = args.length(i) - ARGUMENT_BYTES_SHOWN_MAX;
-    const end = args.offset(i) + Math.min(args.length(i), ARGUMENT_BYTES_SHOWN_MAX);
-    const text = Buffer.from(args.bytes.subarray(args.offset(i), end)).toString("latin1");
-    if (i === 0 && text === "") shown.push(name);
-    else shown.push(more > 0 ? `${text}... (${more} more bytes)` : text);
-  }
-  const hidden = args.count - shownCount;
-  if (hidden > 0) shown.push(`(${hidden} arguments redacted)`);
-  if (shownCount > count) shown.push(`... (${shownCount - count} more arguments)`);
-  return shown;
-}
+export const slowLogFeature: Feature = {
+  parts: [SlowLog],
+  commands,
+  parameters: [threshold, length].map(ofAllWorkers),
+  tasks: [getTask, lengthTask, resetTask],
+  metricsAfter: {
+    kvorum_command_run_seconds: [
+      {
+        name: "kvorum_slow_commands_total",
+        type: "counter",
+        help: "Commands that took longer than `slowlog-log-slower-than`; SLOWLOG GET has the last.",
+        read: (server, samples) => samples.add(server.get(SlowLog).total),
+      },
+    ],
+  },
+};

@@ -4,6 +4,7 @@ import { execCommand } from "../../../commands/log/transaction.ts";
 import { argsOf } from "../../../resp/argument-words.ts";
 import { fakeDataCommands } from "../../testing/fake-backend.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { SlowLog } from "./feature.ts";
 
 describe("SLOWLOG", () => {
   test.each([
@@ -22,12 +23,12 @@ describe("SLOWLOG", () => {
 
   test("slow commands are kept newest first, shortened, their bytes as they came", async () => {
     const tester = await ServerTester.start();
-    tester.server.slowLog.thresholdUsec = 0;
+    tester.server.get(SlowLog).thresholdUsec = 0;
     const client = tester.connect("10.0.0.9");
     client.ask("CLIENT SETNAME bob");
     client.call("slowsee", "caf\xc3\xa9");
     client.call("slowsee", "x".repeat(200));
-    tester.server.slowLog.thresholdUsec = -1;
+    tester.server.get(SlowLog).thresholdUsec = -1;
     const long = `${"x".repeat(128)}... (72 more bytes)`;
     const at = Math.floor(tester.server.nowMs() / 1000);
     const tail = "$14 10.0.0.9:50001 $3 bob";
@@ -54,7 +55,9 @@ describe("SLOWLOG", () => {
     session.ran(put, 9_999, fromLog, 0);
     session.ran(put, 12_345, fromLog, 0);
     session.ran(execCommand, 20_000, fromLog, 0);
-    const entries = tester.server.slowLog.entries.map(({ usec, args }) => `${usec} ${args.join()}`);
+    const entries = tester.server
+      .get(SlowLog)
+      .entries.map(({ usec, args }) => `${usec} ${args.join()}`);
     expect(entries).toEqual(["20000 exec,(2 arguments redacted)", "12345 put,a,b"]);
     expect(client.ask("INFO commandstats")).toContain("cmdstat_put:calls=1,usec=22344,");
   });
@@ -63,7 +66,10 @@ describe("SLOWLOG", () => {
     const tester = await ServerTester.start();
     const client = tester.connect();
     const commands = (): string[] =>
-      tester.server.slowLog.entries.map(({ args }) => args.join(" ")).toReversed();
+      tester.server
+        .get(SlowLog)
+        .entries.map(({ args }) => args.join(" "))
+        .toReversed();
     client.ask("see a");
     client.ask("CONFIG SET slowlog-log-slower-than 0");
     expect(tester.backend.timesAll).toBe(true);
@@ -81,10 +87,10 @@ describe("SLOWLOG", () => {
 
   test("a command with many arguments is shown with the first 32", async () => {
     const tester = await ServerTester.start();
-    tester.server.slowLog.thresholdUsec = 0;
+    tester.server.get(SlowLog).thresholdUsec = 0;
     const client = tester.connect();
     client.call("INFO", ...Array.from({ length: 50 }, (_, index) => `s${index}`));
-    const entry = tester.server.slowLog.entries[0]!;
+    const entry = tester.server.get(SlowLog).entries[0]!;
     expect(entry.args.length).toBe(33);
     expect(entry.args.at(-1)).toBe("... (19 more arguments)");
   });

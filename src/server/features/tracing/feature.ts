@@ -1,10 +1,11 @@
-// KV.TRACE: the client's own trace takes in its next command.
+// Traces for OpenTelemetry, and KV.TRACE: the client's own trace takes in its next command.
 import { parseTraceParent } from "../../../observe/trace-parent.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
+import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
 import { family } from "../../commands/family.ts";
+import { Tracer } from "./tracer.ts";
 
 const NO_PARENT = "ERR this is no traceparent: 00-TRACEID-SPANID-FLAGS in hexadecimal digits";
 
@@ -15,16 +16,16 @@ function trace(session: Session, args: Args, reply: Reply): void {
     return;
   }
   const { server, state } = session;
-  if (server.tracer !== null && parent.isSampled && state.authenticated) {
-    state.traceParent = parent;
+  const tracer = server.get(Tracer);
+  if (tracer.exporter !== null && parent.isSampled && state.authenticated) {
+    tracer.parents.set(session, parent);
     // The next command begins a burst, where the tracer looks.
     server.work = Infinity;
   }
   reply.simple("OK");
 }
 
-/** KV.TRACE. */
-export const traceCommands: readonly SessionCommand[] = family("connection", [
+const commands = family("connection", [
   {
     name: "kv.trace",
     // Whatever a client may do, it may have it traced.
@@ -35,3 +36,28 @@ export const traceCommands: readonly SessionCommand[] = family("connection", [
     run: trace,
   },
 ]);
+
+export const tracingFeature: Feature = {
+  parts: [Tracer],
+  commands,
+  metricsAfter: {
+    kvorum_command_run_seconds: [
+      {
+        name: "kvorum_trace_spans_total",
+        type: "counter",
+        help:
+          "Spans that the collector took (`sent`), that it got and did not keep (`refused`), and " +
+          "that it did not take in time or whose requests waited too long (`dropped`). No sample " +
+          "without `--trace-endpoint`.",
+        labels: ["outcome"],
+        read: (server, samples) => {
+          const { exporter } = server.get(Tracer);
+          if (exporter === null) return;
+          samples.add(exporter.sent, "sent");
+          samples.add(exporter.refused, "refused");
+          samples.add(exporter.dropped, "dropped");
+        },
+      },
+    ],
+  },
+};

@@ -56,8 +56,8 @@ async function start(share: number, post?: () => Promise<CollectorAnswer>): Prom
     },
     { "service.name": "kvorum" },
   );
-  const tracer = new Tracer(tester.server, exporter, evenRandom(), share);
-  tester.server.tracer = tracer;
+  const tracer = tester.server.get(Tracer);
+  tracer.start(exporter, evenRandom(), share);
   const collected = async (): Promise<SentSpan[]> => {
     tester.settle();
     await exporter.flush();
@@ -157,13 +157,13 @@ test("what the collector does not take is dropped and counted, and said once", a
     client.command("SEE", "a");
     await collected();
   }
-  expect({ sent: tracer.exporter.sent, dropped: tracer.exporter.dropped }).toEqual({
+  expect({ sent: tracer.exporter!.sent, dropped: tracer.exporter!.dropped }).toEqual({
     sent: 0,
     dropped: 3,
   });
   expect(tester.reports).toEqual(["it answers 503"]);
   for (let round = 0; round < 5000; round++) client.command("SEE", "a");
-  expect(tracer.exporter.dropped).toBeGreaterThan(900);
+  expect(tracer.exporter!.dropped).toBeGreaterThan(900);
 });
 
 test("clients that wait end no tracing: the oldest of them loses its span", async () => {
@@ -171,7 +171,7 @@ test("clients that wait end no tracing: the oldest of them loses its span", asyn
   for (let at = 0; at < limits.tracedRequestsMax; at++) tester.connect().command("PUT", "a");
   for (let round = 0; round < 3; round++) client.command("SEE", "a");
   expect((await collected()).map(({ name }) => name)).toEqual(["SEE", "SEE", "SEE"]);
-  expect(tracer.exporter.dropped).toBe(1);
+  expect(tracer.exporter!.dropped).toBe(1);
   tester.answer();
   expect(await collected()).toEqual([]);
   tester.answer();

@@ -13,6 +13,7 @@ import {
 import { FIRST_SHARD } from "../../../keyspace/ownership.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 
@@ -34,9 +35,9 @@ class TracedRequest implements BatchObserver {
   /** Code of the error that it was answered with; empty: none. */
   error = "";
 
-  constructor(session: Session) {
+  constructor(session: Session, parent: TraceParent | null) {
     this.session = session;
-    this.parent = session.state.traceParent;
+    this.parent = parent;
     this.sequence = session.order.issued;
     this.startedMs = session.server.clock.monotonicMs();
     this.entryBefore = session.lastEntry;
@@ -53,58 +54,68 @@ class TracedRequest implements BatchObserver {
 }
 
 /** Chooses requests and follows them. */
-export class Tracer {
-  readonly exporter: SpanExporter;
+export class Tracer implements Part {
+  /** Null: no requests are traced. */
+  exporter: SpanExporter | null = null;
+  /** By session: the span that its next command belongs to. */
+  readonly parents: WeakMap<Session, TraceParent> = new WeakMap();
   readonly #server: RespServer;
-  readonly #random: Random;
-  readonly #share: number;
+  #random: Random;
+  #share = 0;
   /** Bursts of input until one is traced. */
-  #left: number;
+  #left = Infinity;
   /** The request whose command runs now. */
   #running: TracedRequest | null = null;
   /** Those that wait for their reply, the oldest first. */
   readonly #open = new Set<TracedRequest>();
 
-  /** @param share Of requests without a trace of their own, from 0 to 1. */
-  constructor(server: RespServer, exporter: SpanExporter, random: Random, share: number) {
+  constructor(server: RespServer) {
     this.#server = server;
+    this.#random = server.random;
+  }
+
+  /** @param share Of requests without a trace of their own, from 0 to 1. */
+  start(exporter: SpanExporter, random: Random, share: number): void {
     this.exporter = exporter;
     this.#random = random;
     this.#share = share;
     this.#left = this.#draw();
-    server.replies.onSent = () => this.#onSent();
+    this.#server.replies.onSent = () => this.#onSent();
+    this.#server.switchPart(this, true);
   }
 
-  /** Input of a session is about to run: whether its first command is traced, and runs alone. */
-  begins(session: Session): boolean {
-    if (session.state.traceParent === null && --this.#left > 0) return false;
+  /** Whether the first command of the burst is traced. */
+  beforeBurst(session: Session): boolean {
+    const parent = this.parents.get(session) ?? null;
+    if (parent === null && --this.#left > 0) return false;
     this.#left = this.#draw();
-    this.#running = new TracedRequest(session);
+    this.#running = new TracedRequest(session, parent);
     session.lastEntry = null;
     return true;
   }
 
-  /** A command may run: perhaps the one that is traced. */
-  admitted(session: Session, { data }: CommandEntry, args: Args): void {
-    if (this.#running?.session !== session || data === null) return;
-    this.#running.shards = this.#server.backend.shardsOf(data, args);
+  admit(session: Session, { data }: CommandEntry, args: Args): boolean {
+    if (this.#running?.session === session && data !== null) {
+      this.#running.shards = this.#server.backend.shardsOf(data, args);
+    }
+    return true;
   }
 
   /** The command has run, or waits for its reply. */
-  ran(session: Session): void {
+  afterBurst(session: Session): void {
     const request = this.#running;
     if (request === null) return;
     this.#running = null;
     const { state, lastEntry } = session;
     session.lastEntry ??= request.entryBefore;
     // It was KV.TRACE.
-    if (state.traceParent !== request.parent) return;
+    if ((this.parents.get(session) ?? null) !== request.parent) return;
     // Input that is not complete or has to wait, and what a transaction queues, is no request yet.
     if (session.order.issued === request.sequence || state.transaction !== null) {
       if (request.parent === null) this.#left = 1;
       return;
     }
-    state.traceParent = null;
+    this.parents.delete(session);
     request.name = lastEntry?.name.toUpperCase().replace("|", " ") ?? "refused";
     if (session.openOperations > 0) {
       const shard = this.#server.backend.observeNewest(request, session, request.sequence);
@@ -120,7 +131,7 @@ export class Tracer {
   #dropOldest(): void {
     const [oldest] = this.#open;
     this.#open.delete(oldest!);
-    this.exporter.dropped++;
+    this.exporter!.dropped++;
   }
 
   #followReply(request: TracedRequest): void {
@@ -143,7 +154,7 @@ export class Tracer {
       const { clock, scheduler } = this.#server;
       const endMs = clock.monotonicMs();
       // Its batch tells the stages when all of it is applied: in this turn, but perhaps not yet.
-      scheduler.soon(() => this.exporter.add(this.#spansOf(request, endMs)));
+      scheduler.soon(() => this.exporter!.add(this.#spansOf(request, endMs)));
     }
   }
 

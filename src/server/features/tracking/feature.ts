@@ -4,10 +4,14 @@ import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
+import { live } from "../../config/parameter.ts";
+import { readInteger, UNBOUNDED } from "../../config/values.ts";
+import type { Feature } from "../../core/feature.ts";
 import { refusalOfWorker } from "../../core/sessions.ts";
-import { onOrOff, type Row, word, writeBytes } from "../../commands/family.ts";
+import { onOrOff, subcommands, word, writeBytes } from "../../commands/family.ts";
 import type { Session } from "../../core/session.ts";
 import type { TrackedClient, TrackingOptions } from "./tracked-client.ts";
+import { Tracking } from "./tracking.ts";
 
 const NOT_TRACKING =
   "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
@@ -21,11 +25,16 @@ interface Request {
   readonly prefixes: readonly string[];
 }
 
+function clientOf(session: Session): TrackedClient | null {
+  return session.server.get(Tracking).of(session);
+}
+
 /** Reads all behind `ON` or `OFF`; returns an error instead. */
-function requestOf({ server, state }: Session, args: Args): Request | string {
+function requestOf(session: Session, args: Args): Request | string {
+  const { server } = session;
   const words = new Set<string>();
   const prefixes: string[] = [];
-  const room = limits.prefixesOfClientMax - (state.tracking?.prefixes.size ?? 0);
+  const room = limits.prefixesOfClientMax - (clientOf(session)?.prefixes.size ?? 0);
   let redirect = 0;
   for (let at = 3; at < args.count; at++) {
     const hasMore = at + 1 < args.count;
@@ -94,11 +103,11 @@ function overlapOf(given: readonly string[], present: ReadonlySet<string>): stri
 function track(session: Session, args: Args, reply: Reply): void {
   const request = requestOf(session, args);
   const isOn = onOrOff(args, 2);
-  const { tracking } = session.server.notifications;
+  const tracking = session.server.get(Tracking);
   if (typeof request === "string") reply.error(request);
   else if (isOn === null) reply.error(SYNTAX_ERROR);
   else if (isOn) {
-    const conflict = conflictOf(request, session.state.tracking);
+    const conflict = conflictOf(request, clientOf(session));
     if (conflict !== null) {
       reply.error(conflict);
       return;
@@ -113,7 +122,8 @@ function track(session: Session, args: Args, reply: Reply): void {
   }
 }
 
-function choose({ state: { tracking } }: Session, args: Args, reply: Reply): void {
+function choose(session: Session, args: Args, reply: Reply): void {
+  const tracking = clientOf(session);
   const isYes = args.is(2, "YES");
   if (tracking === null) reply.error(NOT_TRACKING);
   else if (!isYes && !args.is(2, "NO")) reply.error(SYNTAX_ERROR);
@@ -128,8 +138,8 @@ function choose({ state: { tracking } }: Session, args: Args, reply: Reply): voi
 }
 
 /** Number of the client that is told instead; 0: none, -1: it does not track. */
-export function redirectOf({ state: { tracking } }: Session): number {
-  return tracking?.options.redirect ?? -1;
+function redirectOf(session: Session): number {
+  return clientOf(session)?.options.redirect ?? -1;
 }
 
 function flagsOf(client: TrackedClient | null): string[] {
@@ -149,7 +159,7 @@ function flagsOf(client: TrackedClient | null): string[] {
 }
 
 function showTracking(session: Session, _args: Args, reply: Reply): void {
-  const { tracking } = session.state;
+  const tracking = clientOf(session);
   const flags = flagsOf(tracking);
   const prefixes = [...(tracking?.prefixes ?? [])].toSorted();
   reply.map(3);
@@ -165,8 +175,7 @@ function showTracking(session: Session, _args: Args, reply: Reply): void {
 
 const FLAGS = ["noscript", "loading", "stale"] as const;
 
-/** Subcommands of CLIENT. */
-export const trackingRows: readonly Row[] = [
+const commands = subcommands("client", "connection", [
   {
     name: "caching",
     flags: FLAGS,
@@ -203,4 +212,33 @@ export const trackingRows: readonly Row[] = [
     since: "6.2.0",
     run: showTracking,
   },
-];
+]);
+
+const parameter = live({
+  name: "tracking-table-max-keys",
+  summary: "Keys that are noted for CLIENT TRACKING; with more, clients drop some. 0: any number.",
+  get: (server) => String(server.get(Tracking).keys.max),
+  read: (text) => readInteger(text, 0, UNBOUNDED),
+  set: (server, value) => {
+    const tracking = server.get(Tracking);
+    tracking.keys.max = value;
+    tracking.shrink();
+  },
+});
+
+export const trackingFeature: Feature = {
+  parts: [Tracking],
+  commandsAfter: { client: commands },
+  parameters: [parameter],
+  infoAfter: {
+    blocked_clients: (server) => [["tracking_clients", server.get(Tracking).clients.size]],
+    current_active_defrag_time: (server) => {
+      const { keys, broadcasts } = server.get(Tracking);
+      return [
+        ["tracking_total_keys", keys.size],
+        ["tracking_total_items", keys.pairs],
+        ["tracking_total_prefixes", broadcasts.size],
+      ];
+    },
+  },
+};

@@ -2,9 +2,9 @@
 // per byte.
 import { countedKeys } from "../../../commands/table.ts";
 import { Args } from "../../../resp/args.ts";
-import { findTouchedKey } from "../../core/touched-keys.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { decodeQueued, type OpenTransaction } from "../transactions/queued-commands.ts";
+import { decodeQueued, type OpenTransaction } from "../../core/transaction-state.ts";
+import { findTouchedKey } from "../users/touched-keys.ts";
 
 /** Where a script that is queued has the number of its keys: see `scriptCommand`. */
 const QUEUED_KEY_COUNT_AT = 4;

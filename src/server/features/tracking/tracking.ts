@@ -1,12 +1,15 @@
 // Client-side caching: tells clients which copies of values they must not use any more.
-import type { CommandObserver, Writer } from "../../../commands/command.ts";
-import { type ChangeListener, KeyChanges } from "../../../replica/notifications/key-changes.ts";
+import type { Writer } from "../../../commands/command.ts";
+import type { ChangeListener } from "../../../replica/notifications/key-changes.ts";
 import type { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import { writeBytes } from "../../commands/family.ts";
+import type { ClientFacts, Part } from "../../core/feature.ts";
 import { KeyAccess } from "../users/selector.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
+import { type User, userOf } from "../users/user.ts";
 import { Broadcasts } from "./broadcasts.ts";
 import { keysOf, nameOf, readByAll, reads } from "./read-keys.ts";
 import { TrackedClient, type TrackingOptions, type VoidKeys } from "./tracked-client.ts";
@@ -27,59 +30,81 @@ const CHANNEL = "__redis__:invalidate";
  * - All nodes apply the same log, whoever leads. A snapshot in place of a part of it makes all
  *   copies void; a node that was cut off tells of changes when it comes to apply them.
  */
-export class Tracking implements ChangeListener {
+export class Tracking implements ChangeListener, Part {
   readonly keys: TrackedKeys = new TrackedKeys();
   readonly broadcasts: Broadcasts = new Broadcasts();
   /** By the numbers of their connections. */
   readonly clients: Map<number, TrackedClient> = new Map();
   readonly #server: RespServer;
-  readonly #changes = new KeyChanges(this);
-  readonly #onUse: () => void;
   /** Clients for whom something waits. */
   readonly #told = new Set<TrackedClient>();
   readonly #writer = new RespWriter(4096);
 
-  /** @param onUse Called when the first client begins to track, and when the last one has ended. */
-  constructor(server: RespServer, onUse: () => void) {
+  constructor(server: RespServer) {
     this.#server = server;
-    this.#onUse = onUse;
   }
 
-  /** Who must see commands as they are applied, given who else wants to; null: nobody. */
-  observerBeside(other: CommandObserver | null): CommandObserver | null {
-    this.#changes.other = other;
-    return this.clients.size > 0 ? this.#changes : other;
+  /** Null: the client does not track. */
+  of({ id }: Session): TrackedClient | null {
+    return this.clients.get(id) ?? null;
+  }
+
+  describe(session: Session): ClientFacts {
+    const client = this.of(session);
+    if (client === null) return {};
+    const { isBroadcast, redirect } = client.options;
+    const flags = `t${client.isRedirectBroken ? "R" : ""}${isBroadcast ? "B" : ""}`;
+    return { flags, redir: redirect };
+  }
+
+  onQuit(session: Session): void {
+    this.end(session);
+  }
+
+  onReset(session: Session): void {
+    this.end(session);
+  }
+
+  onClosed(session: Session): void {
+    this.end(session);
+  }
+
+  /** Nobody looks at what is applied while nobody tracks. */
+  #switch(isOn: boolean): void {
+    this.#server.keyObservers.setListener(isOn ? this : null);
+    this.#server.switchPart(this, isOn);
   }
 
   /** A client begins to track, or changes how. */
   begin(session: Session, options: TrackingOptions, prefixes: readonly string[]): void {
     const { state } = session;
-    const client = (state.tracking ??= new TrackedClient(session, options));
+    const client = this.of(session) ?? new TrackedClient(session, options);
+    state.observer = (entry, args) => this.#expect(client, entry, args);
     client.options = options;
     client.isRedirectBroken = false;
     for (const prefix of prefixes) this.broadcasts.add(prefix, client);
     state.limit(session.protocol);
     this.clients.set(session.id, client);
-    if (this.clients.size === 1) this.#onUse();
+    if (this.clients.size === 1) this.#switch(true);
   }
 
   /** A client tracks no more, or has gone. */
   end(session: Session): void {
     const { state } = session;
-    const client = state.tracking;
+    const client = this.of(session);
     if (client === null) return;
-    state.tracking = null;
+    state.observer = null;
     state.limit(session.protocol);
     this.broadcasts.remove(client);
     this.#told.delete(client);
     this.clients.delete(session.id);
     if (this.clients.size > 0) return;
     this.keys.clear();
-    this.#onUse();
+    this.#switch(false);
   }
 
   /** A client that tracks is about to run a command; perhaps it comes here again before it does. */
-  expect(client: TrackedClient, entry: CommandEntry, args: Args): void {
+  #expect(client: TrackedClient, entry: CommandEntry, args: Args): void {
     const { session } = client;
     const { transaction } = session.state;
     if (client.hasWaiting) this.#deliverSoon();
@@ -128,7 +153,9 @@ export class Tracking implements ChangeListener {
 
   /** Tells all that may be told now. */
   deliver(): void {
-    this.broadcasts.take((client, keys) => this.#tell(client, readableBy(client.session, keys)));
+    this.broadcasts.take((client, keys) =>
+      this.#tell(client, readableBy(userOf(client.session), keys)),
+    );
     if (this.#told.size === 0) return;
     for (const client of this.#told) {
       for (const keys of client.take()) this.#send(client, keys);
@@ -175,7 +202,7 @@ export class Tracking implements ChangeListener {
       writer.push(2);
       writer.bulkText("invalidate");
       this.#writeKeys(keys);
-    } else if (isRedirected && target.state.subscriber !== null) {
+    } else if (isRedirected && target.state.isSubscribed) {
       writer.push(3);
       writer.bulkText("message");
       writer.bulkText(CHANNEL);
@@ -191,16 +218,12 @@ export class Tracking implements ChangeListener {
       return;
     }
     writer.array(keys.length);
-    for (const name of keys) {
-      const { buffer, byteOffset, length } = Buffer.from(name, "latin1");
-      const bytes = new Uint8Array(buffer, byteOffset, length);
-      writer.bulk(bytes, new DataView(buffer, byteOffset, length), 0, length);
-    }
+    for (const name of keys) writeBytes(name, writer);
   }
 }
 
 /** Those of some keys that a client may read: it hears of no others, whatever its prefixes are. */
-function readableBy({ state: { user } }: Session, names: readonly string[]): readonly string[] {
+function readableBy(user: User, names: readonly string[]): readonly string[] {
   if (user.isUnlimited) return names;
   return names.filter((name) => {
     const bytes = Buffer.from(name, "latin1");

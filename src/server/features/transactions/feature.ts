@@ -10,20 +10,21 @@ import {
 } from "../../../commands/log/operation.ts";
 import { scriptedExecCommand } from "../../../commands/log/script.ts";
 import { execCommand } from "../../../commands/log/transaction.ts";
-import type { ReplyTarget } from "../../../replica/reply-target.ts";
 import { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import { RespWriter } from "../../../resp/writer.ts";
-import { abortTransaction } from "../../core/admission.ts";
+import { abortTransaction, missingRight } from "../../core/admission.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";
 import { reportBegun } from "../../core/audit.ts";
+import { RawReplyTarget } from "../../core/backend.ts";
 import { CHECKED_TOKENS } from "../../core/cluster-level.ts";
-import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
+import type { Feature } from "../../core/feature.ts";
 import { readContextOf } from "../../core/reads.ts";
 import { deferReply } from "../../core/late-replies.ts";
-import { refuseToken, runsOnce } from "./once.ts";
-import { execArguments, type OpenTransaction, withReplies } from "./queued-commands.ts";
+import type { OpenTransaction } from "../../core/transaction-state.ts";
+import { onceCommands, refuseToken, runsOnce, submitOnce } from "./once.ts";
+import { execArguments, withReplies } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
 import { WatchRequest } from "./watch-request.ts";
 import type { Failure } from "../../../replica/outcome.ts";
@@ -35,7 +36,7 @@ function tooBig(): string {
 }
 
 /** Handles a command inside MULTI; false when it must run at once (EXEC and the like). */
-export function queueInTransaction(session: Session, entry: CommandEntry, args: Args): boolean {
+function queueInTransaction(session: Session, entry: CommandEntry, args: Args): boolean {
   const transaction = session.state.transaction!;
   switch (entry.name) {
     case "exec":
@@ -52,31 +53,27 @@ export function queueInTransaction(session: Session, entry: CommandEntry, args: 
     default:
   }
   if (entry.notInTransaction) {
-    transaction.failed = true;
-    session.replyError("ERR Command not allowed inside a transaction");
+    session.refuse("ERR Command not allowed inside a transaction");
     return true;
   }
   const { operations, starts } = transaction;
   if (entry.isWrite) {
     const refusal = session.server.writeRefusal.ofCommand(entry, args);
     if (refusal !== null) {
-      transaction.failed = true;
-      session.replyError(refusal);
+      session.refuse(refusal);
       return true;
     }
   }
   const made = entry.operation?.(session, args);
   if (typeof made === "string") {
-    transaction.failed = true;
-    session.replyError(made);
+    session.refuse(made);
     return true;
   }
   const added = made?.args ?? args;
   const bytes = operations.length + operationBytes(added);
   const isFull = bytes > limits.transactionBytesMax && starts.length > 0;
   if (isFull || starts.length >= limits.transactionCommandsMax) {
-    transaction.failed = true;
-    session.replyError(tooBig());
+    session.refuse(tooBig());
     return true;
   }
   starts.push(operations.length);
@@ -97,11 +94,8 @@ function runOnce(
   transaction: OpenTransaction,
   args: Args,
 ): boolean {
-  const { server, state } = session;
-  const inner = argsFrom(args, 2);
-  const refusal = state.isUnlimited
-    ? null
-    : server.access.refuse(session, server.findCommand(inner)!, inner);
+  const inner = argsFrom(args, ONCE_ARGUMENTS);
+  const refusal = missingRight(session, session.server.findCommand(inner)!, inner);
   if (refusal !== null) abortTransaction(session, refusal);
   else if (needsOutcome(transaction)) {
     abortTransaction(session, "ERR KV.ONCE takes no transaction with SELECT or PUBLISH in it");
@@ -222,6 +216,7 @@ function multi(session: Session, _args: Args, reply: Reply): void {
     isLogged: false,
     hasScripts: false,
     entries: [],
+    take: queueInTransaction,
   };
   reply.ok();
 }
@@ -256,13 +251,10 @@ function unwatch(session: Session, _args: Args, reply: Reply): void {
  * An EXEC with SELECT or PUBLISH in it: input waits. An abort leaves the session in its old
  * database, and nobody hears of it.
  */
-class WaitingExec implements ReplyTarget {
-  readonly protocol: number;
-  readonly sessionId: number;
+class WaitingExec extends RawReplyTarget {
   readonly #session: Session;
   readonly #databaseBefore: number;
   readonly #afterCommit: (() => void)[] = [];
-  readonly #writer = new RespWriter(1024);
   readonly #finish: (write: (reply: Reply) => void) => void;
 
   static begin(session: Session, transaction: OpenTransaction): WaitingExec {
@@ -270,10 +262,8 @@ class WaitingExec implements ReplyTarget {
   }
 
   constructor(session: Session, transaction: OpenTransaction) {
+    super(session.protocol, session.sessionId);
     this.#session = session;
-    this.protocol = session.protocol;
-    this.#writer.protocol = session.protocol;
-    this.sessionId = session.sessionId;
     const { state, server } = session;
     this.#databaseBefore = state.database;
     this.#finish = deferReply(session);
@@ -294,14 +284,6 @@ class WaitingExec implements ReplyTarget {
   /** Moves on while this waits: commands before it may be open in another shard. */
   get acknowledged(): number {
     return this.#session.acknowledged;
-  }
-
-  openReply(_sequence: number): Reply {
-    return this.#writer;
-  }
-
-  closeReply(sequence: number): void {
-    this.rawReply(sequence, this.#writer.take());
   }
 
   failReply(_sequence: number, { error }: Failure): void {
@@ -325,8 +307,7 @@ class WaitingExec implements ReplyTarget {
   }
 }
 
-/** The commands of this file, for the server's table. */
-export const transactionCommands: readonly SessionCommand[] = family("transactions", [
+const commands = family("transactions", [
   {
     name: "multi",
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
@@ -369,3 +350,12 @@ export const transactionCommands: readonly SessionCommand[] = family("transactio
     run: unwatch,
   },
 ]);
+
+export const transactionsFeature: Feature = {
+  commands: [...commands, ...onceCommands],
+  runSpecial: (session, entry, args) => {
+    if (!entry.isOnce) return null;
+    submitOnce(session, entry, args);
+    return true;
+  },
+};

@@ -2,7 +2,6 @@
 import { createHash } from "node:crypto";
 import type { DataCommand } from "../../../commands/command.ts";
 import { unknownCommand, wrongArity } from "../../../commands/errors.ts";
-import { CommandId } from "../../../commands/ids.ts";
 import { NO_SLOT } from "../../../base/slot.ts";
 import { firstSlotOfEncoded } from "../../../commands/log/first-slot.ts";
 import {
@@ -22,13 +21,13 @@ import {
 import { isScripted, scriptedOnceCommand } from "../../../commands/log/script.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom, argsOf } from "../../../resp/argument-words.ts";
+import { missingRight } from "../../core/admission.ts";
 import { reportBegun } from "../../core/audit.ts";
 import { CHECKED_TOKENS, MOVING_SLOTS } from "../../core/cluster-level.ts";
-import type { CommandEntry } from "../../core/command-entry.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
+import { userOf } from "../users/user.ts";
 
-/** Arguments before the command that is wrapped: KV.ONCE itself and the token. */
-export const ONCE_ARGUMENTS = 2;
 const NOT_A_WRITE =
   "ERR KV.ONCE takes a command that writes data, or EXEC at the end of a transaction";
 
@@ -45,11 +44,6 @@ export const onceCommands: readonly DataCommand[] = [
   },
 ];
 
-/** Whether a command of the server's table is KV.ONCE. */
-export function isOnce(command: DataCommand): boolean {
-  return command.id === CommandId.once;
-}
-
 /**
  * Checks the wrapped command as if it had come alone, and hands it to the database with its token.
  * Replies keep their order, and nothing waits: such writes can be pipelined.
@@ -63,7 +57,7 @@ export function submitOnce(session: Session, entry: CommandEntry, args: Args): v
     return;
   }
   const { data, name } = wrapped;
-  const isData = data === null ? wrapped.operation !== null : !isOnce(data);
+  const isData = data === null ? wrapped.operation !== null : !wrapped.isOnce;
   if (!isData || !wrapped.isWrite) {
     session.replyError(NOT_A_WRITE);
     return;
@@ -73,7 +67,7 @@ export function submitOnce(session: Session, entry: CommandEntry, args: Args): v
     return;
   }
   const refusal =
-    (state.isUnlimited ? null : server.access.refuse(session, wrapped, inner)) ??
+    missingRight(session, wrapped, inner) ??
     // The reply is kept.
     server.writeRefusal.of(true) ??
     refuseToken(session, args.look(1));
@@ -150,8 +144,8 @@ export function refuseToken(session: Session, token: Uint8Array): string | null 
   return session.server.node.refuseToken(nameOf(session, token), () => ownerOf(session));
 }
 
-function ownerOf({ state: { user } }: Session): Uint8Array {
-  return firstOfDigest(Buffer.from(user.life), OWNER_BYTES);
+function ownerOf(session: Session): Uint8Array {
+  return firstOfDigest(Buffer.from(userOf(session).life), OWNER_BYTES);
 }
 
 function firstOfDigest(told: Uint8Array, bytes: number): Uint8Array {

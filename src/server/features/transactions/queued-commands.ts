@@ -1,41 +1,23 @@
 // What EXEC hands to the database: the watch list and the queued operations, with the replies of
 // the session's own commands in their places.
 import { viewOf } from "../../../base/bytes.ts";
-import {
-  decodeOperation,
-  encodeOperation,
-  OperationBuffer,
-} from "../../../commands/log/operation.ts";
+import { encodeOperation, OperationBuffer } from "../../../commands/log/operation.ts";
 import { rawReplyCommand } from "../../../commands/log/steps.ts";
 import { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
-import type { User } from "../users/user.ts";
+import { missingRight } from "../../core/admission.ts";
 import { reportCommand } from "../../core/audit.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
-import type { WatchedKeys } from "../../core/transaction-state.ts";
+import {
+  decodeQueued,
+  type OpenTransaction,
+  type WatchedKeys,
+} from "../../core/transaction-state.ts";
 
 const RIGHTS_CHANGED =
   "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC " +
   "call. This command is no longer allowed for the following reason:";
-
-/** What MULTI has queued so far. */
-export interface OpenTransaction {
-  /** A command was refused while queueing, or a key to watch: EXEC will abort. */
-  failed: boolean;
-  /** Encoded operations, one behind the other, and where each starts. */
-  readonly operations: OperationBuffer;
-  readonly starts: number[];
-  /** The command of each; those of the session itself run when EXEC comes. */
-  readonly entries: CommandEntry[];
-  /** Whose rights the queued commands were checked against. */
-  user: User;
-  writes: boolean;
-  /** One of them goes through the log, and so all of them do. */
-  isLogged: boolean;
-  /** The leader has to run it before it can be logged. */
-  hasScripts: boolean;
-}
 
 /** Points arguments at the watch list and at each operation, as the EXEC operation wants them. */
 export function execArguments(
@@ -93,7 +75,7 @@ export function withReplies(
     else own!.run(session, args, writer);
     if (entry.isAct) reportCommand(session, entry, writer.errors !== errorsBefore);
     const reply = writer.take();
-    args.setMemory(reply, new DataView(reply.buffer, reply.byteOffset, reply.byteLength));
+    args.setMemory(reply, viewOf(reply));
     args.count = 2;
     args.offsets[1] = 0;
     args.lengths[1] = reply.length;
@@ -110,21 +92,10 @@ function lostRight(
   at: number,
   args: Args,
 ): string | null {
-  const { server, state } = session;
+  const { state } = session;
   // What a script may do is looked up when it runs.
   if (user === state.user || state.isUnlimited || entry.operation !== null) return null;
   decodeQueued(operations, at, entry.name, args);
-  const refusal = server.access.refuse(session, entry, args, true);
+  const refusal = missingRight(session, entry, args, true);
   return refusal === null ? null : `${RIGHTS_CHANGED} ${refusal.replace(/^[A-Z]+ /, "")}`;
-}
-
-/** Points arguments at a command that a transaction queued, its name first, as it came. */
-export function decodeQueued(queued: OperationBuffer, at: number, name: string, args: Args): void {
-  decodeOperation(queued.bytes, queued.view, at, args);
-  const size = queued.view.getUint32(at, true);
-  const bytes = Buffer.concat([Buffer.from(name), queued.bytes.subarray(at, at + size)]);
-  for (let i = 1; i < args.count; i++) args.offsets[i]! += name.length - at;
-  args.offsets[0] = 0;
-  args.lengths[0] = name.length;
-  args.setMemory(bytes, viewOf(bytes));
 }

@@ -1,10 +1,9 @@
 // WATCH: the versions that keys have now, as the transaction will want them.
 import { limits } from "../../../base/limits/limits.ts";
 import { WATCH_VERSION_BYTES, watchVersionsCommand } from "../../../commands/log/watch-versions.ts";
-import type { ReplyTarget } from "../../../replica/reply-target.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import { RespWriter } from "../../../resp/writer.ts";
+import { RawReplyTarget } from "../../core/backend.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { WatchedKeys } from "../../core/transaction-state.ts";
@@ -16,13 +15,10 @@ function tooMany(): string {
 }
 
 /** Asks the leader, in order with the session's other operations, for the versions of the keys. */
-export class WatchRequest implements ReplyTarget {
-  readonly protocol = 2;
-  readonly sessionId: number;
+export class WatchRequest extends RawReplyTarget {
   readonly #session: Session;
   readonly #database: number;
   readonly #args: Args;
-  readonly #writer = new RespWriter(1024);
   readonly #finish: (write: (reply: Reply) => void) => void;
 
   static begin(session: Session, args: Args): WatchRequest {
@@ -30,8 +26,8 @@ export class WatchRequest implements ReplyTarget {
   }
 
   constructor(session: Session, args: Args) {
+    super(2, session.sessionId);
     this.#session = session;
-    this.sessionId = session.sessionId;
     this.#database = session.state.database;
     this.#args = args.copy();
     this.#finish = deferReply(session);
@@ -43,14 +39,6 @@ export class WatchRequest implements ReplyTarget {
   /** Moves on while this waits: commands before it may be open in another shard. */
   get acknowledged(): number {
     return this.#session.acknowledged;
-  }
-
-  openReply(_sequence: number): Reply {
-    return this.#writer;
-  }
-
-  closeReply(sequence: number): void {
-    this.rawReply(sequence, this.#writer.take());
   }
 
   failReply(_sequence: number, { error }: Failure): void {

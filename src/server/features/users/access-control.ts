@@ -4,16 +4,16 @@ import { limits } from "../../../base/limits/limits.ts";
 import { wrongArity } from "../../../commands/errors.ts";
 import { argsOf } from "../../../resp/argument-words.ts";
 import { clientLine } from "../../commands/client-line.ts";
-import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Args } from "../../../resp/args.ts";
+import type { Part } from "../../core/feature.ts";
 import { entryIds } from "../../core/sessions.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { NOT_KNOWN_YET } from "../../core/system-data.ts";
 import { isLoopback, MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import type { Session } from "../../core/session.ts";
 import { AccessLog, type Denial } from "./access-log.ts";
-import { DEFAULT_USER, randomHex, shownRule, User } from "./user.ts";
-import { LISTENER_COMMANDS, listenerError } from "../channels/listener-commands.ts";
+import { LoginGuard } from "./login-guard.ts";
+import { DEFAULT_USER, randomHex, shownRule, User, userOf } from "./user.ts";
 import { type Refusal, refusalOf } from "./refusal.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 
@@ -42,8 +42,9 @@ const LIFE = "life:";
 const LIFE_BYTES = 8;
 
 /** Who may do what. Users are replaced when their rules change, never changed. */
-export class AccessControl {
+export class AccessControl implements Part {
   readonly log: AccessLog;
+  readonly logins: LoginGuard = new LoginGuard();
   /** The program that this server runs in: it may do all, whatever users there are. */
   readonly owner: User;
   readonly #server: RespServer;
@@ -58,7 +59,7 @@ export class AccessControl {
     this.#server = server;
     this.log = new AccessLog(entryIds(server));
     // No user can get this name.
-    this.owner = this.#userOf("this process", ["on", ...ALL_RIGHTS]);
+    this.owner = this.#withRules("this process", ["on", ...ALL_RIGHTS]);
     this.#password = server.options.password;
     this.#read(DEFAULT_USER);
   }
@@ -91,18 +92,35 @@ export class AccessControl {
   }
 
   /** Makes a session that of the user whom its certificate names, else of the default user. */
-  enter({ connection, state }: Session): void {
+  onAccepted({ connection, state }: Session): void {
     const { provedName = "" } = connection;
     const proved = this.find(Buffer.from(provedName).toString("latin1"));
     if (proved?.isOn === true) state.become(proved, true);
     else state.become(this.defaultUser, this.isOpen);
   }
 
+  onReset(session: Session): void {
+    this.onAccepted(session);
+  }
+
+  resetStats(): void {
+    this.log.resetStats();
+  }
+
+  /**
+   * Changes the default user's password on this node. Who has logged in stays so; without a
+   * password everyone is logged in.
+   */
+  setPassword(password: string): void {
+    this.#server.options.password = password;
+    this.onSystemData(new Set());
+  }
+
   /**
    * Whether a user may run a command line with its keys: null, or the error reply that he gets.
    *
    * @example
-   * server.access.mayRun(user, ["GET", "greeting"]); // "NOPERM No permissions to access a key"
+   * access.mayRun(user, ["GET", "greeting"]); // "NOPERM No permissions to access a key"
    */
   mayRun(user: User, words: readonly (string | Uint8Array)[]): string | null {
     return this.refusalFor(user, argsOf(words));
@@ -130,24 +148,6 @@ export class AccessControl {
     return reason;
   }
 
-  /**
-   * The error for a command of a session that may not run it, which is noted; or null.
-   *
-   * @param isQueued It comes out of a transaction.
-   */
-  refuse(session: Session, entry: CommandEntry, args: Args, isQueued = false): string | null {
-    const { state } = session;
-    if (!state.authenticated) return entry.needsNoLogin ? null : "NOAUTH Authentication required.";
-    if (state.onlyListens && !LISTENER_COMMANDS.has(entry.name)) return listenerError(entry.name);
-    const refusal = refusalOf(state.user, entry, args);
-    if (refusal === null) return null;
-    if (state.user.refusal !== null) return state.user.refusal;
-    const { reason, object, error } = refusal;
-    const isInMulti = isQueued || state.transaction !== null;
-    this.noteDenial(session, { reason, object, username: state.user.name }, isInMulti);
-    return error;
-  }
-
   /** For ACL LOG. */
   noteDenial(
     session: Session,
@@ -161,7 +161,7 @@ export class AccessControl {
 
   /** The node ends: from now on a session is told to ask another one. */
   sendAway({ state }: Session): void {
-    const user = this.#userOf(state.user.name, []);
+    const user = this.#withRules(state.user.name, []);
     user.refusal = "CLUSTERDOWN this node stops: ask another one";
     state.become(user, state.authenticated);
   }
@@ -192,7 +192,7 @@ export class AccessControl {
         throw new DbError("BAD_RULE", "ERR too many rules");
       return text;
     });
-    if (opens) this.#server.setPassword("");
+    if (opens) this.setPassword("");
   }
 
   /** Whether other machines can connect to a node of the cluster. */
@@ -217,7 +217,7 @@ export class AccessControl {
    * Some of the system's data or the node's password have changed: sessions of the users that they
    * are about get their new rights, or are closed.
    */
-  reload(changed: ReadonlySet<string>): void {
+  onSystemData(changed: ReadonlySet<string>): void {
     const { systemData, options } = this.#server;
     const names = new Set<string>();
     for (const name of changed) if (name.startsWith(PREFIX)) names.add(name.slice(PREFIX.length));
@@ -238,19 +238,18 @@ export class AccessControl {
         continue;
       }
       const user = this.#users.get(state.user.name);
-      const isGone = user === undefined || user.life !== state.user.life;
+      const isGone = user === undefined || user.life !== userOf(session).life;
       if (isGone || (state.authenticated && !user.isOn)) this.#expel(session);
       else state.become(user, state.authenticated || this.isOpen);
-      this.#server.channels.recheck(session);
-      this.#server.monitors.recheck(session);
-      this.#server.waiting.recheck(session);
+      for (const part of this.#server.parts) part.onRightsChanged?.(session);
     }
   }
 
   /** The log is read: who came before is somebody now, and nobody keeps more than a login. */
   #enterAgain(session: Session): void {
-    const { user, authenticated } = session.state;
-    this.enter(session);
+    const user = userOf(session);
+    const { authenticated } = session.state;
+    this.onAccepted(session);
     if (user.needsNoPassword || !authenticated || session.state.authenticated) return;
     if (user.loginMark === this.defaultUser.loginMark) session.logIn(this.defaultUser);
     else this.#expel(session);
@@ -258,9 +257,8 @@ export class AccessControl {
 
   /** Closes the session of a user who is gone: the one that has removed itself after its reply. */
   #expel(session: Session): void {
-    const { waiting } = this.#server;
     session.state.become(this.defaultUser, false);
-    if (session.holds.deferred && !waiting.has(session)) session.ends = true;
+    if (session.holds.deferred && !session.holds.blocked) session.ends = true;
     else session.destroy();
   }
 
@@ -277,9 +275,9 @@ export class AccessControl {
    */
   #make(name: string, text: string | null): User {
     const rules = text === null ? [] : (JSON.parse(text) as string[]);
-    if (name !== DEFAULT_USER) return this.#userOf(name, rules);
+    if (name !== DEFAULT_USER) return this.#withRules(name, rules);
     if (text === null) rules.push("on", "nopass", ...(this.#isKnown ? ALL_RIGHTS : FIRST_RIGHTS));
-    const user = this.#userOf(name, rules);
+    const user = this.#withRules(name, rules);
     // Nobody takes the passwords of other nodes away by wanting none.
     if (user.needsNoPassword || rules.includes(NODE_PASSWORD)) this.#giveNodePassword(user);
     if (!this.#isKnown) user.refusal = USERS_UNKNOWN;
@@ -314,7 +312,7 @@ export class AccessControl {
     this.#isPasswordIdle = isIdle;
   }
 
-  #userOf(name: string, rules: readonly string[]): User {
+  #withRules(name: string, rules: readonly string[]): User {
     const user = new User(name, this.#server.commands);
     for (const rule of rules) {
       if (rule.startsWith(LIFE)) user.life = rule.slice(LIFE.length);

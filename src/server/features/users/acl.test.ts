@@ -3,6 +3,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { beforeEach, describe, expect, test } from "vitest";
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
+import { AccessControl } from "./access-control.ts";
 
 const HASH = "30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4";
 
@@ -130,7 +131,8 @@ describe("ACL SETUSER", () => {
 
 test("a change of a user concerns nobody else", async () => {
   expect(await change("SETUSER", "other", "on", ">pw", "+@all", "~*", "&*")).toBe("+OK");
-  const { access, systemData } = tester.server;
+  const { systemData } = tester.server;
+  const access = tester.server.get(AccessControl);
   await logIn("+@read", "~*");
   const [u, other] = [access.find("u"), access.find("other")];
   const { onChange } = systemData;

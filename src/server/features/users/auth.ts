@@ -5,7 +5,7 @@ import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import { deferReply } from "../../core/late-replies.ts";
-import { USERS_UNKNOWN } from "./access-control.ts";
+import { AccessControl, USERS_UNKNOWN } from "./access-control.ts";
 import { DEFAULT_USER, type User } from "./user.ts";
 import type { Session } from "../../core/session.ts";
 import { family, word } from "../../commands/family.ts";
@@ -31,18 +31,19 @@ export function logIn(
   reply: Reply,
   welcome: (reply: Reply) => void,
 ): void {
-  const { access, systemData, logins, clock, scheduler } = session.server;
+  const { systemData, clock, scheduler } = session.server;
+  const access = session.server.get(AccessControl);
   const name = userAt === 0 ? DEFAULT_USER : word(args, userAt);
   if (!access.judges(name)) {
     reply.error(USERS_UNKNOWN);
     return;
   }
   const password = args.look(userAt + 1);
-  const user = userOf(session, name, password);
+  const user = provenUser(access, name, password);
   if (user === null) access.noteDenial(session, { reason: "auth", object: "AUTH", username: name });
   const { remote } = session.connection;
   const login = { remote, user: name, password, isRight: user !== null };
-  const verdict = logins.judged(login, clock.monotonicMs());
+  const verdict = access.logins.judged(login, clock.monotonicMs());
   if (verdict === "refuse") {
     reply.error(TOO_MANY_LOGINS);
     session.ends = true;
@@ -59,10 +60,10 @@ export function logIn(
   }
 }
 
-function userOf({ server }: Session, name: string, password: Uint8Array): User | null {
-  const user = server.access.find(name);
+function provenUser(access: AccessControl, name: string, password: Uint8Array): User | null {
+  const user = access.find(name);
   // The password is hashed for unknown users too: the answer takes as long.
-  const accepts = (user ?? server.access.defaultUser).accepts(password);
+  const accepts = (user ?? access.defaultUser).accepts(password);
   return user !== undefined && accepts ? user : null;
 }
 
@@ -76,7 +77,7 @@ function auth(session: Session, args: Args, reply: Reply): void {
     return;
   }
   const plain = args.count === 2;
-  const { access } = session.server;
+  const access = session.server.get(AccessControl);
   if (plain && access.judges(DEFAULT_USER) && access.defaultUser.needsNoPassword) {
     reply.error(NO_PASSWORD_SET);
     return;

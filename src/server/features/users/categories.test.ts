@@ -3,8 +3,9 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { categoriesOf } from "../../../commands/description/categories.ts";
+import { dataCommands } from "../../../commands/table.ts";
 import { CommandEntry } from "../../core/command-entry.ts";
-import { serverCommands } from "../../server.ts";
+import { ownCommands } from "../../server.ts";
 
 /** `COMMAND` of redis-server 8.8.0: name and categories, for all commands that are here. */
 const REDIS = readFileSync(
@@ -16,7 +17,7 @@ const REDIS = readFileSync(
 const OWN = /^(kv\..*|script\|show)$/;
 
 test("all commands are in the categories that Redis has them in", () => {
-  const entries = serverCommands
+  const entries = [...dataCommands, ...ownCommands]
     .map((command, place) => new CommandEntry(command, place))
     .filter(({ name }) => !OWN.test(name));
   const lines = entries.map(({ description, isContainer, name }) =>

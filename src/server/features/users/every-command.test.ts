@@ -1,8 +1,10 @@
 // Every command of the table, and every key of each, against users who lack just that.
 import { beforeAll, describe, expect, test } from "vitest";
 import type { CommandDescription } from "../../../commands/command.ts";
-import { serverCommands } from "../../server.ts";
+import { dataCommands } from "../../../commands/table.ts";
+import { ownCommands } from "../../server.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { AccessControl } from "./access-control.ts";
 import { User } from "./user.ts";
 
 let tester: ServerTester;
@@ -48,9 +50,10 @@ function keysOf(line: readonly string[]): string[] {
 }
 
 /** Those that need rights; of containers only their subcommands run. */
-const callable = serverCommands.filter(
+const callable = [...dataCommands, ...ownCommands].filter(
   ({ name, flags }) =>
-    !flags.includes("no_auth") && !serverCommands.some((other) => other.name === `${name}|help`),
+    !flags.includes("no_auth") &&
+    ![...dataCommands, ...ownCommands].some((other) => other.name === `${name}|help`),
 );
 
 /** What clients get who are nobody, by state of the node and of the client. */
@@ -68,7 +71,9 @@ test("what each command answers to strangers is decided", async () => {
       .map((cell) => cell.padEnd(24))
       .join("")
       .trimEnd();
-  const rows = serverCommands.map(({ name }, at) => line(name, ...columns.map((all) => all[at]!)));
+  const rows = [...dataCommands, ...ownCommands].map(({ name }, at) =>
+    line(name, ...columns.map((all) => all[at]!)),
+  );
   rows.sort((left, right) => (left < right ? -1 : 1));
   const head = line("command", ...strangers.map(({ state }) => state));
   await expect(`${[head, ...rows].join("\n")}\n`).toMatchFileSnapshot(
@@ -79,7 +84,7 @@ test("what each command answers to strangers is decided", async () => {
 async function answersTo({ password, user, index }: (typeof strangers)[number]): Promise<string[]> {
   const node = await ServerTester.start({ password });
   node.backend.systemIndex = index;
-  const answers = serverCommands.map((command) => {
+  const answers = [...dataCommands, ...ownCommands].map((command) => {
     const client = node.connect();
     client.ask("PING");
     if (user !== null) [...node.server.sessions.values()].at(-1)!.state.become(user(), true);
@@ -94,7 +99,7 @@ async function answersTo({ password, user, index }: (typeof strangers)[number]):
 describe("a command alone decides", () => {
   test.each(callable.map((command) => [command.name, command] as const))("%s", (name, command) => {
     const line = lineOf(command);
-    const { access } = tester.server;
+    const access = tester.server.get(AccessControl);
     const denied = `NOPERM User u has no permissions to run the '${name}' command`;
     expect(access.mayRun(userWith("~*", "&*", `+${name}`), line)).toBe(null);
     expect(access.mayRun(userWith("~*", "&*", "+@all", `-${name}`), line)).toBe(denied);
@@ -110,7 +115,7 @@ describe("each key is checked", () => {
     const line = lineOf(command);
     const keys = keysOf(line);
     expect(keys.length).toBeGreaterThan(0);
-    const { access } = tester.server;
+    const access = tester.server.get(AccessControl);
     const patterns = keys.map((key) => `~${key}`);
     expect(access.mayRun(userWith("+@all", ...patterns), line)).toBe(null);
     for (const key of keys) {
@@ -134,10 +139,9 @@ describe("what happens to a key must be allowed", () => {
   ])("$line needs $needs", ({ line, needs }) => {
     for (const given of ["R", "W", "RW"]) {
       const allowed = Array.from(needs).every((letter) => given.includes(letter));
-      const refusal = tester.server.access.mayRun(
-        userWith("+@all", `%${given}~k`),
-        line.split(" "),
-      );
+      const refusal = tester.server
+        .get(AccessControl)
+        .mayRun(userWith("+@all", `%${given}~k`), line.split(" "));
       expect(refusal === null).toBe(allowed);
     }
   });
@@ -159,14 +163,16 @@ describe("what happens to a key must be allowed", () => {
     "MEMORY USAGE other",
   ])("%s reaches no other key", (line) => {
     const words = line.split(" ");
-    expect(tester.server.access.mayRun(userWith("+@all", "~mine"), words)).not.toBe(null);
-    expect(tester.server.access.mayRun(userWith("+@all", "~*"), words)).toBe(null);
+    expect(tester.server.get(AccessControl).mayRun(userWith("+@all", "~mine"), words)).not.toBe(
+      null,
+    );
+    expect(tester.server.get(AccessControl).mayRun(userWith("+@all", "~*"), words)).toBe(null);
   });
 
   test("selectors are good for themselves only", () => {
     const user = userWith("+get", "~a", "(+set ~b)");
     const may = (line: string): boolean =>
-      tester.server.access.mayRun(user, line.split(" ")) === null;
+      tester.server.get(AccessControl).mayRun(user, line.split(" ")) === null;
     expect(["GET a", "SET b 1", "GET b", "SET a 1"].map(may)).toEqual([true, true, false, false]);
   });
 });

@@ -1,22 +1,27 @@
-// ACL: users and their rights, which all nodes share. Changes go through the log.
-import { viewOf } from "../../../base/bytes.ts";
+// Users and their rights, which all nodes share: AUTH, and ACL, whose changes go through the log.
+import { limits } from "../../../base/limits/limits.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { CATEGORIES } from "../../../commands/description/categories.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
+import { live, ofAllWorkers, tunable } from "../../config/parameter.ts";
+import { readInteger } from "../../config/values.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Feature } from "../../core/feature.ts";
+import { MUST_HAVE_PASSWORD } from "../../loopback.ts";
+import { AccessControl } from "./access-control.ts";
 import type { AccessLogEntry } from "./access-log.ts";
-import { DEFAULT_USER, randomHex, shownRule, type User } from "./user.ts";
+import { authCommands } from "./auth.ts";
+import { DEFAULT_USER, randomHex, shownRule, type User, userOf } from "./user.ts";
 import { refusalOf } from "./refusal.ts";
 import { commandsIn, type Selector } from "./selector.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";
 import { reportAct } from "../../core/audit.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
-import type { RespServer } from "../../core/resp-server.ts";
 import { actLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
-import { withOtherWorkers } from "../../core/workers.ts";
-import { container, echoed, type Row } from "../../commands/family.ts";
+import { withOtherWorkers, type WorkerTask } from "../../core/workers.ts";
+import { container, echoed, type Row, writeBytes, writeMap } from "../../commands/family.ts";
 
 const GENPASS_BITS = 256;
 const GENPASS_BITS_MAX = 4096;
@@ -27,16 +32,16 @@ const BAD_CAT = "ERR unknown subcommand or wrong number of arguments for 'CAT'. 
 const BAD_NAME = "ERR Usernames can't contain spaces or null characters";
 const KEPT = "ERR users are kept in the replicated log of all nodes: there is no ACL file to";
 const LOG_ENTRIES = 10;
-
-/** A text of one character per byte. */
-function replyText(text: string, reply: Reply): void {
-  const bytes = Buffer.from(text, "latin1");
-  reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
-}
+/** Told instead of a secret. */
+const HIDDEN = "(secret)";
+/** Without a secret whoever reaches the peer port could join, and read what clients may not. */
+const NEEDS_SECRET =
+  "this cluster asks its clients for passwords, so its nodes need a secret as well: start all of " +
+  "them again with the same --cluster-secret-file (or KVORUM_CLUSTER_SECRET), the new one too";
 
 function replyTexts(texts: readonly string[], reply: Reply): void {
   reply.array(texts.length);
-  for (const text of texts) replyText(text, reply);
+  for (const text of texts) writeBytes(text, reply);
 }
 
 function setUser(session: Session, args: Args, reply: Reply): void {
@@ -59,7 +64,7 @@ function setUser(session: Session, args: Args, reply: Reply): void {
     return;
   }
   actLater(session, name, async () => {
-    await session.server.access.setUser(name, rules);
+    await session.server.get(AccessControl).setUser(name, rules);
     return (late) => late.ok();
   });
 }
@@ -83,13 +88,14 @@ function deleteUsers(session: Session, args: Args, reply: Reply): void {
   }
   actLater(session, names.join(" "), async () => {
     let removed = 0;
-    for (const name of names) if (await session.server.access.removeUser(name)) removed++;
+    for (const name of names)
+      if (await session.server.get(AccessControl).removeUser(name)) removed++;
     return (late) => late.integer(removed);
   });
 }
 
 function getUser(session: Session, args: Args, reply: Reply): void {
-  const user = session.server.access.find(args.text(2));
+  const user = session.server.get(AccessControl).find(args.text(2));
   if (user === undefined) {
     reply.nil();
     return;
@@ -112,16 +118,16 @@ function getUser(session: Session, args: Args, reply: Reply): void {
 
 function replySelector(selector: Selector, reply: Reply): void {
   reply.bulkText("commands");
-  replyText(selector.describeCommands(), reply);
+  writeBytes(selector.describeCommands(), reply);
   reply.bulkText("keys");
-  replyText(selector.describeKeys(), reply);
+  writeBytes(selector.describeKeys(), reply);
   reply.bulkText("channels");
-  replyText(selector.describeChannels(), reply);
+  writeBytes(selector.describeChannels(), reply);
 }
 
 function list(session: Session, _args: Args, reply: Reply): void {
   const line = (user: User): string => ["user", user.name, ...user.toRules()].join(" ");
-  replyTexts(session.server.access.users.map(line), reply);
+  replyTexts(session.server.get(AccessControl).users.map(line), reply);
 }
 
 function categories(session: Session, args: Args, reply: Reply): void {
@@ -152,7 +158,7 @@ function generatePassword(session: Session, args: Args, reply: Reply): void {
 }
 
 function dryRun(session: Session, args: Args, reply: Reply): void {
-  const { access } = session.server;
+  const access = session.server.get(AccessControl);
   const user = access.find(args.text(2));
   if (user === undefined) {
     reply.error(`ERR User '${echoed(args, 2)}' not found`);
@@ -170,18 +176,18 @@ function dryRun(session: Session, args: Args, reply: Reply): void {
       const { reason, object } = refusal;
       const what =
         reason === "command" ? `run the '${object}' command` : `access the '${object}' ${reason}`;
-      replyText(`User ${user.name} has no permissions to ${what}`, reply);
+      writeBytes(`User ${user.name} has no permissions to ${what}`, reply);
     }
   }
 }
 
 function log(session: Session, args: Args, reply: Reply): void {
-  const { access } = session.server;
+  const access = session.server.get(AccessControl);
   if (args.count === 3 && args.is(2, "RESET")) {
     access.log.clear();
     const user = session.state.user.name;
     reportAct(session, { command: "acl|log", subject: "reset", user, outcome: "done" });
-    withOtherWorkers(session, "refusalsReset", args, reply, (_answers, to) => to.ok());
+    withOtherWorkers(session, resetTask, args, reply, (_answers, to) => to.ok());
     return;
   }
   const count = logCountOf(args);
@@ -189,8 +195,8 @@ function log(session: Session, args: Args, reply: Reply): void {
     reply.error(NOT_AN_INTEGER);
     return;
   }
-  const own = refusalsHere(session.server, args);
-  withOtherWorkers(session, "refusals", args, reply, (others, to) => {
+  const own = logTask.run(session.server, args);
+  withOtherWorkers(session, logTask, args, reply, (others, to) => {
     const all = [own, ...others].flat();
     // One log has its order, whatever the clock did.
     if (others.length > 0) all.sort((left, right) => right.updatedMs - left.updatedMs);
@@ -204,29 +210,29 @@ function logCountOf(args: Args): number {
   return args.count === 2 ? LOG_ENTRIES : integerArgument(args, 2);
 }
 
-/** This node's part of an ACL LOG with words that are right. */
-export function refusalsHere({ access }: RespServer, args: Args): AccessLogEntry[] {
-  return access.log.newest(logCountOf(args));
-}
+/** The newest first. */
+const logTask: WorkerTask<AccessLogEntry[]> = {
+  kind: "refusals",
+  run: (server, args) => server.get(AccessControl).log.newest(logCountOf(args)),
+};
+const resetTask: WorkerTask<void> = {
+  kind: "refusalsReset",
+  run: (server) => server.get(AccessControl).log.clear(),
+};
 
 function replyLogEntry(entry: AccessLogEntry, nowMs: number, reply: Reply): void {
-  reply.map(10);
-  reply.bulkText("count");
-  reply.integer(entry.count);
-  for (const name of ["reason", "context", "object", "username"] as const) {
-    reply.bulkText(name);
-    replyText(entry[name], reply);
-  }
-  reply.bulkText("age-seconds");
-  reply.double(String((nowMs - entry.createdMs) / 1000));
-  reply.bulkText("client-info");
-  replyText(entry.client, reply);
-  reply.bulkText("entry-id");
-  reply.integer(entry.id);
-  reply.bulkText("timestamp-created");
-  reply.integer(entry.createdMs);
-  reply.bulkText("timestamp-last-updated");
-  reply.integer(entry.updatedMs);
+  writeMap(reply, {
+    count: entry.count,
+    reason: entry.reason,
+    context: entry.context,
+    object: () => writeBytes(entry.object, reply),
+    username: () => writeBytes(entry.username, reply),
+    "age-seconds": () => reply.double(String((nowMs - entry.createdMs) / 1000)),
+    "client-info": () => writeBytes(entry.client, reply),
+    "entry-id": entry.id,
+    "timestamp-created": entry.createdMs,
+    "timestamp-last-updated": entry.updatedMs,
+  });
 }
 
 const looking = { flags: ["noscript", "loading", "stale"], since: "6.0.0" } as const;
@@ -317,7 +323,7 @@ const rows: readonly Row[] = [
     complexity: "O(N) in the users",
     run: ({ server }, _args, reply) =>
       replyTexts(
-        server.access.users.map(({ name }) => name),
+        server.get(AccessControl).users.map(({ name }) => name),
         reply,
       ),
   },
@@ -325,12 +331,11 @@ const rows: readonly Row[] = [
     ...looking,
     name: "whoami",
     summary: "The user of this connection.",
-    run: ({ state }, _args, reply) => replyText(state.user.name, reply),
+    run: ({ state }, _args, reply) => writeBytes(state.user.name, reply),
   },
 ];
 
-/** ACL and its subcommands. */
-export const aclCommands: readonly SessionCommand[] = container(
+const acl = container(
   {
     name: "acl",
     group: "server",
@@ -339,3 +344,81 @@ export const aclCommands: readonly SessionCommand[] = container(
   },
   rows,
 );
+
+const password = live({
+  name: "requirepass",
+  summary: "Password of this node's clients; empty: none is asked for.",
+  get: ({ options }) => options.password,
+  show: (server) => (server.get(AccessControl).defaultUser.needsNoPassword ? "" : HIDDEN),
+  read: (text, server) => {
+    if (!server.get(AccessControl).defaultUser.hasNodePassword) {
+      return { error: "the default user has a password by ACL SETUSER" };
+    }
+    if (text === HIDDEN) return { error: `'${HIDDEN}' only stands for the password` };
+    return text === "" && !server.node.identity.loopbackOnly
+      ? { error: MUST_HAVE_PASSWORD }
+      : { value: text };
+  },
+  set: (server, value) => server.get(AccessControl).setPassword(value),
+});
+
+const logLength = tunable({
+  name: "acllog-max-len",
+  value: "n",
+  standard: "128",
+  summary: "Entries of the log of refused commands and logins.",
+  get: (server) => String(server.get(AccessControl).log.lengthMax),
+  read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
+  set: (server, value) => server.get(AccessControl).log.resize(value),
+});
+
+/** Notes what it refuses for ACL LOG. */
+function refuse(
+  session: Session,
+  entry: CommandEntry,
+  args: Args,
+  isQueued: boolean,
+): string | null {
+  const user = userOf(session);
+  const refusal = refusalOf(user, entry, args);
+  if (refusal === null) return null;
+  if (user.refusal !== null) return user.refusal;
+  const { reason, object, error } = refusal;
+  const isInMulti = isQueued || session.state.transaction !== null;
+  const denial = { reason, object, username: user.name };
+  session.server.get(AccessControl).noteDenial(session, denial, isInMulti);
+  return error;
+}
+
+export const usersFeature: Feature = {
+  parts: [AccessControl],
+  commands: [...authCommands, ...acl],
+  parameters: [password, logLength].map(ofAllWorkers),
+  tasks: [logTask, resetTask],
+  refuse,
+  infoAfter: {
+    instantaneous_eventloop_duration_usec: (server) => {
+      const { denied } = server.get(AccessControl).log;
+      return [
+        ["acl_access_denied_auth", denied.auth],
+        ["acl_access_denied_cmd", denied.command],
+        ["acl_access_denied_key", denied.key],
+        ["acl_access_denied_channel", denied.channel],
+      ];
+    },
+  },
+  metricsAfter: {
+    kvorum_connections_received_total: [
+      {
+        name: "kvorum_logins_refused_total",
+        type: "counter",
+        help: "Logins with a wrong name or password.",
+        read: (server, samples) => samples.add(server.get(AccessControl).log.denied.auth),
+      },
+    ],
+  },
+  attach: (server, { hasSecret, membership }) => {
+    if (hasSecret) return;
+    membership.newcomersRefused = () => (server.get(AccessControl).isOpen ? null : NEEDS_SECRET);
+  },
+};

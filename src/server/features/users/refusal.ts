@@ -2,7 +2,7 @@
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
-import { derivingOption, findTouchedKey } from "../../core/touched-keys.ts";
+import { derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { User } from "./user.ts";
 
 /** The error for a key that no selector allows. */

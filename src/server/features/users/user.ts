@@ -1,7 +1,10 @@
 // A user: who may log in, and what he may do then. Made from rules, and never changed afterwards.
 import { createHash, timingSafeEqual } from "node:crypto";
+import { invariant } from "../../../base/invariant.ts";
 import type { CommandTable } from "../../../commands/table.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { SessionUser } from "../../core/session-state.ts";
+import type { Session } from "../../core/session.ts";
 import { Selector } from "./selector.ts";
 import type { Random } from "../../../platform/random.ts";
 
@@ -34,8 +37,14 @@ export function shownRule(rule: string): string {
   return secretAt < 0 ? rule : `${rule.slice(0, secretAt + 1)}...`;
 }
 
+/** The user of a session. */
+export function userOf({ state: { user } }: Session): User {
+  invariant(user instanceof User, "a session gets a user when it is accepted");
+  return user;
+}
+
 /** Rules, one per word; selectors in parentheses are one word each. */
-export class User {
+export class User implements SessionUser {
   readonly name: string;
   isOn = false;
   /** What he is told instead of NOPERM: the node has not read its log yet, or ends. Else null. */
@@ -174,7 +183,7 @@ export class User {
   }
 }
 
-/** Two hexadecimal digits for each byte. */
+/** Fresh digits that nobody can guess: two hexadecimal ones for each byte. */
 export function randomHex(random: Random, bytes: number): string {
   const drawn = Buffer.alloc(bytes);
   random.fill(drawn);

@@ -3,7 +3,7 @@ import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
+import type { Feature } from "../../core/feature.ts";
 import type { NodeView } from "../../node-view.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
@@ -128,8 +128,7 @@ function waitFor(
   scheduler.after(Math.min(STEP_MS, timeoutMs || STEP_MS), look);
 }
 
-/** WAIT and WAITAOF. */
-export const waitCommands: readonly SessionCommand[] = family("server", [
+const commands = family("server", [
   {
     name: "wait",
     flags: ["noscript", "no_multi"],
@@ -151,3 +150,5 @@ export const waitCommands: readonly SessionCommand[] = family("server", [
     run: waitForDisks,
   },
 ]);
+
+export const waitFeature: Feature = { commands };

@@ -1,13 +1,12 @@
-// One client that waits for something to take.
+// One client that waits for something to take, and the attempts that are made for such clients.
 import { slotOf } from "../../../base/slot.ts";
 import type { DataCommand, WaitForm } from "../../../commands/command.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
+import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
-import type { ReplyTarget } from "../../../replica/reply-target.ts";
-import { RespWriter } from "../../../resp/writer.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 
 /** Answers the command of a waiter; its session then goes on. */
@@ -41,7 +40,7 @@ export class Waiter {
   /** The last attempt was refused, as it seems for keys that it does not wait for. */
   isDoubted = false;
   /** Its client sends no more: it does not wait on when the attempt finds nothing. */
-  isHeard = false;
+  inputEnded = false;
   /** What to answer when the attempt finds nothing: its time is over, or somebody unblocked it. */
   verdict: ((reply: Reply) => void) | null = null;
   /** It was answered, or its client has gone. */
@@ -67,21 +66,16 @@ export class Waiter {
 /** What becomes of an attempt: its waiter and the reply, RESP in the waiter's protocol. */
 type Settle = (waiter: Waiter, reply: Uint8Array) => void;
 
-/** Attempts in one protocol, with an identity of their own for writes that are retried. */
-export class Attempts implements ReplyTarget {
-  readonly protocol: number;
-  readonly sessionId: number;
+/** Attempts in one protocol: operations whose replies come back here, not to a session. */
+export class Attempts extends RawReplyTarget {
   readonly #settle: Settle;
-  readonly #writer = new RespWriter(256);
   /** In order of their sequences. */
   readonly #open = new Map<number, Waiter>();
   #next = 0;
 
   constructor(protocol: number, sessionId: number, settle: Settle) {
-    this.protocol = protocol;
-    this.sessionId = sessionId;
+    super(protocol, sessionId);
     this.#settle = settle;
-    this.#writer.protocol = protocol;
   }
 
   get acknowledged(): number {
@@ -96,29 +90,17 @@ export class Attempts implements ReplyTarget {
     return sequence;
   }
 
-  openReply(_sequence: number): Reply {
-    return this.#writer;
-  }
-
-  closeReply(sequence: number): void {
-    this.#end(sequence, this.#writer.take());
-  }
-
   failReply(sequence: number, { error }: Failure): void {
-    this.#writer.error(error);
-    this.#end(sequence, this.#writer.take());
-  }
-
-  rawReply(sequence: number, bytes: Uint8Array): void {
-    this.#end(sequence, bytes);
+    this.openReply(sequence).error(error);
+    this.closeReply(sequence);
   }
 
   hasLeft(sequence: number): boolean {
     const waiter = this.#open.get(sequence);
-    return waiter === undefined || waiter.isOver || waiter.isHeard;
+    return waiter === undefined || waiter.isOver || waiter.inputEnded;
   }
 
-  #end(sequence: number, reply: Uint8Array): void {
+  rawReply(sequence: number, reply: Uint8Array): void {
     const waiter = this.#open.get(sequence);
     if (waiter === undefined) return;
     this.#open.delete(sequence);

@@ -4,7 +4,9 @@ import type { CommandContext } from "../../../commands/command.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import { missingRight } from "../../core/admission.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { ClientFacts, Part } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
@@ -25,7 +27,7 @@ const UNBLOCKED = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
  * the command goes into the log as any other, and takes what is there when its turn comes; when
  * somebody was quicker, the waiter goes on waiting. So a change of leader concerns no waiter.
  */
-export class Waiting {
+export class Waiting implements Part {
   readonly #server: RespServer;
   /** By slot: who waits for a key there, in the order they came. */
   readonly #bySlot = new Map<number, Set<Waiter>>();
@@ -37,18 +39,18 @@ export class Waiting {
   /** Looks at signals so far. */
   #looks = 0;
 
-  /** @param identities Two identities for retried writes, used by nobody else. */
-  constructor(server: RespServer, identities: readonly [number, number]) {
+  constructor(server: RespServer) {
+    const { identities } = server.environment;
     this.#server = server;
     const settle = (waiter: Waiter, reply: Uint8Array): void => this.#settle(waiter, reply);
     this.#attempts = [
-      new Attempts(2, identities[0], settle),
-      new Attempts(3, identities[1], settle),
+      new Attempts(2, identities.take("waitingClientsResp2"), settle),
+      new Attempts(3, identities.take("waitingClientsResp3"), settle),
     ];
   }
 
   /** Clients that wait, without those whose first look is on its way to another node. */
-  get count(): number {
+  get blockedCount(): number {
     return [...this.#bySession.values()].filter(({ hasLooked }) => hasLooked).length;
   }
 
@@ -74,8 +76,8 @@ export class Waiting {
     return keys.size;
   }
 
-  has(session: Session): boolean {
-    return this.#bySession.has(session);
+  describe({ holds }: Session): ClientFacts {
+    return { flags: holds.blocked ? "b" : "" };
   }
 
   /**
@@ -86,8 +88,7 @@ export class Waiting {
   begin(session: Session, entry: CommandEntry, args: Args): boolean {
     const { holds, order } = session;
     if (order.open > 0) {
-      holds.awaitsReplies = true;
-      holds.pause();
+      holds.awaitReplies();
       return false;
     }
     entry.calls++;
@@ -100,6 +101,8 @@ export class Waiting {
         : form.resolve(() => this.#present(session, entry, args), args);
     const waiter = new Waiter(session, entry, kept, deferReply(session));
     this.#bySession.set(session, waiter);
+    this.#server.switchPart(this, true);
+    holds.blocked = true;
     holds.listen();
     this.#watch(waiter);
     this.#startTimer(waiter, form.timeoutMs(kept));
@@ -129,8 +132,7 @@ export class Waiting {
   }
 
   /** The node has applied something: whom it concerns tries again. */
-  onTurn(): void {
-    if (this.#bySession.size === 0) return;
+  onApplied(): void {
     this.#looks++;
     const { signals } = this.#server.backend;
     for (let slot = signals.take(); slot !== -1; slot = signals.take()) this.#wake(slot);
@@ -148,11 +150,11 @@ export class Waiting {
   }
 
   /** A client's rights have changed: who may not run the command any more does not wait for it. */
-  recheck(session: Session): void {
+  onRightsChanged(session: Session): void {
     const waiter = this.#bySession.get(session);
-    if (waiter === undefined || session.state.isUnlimited) return;
+    if (waiter === undefined) return;
     const { entry, args } = waiter;
-    const refusal = this.#server.access.refuse(session, entry, args);
+    const refusal = missingRight(session, entry, args);
     if (refusal === null) return;
     this.#server.scheduler.soon(() => {
       this.#giveUp(waiter, (reply) => fail(entry, refusal, reply));
@@ -168,10 +170,10 @@ export class Waiting {
    * A client sends no more. If it waits it is taken for gone, unless the attempt on its way finds
    * something.
    */
-  onHeard(session: Session): void {
+  onInputEnded(session: Session): void {
     const waiter = this.#bySession.get(session);
     if (waiter === undefined) return;
-    waiter.isHeard = true;
+    waiter.inputEnded = true;
     if (waiter.attempt === -1) session.destroy();
   }
 
@@ -255,7 +257,7 @@ export class Waiting {
       const isNothing = this.#isNothing(waiter, reply);
       if (!isNothing) this.#finish(waiter, (to) => pass(waiter.entry, reply, to));
       else if (waiter.verdict !== null) this.#finish(waiter, waiter.verdict);
-      else if (waiter.isHeard) waiter.session.destroy();
+      else if (waiter.inputEnded) waiter.session.destroy();
     }
     // There may be more to take, for this one or for the next. Not before what runs now is over.
     const { signals } = this.#server.backend;
@@ -276,7 +278,7 @@ export class Waiting {
     const { entry, verdict } = waiter;
     const args = waiter.form.inquiry!.learn(waiter.args, reply);
     if (verdict !== null) this.#finish(waiter, verdict);
-    else if (waiter.isHeard) waiter.session.destroy();
+    else if (waiter.inputEnded) waiter.session.destroy();
     else if (args === null) this.#finish(waiter, (to) => pass(entry, reply, to));
     else {
       waiter.args = args;
@@ -318,7 +320,9 @@ export class Waiting {
   #end(waiter: Waiter): void {
     waiter.isOver = true;
     waiter.timer?.cancel();
+    waiter.session.holds.blocked = false;
     this.#bySession.delete(waiter.session);
+    this.#server.switchPart(this, this.#bySession.size > 0);
     const { signals } = this.#server.backend;
     for (const slot of waiter.slots) {
       const waiters = this.#bySlot.get(slot)!;

@@ -1,10 +1,10 @@
 // The keys that a command line may touch and what happens to them, as permissions need to know it:
 // in doubt one too many, never one too few.
-import type { CommandDescription } from "../../commands/command.ts";
-import { keyAccessOf } from "../../commands/description/docs.ts";
-import { STORED_BY_RULE, visitKeys } from "../../commands/table.ts";
-import type { Args } from "../../resp/args.ts";
-import { KeyAccess } from "../features/users/selector.ts";
+import type { CommandDescription } from "../../../commands/command.ts";
+import { keyAccessOf } from "../../../commands/description/docs.ts";
+import { STORED_BY_RULE, visitKeys } from "../../../commands/table.ts";
+import type { Args } from "../../../resp/args.ts";
+import { KeyAccess } from "./selector.ts";
 
 /**
  * Calls `visit` for each argument that is a key, with bits of {@link KeyAccess}, until it returns

@@ -1,0 +1,77 @@
+// Blocking commands (BLPOP and its kin) wait here when they find nothing; CLIENT UNBLOCK ends that.
+import { integerArgument } from "../../../commands/arguments.ts";
+import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { subcommands } from "../../commands/family.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Feature } from "../../core/feature.ts";
+import type { Session } from "../../core/session.ts";
+import { refusalOfWorker } from "../../core/sessions.ts";
+import { askEveryWorker, meansAllWorkers, type WorkerTask } from "../../core/workers.ts";
+import { Waiting } from "./waiting.ts";
+
+function runSpecial(session: Session, entry: CommandEntry, args: Args): boolean | null {
+  const { server } = session;
+  const waits = entry.data?.waits;
+  if (waits === undefined || !(waits.timeoutMs(args) >= 0)) return null;
+  // A refused one is answered like any other.
+  if (entry.isWrite && server.writeRefusal.of(entry.deniesOutOfMemory) !== null) return null;
+  return server.get(Waiting).begin(session, entry, args);
+}
+
+/** CLIENT UNBLOCK with words that are right; 1 when that client has waited at this node. */
+const task: WorkerTask<number> = {
+  kind: "unblock",
+  run: (server, args) => {
+    const other = server.sessions.get(integerArgument(args, 2));
+    const withError = args.count > 3 && args.is(3, "ERROR");
+    return other !== undefined && server.get(Waiting).unblock(other, withError) ? 1 : 0;
+  },
+};
+
+function unblock(session: Session, args: Args, reply: Reply): void {
+  if (args.count > 3 && !args.is(3, "ERROR") && !args.is(3, "TIMEOUT")) {
+    reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+    return;
+  }
+  const id = integerArgument(args, 2);
+  if (Number.isNaN(id)) {
+    reply.error(NOT_AN_INTEGER);
+    return;
+  }
+  const refusal = refusalOfWorker(session.server, id);
+  if (refusal === null) reply.integer(task.run(session.server, args));
+  else if (!meansAllWorkers(session, reply)) reply.error(refusal);
+  else {
+    askEveryWorker(session, task, args, (counts, late) => {
+      late.integer(Math.max(0, ...counts));
+    });
+  }
+}
+
+const commands = subcommands("client", "connection", [
+  {
+    name: "unblock",
+    flags: ["admin", "noscript", "loading", "stale"],
+    summary: "Ends the waiting of a client in a blocking command, as its timeout or an error.",
+    syntax: "client-id:integer [TIMEOUT|ERROR]",
+    complexity: "O(log N) in the connections",
+    since: "5.0.0",
+    run: unblock,
+  },
+]);
+
+export const waitingFeature: Feature = {
+  parts: [Waiting],
+  commandsAfter: { "client|setname": commands },
+  tasks: [task],
+  runSpecial,
+  infoAfter: {
+    blocked_clients: (server) => [
+      ["clients_in_timeout_table", server.get(Waiting).timedCount],
+      ["total_blocking_keys", server.get(Waiting).countKeys(false)],
+      ["total_blocking_keys_on_nokey", server.get(Waiting).countKeys(true)],
+    ],
+  },
+};
