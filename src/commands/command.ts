@@ -3,7 +3,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Workbench } from "../keyspace/memory/slots/workbench.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
-import type { SystemChanges } from "./log/system-changes.ts";
+import type { SystemChanges } from "./log/system.ts";
 
 /**
  * What a command may use besides its arguments. One instance per shard, reused for every command.

@@ -14,7 +14,7 @@ import {
   unlockSlotsCommand,
 } from "../commands/log/slots.ts";
 import { readSystemData } from "../commands/log/system.ts";
-import { WRONG_SHARD_ERROR } from "../commands/log/wrong-shard.ts";
+import { WRONG_SHARD_ERROR } from "../commands/log/operation-keys.ts";
 import {
   argsOf,
   encodeStep,

@@ -2,7 +2,7 @@
 // who has copies. They cannot see that for themselves.
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { isEmptyShard } from "../../commands/log/end-shard.ts";
+import { isEmptyShard } from "../../commands/log/loan-book.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { FIRST_SHARD, Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";

@@ -1,12 +1,12 @@
 // What one session has open in shards, its one list of operations that cannot go yet, and where
 // the first of these goes.
-import { type Wait, isTooOld } from "../../replica/outcome.ts";
+import { isTooOld, type Wait } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { hasOrigin, operationCommandId, operationFlags } from "../../commands/log/operation.ts";
 import { isScripted } from "../../commands/log/script.ts";
-import { readsAllKeys } from "../../commands/log/operation-slots.ts";
+import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { Route } from "./slot-map.ts";
 

@@ -2,7 +2,7 @@
 // tells when it uses others. Then nothing has happened, and it runs as an operation over shards.
 import { encodeOperation, OperationBuffer } from "../../commands/log/operation.ts";
 import { scriptPipelineCommand } from "../../commands/log/script.ts";
-import { readStrays } from "../../commands/log/strays.ts";
+import { readStrays } from "../../commands/log/loan-format.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";

@@ -6,7 +6,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { encodedOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
-import { readsAllKeys } from "../../commands/log/operation-slots.ts";
+import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { type Batch, LOGGED } from "../../replica/operations/batch.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";

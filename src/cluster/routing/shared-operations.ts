@@ -10,9 +10,9 @@ import {
   operationDatabase,
   hasOrigin,
 } from "../../commands/log/operation.ts";
-import { readsAllKeys } from "../../commands/log/operation-slots.ts";
+import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { execCommand } from "../../commands/log/transaction.ts";
-import { readStrays } from "../../commands/log/strays.ts";
+import { readStrays } from "../../commands/log/loan-format.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";

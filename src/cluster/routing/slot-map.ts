@@ -11,7 +11,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
-import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-slots.ts";
+import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-keys.ts";
 import { Args } from "../../resp/args.ts";
 
 export class SlotMap {

@@ -2,7 +2,8 @@
 // that the plan gives them, and the first shard's leader lets go of shards that are empty.
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { isEmptyShard, endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
+import { isEmptyShard } from "../../commands/log/loan-book.ts";
+import { endShardArguments, endShardCommand } from "../../commands/log/end-shard.ts";
 import { readSystemValue, systemSetCommand } from "../../commands/log/system.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import { membersOf } from "../../raft/conf-change.ts";
@@ -11,15 +12,15 @@ import { argsOf } from "../../resp/argument-words.ts";
 import type { Shard } from "../shard.ts";
 import { placeCopies } from "../placement/place-copies.ts";
 import { countHosts, type SiteOf } from "../placement/sites.ts";
-import { numberOf, type LogPort } from "../transactions/log-port.ts";
+import { type LogPort, numberOf } from "../transactions/log-port.ts";
 import {
   checkChange,
   decodePlan,
   encodePlan,
   isPlannedAt,
   PLAN_NAME,
-  type PlannedShard,
   plannedOwners,
+  type PlannedShard,
   type ShardPlan,
   slotVersionOf,
 } from "./shard-plan.ts";

@@ -3,7 +3,7 @@
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { hasEnded } from "../../commands/log/end-shard.ts";
+import { hasEnded } from "../../commands/log/loan-book.ts";
 import { giveArguments, giveSlotsCommand } from "../../commands/log/leader-requests.ts";
 import { takeArguments, takeSlotsCommand, unpackGiven } from "../../commands/log/slots.ts";
 import type { SlotOwnership } from "../../keyspace/ownership.ts";

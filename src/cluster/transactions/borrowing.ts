@@ -8,10 +8,10 @@ import {
   type LoanFlags,
   type LoanPart,
   LoanStatus,
+  namesBefore,
   type NamesToLend,
 } from "../../commands/log/loan-format.ts";
 import { lendArguments, lendKeysCommand, readLent } from "../../commands/log/loans.ts";
-import { namesBefore } from "../../commands/log/strays.ts";
 import { type Failure, gaveUp, refused } from "../../replica/outcome.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { invariant } from "../../base/invariant.ts";

@@ -7,19 +7,17 @@ import { slotOf } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
-  type Transaction,
   transactArguments,
   transactCommand,
+  type Transaction,
 } from "../../commands/log/leader-requests.ts";
-import { isStatus, type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
-import { type NamedKeys, namedKeys } from "../../commands/log/named-keys.ts";
-import { readsAllKeys } from "../../commands/log/operation-slots.ts";
+import { isStatus, type Loan, LoanStatus, readStrays } from "../../commands/log/loan-format.ts";
+import { type NamedKeys, namedKeys, readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { encodedOperation } from "../../commands/log/operation.ts";
 import { ReadPurpose } from "../../commands/log/read-keys.ts";
 import type { Recalled } from "../../commands/log/recall.ts";
 import { isScripted } from "../../commands/log/script.ts";
 import { markOf } from "../../commands/log/slot-tokens.ts";
-import { readStrays } from "../../commands/log/strays.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { type Outcome, refused, replyOf } from "../../replica/outcome.ts";

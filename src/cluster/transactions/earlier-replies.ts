@@ -2,13 +2,13 @@
 // may have run, so the shard that remembers its reply is asked before it runs over shards.
 import { viewOf } from "../../base/bytes.ts";
 import { NO_SLOT } from "../../base/slot.ts";
-import { firstSlotOfEncoded } from "../../commands/log/first-slot.ts";
-import { readOrigin, type OperationOrigin } from "../../commands/log/operation.ts";
+import { firstSlotOfEncoded } from "../../commands/log/operation-keys.ts";
+import { type OperationOrigin, readOrigin } from "../../commands/log/operation.ts";
 import {
-  type Recalled,
   readRecalled,
   recallArguments,
   recallCommand,
+  type Recalled,
 } from "../../commands/log/recall.ts";
 import { bulkOf, type LogPort } from "./log-port.ts";
 

@@ -1,11 +1,12 @@
-// What a leader writes into steps between shards as it proposes them: what they do must follow from
-// the entry alone, and only the leader knows its term and its own clock.
+// What a leader asks of steps between shards, and writes into them, as it proposes them: what they
+// do must follow from the entry alone, and only the leader knows its term and its own clock.
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import type { Args } from "../../resp/args.ts";
 import { CommandId } from "../ids.ts";
 import { borrowPlaces } from "./borrow.ts";
 import { behindLoan, type LoanId, REFUSED_BIT, type StepPlaces, termOf } from "./loan-format.ts";
-import { takePlaces } from "./slots.ts";
+import { takePlaces, unpackSlots } from "./slots.ts";
+import { slotsLentBy } from "./loans.ts";
 
 /** The leader that proposes. */
 export interface ProposingLeader {
@@ -42,4 +43,18 @@ function isOfOther(loan: LoanId, { term }: ProposingLeader): boolean {
 function placesOf(commandId: number, args: Args): StepPlaces {
   if (commandId === CommandId.returnKeys) return { times: [behindLoan(args)], decision: null };
   return commandId === CommandId.takeSlots ? takePlaces(args) : borrowPlaces(args);
+}
+
+/**
+ * Whether an operation is a step by which slots change hands or keys are lent. None of them waits
+ * for a lock to end but those that lock.
+ */
+export function isSlotStep(commandId: number): boolean {
+  return commandId >= CommandId.lockSlots && commandId <= CommandId.forgetLoans;
+}
+
+/** The slots that such a step locks. */
+export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
+  if (commandId === CommandId.lendKeys) return slotsLentBy(args);
+  return commandId === CommandId.lockSlots ? unpackSlots(args.look(2)) : [];
 }

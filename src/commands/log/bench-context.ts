@@ -1,7 +1,7 @@
 // What an operation sees that runs on a workbench: the keys there, and else what its entry gives.
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import type { CommandContext, CommandObserver, Writer } from "../command.ts";
-import type { SystemChanges } from "./system-changes.ts";
+import type { SystemChanges } from "./system.ts";
 
 /** Another context, with another keyspace. */
 export class BenchContext implements CommandContext {

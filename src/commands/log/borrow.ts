@@ -14,8 +14,7 @@ import { integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { BenchContext } from "./bench-context.ts";
-import { hasEnded } from "./end-shard.ts";
-import { keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
+import { hasEnded, keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
   BEHIND_LOAN,
   behindLoan,
@@ -40,14 +39,15 @@ import {
   NameRanges,
   type NamesToLend,
   packNames,
+  packStrays,
   putLoanId,
   readLoan,
   type StepPlaces,
+  withAllNames,
 } from "./loan-format.ts";
 import { answer, packLent, readLentKeys, slotsOfKeys, statusOf } from "./loans.ts";
 import { stampedOnceCommand } from "./once.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
-import { packStrays, withAllNames } from "./strays.ts";
 import { checkSteps, letGo, runSteps } from "./steps.ts";
 import { execCommand } from "./transaction.ts";
 

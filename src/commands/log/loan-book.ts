@@ -12,6 +12,7 @@ import {
   type LoanOutcome,
   putLoanId,
 } from "./loan-format.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 
 const OUTCOME_HEAD_BYTES = 8;
 const TIME_BYTES = 8;
@@ -200,4 +201,27 @@ function readKept(keyspace: Keyspace, ref: Ref, { coordinator, number }: LoanId)
   const packed = Uint8Array.from(keyspace.bytesOf(ref).subarray(at + TIME_BYTES, end));
   const sinceMs = keyspace.viewOf(ref).getFloat64(at, true);
   return { coordinator, number, sinceMs, outcomes: unpackOutcomes(packed) };
+}
+
+/** Key of the note that a shard has ended. Its value is empty. */
+const ENDED: Uint8Array = Buffer.from("{shard-ended}");
+const VIEW: DataView = viewOf(ENDED);
+
+/** Whether a shard has no slots, and keeps nothing that another one has yet to get. */
+export function isEmptyShard(keyspace: Keyspace): boolean {
+  const { count, hasLocks } = keyspace.ownership;
+  return count === 0 && !hasLocks && keptLoans(keyspace).length === 0;
+}
+
+/** Whether a shard has ended: it takes no slots, and no transaction happens in it. */
+export function hasEnded(keyspace: Keyspace): boolean {
+  if (keyspace.ownership.count > 0 || plantedBugs.endedShardTakes) return false;
+  return keyspace.peek(SYSTEM_DATABASE, VIEW, 0, ENDED.length) !== 0;
+}
+
+/** Ends a shard if it is empty; else false. */
+export function endShard(keyspace: Keyspace): boolean {
+  if (!isEmptyShard(keyspace)) return false;
+  keyspace.putString(SYSTEM_DATABASE, ENDED, VIEW, 0, ENDED.length, ENDED, VIEW, 0, 0, NO_EXPIRY);
+  return true;
 }

@@ -1,10 +1,13 @@
 // Bytes of the steps by which shards lend each other keys. Layout: docs/internals/loans.md.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
-import type { LentNames } from "../../keyspace/loans.ts";
+import type { LentNames, Strays } from "../../keyspace/loans.ts";
 import { Args } from "../../resp/args.ts";
 import type { KeySpecification } from "../command.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { argsOfParts } from "../../resp/argument-words.ts";
+import { DATABASE_COUNT, type Keyspace } from "../../keyspace/keyspace.ts";
 
 /** One transaction over shards, or one move. */
 export interface LoanId {
@@ -113,6 +116,8 @@ export function isStatus(reply: Uint8Array): boolean {
 
 const HEAD_BYTES = 24;
 const NAME_HEAD_BYTES = 4;
+/** What a record takes at least, beside its name. */
+const RECORD_BYTES = 32;
 const NO_BYTES = Buffer.alloc(0);
 
 /** What holds for a loan in all shards. */
@@ -249,6 +254,12 @@ export function unpackNames(bytes: Uint8Array): Uint8Array[] {
   return names;
 }
 
+/** Adds a copy of a key to those that are gathered by their text, unless it is among them. */
+export function addKey(keys: Map<string, Uint8Array>, key: Uint8Array): void {
+  const text = Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+  if (!keys.has(text)) keys.set(text, Uint8Array.from(key));
+}
+
 /** Names as they stand in the arguments of a step: the keys have to come first. */
 export class NameRanges implements LentNames {
   readonly bytes: Uint8Array;
@@ -291,4 +302,67 @@ export class NameRanges implements LentNames {
 /** A log entry with a loan is not what this release writes. */
 export function damaged(what: string): DbError {
   return new DbError("BAD_ENTRY", `a loan in a log entry is damaged: ${what}`);
+}
+
+/**
+ * Tells of keys that an operation uses and does not name: it has done nothing, and runs again with
+ * them. The bytes begin with their status, as no reply to a client does, whatever its text.
+ */
+export function packStrays({ keys, wantsAll }: Strays): Uint8Array {
+  return Buffer.concat([Uint8Array.of(LoanStatus.astray, wantsAll ? 1 : 0), packNames(keys)]);
+}
+
+/** Reads what {@link packStrays} gave; null: the reply is something else. */
+export function readStrays(bytes: Uint8Array): Strays | null {
+  if (bytes[0] !== LoanStatus.astray) return null;
+  return { keys: unpackNames(bytes.subarray(2)), wantsAll: bytes[1] === 1 };
+}
+
+/** Adds all keys that a shard has to names; null: they hold too much to be lent. */
+export function withAllNames(keyspace: Keyspace, names: LentNames): NameRanges | null {
+  const { bytes, offsets, lengths } = names;
+  const given = offsets.map((at, place) => bytes.subarray(at, at + lengths[place]!));
+  const keys = new Map<string, Uint8Array>();
+  for (const key of given.slice(0, names.keys)) addKey(keys, key);
+  let room = limits.loanBytesMax;
+  for (let database = 0; database < DATABASE_COUNT; database++) {
+    if (room <= 0 || keyspace.size(database) * RECORD_BYTES > room) return null;
+    keyspace.walk(database, { slot: 0, hash: 0 }, (ref) => {
+      const at = keyspace.keyOffsetOf(ref);
+      const length = keyspace.keyLengthOf(ref);
+      addKey(keys, keyspace.bytesOf(ref).subarray(at, at + length));
+      room -= RECORD_BYTES + length;
+      return room > 0;
+    });
+  }
+  if (room <= 0) return null;
+  const args = argsOfParts([...keys.values(), ...given.slice(names.keys)]);
+  const all = new NameRanges(args);
+  for (let index = 1; index <= keys.size; index++)
+    all.addKey(args.offset(index), args.length(index));
+  for (let index = keys.size + 1; index < args.count; index++) {
+    all.addSystem(args.offset(index), args.length(index));
+  }
+  return all;
+}
+
+/** What a shard lends with all its keys: their names come first. */
+export function behindNames(
+  { bytes, offsets, lengths, keys }: LentNames,
+  content: Uint8Array,
+): Buffer {
+  const names = Array.from({ length: keys }, (_, place) => {
+    const at = offsets[place]!;
+    return bytes.subarray(at, at + lengths[place]!);
+  });
+  const packed = packNames(names);
+  const length = Buffer.alloc(NAME_HEAD_BYTES);
+  length.writeUInt32LE(packed.length);
+  return Buffer.concat([length, packed, content]);
+}
+
+/** Takes apart what {@link behindNames} put together. */
+export function namesBefore(lent: Uint8Array): { keys: Uint8Array[]; content: Uint8Array } {
+  const end = NAME_HEAD_BYTES + viewOf(lent).getUint32(0, true);
+  return { keys: unpackNames(lent.subarray(NAME_HEAD_BYTES, end)), content: lent.subarray(end) };
 }

@@ -23,28 +23,29 @@ import {
   noteGiven,
 } from "./loan-book.ts";
 import {
+  BEHIND_LOAN,
   behindLoan,
   behindLock,
-  isLed,
-  LOCK_NUMBER_BYTES,
-  BEHIND_LOAN,
+  behindNames,
   damaged,
   flagBits,
   flagsFrom,
+  isLed,
   type LentKeys,
   type Loan,
   type LoanFlags,
   loanHead,
   type LoanId,
   LoanStatus,
+  LOCK_NUMBER_BYTES,
   NameRanges,
-  NO_FLAGS,
   type NamesToLend,
+  NO_FLAGS,
   packNames,
   readLoan,
   REFUSED_BIT,
+  withAllNames,
 } from "./loan-format.ts";
-import { behindNames, withAllNames } from "./strays.ts";
 import { Semantics } from "../semantics.ts";
 
 /** Argument of {@link lendKeysCommand} that is the first key. */

@@ -170,7 +170,12 @@ function keep(
     kept.length,
     expireAtMs,
   );
-  if (stamp === null || stamp.length < STAMP_BYTES + STAMP_SLOT_BYTES) return;
-  const slot = viewOf(stamp).getUint16(STAMP_BYTES, true);
-  putMark(keyspace, markOf(slot, args.look(1)), expireAtMs);
+  const slot = stamp && slotOfStamp(stamp);
+  if (slot !== null) putMark(keyspace, markOf(slot, args.look(1)), expireAtMs);
+}
+
+/** The slot with which a token moves; null: with none. */
+export function slotOfStamp(stamp: Uint8Array): number | null {
+  const hasSlot = stamp.length >= STAMP_BYTES + STAMP_SLOT_BYTES;
+  return hasSlot ? viewOf(stamp).getUint16(STAMP_BYTES, true) : null;
 }

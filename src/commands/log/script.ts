@@ -1,7 +1,7 @@
 // Scripts on their way to the leader: operations of a batch that never get into the log. The leader
 // runs them and writes their effects in their place: `replica/scripts/`.
 import { InvariantError } from "../../base/invariant.ts";
-import type { DataCommand } from "../command.ts";
+import type { DataCommand, KeySpecification } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import { BORROWED_KEYS } from "./loan-format.ts";
@@ -32,6 +32,9 @@ export const scriptCommand: DataCommand = internalCommand("scripting", {
   arity: -5,
   summary: "Internal: runs a script.",
 });
+
+/** The keys that a script declares. Its record has none: it may use others. */
+export const SCRIPT_KEYS: KeySpecification = { first: 0, last: 0, step: 0, countAt: 4 };
 
 /** As `execCommand`, with scripts among its steps. */
 export const scriptedExecCommand: DataCommand = internalCommand("scripting", {
@@ -79,6 +82,16 @@ export const scriptCommands: readonly DataCommand[] = [
   scriptedBorrowCommand,
   scriptPipelineCommand,
 ];
+
+/**
+ * The id of the command that an operation is. One that holds a script travels under another number,
+ * its *mark*, by which all nodes see that the leader has to run it first.
+ */
+export function unmarked(commandId: number): number {
+  if (commandId === CommandId.scriptedExec) return CommandId.exec;
+  if (commandId === CommandId.scriptedOnce) return CommandId.stampedOnce;
+  return commandId === CommandId.scriptedBorrow ? CommandId.borrow : commandId;
+}
 
 /** Whether an operation is for the leader to run, from its command's id. */
 export function isScripted(commandId: number): boolean {

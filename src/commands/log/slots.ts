@@ -10,9 +10,14 @@ import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { CommandId } from "../ids.ts";
-import { hasEnded } from "./end-shard.ts";
-import { givenLoan, keepOutcomes, keptOutcomes, noteGiven, packOutcomes } from "./loan-book.ts";
+import {
+  givenLoan,
+  hasEnded,
+  keepOutcomes,
+  keptOutcomes,
+  noteGiven,
+  packOutcomes,
+} from "./loan-book.ts";
 import {
   behindLock,
   LOAN_ID_BYTES,
@@ -23,7 +28,7 @@ import {
   type StepPlaces,
   unpackNames,
 } from "./loan-format.ts";
-import { answer, slotsLentBy } from "./loans.ts";
+import { answer } from "./loans.ts";
 import { takeTokens } from "./slot-tokens.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
@@ -258,20 +263,6 @@ export const slotCommands: readonly DataCommand[] = [
   declineSlotsCommand,
   unlockSlotsCommand,
 ];
-
-/**
- * Whether an operation is a step by which slots change hands or keys are lent. None of them waits
- * for a lock to end but those that lock.
- */
-export function isSlotStep(commandId: number): boolean {
-  return commandId >= CommandId.lockSlots && commandId <= CommandId.forgetLoans;
-}
-
-/** The slots that such a step locks. */
-export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
-  if (commandId === CommandId.lendKeys) return slotsLentBy(args);
-  return commandId === CommandId.lockSlots ? unpackSlots(args.look(2)) : [];
-}
 
 /**
  * Arguments of {@link lockSlotsCommand}.

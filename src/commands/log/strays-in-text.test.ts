@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { CommandId } from "../ids.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import { encodeOperation, OperationBuffer } from "./operation.ts";
-import { packStrays, readStrays } from "./strays.ts";
+import { packStrays, readStrays } from "./loan-format.ts";
 import { withoutStraysText } from "./strays-in-text.ts";
 
 const STRAYS = { keys: [Buffer.from("one"), Buffer.from("two")], wantsAll: false };

@@ -1,5 +1,5 @@
 // Leaders of releases before level 7 tell of keys that a script needs as well in an error text, in
-// the place of its reply. Read only from such a leader: others say it in `strays.ts`' own bytes.
+// the place of its reply. Read only from such a leader: others say it by `packStrays`.
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../ids.ts";
 import { readBorrowReply } from "./borrow.ts";

@@ -5,7 +5,7 @@ import type {
   SlotCompanions,
   Writer,
 } from "../../commands/command.ts";
-import { SystemChanges } from "../../commands/log/system-changes.ts";
+import { SystemChanges } from "../../commands/log/system.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { Workbench } from "../../keyspace/memory/slots/workbench.ts";

@@ -3,7 +3,11 @@ import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved, takesCount } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { firstSlotOf } from "../../commands/log/first-slot.ts";
+import {
+  firstSlotOf,
+  isForOtherShard,
+  WRONG_SHARD_ERROR,
+} from "../../commands/log/operation-keys.ts";
 import {
   decodeOperation,
   hasOrigin,
@@ -13,7 +17,6 @@ import {
   type OperationOrigin,
   readOrigin,
 } from "../../commands/log/operation.ts";
-import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/wrong-shard.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReply, Reply } from "../../resp/reply.ts";

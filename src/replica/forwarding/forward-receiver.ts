@@ -4,7 +4,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
-import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/wrong-shard.ts";
+import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/operation-keys.ts";
 import { Args } from "../../resp/args.ts";
 import type { ForwardAnswer } from "./leaders.ts";
 import type { Reply } from "../../resp/reply.ts";

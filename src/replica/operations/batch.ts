@@ -12,7 +12,7 @@ import {
 } from "../../commands/log/operation.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { isScripted } from "../../commands/log/script.ts";
-import { isSlotStep } from "../../commands/log/slots.ts";
+import { comesFromOtherShard, isSlotStep } from "../../commands/log/before-log.ts";
 import type { Args } from "../../resp/args.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
@@ -20,7 +20,6 @@ import type { ScriptMessage } from "../scripts/script-services.ts";
 import type { BatchObserver } from "./stage-times.ts";
 import { type Failure, gaveUp, refused, REFUSED_LATER, type Wait } from "../outcome.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
-import { comesFromOtherShard } from "../../commands/log/before-log.ts";
 import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
 
 const RUNS_FIRST = 64;

@@ -10,9 +10,14 @@ import {
   readsAllKeys,
   visitSlots,
   visitSlotsOfEncoded,
-} from "../../commands/log/operation-slots.ts";
+} from "../../commands/log/operation-keys.ts";
 import { isLentAgain, refuseHasty } from "../../commands/log/loans.ts";
-import { isSlotStep, slotsLockedBy } from "../../commands/log/slots.ts";
+import {
+  checkBeforeLog,
+  comesFromOtherShard,
+  isSlotStep,
+  slotsLockedBy,
+} from "../../commands/log/before-log.ts";
 import { isLoan, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import { Args } from "../../resp/args.ts";
 import type { Applier } from "../apply/applier.ts";
@@ -20,7 +25,6 @@ import { type Batch, LOGGED } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { patienceMs } from "../outcome.ts";
-import { checkBeforeLog, comesFromOtherShard } from "../../commands/log/before-log.ts";
 import { isLeaderRequest } from "../../commands/log/leader-requests.ts";
 
 /** A lock that is in the log and not applied. */

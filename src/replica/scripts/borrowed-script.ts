@@ -1,9 +1,7 @@
 // Scripts on keys of several shards: they run on a workbench with all keys that the operation
 // names, and what they have done stands in the log as any other operation on lent keys.
-import { visitKeys } from "../../commands/table.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import {
   borrowCommand,
   layOut,
@@ -11,8 +9,8 @@ import {
   readBorrowedAt,
   timeOf,
 } from "../../commands/log/borrow.ts";
-import { behindLoan } from "../../commands/log/loan-format.ts";
-import { stepsFrom } from "../../commands/log/first-slot.ts";
+import { addKey, behindLoan } from "../../commands/log/loan-format.ts";
+import { visitSlotsOfEncoded } from "../../commands/log/operation-keys.ts";
 import {
   decodeOperation,
   encodeOperation,
@@ -22,7 +20,6 @@ import {
   type OperationOrigin,
 } from "../../commands/log/operation.ts";
 import type { Strays } from "../../keyspace/loans.ts";
-import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply } from "../../resp/reply.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
@@ -79,8 +76,13 @@ export function runBorrowed(
     const { protocol } = borrowed;
     if (!runInner({ id, args: inner, database, protocol, contexts }, operation)) return null;
     const { keys, wantsAll } = bench.strays;
-    const found = new Map(keys.map((key) => [Buffer.from(key).toString("latin1"), key]));
-    addStrays(found, bench, operation.part(), operation.view);
+    const found = new Map<string, Uint8Array>();
+    for (const key of keys) addKey(found, key);
+    const { bytes, view } = operation;
+    visitSlotsOfEncoded(bytes, view, 0, (_slot, from, length) => {
+      if (!bench.has(view, from, length)) addKey(found, bytes.subarray(from, from + length));
+      return true;
+    });
     if (wantsAll || found.size > 0) strays = { keys: [...found.values()], wantsAll };
     isOver = strays === null;
   } finally {
@@ -123,30 +125,5 @@ export function timeBroughtBy(commandId: number, args: Args): number {
       return args.view.getFloat64(args.offset(1) + 8, true);
     default:
       return 0;
-  }
-}
-
-/** Adds the keys to which an operation, and those in it, write and which are not lent. */
-function addStrays(
-  found: Map<string, Uint8Array>,
-  bench: Workbench,
-  bytes: Uint8Array,
-  view: DataView,
-  at = 0,
-  // Used again for each step: a script may have written a million times.
-  [args = new Args(), ...inner]: readonly Args[] = [new Args(), new Args(), new Args()],
-): void {
-  decodeOperation(bytes, view, at, args);
-  const id = operationCommandId(view, at);
-  visitKeys(appliedCommands.byId(id)!.keys, args, (index) => {
-    if (!bench.has(args.view, args.offset(index), args.length(index))) {
-      const key = Uint8Array.from(args.look(index));
-      found.set(Buffer.from(key).toString("latin1"), key);
-    }
-    return true;
-  });
-  const from = stepsFrom(id);
-  for (let index = from; index > 0 && index < args.count; index++) {
-    addStrays(found, bench, bytes, view, args.offset(index), inner);
   }
 }

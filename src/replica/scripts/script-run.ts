@@ -10,10 +10,10 @@ import {
   operationCommandId,
   operationDatabase,
 } from "../../commands/log/operation.ts";
-import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-slots.ts";
-import { packStrays } from "../../commands/log/strays.ts";
-import { SLOT_COUNT } from "../../base/slot.ts";
+import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-keys.ts";
+import { packStrays } from "../../commands/log/loan-format.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Strays } from "../../keyspace/loans.ts";
 import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";

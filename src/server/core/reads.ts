@@ -7,7 +7,7 @@ import type { CommandEntry } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
 import { BURST_REPLY_BYTES_MAX } from "./output.ts";
-import { firstSlotOf } from "../../commands/log/first-slot.ts";
+import { firstSlotOf } from "../../commands/log/operation-keys.ts";
 import { DAMAGED_VALUE_ERROR, isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
 import { type KeyPrefetch, LOOK_AHEAD_MAX } from "../../keyspace/key-prefetch.ts";
 import { KeyScanner } from "../../resp/key-scanner.ts";

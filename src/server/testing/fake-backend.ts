@@ -2,7 +2,7 @@
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved } from "../../commands/arguments.ts";
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
-import { SystemChanges } from "../../commands/log/system-changes.ts";
+import { SystemChanges } from "../../commands/log/system.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import { KeySignals } from "../../keyspace/key-signals.ts";
 import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";

@@ -10,7 +10,7 @@ import { borrowCommand, readBorrowed, readBorrowReply } from "../../../commands/
 import { givenLoans, keptLoans } from "../../../commands/log/loan-book.ts";
 import { flagsFrom, isLed, isStatus, readLoan } from "../../../commands/log/loan-format.ts";
 import { lendKeysCommand, readQuestion } from "../../../commands/log/loans.ts";
-import { type NamedKeys, namedKeys } from "../../../commands/log/named-keys.ts";
+import { type NamedKeys, namedKeys } from "../../../commands/log/operation-keys.ts";
 import { decodeOperation, operationCommandId } from "../../../commands/log/operation.ts";
 import {
   argsOf,

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { DataCommand } from "../../../commands/command.ts";
 import { unknownCommand, wrongArity } from "../../../commands/errors.ts";
 import { NO_SLOT } from "../../../base/slot.ts";
-import { firstSlotOfEncoded } from "../../../commands/log/first-slot.ts";
+import { firstSlotOfEncoded } from "../../../commands/log/operation-keys.ts";
 import {
   DIGEST_BYTES,
   onceCommand,

@@ -1,6 +1,6 @@
 // What is noted of changes, and when it is not enough.
 import { expect, test } from "vitest";
-import { SystemChanges } from "./system-changes.ts";
+import { SystemChanges } from "./system.ts";
 
 const namesSince = (changes: SystemChanges, index: number): string[] | null => {
   const names = changes.since(index);
