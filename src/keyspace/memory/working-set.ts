@@ -19,6 +19,8 @@ export const Change = {
   swap: 4,
   /** The tree with root `oldRef` and so many levels (`newRef`) lost its key. */
   doom: 5,
+  /** A key came and went in slot `newRef`, on a workbench; `removalIndex` as for remove. */
+  passed: 6,
 } as const;
 
 /** Longer arrays are not kept: 8 MiB together. */
@@ -115,6 +117,8 @@ function takeBack(store: Store, at: number): void {
     takeRemovalBack(store, at);
   } else if (kind === Change.put) {
     takePutBack(store, at);
+  } else if (kind === Change.passed) {
+    store.removals[undo.newRefs[at]!] = undo.removalIndexes[at]!;
   }
 }
 

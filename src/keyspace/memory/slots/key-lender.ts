@@ -1,13 +1,7 @@
 // Reads the records of some keys for another shard, and puts in what became of them there.
 import { viewOf } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
-import {
-  DATABASE_COUNT,
-  NO_EXPIRY,
-  type Ref,
-  STORED_DATABASES,
-  SYSTEM_DATABASE,
-} from "../../keyspace.ts";
+import { DATABASE_COUNT, NO_EXPIRY, type Ref, STORED_DATABASES, SYSTEM_DATABASE } from "../../keyspace.ts";
 import { slotOf } from "../../../base/slot.ts";
 import type { LentNames } from "../../loans.ts";
 import type { SlotLock } from "../../ownership.ts";
@@ -17,18 +11,10 @@ import { dueAt, relinkFields } from "../expiry/expiry-links.ts";
 import { readChanges } from "./key-changes.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED, WROTE } from "../snapshots/record-writer.ts";
-import {
-  CHUNK_HEADER_BYTES,
-  CHUNK_VERSION,
-  CHUNK_VERSION_BY_HASH,
-  Item,
-  putIndex,
-  REMOVAL_BYTES,
-  REMOVALS_HEADER_BYTES,
-  sealChunk,
-} from "../snapshots/format.ts";
+import { CHUNK_HEADER_BYTES, CHUNK_VERSION, CHUNK_VERSION_BY_HASH, Item, putIndex, REMOVAL_BYTES, REMOVALS_HEADER_BYTES, sealChunk } from "../snapshots/format.ts";
 import type { Store } from "../store.ts";
 import { flushDatabase, swapDatabases } from "../tables/whole-databases.ts";
+import { Change } from "../working-set.ts";
 
 /** Removals in one item. */
 const REMOVALS_MAX = 0xffff;
@@ -154,8 +140,12 @@ export class KeyLender {
       const db = store.databases[database]!;
       const ref = store.locate(db, key, viewOf(key), 0, key.length);
       if (ref !== 0) store.takeOut(db, ref);
-      // It came and went: a WATCH that found no key must notice.
-      else if (!store.isSetOpen) store.removals[store.slot] = store.writeIndex;
+      else {
+        // It came and went: a WATCH that found no key must notice.
+        const { removals, slot } = store;
+        if (store.isSetOpen) store.undo.push(Change.passed, undefined, 0, slot, removals[slot]!);
+        removals[slot] = store.writeIndex;
+      }
     }
     if (content.length > 0)
       (this.#loader ??= new ReturnLoader(store, this.#access)).loadWhole(content);
