@@ -12,17 +12,14 @@ import {
 import { SYSTEM_DATABASE } from "../keyspace/keyspace.ts";
 import { Args } from "../resp/args.ts";
 import type { Shard } from "./shard.ts";
+import { unmarked } from "../commands/log/script.ts";
 
 const FULL =
   "OOM the replies kept for writes with tokens have taken the memory for them: they are " +
   "forgotten after 15 minutes; try again later, or send the write without a token";
 /** Of `maxmemory`, where that is set. */
 const MEMORY_PART = 1 / 4;
-const ONCE: ReadonlySet<number> = new Set([
-  CommandId.once,
-  CommandId.stampedOnce,
-  CommandId.scriptedOnce,
-]);
+const ONCE: ReadonlySet<number> = new Set([CommandId.once, CommandId.stampedOnce]);
 
 /** Of the room for them, one user gets no more than this part. */
 const USER_PART = 3 / 4;
@@ -67,7 +64,7 @@ export class KeptTokens {
   refusalOfOperation(operation: Uint8Array): string | null {
     if (operation.length < OPERATION_HEADER_BYTES) return null;
     const id = operationCommandId(viewOf(operation), 0);
-    if (!ONCE.has(id) || this.#taken < USER_PART) return null;
+    if (!ONCE.has(unmarked(id)) || this.#taken < USER_PART) return null;
     const args = this.#args;
     decodeOperation(operation, viewOf(operation), 0, args);
     return this.refusalOf(args.look(1), () => args.look(2).subarray(0, OWNER_BYTES));

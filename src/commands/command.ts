@@ -36,8 +36,10 @@ export interface CommandContext {
   readonly onLongWork?: (() => void) | null;
   /** What commands mean, by the entry: see `semantics.ts`. */
   readonly semantics: number;
-  /** What moves with the shard's slots besides keys; none where nothing is done for good. */
-  readonly companions?: SlotCompanions | null;
+  /** Where operations of the log run: what their shard has beside its keyspace. */
+  readonly state?: AppliedState | null;
+  /** Present while a leader runs an operation with scripts; never where entries are applied. */
+  readonly scripts?: ScriptRecorder | null;
   /** For operations on keys of several shards; where entries are applied. */
   readonly workbench?: Workbench;
   /** Whose write runs, for the observer. */
@@ -50,8 +52,16 @@ export interface CommandContext {
   withSeeds(seed1: number, seed2: number, run: () => void): void;
 }
 
-/** What a shard's state machine keeps beside its keyspace, as far as it belongs to slots. */
-export interface SlotCompanions {
+/** Runs scripts for a leader, and notes their effects: see docs/internals/scripts.md. */
+export interface ScriptRecorder {
+  /** Runs an operation that is a script or holds one; false: nothing has happened. */
+  run(commandId: number, context: CommandContext, args: Args, reply: Reply): boolean;
+  /** Runs a step of a transaction with scripts, in the database that the context names. */
+  step(command: DataCommand, args: Args, reply: Reply): void;
+}
+
+/** What a shard's state machine keeps beside its keyspace. */
+export interface AppliedState {
   /** Shard time goes on from here, unless it is later already. */
   reachTime(timeMs: number): void;
   readonly sessions: RememberedReplies;

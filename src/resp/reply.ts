@@ -47,7 +47,7 @@ export interface Reply {
 
 /** A reply that nobody wants: what followers give to the commands they apply. */
 export class NullReply implements Reply {
-  readonly protocol = 2;
+  protocol = 2;
   /** As a writer's. */
   length = 0;
   ok(): void {}

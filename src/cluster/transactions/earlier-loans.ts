@@ -4,11 +4,11 @@ import { Fifo } from "../../base/fifo.ts";
 import { borrowArguments, borrowCommand, readBorrowReply } from "../../commands/log/borrow.ts";
 import type { Transaction } from "../../commands/log/leader-requests.ts";
 import { type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
-import { scriptedBorrowCommand } from "../../commands/log/script.ts";
 import { borrowAll } from "./borrowing.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
 import type { Outcome } from "../../replica/outcome.ts";
+import { markedIf } from "../../commands/log/applied-commands.ts";
 
 /** Numbers of a node's transactions. */
 export interface LoanNumbers {
@@ -46,7 +46,7 @@ export class EarlierLoans {
       if (isHasty && parts === LoanStatus.locked) return this.run(transaction, false);
       return typeof parts === "number" ? statusOf(parts) : parts;
     }
-    const command = isScript ? scriptedBorrowCommand : borrowCommand;
+    const command = markedIf(isScript, borrowCommand);
     const args = borrowArguments({ loan, led: null, flags, protocol, own, parts }, operation);
     const answer = await this.#port.run(home, command, args);
     if (answer.outcome !== "done") {

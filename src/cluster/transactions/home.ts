@@ -18,12 +18,12 @@ import {
   termOf,
 } from "../../commands/log/loan-format.ts";
 import { packDeclined } from "../../commands/log/loans.ts";
-import { scriptedBorrowCommand } from "../../commands/log/script.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { borrowAll, tooLarge } from "./borrowing.ts";
 import { bytesOf, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
+import { markedIf } from "../../commands/log/applied-commands.ts";
 
 const NOTHING = new Uint8Array(0);
 const NO_NAMES = { keys: [], system: [] };
@@ -141,7 +141,7 @@ export class Home {
     const { asker, flags, protocol, isScript, shards, operation } = transaction;
     invariant(parts.length === shards.length - 1, "all lenders have lent before it is decided");
     const borrowing = { loan: asker, led: id, flags, protocol, own: shards.at(-1)!.names, parts };
-    const command = isScript ? scriptedBorrowCommand : borrowCommand;
+    const command = markedIf(isScript, borrowCommand);
     const answer = await this.#port.run(this.shard, command, borrowArguments(borrowing, operation));
     const lenders = parts.map(({ shard }) => shard);
     if (answer.outcome !== "done") {

@@ -7,6 +7,7 @@ import { borrowPlaces } from "./borrow.ts";
 import { behindLoan, type LoanId, REFUSED_BIT, type StepPlaces, termOf } from "./loan-format.ts";
 import { takePlaces, unpackSlots } from "./slots.ts";
 import { slotsLentBy } from "./loans.ts";
+import { unmarked } from "./script.ts";
 
 /** The leader that proposes. */
 export interface ProposingLeader {
@@ -17,7 +18,7 @@ export interface ProposingLeader {
 
 /** Whether an operation is one for {@link checkBeforeLog}. */
 export function comesFromOtherShard(commandId: number): boolean {
-  const isBorrow = commandId === CommandId.borrow || commandId === CommandId.scriptedBorrow;
+  const isBorrow = unmarked(commandId) === CommandId.borrow;
   return isBorrow || commandId === CommandId.returnKeys || commandId === CommandId.takeSlots;
 }
 
@@ -53,8 +54,21 @@ export function isSlotStep(commandId: number): boolean {
   return commandId >= CommandId.lockSlots && commandId <= CommandId.forgetLoans;
 }
 
-/** The slots that such a step locks. */
+/** Whether a step may change which slots a shard has, or which of them are locked. */
+export function changesSlots(commandId: number): boolean {
+  const isOfMove = commandId >= CommandId.lockSlots && commandId <= CommandId.unlockSlots;
+  const isOfLoan = commandId === CommandId.lendKeys || commandId === CommandId.returnKeys;
+  return isOfMove || isOfLoan || commandId === CommandId.endShard;
+}
+
+/** The slots that a step locks. */
 export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
   if (commandId === CommandId.lendKeys) return slotsLentBy(args);
   return commandId === CommandId.lockSlots ? unpackSlots(args.look(2)) : [];
+}
+
+/** The latest time that an operation brings from other shards; 0: none. */
+export function timeBroughtBy(commandId: number, args: Args): number {
+  const times = comesFromOtherShard(commandId) ? placesOf(commandId, args).times : [];
+  return Math.max(0, ...times.map((at) => args.view.getFloat64(at, true)));
 }

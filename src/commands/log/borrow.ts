@@ -7,13 +7,18 @@ import { plantedBugs } from "../../base/planted-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { LentNames } from "../../keyspace/loans.ts";
 import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
-import { Args } from "../../resp/args.ts";
+import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { integerArgument } from "../arguments.ts";
-import type { CommandContext, DataCommand } from "../command.ts";
+import type {
+  CommandContext,
+  CommandObserver,
+  DataCommand,
+  ScriptRecorder,
+  Writer,
+} from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { BenchContext } from "./bench-context.ts";
 import { hasEnded, keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
   BEHIND_LOAN,
@@ -45,11 +50,12 @@ import {
   type StepPlaces,
   withAllNames,
 } from "./loan-format.ts";
-import { answer, packLent, readLentKeys, slotsOfKeys, statusOf } from "./loans.ts";
+import { answer, packLent, readLentKeys, slotsOfKeys, stateOf, statusOf } from "./loans.ts";
 import { stampedOnceCommand } from "./once.ts";
-import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
-import { checkSteps, letGo, runSteps } from "./steps.ts";
-import { execCommand } from "./transaction.ts";
+import { enterInner, innerCommandId, runInner } from "./transaction.ts";
+import type { Keyspace } from "../../keyspace/keyspace.ts";
+import { CommandId } from "../ids.ts";
+import { invariant } from "../../base/invariant.ts";
 
 const PART_HEAD_BYTES = 8;
 const REPLY_HEAD_BYTES = 13;
@@ -60,7 +66,6 @@ const NOTHING = new Uint8Array(0);
 const FORGOTTEN = Uint8Array.of(LoanStatus.forgotten);
 const AGAIN = Uint8Array.of(LoanStatus.locked);
 const capture = new RespWriter(4096);
-const innerArgs = new Args();
 
 /**
  * Runs an operation on keys of its own and on lent ones. Arguments: the loan, names in the system's
@@ -198,19 +203,12 @@ export function readBorrowReply(bytes: Uint8Array): BorrowReply {
   return { status, timeMs: view.getFloat64(1, true), outcomes, reply: bytes.subarray(end) };
 }
 
-/** The same at the home; null: the operation needs all keys, and they hold too much. */
-export function readBorrowedAt({ keyspace }: CommandContext, args: Args): Borrowed | null {
-  const borrowed = readBorrowed(args);
-  if (!borrowed.flags.hasAllKeys) return borrowed;
-  const own = withAllNames(keyspace, borrowed.own);
-  return own === null ? null : { ...borrowed, own };
-}
-
 /** Puts all keys of an operation on a workbench; false when the home's own are too large. */
-export function layOut(
+function layOut(
   bench: Workbench,
-  { keyspace }: CommandContext,
-  { flags, own, parts }: Borrowed,
+  keyspace: Keyspace,
+  { flags, parts }: Borrowed,
+  own: LentNames,
 ): boolean {
   if (flags.hasAllKeys) bench.holdAll();
   const content = keyspace.loans.read(own, limits.loanBytesMax, flags.isBrief);
@@ -222,24 +220,18 @@ export function layOut(
   return true;
 }
 
-/** The time at which an operation runs: no shard has told of a later one. */
-export function timeOf({ nowMs }: CommandContext, { parts }: Borrowed): number {
-  return parts.reduce((latest, { timeMs }) => Math.max(latest, timeMs), nowMs);
-}
-
 function borrow(context: CommandContext, args: Args, reply: Reply): void {
   const borrowed = readBorrowed(args);
   const { coordinator, number, below } = borrowed.loan;
-  const { companions = null } = context;
-  const { sessions = null } = companions ?? {};
-  const known = sessions?.replyTo(coordinator, number, below, context.nowMs) ?? null;
+  const { sessions } = stateOf(context);
+  const known = sessions.replyTo(coordinator, number, below, context.nowMs);
   const isKnown = known !== null && !plantedBugs.borrowedTwice;
   const { reply: bytes, packed } = isKnown
     ? { reply: known, packed: null }
     : decide(context, args, borrowed);
   // Of what has not happened a word is enough: "it has run" stands for what is too long to be kept.
   const isShort = borrowed.led !== null && isStatus(bytes) && bytes.length > 1;
-  if (!isKnown) sessions?.remember(coordinator, number, isShort ? AGAIN : bytes);
+  if (!isKnown) sessions.remember(coordinator, number, isShort ? AGAIN : bytes);
   // When this very step has come before, it may have changed something.
   const due = packed ?? packOutcomes(keptOutcomes(context.keyspace, borrowed.led ?? borrowed.loan));
   answer(reply, replyOf(context, borrowed, bytes, due));
@@ -250,13 +242,10 @@ function decide(
   args: Args,
   borrowed: Borrowed,
 ): Result | { readonly reply: Uint8Array; readonly packed: null } {
-  const timeMs = timeOf(context, borrowed);
-  context.companions?.reachTime(timeMs);
-  const refusal = refusalOfBorrowed(context, borrowed);
-  const whole =
-    refusal === null && borrowed.flags.hasAllKeys ? readBorrowedAt(context, args) : borrowed;
-  const result =
-    refusal ?? (whole === null ? LoanStatus.tooLarge : run(context, args, whole, timeMs));
+  // No shard has told of a later time than that at which the operation runs.
+  const timeMs = Math.max(context.nowMs, ...borrowed.parts.map((part) => part.timeMs));
+  stateOf(context).reachTime(timeMs);
+  const result = refusalOfBorrowed(context, borrowed) ?? run(context, args, borrowed, timeMs);
   return typeof result === "number" ? { reply: Uint8Array.of(result), packed: null } : result;
 }
 
@@ -292,12 +281,16 @@ function run(
   timeMs: number,
 ): Result | number {
   const { keyspace } = context;
+  const own = borrowed.flags.hasAllKeys ? withAllNames(keyspace, borrowed.own) : borrowed.own;
+  if (own === null) return LoanStatus.tooLarge;
   const bench = context.workbench!;
+  invariant(!bench.isAstray && !bench.hasWholeChanges, "an operation finds the workbench cleared");
+  invariant(context.nowMs === timeMs, "the home has reached the time of all its lenders");
   try {
-    if (!layOut(bench, context, borrowed)) return LoanStatus.tooLarge;
+    if (!layOut(bench, keyspace, borrowed, own)) return LoanStatus.tooLarge;
     bench.keyspace.nowMs = timeMs;
     capture.protocol = borrowed.protocol;
-    runInner(new BenchContext(context, bench.keyspace, timeMs), args, capture);
+    runOnBench(context, new BenchContext(context, bench.keyspace, timeMs), args);
     const reply = capture.take();
     if (bench.isAstray) return { reply: packStrays(bench.strays), packed: NOTHING };
     if (bench.hasWholeChanges && !borrowed.flags.isWhole) return LoanStatus.needsAll;
@@ -312,7 +305,7 @@ function run(
     }
     const packed = packOutcomes(outcomes);
     if (packed.length > 2 * limits.loanBytesMax) return LoanStatus.tooLarge;
-    keyspace.loans.take(bench.changesOf(borrowed.own));
+    keyspace.loans.take(bench.changesOf(own));
     const isKept = packed.length > 0 && !plantedBugs.outcomesNotKept;
     if (isKept) keepOutcomes(keyspace, borrowed.led ?? borrowed.loan, timeMs, packed);
     return { reply, packed };
@@ -321,21 +314,55 @@ function run(
   }
 }
 
-/** Runs the operation that is the last argument. */
-function runInner(context: CommandContext, args: Args, reply: Reply): void {
-  const last = args.count - 1;
-  const at = args.offset(last);
-  const id = operationCommandId(args.view, at);
-  const whole = [execCommand, stampedOnceCommand].find((command) => command.id === id);
-  if (whole === undefined) {
-    checkSteps(args, last);
-    runSteps(context, args, reply, last);
-    return;
+function runOnBench(outer: CommandContext, context: BenchContext, args: Args): void {
+  if (innerCommandId(args) !== CommandId.stampedOnce) runInner(context, args, capture);
+  else stampedOnceCommand.apply(context, enterInner(context, args), capture);
+  outer.hits += context.hits;
+  outer.misses += context.misses;
+}
+
+/** What an operation sees on a workbench: the keys there, and else what its entry gives. */
+export class BenchContext implements CommandContext {
+  readonly keyspace: Keyspace;
+  readonly nowMs: number;
+  readonly index: number;
+  readonly position: number;
+  readonly workMax: number;
+  readonly semantics: number;
+  readonly observer: CommandObserver | null;
+  readonly scripts: ScriptRecorder | null;
+  database = 0;
+  work = 0;
+  hits = 0;
+  misses = 0;
+  /** No step evicts, or changes the system's own data. */
+  readonly evicted = 0;
+  readonly systemIndex = 0;
+  readonly #outer: CommandContext;
+
+  constructor(outer: CommandContext, keyspace: Keyspace, nowMs: number) {
+    this.#outer = outer;
+    this.keyspace = keyspace;
+    this.nowMs = nowMs;
+    this.index = outer.index;
+    this.position = outer.position;
+    this.workMax = outer.workMax;
+    this.semantics = outer.semantics;
+    this.observer = outer.observer ?? null;
+    this.scripts = outer.scripts ?? null;
   }
-  decodeOperation(args.bytes, args.view, at, innerArgs);
-  context.database = operationDatabase(args.bytes, at);
-  whole.apply(context, innerArgs, reply);
-  letGo(innerArgs);
+
+  get writer(): Writer {
+    return this.#outer.writer ?? { session: 0, sequence: null };
+  }
+
+  random32(): number {
+    return this.#outer.random32();
+  }
+
+  withSeeds(seed1: number, seed2: number, work: () => void): void {
+    this.#outer.withSeeds(seed1, seed2, work);
+  }
 }
 
 /**

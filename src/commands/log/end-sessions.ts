@@ -22,8 +22,8 @@ export const endSessionsCommand: DataCommand = internalCommand("server", {
   summary: "Internal: forgets replies that nobody will ask for again.",
   since: "0.2.0",
   complexity: "O(N) in the sessions that the shard remembers",
-  apply: ({ companions, nowMs }, args, reply) => {
-    companions?.sessions.forget(pairsOf(args.look(1)), pairsOf(args.look(2)), nowMs);
+  apply: ({ state, nowMs }, args, reply) => {
+    state?.sessions.forget(pairsOf(args.look(1)), pairsOf(args.look(2)), nowMs);
     reply.integer(1);
   },
 });

@@ -18,12 +18,10 @@ export const endShardCommand: DataCommand = internalCommand("server", {
   summary: "Internal: ends a shard that has nothing any more.",
   since: "0.2.0",
   complexity: "O(N) in the transactions and moves that are under way",
-  apply({ keyspace, companions = null }, args, reply) {
+  apply({ keyspace }, args, reply) {
     const shard = integerArgument(args, 1);
     const { ownership } = keyspace;
-    // A working set is taken back.
-    if (companions === null) reply.nil();
-    else if (shard === ownership.shard) reply.integer(Number(endShard(keyspace)));
+    if (shard === ownership.shard) reply.integer(Number(endShard(keyspace)));
     else reply.integer(Number([...ownership.locks].every(({ to }) => to !== shard)));
   },
 });

@@ -13,6 +13,7 @@ import {
   putLoanId,
 } from "./loan-format.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
+import { invariant } from "../../base/invariant.ts";
 
 const OUTCOME_HEAD_BYTES = 8;
 const TIME_BYTES = 8;
@@ -116,6 +117,7 @@ export function lastLoanStep(keyspace: Keyspace): number {
 
 /** Keys are out. */
 export function noteGiven(keyspace: Keyspace, loan: GivenLoan): void {
+  invariant(given.find(keyspace, loan) === 0, "a loan has one lock at a time in a shard");
   givenView.setFloat64(0, loan.lock, true);
   givenView.setFloat64(8, loan.sinceMs, true);
   givenView.setUint32(16, loan.home, true);
@@ -126,7 +128,8 @@ export function noteGiven(keyspace: Keyspace, loan: GivenLoan): void {
 
 /** They are back. */
 export function forgetGiven(keyspace: Keyspace, loan: LoanId): void {
-  given.remove(keyspace, loan);
+  const wasNoted = given.remove(keyspace, loan);
+  invariant(wasNoted, "only a loan that is out comes back");
 }
 
 /** What the lenders of a loan get back, as far as it is known here; none: nothing has changed. */

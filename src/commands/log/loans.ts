@@ -11,7 +11,7 @@ import type { LentNames } from "../../keyspace/loans.ts";
 import { isLoan, loanLockOf, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
+import type { CommandContext, DataCommand, AppliedState } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import {
@@ -72,7 +72,7 @@ export const lendKeysCommand: DataCommand = internalCommand("server", {
   arity: -3,
   keys: { first: FIRST_KEY, last: -1, step: 1 },
   summary: "Internal: lends keys to a transaction over shards.",
-  apply: inShard(lend),
+  apply: lend,
 });
 
 /** Lender, last: takes back what became of its keys; 0 when there is no such loan any more. */
@@ -81,7 +81,7 @@ export const returnKeysCommand: DataCommand = internalCommand("server", {
   name: "kvorum.return-keys",
   arity: 3,
   summary: "Internal: takes back the keys of a transaction over shards.",
-  apply: inShard(takeBack),
+  apply: takeBack,
 });
 
 /** Home, below level 8: a lender asks about a loan. If it has not happened, it never will. */
@@ -90,7 +90,7 @@ export const declineLoanCommand: DataCommand = internalCommand("server", {
   name: "kvorum.decline-loan",
   arity: 2,
   summary: "Internal: ends a transaction over shards, unless it has happened.",
-  apply: inShard(decline),
+  apply: decline,
 });
 
 /** Home: all lenders have back what is theirs. Replies with how many loans were still known. */
@@ -259,31 +259,27 @@ export function statusOf(ownership: SlotOwnership, slots: readonly number[]): nu
   return isLocked ? LoanStatus.locked : LoanStatus.done;
 }
 
-type Step = (context: CommandContext, companions: SlotCompanions, args: Args, reply: Reply) => void;
-
-/** In a working set, which is taken back, nobody looks at slots that are lent. */
-function inShard(step: Step): DataCommand["apply"] {
-  return (context: CommandContext, args: Args, reply: Reply): void => {
-    const { companions = null } = context;
-    if (companions === null) reply.nil();
-    else step(context, companions, args, reply);
-  };
+/** What the shard of an operation has beside its keyspace. */
+export function stateOf({ state }: CommandContext): AppliedState {
+  invariant(!!state, "steps between shards run where entries are applied");
+  return state;
 }
 
-function lend(context: CommandContext, companions: SlotCompanions, args: Args, reply: Reply): void {
+function lend(context: CommandContext, args: Args, reply: Reply): void {
   const loan = readLoan(args, LEND_BYTES);
   if (isLed(loan)) {
     answer(reply, lendTo(loan, context, args));
     return;
   }
   // Below level 8 steps are remembered, as replies are.
+  const { sessions } = stateOf(context);
   const { coordinator, number, below } = loan;
-  const isOver = companions.sessions.replyTo(coordinator, number, below, context.nowMs) !== null;
+  const isOver = sessions.replyTo(coordinator, number, below, context.nowMs) !== null;
   const lent = isOver && !plantedBugs.loanAfterItsEnd ? OVER : lendTo(loan, context, args);
   const { isHasty } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
   const goesOnWithout = isHasty && lent !== OVER && lent[0] !== LoanStatus.done;
   if (goesOnWithout && !plantedBugs.refusedLendsLater) {
-    companions.sessions.remember(coordinator, number, OVER);
+    sessions.remember(coordinator, number, OVER);
   }
   answer(reply, lent);
 }
@@ -305,14 +301,16 @@ function lendTo(loan: Loan, context: CommandContext, args: Args): Uint8Array {
   const records = names && loans.read(names, limits.loanBytesMax, isBrief, knownMs);
   if (records === null || names === null) return Uint8Array.of(LoanStatus.tooLarge);
   if (!isBrief && !hasAllKeys) loans.noteUse(names);
+  const lock = given?.lock ?? (isWhole ? WHOLE_LOAN : loanLockOf(slots[0]!));
   const lockNumber = given?.lockNumber ?? index * POSITIONS + position;
   if (given === null) {
     const { coordinator, number } = loan;
-    const lock = isWhole ? WHOLE_LOAN : loanLockOf(slots[0]!);
     const home = args.view.getUint32(behindLoan(args), true);
+    invariant(ownership.lockOf(lock) === undefined, "no two loans that are out share a lock");
     loans.lock({ move: lock, to: home, slots });
     noteGiven(keyspace, { lock, lockNumber, coordinator, number, home, sinceMs: nowMs });
   }
+  invariant(ownership.lockOf(lock) !== undefined, "keys leave a lender only under a lock");
   const held = isLed(loan) ? behindLock(lockNumber, records) : records;
   const content = hasAllKeys ? behindNames(names, held) : held;
   return packLent({ timeMs: nowMs, slots: slots.length, content });
@@ -330,25 +328,21 @@ function openStatus(
   return isHere ? LoanStatus.done : LoanStatus.elsewhere;
 }
 
-function takeBack(
-  { keyspace, nowMs }: CommandContext,
-  companions: SlotCompanions,
-  args: Args,
-  reply: Reply,
-): void {
+function takeBack(context: CommandContext, args: Args, reply: Reply): void {
+  const { keyspace, nowMs } = context;
+  const { sessions } = stateOf(context);
   const loan = readLoan(args, 8);
   const { coordinator, number, below } = loan;
   const isRemembered = !isLed(loan);
-  const isOver =
-    isRemembered && companions.sessions.replyTo(coordinator, number, below, nowMs) !== null;
+  const isOver = isRemembered && sessions.replyTo(coordinator, number, below, nowMs) !== null;
   const given = !isOver && keyspace.ownership.hasLocks ? givenLoan(keyspace, loan) : null;
   const changes = given && changesFor(given, args.look(2));
   if (given !== null && changes !== null) {
-    companions.reachTime(args.view.getFloat64(behindLoan(args), true));
+    stateOf(context).reachTime(args.view.getFloat64(behindLoan(args), true));
     release(keyspace, given, changes);
   }
   // Who lends late, or again, is told so.
-  if (isRemembered && !isOver) companions.sessions.remember(coordinator, number, OVER);
+  if (isRemembered && !isOver) sessions.remember(coordinator, number, OVER);
   reply.integer(changes === null ? 0 : 1);
 }
 
@@ -368,21 +362,22 @@ function release(keyspace: Keyspace, given: GivenLoan, changes: Uint8Array): voi
   if (isLoan(lock.move)) loans.unlock(lock);
   else if (changes.length === 0) slotMoves.unlock(lock);
   else slotMoves.leave(lock, viewOf(changes).getUint32(0, true));
+  const haveLeft = !isLoan(lock.move) && changes.length > 0;
+  invariant(
+    lock.slots.every((slot) => !ownership.isLocked(slot) && ownership.has(slot) !== haveLeft),
+    "slots are open here when their loan is over, unless they have moved",
+  );
   forgetGiven(keyspace, given);
   if (isLoan(lock.move) && !plantedBugs.changesDropped) loans.take(changes);
 }
 
-function decline(
-  { keyspace, nowMs, semantics }: CommandContext,
-  companions: SlotCompanions,
-  args: Args,
-  reply: Reply,
-): void {
+function decline(context: CommandContext, args: Args, reply: Reply): void {
+  const { keyspace, nowMs, semantics } = context;
+  const { sessions } = stateOf(context);
   const { loan, lender } = readQuestion(args);
   const { coordinator, number } = loan;
-  const isKnown = companions.sessions.replyTo(coordinator, number, 0, nowMs) !== null;
-  if (!isKnown && !plantedBugs.declineForgotten)
-    companions.sessions.remember(coordinator, number, OVER);
+  const isKnown = sessions.replyTo(coordinator, number, 0, nowMs) !== null;
+  if (!isKnown && !plantedBugs.declineForgotten) sessions.remember(coordinator, number, OVER);
   // Replies are forgotten after a while, what is kept is not; earlier releases missed that.
   const outcomes = isKnown || semantics >= Semantics.oneTruth ? keptOutcomes(keyspace, loan) : [];
   const changes = outcomes.find(({ shard }) => shard === lender)?.changes ?? new Uint8Array(0);

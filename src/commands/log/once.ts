@@ -3,24 +3,17 @@
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { type Keyspace, type Ref, SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
-import { Args } from "../../resp/args.ts";
-import { NullReply, type Reply } from "../../resp/reply.ts";
+import type { Args } from "../../resp/args.ts";
+import type { Reply } from "../../resp/reply.ts";
 import { replayReply } from "../../resp/replay-reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { CommandId } from "../ids.ts";
-import { decodeOperation, operationCommandId } from "./operation.ts";
 import { markOf, putMark } from "./slot-tokens.ts";
-import { checkSteps, letGo, runSteps } from "./steps.ts";
-import { execCommand } from "./transaction.ts";
+import { runInner } from "./transaction.ts";
 
 export const TOKEN_USED =
   "TOKENUSED this token belongs to another write, which has run: give each write its own";
-
-const UNDERSCORE = 0x5f;
-const MINUS = 0x2d;
-const transactionArgs = new Args();
 
 /** Kept in the place of a reply above `tokenReplyBytesMax`. */
 export const REPLY_NOT_KEPT: Uint8Array = Buffer.from(
@@ -52,7 +45,7 @@ export const onceCommand: DataCommand = internalCommand("transactions", {
   summary: "Internal: runs an operation unless one with this token has run.",
   complexity: "That of the operation",
   costsByValue: true,
-  apply: (context, args, reply) => once(context, args, 2, reply),
+  apply: (context, args, reply) => once(context, args, null, reply),
 });
 
 /**
@@ -63,30 +56,16 @@ export const stampedOnceCommand: DataCommand = internalCommand(onceCommand.group
   ...onceCommand,
   name: "kvorum.stamped-once",
   arity: 4,
-  apply: (context, args, reply) => once(context, args, 3, reply),
+  apply: (context, args, reply) => once(context, args, args.look(2), reply),
 });
 
-function once(context: CommandContext, args: Args, step: number, reply: Reply): void {
-  const isTransaction = operationCommandId(args.view, args.offset(step)) === CommandId.exec;
-  if (!isTransaction) checkSteps(args, step);
-  const stamp = step === 2 ? null : args.look(2);
+function once(context: CommandContext, args: Args, stamp: Uint8Array | null, reply: Reply): void {
   if (answered(context, args, stamp, reply)) return;
   capture.protocol = stamp?.[PROTOCOL_AT] ?? 2;
-  if (isTransaction) {
-    decodeOperation(args.bytes, args.view, args.offset(step), transactionArgs);
-    execCommand.apply(context, transactionArgs, capture);
-    letGo(transactionArgs);
-  } else runSteps(context, args, capture, step);
+  const hasHappened = runInner(context, args, capture);
   const bytes = capture.take();
-  // A watched key had changed: nothing happened, so it may be tried again.
-  const isVoid = isTransaction && (bytes[1] === MINUS || bytes[0] === UNDERSCORE);
-  if (!isVoid) keep(context, args, stamp, bytes);
+  if (hasHappened) keep(context, args, stamp, bytes);
   reply.raw(bytes);
-}
-
-/** Whether the write of a token has run, or another one with it; of {@link stampedOnceCommand}. */
-export function isAnswered(context: CommandContext, args: Args, stamp: Uint8Array): boolean {
-  return answered(context, args, stamp, new NullReply());
 }
 
 /** Replies with what is known of a token; false when the operation has to run. */

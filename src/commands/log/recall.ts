@@ -44,17 +44,17 @@ export function readRecalled(bytes: Uint8Array): Recalled {
   return { kind: bytes[0] === RecallStatus.unknown ? "unknown" : "elsewhere" };
 }
 
-function recall({ keyspace, companions }: CommandContext, args: Args, reply: Reply): void {
+function recall({ keyspace, state }: CommandContext, args: Args, reply: Reply): void {
   const at = args.offset(1);
   const slot = args.view.getUint16(at + SLOT_AT, true);
   // Replies go with the slots: who has these knows.
   const isHere = slot === NO_SLOT || keyspace.ownership.has(slot);
-  if (!isHere || !companions) {
+  if (!isHere || !state) {
     answer(reply, RecallStatus.elsewhere);
     return;
   }
   const session = args.view.getFloat64(at, true);
-  const known = companions.sessions.recall(session, args.view.getFloat64(at + 8, true));
+  const known = state.sessions.recall(session, args.view.getFloat64(at + 8, true));
   if (known === null) answer(reply, RecallStatus.unknown);
   else answer(reply, RecallStatus.known, known);
 }

@@ -7,8 +7,7 @@ import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { type SlotArrival, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import { Args } from "../../resp/args.ts";
-import type { Reply } from "../../resp/reply.ts";
-import type { CommandContext, DataCommand, SlotCompanions } from "../command.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import {
   givenLoan,
@@ -23,12 +22,13 @@ import {
   LOAN_ID_BYTES,
   type LoanId,
   loanIdAt,
+  LoanStatus,
   packNames,
   putLoanId,
   type StepPlaces,
   unpackNames,
 } from "./loan-format.ts";
-import { answer } from "./loans.ts";
+import { answer, stateOf, statusOf } from "./loans.ts";
 import { takeTokens } from "./slot-tokens.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
@@ -77,16 +77,9 @@ const common = {
   costsByValue: true,
 } as const;
 
-/** What a step does, where it happens for good. */
-type Step = (context: CommandContext, args: Args) => boolean;
-
-/** In a working set, which is taken back, slots stay as they are: nothing there looks at them. */
-function applying(step: Step): DataCommand["apply"] {
-  return (context: CommandContext, args: Args, reply: Reply): void => {
-    const { companions = null } = context;
-    const result = companions !== null && step(context, args);
-    reply.integer(Number(result));
-  };
+/** Makes a step reply with whether it has happened. */
+function applying(step: (context: CommandContext, args: Args) => boolean): DataCommand["apply"] {
+  return (context, args, reply) => reply.integer(Number(step(context, args)));
 }
 
 /** Giver, first: slots stand still. Refused when one is not here, or the move is an old one. */
@@ -112,6 +105,7 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
       noteGiven(keyspace, { ...loan, lock: move, lockNumber: move, home: to, sinceMs: nowMs });
     }
     slotMoves.lock({ move, to, slots });
+    invariant(ownership.lastMove === move, "the number of a move is never taken again");
     return true;
   }),
 });
@@ -126,14 +120,12 @@ export const takeSlotsCommand: DataCommand = internalCommand("server", {
   arity: 6,
   summary: "Internal: takes slots over from another shard.",
   apply(context, args, reply) {
-    const { companions = null } = context;
-    if (companions === null) reply.nil();
-    else if (args.length(1) === LED_TAKE_BYTES) answer(reply, take(context, args, companions));
-    else reply.integer(Number(takeUnasked(context, args, companions)));
+    if (args.length(1) === LED_TAKE_BYTES) answer(reply, take(context, args));
+    else reply.integer(Number(takeUnasked(context, args)));
   },
 });
 
-function take(context: CommandContext, args: Args, companions: SlotCompanions): Uint8Array {
+function take(context: CommandContext, args: Args): Uint8Array {
   const { keyspace } = context;
   const { ownership } = keyspace;
   const head = fieldsOf(args, 1, LED_TAKE_BYTES);
@@ -142,7 +134,7 @@ function take(context: CommandContext, args: Args, companions: SlotCompanions): 
   const isNew = ({ slot, moves }: SlotArrival): boolean =>
     !ownership.has(slot) && mayMove(ownership, slot, moves);
   if (head.getUint8(FLAGS_AT) === 0 && takesSlots(keyspace) && arrivals.every(isNew)) {
-    arrive(context, args, companions, arrivals);
+    arrive(context, args, arrivals);
     const version = Buffer.alloc(4);
     version.writeUInt32LE(arrivals[0]!.moves);
     const changes = behindLock(head.getFloat64(GIVER_AT + 4, true), version);
@@ -154,11 +146,7 @@ function take(context: CommandContext, args: Args, companions: SlotCompanions): 
 }
 
 /** Below level 8 the giver sends them. */
-function takeUnasked(
-  context: CommandContext,
-  args: Args,
-  companions: SlotCompanions,
-): boolean | typeof MOVE_LATER {
+function takeUnasked(context: CommandContext, args: Args): boolean | typeof MOVE_LATER {
   const { keyspace } = context;
   const { ownership, slotMoves } = keyspace;
   fieldsOf(args, 1, TAKE_BYTES);
@@ -173,7 +161,7 @@ function takeUnasked(
   for (const lock of [...ownership.locks]) {
     if (arrivals.some(({ slot }) => lock.slots.includes(slot))) slotMoves.leave(lock);
   }
-  arrive(context, args, companions, arrivals);
+  arrive(context, args, arrivals);
   return true;
 }
 
@@ -187,17 +175,19 @@ function takesSlots(keyspace: Keyspace): boolean {
   return !hasEnded(keyspace) && keyspace.ownership.lockOf(WHOLE_LOAN) === undefined;
 }
 
-function arrive(
-  { keyspace }: CommandContext,
-  args: Args,
-  companions: SlotCompanions,
-  arrivals: readonly SlotArrival[],
-): void {
+function arrive(context: CommandContext, args: Args, arrivals: readonly SlotArrival[]): void {
+  const { keyspace } = context;
+  const state = stateOf(context);
   const head = viewOf(args.look(1));
-  companions.reachTime(head.getFloat64(8, true));
-  keyspace.slotMoves.take(arrivals, head.getFloat64(0, true), args.look(3));
+  state.reachTime(head.getFloat64(8, true));
+  const { ownership } = keyspace;
+  const [version, countBefore] = [head.getFloat64(0, true), ownership.count];
+  invariant(takesSlots(keyspace), "no slots come to a shard that has ended, or lends all it has");
+  keyspace.slotMoves.take(arrivals, version, args.look(3));
+  invariant(ownership.count === countBefore + arrivals.length, "all slots of a move arrive");
+  invariant(keyspace.writeVersion > version, "the taker's versions are above the giver's");
   takeTokens(keyspace, args.look(4));
-  companions.sessions.merge(args.look(5));
+  state.sessions.merge(args.look(5));
 }
 
 /** See {@link StepPlaces}. */
@@ -216,8 +206,10 @@ export const leaveSlotsCommand: DataCommand = internalCommand("server", {
   apply: applying(({ keyspace: { ownership, slotMoves } }, args) => {
     const move = fieldsOf(args, 1, 8).getFloat64(0, true);
     const lock = ownership.lockOf(move);
-    if (lock !== undefined) slotMoves.leave(lock);
-    return lock !== undefined;
+    if (lock === undefined) return false;
+    slotMoves.leave(lock);
+    invariant(!lock.slots.some((slot) => ownership.has(slot)), "slots that have left are gone");
+    return true;
   }),
 });
 
@@ -251,6 +243,7 @@ export const unlockSlotsCommand: DataCommand = internalCommand("server", {
     // What was on its way to the taker is older than this.
     const arrivals = lock.slots.map((slot) => ({ slot, moves: ownership.movesOf(slot) + 1 }));
     slotMoves.decline(arrivals, ownership.shard);
+    invariant(statusOf(ownership, lock.slots) === LoanStatus.done, "declined slots go on here");
     return true;
   }),
 });

@@ -10,6 +10,7 @@ import { internalCommand } from "../define.ts";
 import { recordCommand } from "../keys/keys.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { CommandTable, dataCommands } from "../table.ts";
+import { scriptCommand } from "./script.ts";
 
 /** Argument that is the first step; each further one is a step, too. */
 export const FIRST_STEP = 2;
@@ -45,7 +46,7 @@ export const effectsCommand: DataCommand = internalCommand("scripting", {
   costsByValue: true,
   apply(context, args, reply) {
     if (args.length(2) !== 8) throw damaged("effects without seeds");
-    checkSteps(args, FIRST_EFFECT, effectArgs);
+    checkSteps(context, args, FIRST_EFFECT, effectArgs);
     const seedsAt = args.offset(2);
     const [seed1, seed2] = [args.view.getUint32(seedsAt), args.view.getUint32(seedsAt + 4)];
     context.withSeeds(seed1, seed2, () => {
@@ -55,7 +56,7 @@ export const effectsCommand: DataCommand = internalCommand("scripting", {
         runStep(context, args, index, nothing, effectArgs);
       }
     });
-    letGo(effectArgs);
+    releaseBytes(effectArgs);
     reply.raw(args.look(1));
   },
 });
@@ -66,6 +67,7 @@ const steps: CommandTable<DataCommand> = new CommandTable([
   recordCommand,
   rawReplyCommand,
   effectsCommand,
+  scriptCommand,
 ]);
 /** Arguments of the step that runs; steps do not nest. */
 const stepArgs: Args = new Args();
@@ -73,46 +75,37 @@ const stepArgs: Args = new Args();
 const EMPTY: Uint8Array = new Uint8Array(0);
 const EMPTY_VIEW: DataView = viewOf(EMPTY);
 
-/**
- * Decodes all steps once, so that a damaged or unknown one is found before the first change.
- *
- * @param first The argument with the first step.
- */
-export function checkSteps(args: Args, first: number = FIRST_STEP, into: Args = stepArgs): void {
-  if (args.count < first) throw damaged("no watch list");
-  for (let index = first; index < args.count; index++) {
-    const at = args.offset(index);
-    const next = decodeOperation(args.bytes, args.view, at, into);
-    if (next !== at + args.length(index)) throw damaged("a step of another length");
-    const id = operationCommandId(args.view, at);
-    const command = steps.byId(id);
-    if (command === undefined) {
-      throw new DbError(
-        "BAD_ENTRY",
-        `transaction holds command ${id}, which this release does not know`,
-        {
-          id,
-        },
-      );
-    }
-    if (!takesCount(command.arity, into.count)) throw damaged("a step without its arguments");
-  }
-}
-
-/**
- * Runs all steps in order, each of which replies. As in Redis, an error of one does not undo the
- * others. Call `checkSteps` first.
- */
-export function runSteps(
+/** Decodes all steps once, so that a damaged or unknown one is found before the first change. */
+export function checkSteps(
   context: CommandContext,
   args: Args,
-  reply: Reply,
   first: number = FIRST_STEP,
+  into: Args = stepArgs,
 ): void {
+  if (args.count < first) throw damaged("no watch list");
+  for (let index = first; index < args.count; index++) decodeStep(context, args, index, into);
+}
+
+/** Runs the steps from an argument on. As in Redis, an error of one does not undo the others. */
+export function runSteps(context: CommandContext, args: Args, reply: Reply, first: number): void {
   for (let index = first; index < args.count; index++) {
     runStep(context, args, index, reply, stepArgs);
   }
-  letGo(stepArgs);
+  releaseBytes(stepArgs);
+}
+
+function decodeStep(context: CommandContext, args: Args, index: number, into: Args): DataCommand {
+  const at = args.offset(index);
+  const next = decodeOperation(args.bytes, args.view, at, into);
+  if (next !== at + args.length(index)) throw damaged("a step of another length");
+  const id = operationCommandId(args.view, at);
+  const command = steps.byId(id);
+  if (command === undefined || (command === scriptCommand && !context.scripts)) {
+    const what = `transaction holds command ${id}, which this release does not know`;
+    throw new DbError("BAD_ENTRY", what, { id });
+  }
+  if (!takesCount(command.arity, into.count)) throw damaged("a step without its arguments");
+  return command;
 }
 
 function runStep(
@@ -122,17 +115,16 @@ function runStep(
   reply: Reply,
   into: Args,
 ): void {
-  const { database } = context;
-  const at = args.offset(index);
-  decodeOperation(args.bytes, args.view, at, into);
-  context.database = operationDatabase(args.bytes, at);
-  const command = steps.byId(operationCommandId(args.view, at))!;
-  applyObserved(command, context, into, reply);
+  const { database, scripts } = context;
+  const command = decodeStep(context, args, index, into);
+  context.database = operationDatabase(args.bytes, args.offset(index));
+  if (scripts) scripts.step(command, into, reply);
+  else applyObserved(command, context, into, reply);
   context.database = database;
 }
 
-/** Not to keep an entry's memory alive until the next one. */
-export function letGo(args: Args): void {
+/** Drops the reference to the entry, so that it can be collected. */
+export function releaseBytes(args: Args): void {
   args.setMemory(EMPTY, EMPTY_VIEW);
 }
 

@@ -4,12 +4,19 @@ import { copyBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
-import type { Args } from "../../resp/args.ts";
+import { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import type { OperationBuffer } from "./operation.ts";
+import {
+  decodeOperation,
+  type OperationBuffer,
+  operationCommandId,
+  operationDatabase,
+} from "./operation.ts";
 import { checkSteps, damaged, FIRST_STEP, runSteps } from "./steps.ts";
+import { isScripted } from "./script.ts";
+import { CommandId } from "../ids.ts";
 
 /** The version of a key when it was put under WATCH; layout in docs/internals/entry-format.md. */
 export interface WatchedVersion {
@@ -49,7 +56,7 @@ export const execCommand: DataCommand = internalCommand("transactions", {
   since: "1.2.0",
   complexity: "The sum of its commands",
   costsByValue: true,
-  apply: exec,
+  apply: runTransaction,
 });
 
 /** Adds a key under WATCH to a list, which becomes argument 1 of EXEC. */
@@ -76,21 +83,50 @@ export function addToWatchList(
   list.length = keyAt + length;
 }
 
-function exec(context: CommandContext, args: Args, reply: Reply): void {
-  checkSteps(args);
+/** Runs {@link execCommand}; false: a watched key has changed, and nothing has happened. */
+export function runTransaction(context: CommandContext, args: Args, reply: Reply): boolean {
+  checkSteps(context, args);
   if (hasChanged(context, args)) {
     reply.nilArray();
-    return;
+    return false;
   }
   reply.array(args.count - FIRST_STEP);
-  runSteps(context, args, reply);
+  runSteps(context, args, reply, FIRST_STEP);
+  return true;
+}
+
+/**
+ * Runs the operation that another one holds as its last argument: one step, a transaction, or what
+ * has scripts in it. False: nothing has happened, so that it may be tried again.
+ */
+export function runInner(context: CommandContext, args: Args, reply: Reply): boolean {
+  const id = innerCommandId(args);
+  if (id === CommandId.exec) return runTransaction(context, enterInner(context, args), reply);
+  const { scripts } = context;
+  if (scripts && isScripted(id)) return scripts.run(id, context, enterInner(context, args), reply);
+  runSteps(context, args, reply, args.count - 1);
+  return true;
+}
+
+/** The command of the operation that is the last argument. */
+export function innerCommandId(args: Args): number {
+  return operationCommandId(args.view, args.offset(args.count - 1));
+}
+
+/** Selects the database of the operation that is the last argument, and gives its arguments. */
+export function enterInner(context: CommandContext, args: Args): Args {
+  const inner = new Args(8);
+  const at = args.offset(args.count - 1);
+  decodeOperation(args.bytes, args.view, at, inner);
+  context.database = operationDatabase(args.bytes, at);
+  return inner;
 }
 
 /**
  * Whether any key of the watch list is not what it was. A key that has expired since counts as
  * changed.
  */
-export function hasChanged(context: CommandContext, args: Args): boolean {
+function hasChanged(context: CommandContext, args: Args): boolean {
   let changed = false;
   visitWatched(args, (keyAt, keyLength) => {
     const at = keyAt - WATCH_HEADER_BYTES;

@@ -2,16 +2,15 @@
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
-import type { CommandObserver, DataCommand, SlotCompanions } from "../../commands/command.ts";
+import type { CommandObserver, DataCommand } from "../../commands/command.ts";
 import type { SlotDelivery } from "../../commands/log/slots.ts";
-import { Semantics } from "../../commands/semantics.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { LOOK_AHEAD_MAX } from "../../keyspace/key-prefetch.ts";
 import type { SlotLock } from "../../keyspace/ownership.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { decodeConf } from "../../raft/conf-codec.ts";
 import { NullReply } from "../../resp/reply.ts";
-import { ApplyContext } from "./apply-context.ts";
+import type { ApplyContext } from "./apply-context.ts";
 import { BatchRunner } from "./batch-runner.ts";
 import { OperationRunner } from "./operation-runner.ts";
 import type { Batch } from "../operations/batch.ts";
@@ -29,14 +28,12 @@ export interface KeyCounts {
 }
 
 /** Applies entries in order. Deterministic: depends on the entries alone. */
-export class Applier implements SlotCompanions {
+export class Applier {
   readonly keyspace: MemoryKeyspace;
   readonly sessions: SessionTable = new SessionTable();
   readonly context: ApplyContext;
   /** For reads, here alone: what they draw must not shift what the replicas share. */
   readonly reading: ApplyContext;
-  /** Highest shard time in an applied entry, Unix ms. */
-  timeMs = 0;
   /** Highest ceiling in an applied entry, Unix ms. */
   ceilingMs = 0;
   appliedIndex = 0;
@@ -55,11 +52,15 @@ export class Applier implements SlotCompanions {
   constructor(keyspace: MemoryKeyspace, commands: CommandTable<DataCommand>) {
     this.keyspace = keyspace;
     this.timer = new OperationTimer(commands);
-    this.context = new ApplyContext(keyspace);
-    this.reading = new ApplyContext(keyspace, this.context.systemChanges);
-    this.context.companions = this.reading.companions = this;
-    this.#runner = new OperationRunner(this.context, this.reading, this.sessions, commands);
+    this.#runner = new OperationRunner(keyspace, this.sessions, commands);
+    this.context = this.#runner.context;
+    this.reading = this.#runner.reading;
     this.#batches = new BatchRunner(this.#runner, this.timer);
+  }
+
+  /** Highest shard time in an applied entry, Unix ms. */
+  get timeMs(): number {
+    return this.#runner.timeMs;
   }
 
   /** Lets somebody see what commands do to keys, which does not depend on it. */
@@ -92,16 +93,11 @@ export class Applier implements SlotCompanions {
     return deliveryOf(this, lock, nowMs);
   }
 
-  reachTime(timeMs: number): void {
-    this.timeMs = Math.max(this.timeMs, timeMs);
-    this.#setTime();
-  }
-
   /** Takes over the place in the log of a snapshot that was loaded. */
   restore(index: number, term: number, timeMs: number, ceilingMs: number): void {
     this.appliedIndex = index;
     this.appliedTerm = term;
-    this.timeMs = timeMs;
+    this.#runner.timeMs = timeMs;
     this.ceilingMs = ceilingMs;
     this.context.systemIndex = index;
     this.context.systemChanges.replaced(index);
@@ -134,20 +130,9 @@ export class Applier implements SlotCompanions {
     const view = viewOf(data);
     const header = this.#header;
     readEntryHeader(view, header);
-    const context = this.context;
-    context.seed(header.seed1, header.seed2);
-    if (header.timeMs > this.timeMs) this.timeMs = header.timeMs;
+    this.#runner.beginEntry(header, index);
     if (header.ceilingMs > this.ceilingMs) this.ceilingMs = header.ceilingMs;
-    this.reading.seed(header.seed2, header.seed1);
-    context.workMax = this.reading.workMax = header.workMax;
-    context.semantics = header.semantics;
-    this.sessions.isCareful = header.semantics >= Semantics.oneTruth;
-    context.index = index;
-    context.position = 0;
-    context.asker = null;
     const keyspace = this.keyspace;
-    this.#setTime();
-    keyspace.fieldsAsPut = header.semantics >= Semantics.fieldsAsPut;
     if (keyspace.access !== null) keyspace.access.muted = false;
     if (batch === null) this.#applyAlone(data, view, header.operations);
     else this.#batches.run(data, view, batch);
@@ -177,10 +162,6 @@ export class Applier implements SlotCompanions {
   #setReadTime(nowMs: number): void {
     this.reading.nowMs = nowMs;
     this.keyspace.nowMs = nowMs;
-  }
-
-  #setTime(): void {
-    this.context.nowMs = this.reading.nowMs = this.keyspace.nowMs = this.timeMs;
   }
 
   #applyAlone(data: Uint8Array, view: DataView, operations: number): void {

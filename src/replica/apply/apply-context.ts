@@ -1,8 +1,9 @@
 // What commands see of the entry they are in, and of the reads between entries.
 import type {
+  AppliedState,
   CommandContext,
   CommandObserver,
-  SlotCompanions,
+  ScriptRecorder,
   Writer,
 } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/log/system.ts";
@@ -27,7 +28,8 @@ export class ApplyContext implements CommandContext {
   onLongWork: (() => void) | null = null;
   semantics: number = Semantics.first;
   observer: CommandObserver | null = null;
-  companions: SlotCompanions | null = null;
+  state: AppliedState | null = null;
+  scripts: ScriptRecorder | null = null;
   /** Who asked for the operation that runs, when that was at this node. */
   asker: { readonly sessionId: number } | null = null;
   /** The number that he gave it. */

@@ -1,8 +1,9 @@
-// Runs single operations of log entries, and reads between them.
+// The interpreter of operations: runs those of log entries, and reads between them. A leader has a
+// second one for its working sets.
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved, takesCount } from "../../commands/arguments.ts";
-import type { DataCommand } from "../../commands/command.ts";
+import type { AppliedState, DataCommand } from "../../commands/command.ts";
 import {
   firstSlotOf,
   isForOtherShard,
@@ -21,16 +22,24 @@ import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReply, Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import type { ApplyContext } from "./apply-context.ts";
+import { ApplyContext } from "./apply-context.ts";
 import type { SessionTable } from "./session-table.ts";
+import { Semantics } from "../../commands/semantics.ts";
+import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import type { EntryHeader } from "./entry-header.ts";
 
 /** What an entry is, and who asked for what, is for its callers to know. */
-export class OperationRunner {
+export class OperationRunner implements AppliedState {
   readonly context: ApplyContext;
   /** For reads, here alone: what they draw must not shift what the replicas share. */
   readonly reading: ApplyContext;
+  sessions: SessionTable;
+  /** Highest shard time so far, Unix ms. */
+  timeMs = 0;
   /** Of the operation that ran last. */
   readonly args: Args = new Args();
+  /** Of the last one that had an origin. */
+  readonly origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
   /** Catches the replies of retried writes, the same bytes on every replica. */
   readonly capture: RespWriter = new RespWriter(4096);
   /** Operations that `runAlike` has run. */
@@ -38,19 +47,38 @@ export class OperationRunner {
   /** The write that `run` had last has no reply: nobody knows whether it has run before. */
   isForgotten = false;
   readonly #commands: CommandTable<DataCommand>;
-  readonly #sessions: SessionTable;
-  readonly #origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
 
   constructor(
-    context: ApplyContext,
-    reading: ApplyContext,
+    keyspace: MemoryKeyspace,
     sessions: SessionTable,
     commands: CommandTable<DataCommand>,
   ) {
-    this.context = context;
-    this.reading = reading;
-    this.#sessions = sessions;
+    this.context = new ApplyContext(keyspace);
+    this.reading = new ApplyContext(keyspace, this.context.systemChanges);
+    this.context.state = this.reading.state = this;
+    this.sessions = sessions;
     this.#commands = commands;
+  }
+
+  /** Takes time, chance and the meaning of commands from the entry whose operations follow. */
+  beginEntry(header: EntryHeader, index: number): void {
+    const { context, reading } = this;
+    context.seed(header.seed1, header.seed2);
+    reading.seed(header.seed2, header.seed1);
+    context.workMax = reading.workMax = header.workMax;
+    context.semantics = header.semantics;
+    context.index = index;
+    context.position = 0;
+    context.asker = null;
+    context.keyspace.fieldsAsPut = header.semantics >= Semantics.fieldsAsPut;
+    this.sessions.isCareful = header.semantics >= Semantics.oneTruth;
+    this.reachTime(header.timeMs);
+  }
+
+  reachTime(timeMs: number): void {
+    const { context, reading } = this;
+    if (timeMs > this.timeMs) this.timeMs = timeMs;
+    context.nowMs = reading.nowMs = context.keyspace.nowMs = this.timeMs;
   }
 
   read(data: Uint8Array, view: DataView, at: number, reply: Reply): void {
@@ -147,11 +175,10 @@ export class OperationRunner {
     args: Args,
     reply: Reply,
   ): void {
-    const { context, capture } = this;
-    const origin = this.#origin;
+    const { context, capture, origin } = this;
     readOrigin(data, view, at, origin);
     const { session, sequence, acknowledged } = origin;
-    const delivery = this.#sessions.arrive(session, sequence, acknowledged, context.nowMs);
+    const delivery = this.sessions.arrive(session, sequence, acknowledged, context.nowMs);
     if (delivery.kind === "forgotten") {
       this.isForgotten = true;
       return;
@@ -169,7 +196,7 @@ export class OperationRunner {
       context.farWriter = 0;
     }
     const bytes = capture.take();
-    this.#sessions.remember(session, sequence, bytes, firstSlotOf(command, args));
+    this.sessions.remember(session, sequence, bytes, firstSlotOf(command, args));
     reply.raw(bytes);
   }
 }

@@ -34,6 +34,7 @@ export type Delivery =
   | { readonly kind: "forgotten" };
 
 const FORGOTTEN_REPLY = new Uint8Array(0);
+const NO_SLOTS = new Float64Array(0);
 const NEW: Delivery = { kind: "new" };
 const FORGOTTEN: Delivery = { kind: "forgotten" };
 
@@ -44,12 +45,23 @@ export class SessionTable {
   #sweptAtMs = 0;
   #replyBytes = 0;
   /** By slot: bytes of the replies that move with it, as {@link SessionTable.encode} gives them. */
-  readonly #slotBytes = new Float64Array(SLOT_COUNT);
+  readonly #slotBytes: Float64Array;
   #replies = 0;
   /** Until then no session is idle for too long: not replicated. */
   #quietUntilMs = 0;
   /** From `Semantics.oneTruth` on: nothing is forgotten so that a retried write would run again. */
   isCareful = false;
+  readonly #base: SessionTable | null;
+
+  /**
+   * @param base Makes this a draft for a working set: operations arrive at it as they would at the
+   *   base, which stays as it is. Its sessions are copied when they are first needed.
+   */
+  constructor(base: SessionTable | null = null) {
+    this.#base = base;
+    this.#replyBytes = base?.replyBytes ?? 0;
+    this.#slotBytes = base === null ? new Float64Array(SLOT_COUNT) : NO_SLOTS;
+  }
 
   get size(): number {
     return this.#sessions.size;
@@ -84,7 +96,7 @@ export class SessionTable {
   #count({ bytes, slot }: KeptReply, change: 1 | -1): void {
     this.#replies += change;
     this.#replyBytes += change * bytes.length;
-    if (slot === NO_SLOT) return;
+    if (slot === NO_SLOT || this.#base !== null) return;
     this.#slotBytes[slot]! += change * (SESSION_BYTES + REPLY_EXTRA_BYTES + bytes.length);
   }
 
@@ -99,8 +111,19 @@ export class SessionTable {
     return reply === undefined ? NEW : { kind: "duplicate", reply: reply.bytes };
   }
 
+  #find(session: number): SessionRecord | undefined {
+    const own = this.#sessions.get(session);
+    if (own !== undefined || this.#base === null || this.#ended.has(session)) return own;
+    const record = this.#base.#find(session);
+    if (record === undefined) return undefined;
+    const copy = { ...record, replies: new Map(record.replies) };
+    this.#sessions.set(session, copy);
+    return copy;
+  }
+
   #hasEnded(session: number): boolean {
-    return !this.#sessions.has(session) && this.#ended.has(session);
+    if (this.#find(session) !== undefined) return false;
+    return this.#ended.has(session) || (this.#base !== null && this.#base.#hasEnded(session));
   }
 
   #acknowledge(record: SessionRecord, acknowledged: number): void {
@@ -119,7 +142,7 @@ export class SessionTable {
     acknowledged: readonly (readonly [number, number])[],
     nowMs: number,
   ): void {
-    failpoints.reached?.("sessions.ended");
+    if (this.#base === null) failpoints.reached?.("sessions.ended");
     for (const [first, last] of ended) {
       this.#ended.add({ first, last, nowMs });
       if (last - first < this.#sessions.size) {
@@ -131,7 +154,7 @@ export class SessionTable {
       }
     }
     for (const [session, below] of acknowledged) {
-      const record = this.#sessions.get(session);
+      const record = this.#find(session);
       if (record !== undefined) this.#acknowledge(record, below);
     }
   }
@@ -162,8 +185,8 @@ export class SessionTable {
 
   /** As {@link SessionTable.replyTo}, and changes nothing. */
   recall(session: number, sequence: number): Uint8Array | null {
-    const record = this.#sessions.get(session);
-    if (record === undefined) return this.#ended.has(session) ? FORGOTTEN_REPLY : null;
+    const record = this.#find(session);
+    if (record === undefined) return this.#hasEnded(session) ? FORGOTTEN_REPLY : null;
     if (sequence < record.acknowledged) return FORGOTTEN_REPLY;
     return record.replies.get(sequence)?.bytes ?? null;
   }

@@ -11,7 +11,7 @@ import {
   operationLength,
 } from "../../commands/log/operation.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isScripted } from "../../commands/log/script.ts";
+import { isScripted, unmarked } from "../../commands/log/script.ts";
 import { comesFromOtherShard, isSlotStep } from "../../commands/log/before-log.ts";
 import type { Args } from "../../resp/args.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
@@ -33,8 +33,6 @@ export const LOCAL = 1;
 const COUNT_MAX = 60_000;
 /** Up to here an entry is a copy, which comes from Node's pool of small buffers. */
 const COPIED_BYTES_MAX = 4000;
-const isTransaction = (id: number): boolean =>
-  id === CommandId.exec || id === CommandId.scriptedExec;
 
 /**
  * The operations of one log entry, in order, with local reads between them.
@@ -254,7 +252,7 @@ export class Batch {
     this.forEach((kind, { bytes, view }, at, _length, target, sequence) => {
       // A leader answers for this sending alone: the node that asks knows of the others.
       const wasSent = kind === LOGGED && hasOrigin(bytes, at) && target.isFar !== true;
-      const isExec = isTransaction(operationCommandId(view, at));
+      const isExec = unmarked(operationCommandId(view, at)) === CommandId.exec;
       target.failReply(sequence, wasSent ? ofSent : isExec ? ofExec : failure);
     });
   }

@@ -12,7 +12,7 @@ import type { Operations } from "./operations.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import { LongScript } from "../scripts/long-script.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
-import type { WorkingRules } from "../scripts/working-entry.ts";
+import type { ScriptRules } from "../scripts/recording.ts";
 import type { ShardClock } from "../shard-clock.ts";
 import { limits } from "../../base/limits/limits.ts";
 
@@ -115,7 +115,7 @@ export class Proposer {
     return this.#proposeData(sealed.data);
   }
 
-  #rules(): WorkingRules {
+  #rules(): ScriptRules {
     const { services, random, threads } = this.scripts;
     const engine = scriptEngine();
     invariant(engine !== null, "scripts run when their engine is loaded");

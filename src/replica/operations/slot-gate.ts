@@ -4,7 +4,7 @@
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isScripted } from "../../commands/log/script.ts";
+import { isScripted, unmarked } from "../../commands/log/script.ts";
 import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
 import {
   readsAllKeys,
@@ -330,5 +330,5 @@ export class SlotGate {
 
 /** Steps between shards have one session for all that a node leads. */
 function keepsOrder(id: number): boolean {
-  return id !== CommandId.borrow && id !== CommandId.scriptedBorrow && !isSlotStep(id);
+  return unmarked(id) !== CommandId.borrow && !isSlotStep(id);
 }

@@ -8,6 +8,9 @@ import { beginOperation, encodeOperation, OperationBuffer } from "../../commands
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import type { ScriptMessage } from "./script-services.ts";
+import type { CommandContext, DataCommand } from "../../commands/command.ts";
+import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
+import type { Reply } from "../../resp/reply.ts";
 
 /** The error of a script that is beyond `scriptEffectsBytesMax`. */
 export function tooMuch(): string {
@@ -17,6 +20,15 @@ export function tooMuch(): string {
 }
 
 const SEEDS_BYTES = 8;
+
+/** Where the commands of scripts run. */
+export interface WorkingContexts {
+  /** For writes, which every replica will run, and for reads, which must not shift their chance. */
+  readonly writing: CommandContext;
+  readonly reading: CommandContext;
+  /** Where the keys are, when several shards have lent them. */
+  readonly bench?: Workbench;
+}
 
 /** A place between two effects. */
 export interface EffectsMark {
@@ -53,7 +65,7 @@ export class Effects {
     this.seed2 = seed2;
     this.#count = 0;
     this.#operations.recycle();
-    this.unsay();
+    this.dropMessages();
   }
 
   /** Of writes and messages. */
@@ -62,13 +74,13 @@ export class Effects {
   }
 
   /** A message is to be published. */
-  say(message: ScriptMessage): void {
+  addMessage(message: ScriptMessage): void {
     this.messages.push(message);
     this.#messageBytes += message.channel.length + message.data.length;
   }
 
   /** Nothing is to be published. */
-  unsay(): void {
+  dropMessages(): void {
     this.#messageBytes = 0;
     if (this.messages.length > 0) this.messages = [];
   }
@@ -96,7 +108,7 @@ export class Effects {
     operations.bytes.copy(this.#operations.bytes, to, 0, operations.length);
     this.#operations.length = to + operations.length;
     this.#count += writes;
-    for (const message of messages) this.say(message);
+    for (const message of messages) this.addMessage(message);
   }
 
   /** Whether nothing was written. */
@@ -104,8 +116,23 @@ export class Effects {
     return this.#count === 0;
   }
 
-  /** A command has run. */
-  add(commandId: number, database: number, args: Args): void {
+  /** Runs a command of a script or its transaction, with the whole limit of work; notes a write. */
+  run(
+    contexts: WorkingContexts,
+    command: DataCommand,
+    database: number,
+    args: Args,
+    reply: Reply,
+  ): void {
+    const isWrite = command.flags.includes("write");
+    const context = isWrite ? contexts.writing : contexts.reading;
+    context.database = database;
+    context.work = 0;
+    if (isWrite) this.#add(command.id, database, args);
+    command.apply(context, args, reply);
+  }
+
+  #add(commandId: number, database: number, args: Args): void {
     const operations = this.#operations;
     const at = operations.length;
     operations.skip(4);

@@ -120,7 +120,7 @@ export class LongScript {
     } catch (error) {
       if (!(error instanceof SliceOver)) throw error;
       // Steps of a transaction may have answered.
-      this.#runner.desk.reply.take();
+      this.#runner.reply.take();
     }
     this.#lastSliceMs = clock.monotonicMs() - fromMs;
     return this.#sealed;

@@ -16,41 +16,21 @@ import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { Strays } from "../../keyspace/loans.ts";
-import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReply, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripts/script-engine.ts";
-import type { ApplyContext } from "../apply/apply-context.ts";
-import { type Effects, type EffectsMark, type ScriptPast, tooMuch } from "./effects.ts";
-import type { WorkingContexts } from "./script-runner.ts";
+import {
+  type Effects,
+  type EffectsMark,
+  type ScriptPast,
+  tooMuch,
+  type WorkingContexts,
+} from "./effects.ts";
 import type { MissingRight, ScriptServices } from "./script-services.ts";
 
-/** A data command with what scripts ask of it. */
-class ScriptCommand {
-  readonly name: string;
-  readonly id: number;
-  readonly arity: number;
-  readonly command: DataCommand;
-  readonly isWrite: boolean;
-  readonly isAllowed: boolean;
-  readonly growsMemory: boolean;
-
-  constructor(command: DataCommand) {
-    this.name = command.name;
-    this.id = command.id;
-    this.arity = command.arity;
-    this.command = command;
-    this.isWrite = command.flags.includes("write");
-    this.isAllowed = !command.flags.includes("noscript");
-    this.growsMemory = command.flags.includes("denyoom");
-  }
-}
-
-const commands: CommandTable<ScriptCommand> = new CommandTable(
-  dataCommands.map((command) => new ScriptCommand(command)),
-);
+const commands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 
 const UNKNOWN = "ERR Unknown Redis command called from script";
 const WRONG_COUNT = "ERR Wrong number of args calling Redis command from script";
@@ -105,13 +85,6 @@ export function replyEnd(reply: Reply, end: ScriptEnd): void {
   else reply.raw(typeof end === "number" ? Uint8Array.of(end) : packStrays(end));
 }
 
-/** A script that was ended: it must leave no trace. */
-export interface EndedScript {
-  readonly end: ScriptEnd;
-  /** Of a pipeline: how many ran before it, which will have happened. */
-  readonly before: number;
-}
-
 /** What is the same for all scripts of a node. */
 export interface ScriptSurroundings {
   readonly services: ScriptServices;
@@ -131,9 +104,7 @@ export class ScriptRun implements ScriptHost {
   /** The time of the script, once it has asked. */
   #usec = 0;
   readonly #random: Random;
-  readonly #bench: Workbench | null;
-  readonly #writing: ApplyContext;
-  readonly #reading: ApplyContext;
+  readonly #contexts: WorkingContexts;
   readonly #effects: Effects;
   readonly #rights: ScriptRights;
   readonly #startMs: number;
@@ -155,9 +126,7 @@ export class ScriptRun implements ScriptHost {
     this.#clock = clock;
     this.#microseconds = microseconds;
     this.#random = random;
-    this.#bench = contexts.bench ?? null;
-    this.#writing = contexts.writing;
-    this.#reading = contexts.reading;
+    this.#contexts = contexts;
     this.#effects = effects;
     this.#rights = rights;
     this.#database = database;
@@ -171,7 +140,8 @@ export class ScriptRun implements ScriptHost {
    * that were not lent ends here: nobody would know of it later.
    */
   pause(past: ScriptPast): void {
-    if (this.#bench?.isAstray === true) this.ended ??= this.#bench.strays;
+    const { bench } = this.#contexts;
+    if (bench?.isAstray === true) this.ended ??= bench.strays;
     else this.keep(past);
   }
 
@@ -189,17 +159,17 @@ export class ScriptRun implements ScriptHost {
     this.#database = past.database;
     this.#usec = past.usec;
     const { bytes, view, length } = past.operations;
-    const context = this.#writing;
+    const context = this.#contexts.writing;
     for (let at = 0; at < length; at += 4 + view.getUint32(at, true)) {
       decodeOperation(bytes, view, at + 4, repeated);
       context.database = operationDatabase(bytes, at + 4);
       context.work = 0;
-      commands.byId(operationCommandId(view, at + 4))!.command.apply(context, repeated, nothing);
+      commands.byId(operationCommandId(view, at + 4))!.apply(context, repeated, nothing);
     }
   }
 
   /** The script is over: what it had to say goes to the node's log. */
-  tell(): void {
+  flushLog(): void {
     for (const { level, text } of this.#lines) this.#services.log(level, text);
     this.#lines.length = 0;
   }
@@ -244,38 +214,32 @@ export class ScriptRun implements ScriptHost {
     return this.ended;
   }
 
-  #callData(called: ScriptCommand, args: Args, reply: Reply): void {
-    const refusal = this.#refusalOf(called, args);
-    if (refusal !== null) {
-      reply.error(refusal);
-      return;
-    }
-    const { command, isWrite } = called;
-    const context = isWrite ? this.#writing : this.#reading;
-    context.database = this.#database;
-    context.work = 0;
-    if (isWrite) this.#effects.add(command.id, this.#database, args);
-    command.apply(context, args, reply);
+  #callData(command: DataCommand, args: Args, reply: Reply): void {
+    const refusal = this.#refusalOf(command, args);
+    if (refusal === null) this.#effects.run(this.#contexts, command, this.#database, args, reply);
+    else reply.error(refusal);
   }
 
-  #refusalOf(called: ScriptCommand, args: Args): string | null {
-    const { isWrite } = called;
-    if (!takesCount(called.arity, args.count)) return WRONG_COUNT;
-    if (!called.isAllowed) return NOT_ALLOWED;
+  #refusalOf(command: DataCommand, args: Args): string | null {
+    const { arity, flags } = command;
+    const isWrite = flags.includes("write");
+    if (!takesCount(arity, args.count)) return WRONG_COUNT;
+    if (flags.includes("noscript")) return NOT_ALLOWED;
     if (isWrite && this.#rights.isReadOnly) return READ_ONLY;
     const missing = this.#missingRight(args);
     if (missing !== null) return REFUSALS[missing];
-    if (!this.#writing.keyspace.ownership.isWhole) {
-      this.ended = this.#strayOf(called, args);
+    if (!this.#contexts.writing.keyspace.ownership.isWhole) {
+      this.ended = this.#strayOf(command, args);
       if (this.ended !== null) return this.interruption();
     }
     if (!isWrite) return null;
-    return this.#services.writeRefusal(called.growsMemory && !this.#rights.ignoresFullMemory);
+    const growsMemory = flags.includes("denyoom");
+    return this.#services.writeRefusal(growsMemory && !this.#rights.ignoresFullMemory);
   }
 
   /** Null, or the keys that are not in this shard, or an error when they stand still. */
-  #strayOf({ command }: ScriptCommand, args: Args): ScriptEnd | null {
-    const { ownership } = this.#writing.keyspace;
+  #strayOf(command: DataCommand, args: Args): ScriptEnd | null {
+    const { ownership } = this.#contexts.writing.keyspace;
     const isHere = (slot: number): boolean => ownership.has(slot) && !ownership.isLocked(slot);
     const hasAll = ownership.count === SLOT_COUNT;
     const readsAll = readsAllKeys(command.id);
@@ -336,13 +300,13 @@ export class ScriptRun implements ScriptHost {
       channel: Uint8Array.from(args.look(1)),
       data: Uint8Array.from(args.look(2)),
     };
-    this.#effects.say(message);
+    this.#effects.addMessage(message);
     reply.integer(this.#services.countListeners(message));
   }
 
   /** The time of the data: the same for all of the script. */
   #tellTime(reply: Reply): void {
-    this.#usec ||= this.#microseconds.at(this.#writing.nowMs, this.#startMs);
+    this.#usec ||= this.#microseconds.at(this.#contexts.writing.nowMs, this.#startMs);
     reply.array(2);
     reply.bulkText(String(Math.floor(this.#usec / 1e6)));
     reply.bulkText(String(this.#usec % 1e6));
@@ -366,7 +330,7 @@ const IS_NOT_DATA: RegExp = new RegExp(
     "role|save|script|shutdown|slowlog|unwatch|wait|waitaof|watch|kv\\..*)$",
 );
 
-function commandOf(args: Args): ScriptCommand | null {
+function commandOf(args: Args): DataCommand | null {
   const named = commands.lookup(args.bytes, args.offset(0), args.length(0));
   if (named !== undefined || args.count < 2) return named ?? null;
   const container = args.text(0).toLowerCase();

@@ -5,22 +5,22 @@ import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { largeBuffers } from "../../base/large-buffers.ts";
 import { Microseconds } from "../../base/microseconds.ts";
-import { OperationBuffer, operationCommandId } from "../../commands/log/operation.ts";
-import { isScripted } from "../../commands/log/script.ts";
-import { letGo } from "../../commands/log/steps.ts";
-import { Semantics } from "../../commands/semantics.ts";
-import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
+import {
+  encodeWithOrigin,
+  hasOrigin,
+  OperationBuffer,
+  operationCommandId,
+} from "../../commands/log/operation.ts";
+import { isScripted, unmarked } from "../../commands/log/script.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { FunctionEngine, ScriptLibrary } from "../../scripts/script-engine.ts";
-import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { BySource } from "../../scripts/by-source.ts";
 import { loadScripts, scriptEngine } from "../../scripts/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
-import { ApplyContext } from "../apply/apply-context.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import {
   emptyHeader,
@@ -30,10 +30,19 @@ import {
   writeEntryHeader,
 } from "../apply/entry-header.ts";
 import { Effects } from "./effects.ts";
-import type { EndedScript } from "./script-run.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
-import { WorkingEntry, type WorkingRules } from "./working-entry.ts";
+import { type EndedScript, Recording, type ScriptRules } from "./recording.ts";
+import { OperationRunner } from "../apply/operation-runner.ts";
+import { SessionTable } from "../apply/session-table.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { CommandTable } from "../../commands/table.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { changesSlots, timeBroughtBy } from "../../commands/log/before-log.ts";
+import { stateOf } from "../../commands/log/loans.ts";
+import { releaseBytes } from "../../commands/log/steps.ts";
+import { NullReply } from "../../resp/reply.ts";
 
 /** Scripts of one entry take about so long together, unless one alone takes longer. */
 const ENTRY_MS_MAX = 20;
@@ -57,13 +66,31 @@ export interface LongPlace {
   readonly longAt: number;
 }
 
-/** What one script after the other works with, so that none needs memory of its own. */
-export class ScriptDesk {
-  readonly args: Args = new Args();
-  readonly reply: RespWriter = new RespWriter(4096, limits.scriptEffectsBytesMax);
-  readonly effects: Effects = new Effects();
-  /** An operation before it gets its origin. */
-  readonly done: OperationBuffer = new OperationBuffer(4096);
+/** Why a working set is of no use: a script was ended after it had written, or needs a thread. */
+type Stop = "void" | "long";
+
+/** What a batch has become so far. */
+interface Sealing {
+  readonly rules: ScriptRules;
+  /** Scripts that have ended, by their places in the batch. */
+  readonly ended: Map<number, EndedScript>;
+  readonly entry: OperationBuffer;
+  readonly messages: ScriptMessage[];
+}
+
+/**
+ * The commands of a working set. It cannot take back who has which slots, so steps that lock, lend
+ * or move them only bring their time: nothing is proposed for those slots until they are applied.
+ */
+const workingCommands: CommandTable<DataCommand> = new CommandTable(
+  appliedCommands.all.map((command) => (changesSlots(command.id) ? passedOver(command) : command)),
+);
+
+function passedOver(command: DataCommand): DataCommand {
+  return {
+    ...command,
+    apply: (context, args) => stateOf(context).reachTime(timeBroughtBy(command.id, args)),
+  };
 }
 
 /** What scripts need of the machine. */
@@ -78,9 +105,15 @@ export class ScriptRunner {
   readonly clock: Clock;
   readonly random: Random;
   readonly microseconds: Microseconds = new Microseconds();
-  #contexts: { readonly writing: ApplyContext; readonly reading: ApplyContext } | null = null;
+  /** What one operation after the other works with, so that none needs memory of its own. */
+  readonly reply: RespWriter = new RespWriter(4096, limits.scriptEffectsBytesMax);
+  readonly effects: Effects = new Effects();
+  /** An operation before it gets its origin. */
+  readonly #logged = new OperationBuffer(4096);
+  /** Nobody reads the replies on a working set, but scripts take their protocol from it. */
+  readonly #unread = new NullReply();
+  #working: OperationRunner | null = null;
   readonly #libraries = new BySource<ScriptLibrary>();
-  readonly desk: ScriptDesk = new ScriptDesk();
   #isLoading = false;
 
   /** For scripts that take long; null: they are ended. */
@@ -138,7 +171,7 @@ export class ScriptRunner {
     applier: Applier,
     ahead: readonly Entry[],
     index: number,
-    rules: WorkingRules,
+    rules: ScriptRules,
   ): SealedEntry | LongPlace | null {
     failpoints.reached?.("scripts.run");
     const { keyspace } = applier;
@@ -146,122 +179,139 @@ export class ScriptRunner {
     // A script that was ended in the middle must leave no trace: all run again, without it.
     const ended = new Map<number, EndedScript>();
     for (;;) {
-      keyspace.begin();
+      const working = this.#beginWorkingSet(applier);
       try {
-        const working = new WorkingEntry(this, rules, this.#contextsOf(applier), applier);
-        if (!this.#runAhead(working, applier, ahead)) return null;
-        this.#begin(applier, header, index, working.reachedMs);
-        const entry = this.#run(working, batch, header, applier, ended);
-        if (entry !== null) return entry;
+        if (!this.#runAhead(working, ahead)) return null;
+        this.#beginEntry(working, header, index);
+        const entry = new OperationBuffer(undefined, largeBuffers);
+        const sealed = this.#run(working, batch, header, { rules, ended, entry, messages: [] });
+        if (sealed !== null) return sealed;
       } finally {
         keyspace.rollback();
         keyspace.writeIndex = writeIndex;
         keyspace.writePosition = writePosition;
         keyspace.nowMs = applier.timeMs;
-        letGo(this.desk.args);
+        working.context.scripts = null;
+        releaseBytes(working.args);
       }
     }
   }
 
-  #run(
-    working: WorkingEntry,
-    batch: Batch,
-    header: EntryHeader,
-    applier: Applier,
-    ended: Map<number, EndedScript>,
-  ): SealedEntry | LongPlace | null {
-    const { writing } = this.#contextsOf(applier);
-    const into = new OperationBuffer(undefined, largeBuffers);
-    into.skip(ENTRY_HEADER_BYTES);
-    const startMs = this.clock.monotonicMs();
-    let [count, logged, left] = [0, 0, batch.scripts];
-    let isCut = false;
-    let isVoid = false;
-    let longAt = -1;
-    batch.forEach((kind, { bytes, view }, at, length, target) => {
-      if (isCut || isVoid) return;
-      const isScript = kind === LOGGED && isScripted(operationCommandId(view, at));
-      const isLate = this.clock.monotonicMs() - startMs > ENTRY_MS_MAX;
-      const isFull = into.length + (isScript ? 0 : length) > limits.scriptedEntryBytesMax;
-      if (kind === LOGGED && logged > 0 && (isFull || (isScript && isLate))) {
-        isCut = true;
-        return;
-      }
-      if (kind === LOGGED) {
-        const operation = { bytes, view, at, length, protocol: target.protocol };
-        if (isScript) {
-          left--;
-          isVoid = !working.runScripted(operation, into, count, ended);
-          if (working.isLate && this.threads !== null) {
-            longAt = count;
-            isVoid = true;
-          }
-        } else working.runPlain(operation, into, left > 0);
-        logged++;
-        writing.position++;
-        applier.keyspace.writePosition = writing.position;
-      }
-      count++;
-    });
-    if (longAt >= 0) return { longAt };
-    if (isVoid) return null;
-    header.operations = logged;
-    writeEntryHeader(into.view, header);
-    return { data: into.part(), count, messages: working.messages };
+  /** The interpreter that applies entries, once more, over a state that can be taken back. */
+  #beginWorkingSet({ keyspace, sessions, timeMs, context }: Applier): OperationRunner {
+    const draft = new SessionTable(sessions);
+    if (this.#working?.context.keyspace !== keyspace) {
+      this.#working = new OperationRunner(keyspace, draft, workingCommands);
+    }
+    const working = this.#working;
+    working.sessions = draft;
+    working.timeMs = timeMs;
+    working.context.onLongWork = working.reading.onLongWork = context.onLongWork;
+    keyspace.begin();
+    return working;
+  }
+
+  #beginEntry(working: OperationRunner, header: EntryHeader, index: number): void {
+    const { reading } = working;
+    working.beginEntry(header, index);
+    reading.seed(this.random.uint32(), this.random.uint32());
+    reading.semantics = header.semantics;
+    reading.keyspace.prefetch.forget();
   }
 
   /** Puts the working set into the state that the next entry will find; false: it takes long. */
-  #runAhead(working: WorkingEntry, applier: Applier, ahead: readonly Entry[]): boolean {
+  #runAhead(working: OperationRunner, ahead: readonly Entry[]): boolean {
     if (ahead.length === 0) return true;
     failpoints.reached?.("scripts.ahead");
-    const { access } = applier.keyspace;
+    const { access } = working.context.keyspace;
     const untilMs = this.clock.monotonicMs() + AHEAD_MS_MAX;
     const header = emptyHeader();
     // Keys count as used when these entries are applied.
     if (access !== null) access.muted = true;
     const isDone = ahead.every(({ data, index }) => {
-      readEntryHeader(viewOf(data), header);
-      this.#begin(applier, header, index, working.reachedMs);
-      return working.runAhead(data, header.operations, untilMs);
+      const view = viewOf(data);
+      readEntryHeader(view, header);
+      this.#beginEntry(working, header, index);
+      for (let at = ENTRY_HEADER_BYTES, left = header.operations; left > 0; left--) {
+        if (this.clock.monotonicMs() > untilMs) return false;
+        at = working.run(data, view, at, this.#unread);
+      }
+      return true;
     });
     if (access !== null) access.muted = false;
     return isDone;
   }
 
-  #contextsOf({ keyspace }: Applier): WorkingContexts {
-    if (this.#contexts?.writing.keyspace !== keyspace) {
-      this.#contexts = { writing: new ApplyContext(keyspace), reading: new ApplyContext(keyspace) };
-    }
-    return this.#contexts;
+  /** Null: the working set is void. */
+  #run(
+    working: OperationRunner,
+    batch: Batch,
+    header: EntryHeader,
+    sealing: Sealing,
+  ): SealedEntry | LongPlace | null {
+    const { entry, messages } = sealing;
+    entry.skip(ENTRY_HEADER_BYTES);
+    const startMs = this.clock.monotonicMs();
+    let [count, logged, scriptsLeft] = [0, 0, batch.scripts];
+    let stop = null as Stop | "cut" | null;
+    batch.forEach((kind, buffer, at, length, target) => {
+      if (stop !== null) return;
+      if (kind === LOGGED) {
+        const { bytes, view } = buffer;
+        const isScript = isScripted(operationCommandId(view, at));
+        const isLate = this.clock.monotonicMs() - startMs > ENTRY_MS_MAX;
+        const isFull = entry.length + (isScript ? 0 : length) > limits.scriptedEntryBytesMax;
+        this.#unread.protocol = target.protocol;
+        if (logged > 0 && (isFull || (isScript && isLate))) stop = "cut";
+        else if (isScript) {
+          scriptsLeft--;
+          stop = this.#record(working, buffer, at, count, sealing);
+        } else {
+          encodeWithOrigin(entry, bytes, view, at, length, null);
+          // Only scripts behind it need to see what it does.
+          if (scriptsLeft > 0) working.run(bytes, view, at, this.#unread);
+        }
+        if (stop !== null) return;
+        logged++;
+      }
+      count++;
+    });
+    if (stop === "long") return { longAt: count };
+    if (stop === "void") return null;
+    header.operations = logged;
+    writeEntryHeader(entry.view, header);
+    return { data: entry.part(), count, messages };
   }
 
-  /** Makes the contexts what those of the entry will be when it is applied. */
-  #begin(applier: Applier, header: EntryHeader, index: number, reachedMs: number): void {
-    const { keyspace } = applier;
-    const { writing, reading } = this.#contextsOf(applier);
-    const nowMs = Math.max(header.timeMs, applier.timeMs, reachedMs);
-    writing.seed(header.seed1, header.seed2);
-    reading.seed(this.random.uint32(), this.random.uint32());
-    for (const context of [writing, reading]) {
-      context.nowMs = nowMs;
-      context.workMax = header.workMax;
-      context.onLongWork = applier.context.onLongWork;
-      context.semantics = header.semantics;
-      context.index = index;
-      context.position = 0;
+  /** Runs an operation with scripts, and adds what it has done to the entry. */
+  #record(
+    working: OperationRunner,
+    { bytes, view }: OperationBuffer,
+    at: number,
+    place: number,
+    { rules, ended, entry, messages }: Sealing,
+  ): Stop | null {
+    const { context: writing, reading } = working;
+    const logged = hasOrigin(bytes, at) ? this.#logged : entry;
+    this.#logged.recycle();
+    const recording = new Recording(this, rules, { writing, reading }, logged, ended.get(place));
+    writing.scripts = recording;
+    working.run(bytes, view, at, this.#unread);
+    writing.scripts = null;
+    const end = recording.ended;
+    if (end !== null) {
+      ended.set(place, end);
+      // The scripts of its pipeline before it go first: alone it may take its time.
+      if (end.before > 0) return "void";
+      if (recording.isLate && this.threads !== null) return "long";
+      const isBorrow = unmarked(operationCommandId(view, at)) === CommandId.borrow;
+      if (isBorrow || !this.effects.isEmpty) return "void";
     }
-    keyspace.prefetch.forget();
-    keyspace.nowMs = nowMs;
-    keyspace.writeIndex = index;
-    keyspace.writePosition = 0;
-    keyspace.fieldsAsPut = header.semantics >= Semantics.fieldsAsPut;
+    recording.complete();
+    if (logged !== entry) {
+      encodeWithOrigin(entry, logged.bytes, logged.view, 0, logged.length, working.origin);
+    }
+    if (this.effects.messages.length > 0) messages.push(...this.effects.messages);
+    return null;
   }
-}
-
-/** Of writes, which every replica will run, and of reads, which leave no trace. */
-export interface WorkingContexts {
-  readonly writing: ApplyContext;
-  readonly reading: ApplyContext;
-  /** Where the keys are, when several shards have lent them. */
-  readonly bench?: Workbench;
 }

@@ -168,7 +168,7 @@ export class ThreadEngine implements FunctionEngine {
           this.end();
           return;
         }
-        host.tell();
+        host.flushLog();
         throw new SliceOver();
       }
       if (!exchange.take()) continue;

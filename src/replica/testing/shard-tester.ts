@@ -21,11 +21,12 @@ import { SnapshotInstaller } from "../snapshots/snapshots.ts";
 import { SnapshotStream } from "../snapshots/snapshot-stream.ts";
 import type { Failure } from "../outcome.ts";
 
-class Target implements ReplyTarget {
+/** Gathers the replies of all its operations. */
+export class TesterTarget implements ReplyTarget {
   readonly protocol = 2;
   readonly sessionId = 1;
   readonly acknowledged = 0;
-  readonly writer = new RespWriter(256);
+  readonly writer: RespWriter = new RespWriter(256);
   openReply(): RespWriter {
     return this.writer;
   }
@@ -82,7 +83,7 @@ export class ShardTester {
     database = 0,
     origin: OperationOrigin | null = null,
   ): string {
-    const [batch, target] = [new Batch(), new Target()];
+    const [batch, target] = [new Batch(), new TesterTarget()];
     for (const { command, args } of operations) {
       const plain = new OperationBuffer();
       encodeOperation(plain, command.id, database, 0, args);

@@ -5,10 +5,9 @@ import type { DataCommand } from "../../../commands/command.ts";
 import { CommandId } from "../../../commands/ids.ts";
 import {
   encodeOperation,
-  operationBytes,
   OperationBuffer,
+  operationBytes,
 } from "../../../commands/log/operation.ts";
-import { scriptedExecCommand } from "../../../commands/log/script.ts";
 import { execCommand } from "../../../commands/log/transaction.ts";
 import { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
@@ -28,6 +27,7 @@ import { execArguments, withReplies } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
 import { WatchRequest } from "./watch-request.ts";
 import type { Failure } from "../../../replica/outcome.ts";
+import { markedIf } from "../../../commands/log/applied-commands.ts";
 
 function tooBig(): string {
   const { transactionBytesMax, transactionCommandsMax } = limits;
@@ -164,7 +164,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
     isData && isChecked ? transaction : withReplies(session, transaction, protocol);
   const args = execArguments(watched, operations);
   const isLogged = transaction.isLogged || session.state.freshness.consistency === "quorum";
-  const command = transaction.hasScripts ? scriptedExecCommand : execCommand;
+  const command = markedIf(transaction.hasScripts, execCommand);
   if (token === null) submitExec(session, command, isLogged, database, args);
   else {
     const operation = new OperationBuffer();
@@ -276,7 +276,7 @@ class WaitingExec extends RawReplyTarget {
     const args = execArguments(watched, operations);
     const sequence = session.order.last;
     const { writes, hasScripts } = transaction;
-    const command = hasScripts ? scriptedExecCommand : execCommand;
+    const command = markedIf(hasScripts, execCommand);
     if (writes) state.written.note(command, args);
     server.backend.submit(command, writes, this.#databaseBefore, args, this, sequence);
   }

@@ -18,7 +18,7 @@ import {
   OperationBuffer,
   operationCommandId,
 } from "../../../commands/log/operation.ts";
-import { isScripted, scriptedOnceCommand } from "../../../commands/log/script.ts";
+import { isScripted } from "../../../commands/log/script.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom, argsOf } from "../../../resp/argument-words.ts";
 import { missingRight } from "../../core/admission.ts";
@@ -27,6 +27,7 @@ import { CHECKED_TOKENS, MOVING_SLOTS } from "../../core/cluster-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
 import { userOf } from "../users/user.ts";
+import { markedIf } from "../../../commands/log/applied-commands.ts";
 
 const NOT_A_WRITE =
   "ERR KV.ONCE takes a command that writes data, or EXEC at the end of a transaction";
@@ -135,7 +136,7 @@ export function runsOnce(
   const slotBytes = new Uint8Array(knowsSlot ? STAMP_SLOT_BYTES : 0);
   if (knowsSlot) viewOf(slotBytes).setUint16(0, slot, true);
   const isScript = operation.length > 0 && isScripted(operationCommandId(viewOf(operation), 0));
-  const command = isScript ? scriptedOnceCommand : stampedOnceCommand;
+  const command = markedIf(isScript, stampedOnceCommand);
   return { command, args: argsOf(["", name, Buffer.concat([stamp, slotBytes]), operation]) };
 }
 

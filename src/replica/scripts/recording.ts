@@ -1,0 +1,272 @@
+// One operation with scripts while it runs on a working set. Its commands run as everywhere; this
+// runs the scripts in it, and writes the operation that stands in its place in the log.
+import { viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { CommandContext, DataCommand, ScriptRecorder } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import {
+  BenchContext,
+  borrowCommand,
+  readBorrowed,
+  refusalOfBorrowed,
+} from "../../commands/log/borrow.ts";
+import { addKey, LoanStatus } from "../../commands/log/loan-format.ts";
+import { stampedOnceCommand } from "../../commands/log/once.ts";
+import { visitSlotsOfEncoded } from "../../commands/log/operation-keys.ts";
+import {
+  decodeOperation,
+  encodeOperation,
+  type OperationBuffer,
+  operationDatabase,
+} from "../../commands/log/operation.ts";
+import { ScriptFlag, unmarked } from "../../commands/log/script.ts";
+import { runTransaction } from "../../commands/log/transaction.ts";
+import type { Strays } from "../../keyspace/loans.ts";
+import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
+import type { Random } from "../../platform/random.ts";
+import { Args } from "../../resp/args.ts";
+import { argsOfParts } from "../../resp/argument-words.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { RespWriter } from "../../resp/writer.ts";
+import type { FunctionEngine } from "../../scripts/script-engine.ts";
+import { type Effects, tooMuch, type WorkingContexts } from "./effects.ts";
+import { replyEnd, type ScriptEnd, ScriptRun } from "./script-run.ts";
+import type { ScriptRunner } from "./script-runner.ts";
+
+/** How the scripts of an entry run. */
+export interface ScriptRules {
+  readonly engine: FunctionEngine;
+  /** How long one may take. */
+  readonly limitMs: number;
+  /** How long one may take that calls commands all the time. */
+  readonly callsMsMax: number;
+  /** Seeds of what scripts write. */
+  readonly random: Random;
+  /** Why the script that comes first is to end; null: it runs. */
+  readonly killed: string | null;
+}
+
+/** A script that was ended: it must leave no trace. */
+export interface EndedScript {
+  readonly end: ScriptEnd;
+  /** Of a pipeline: how many ran before it, which will have happened. */
+  readonly before: number;
+}
+
+/** Scripts of one connection take about so long together, unless one alone takes longer. */
+const PIPELINE_MS_MAX = 20;
+/** Argument of `scriptCommand` that is the first key. */
+const KEYS_FROM = 5;
+
+export class Recording implements ScriptRecorder {
+  /** A script was ended because of the time that it took. */
+  isLate = false;
+  readonly #runner: ScriptRunner;
+  readonly #rules: ScriptRules;
+  readonly #effects: Effects;
+  readonly #reply: RespWriter;
+  #contexts: WorkingContexts;
+  /** The operation for the log stands at the end of this buffer, from this place on. */
+  readonly #logged: OperationBuffer;
+  readonly #from: number;
+  /** Why the operation does nothing; the same as far as an earlier run of the batch has told. */
+  #end: ScriptEnd | null;
+  readonly #knownEnd: ScriptEnd | null;
+  /** False: nothing has happened, so that the operation may be sent again under its token. */
+  #happens = true;
+  /** Of a pipeline: scripts that ran before the present one, and how many may run. */
+  #before = 0;
+  readonly #pipelineMax: number;
+
+  /** @param known How the operation has ended in an earlier run of its batch. */
+  constructor(
+    runner: ScriptRunner,
+    rules: ScriptRules,
+    contexts: WorkingContexts,
+    logged: OperationBuffer,
+    known: EndedScript | undefined,
+  ) {
+    this.#runner = runner;
+    this.#rules = rules;
+    this.#effects = runner.effects;
+    this.#reply = runner.reply;
+    this.#contexts = contexts;
+    this.#logged = logged;
+    this.#from = logged.length;
+    this.#end = this.#knownEnd = known === undefined || known.before > 0 ? null : known.end;
+    this.#pipelineMax = known?.before || Infinity;
+    this.#effects.begin(rules.random.uint32(), rules.random.uint32());
+  }
+
+  /** How a script has ended in this run; null: none has, or it was known before. */
+  get ended(): EndedScript | null {
+    const end = this.#end;
+    return end === null || this.#knownEnd !== null ? null : { end, before: this.#before };
+  }
+
+  /** Of an operation that has come before no script has run: it only has to stand in the log. */
+  complete(): void {
+    if (this.#logged.length === this.#from) this.#effects.encode(this.#logged, this.#reply);
+  }
+
+  run(commandId: number, context: CommandContext, args: Args, reply: Reply): boolean {
+    const id = unmarked(commandId);
+    if (id === CommandId.borrow) this.#runBorrow(context, args, reply);
+    else if (id === CommandId.stampedOnce) this.#runOnce(context, args, reply);
+    else if (context === this.#contexts.writing) this.#record(id, args, reply);
+    else this.#recordOnBench(id, context, args, reply);
+    return this.#happens;
+  }
+
+  step(command: DataCommand, args: Args, reply: Reply): void {
+    const { database } = this.#contexts.writing;
+    if (command.id === CommandId.script) this.#runScript(args, database);
+    else this.#effects.run(this.#contexts, command, database, args, reply);
+  }
+
+  #runBorrow(context: CommandContext, args: Args, reply: Reply): void {
+    // Slots that are on their way may be here when the entry is applied: it is refused then, too.
+    this.#end ??= refusalOfBorrowed(context, readBorrowed(args));
+    const { length } = this.#logged;
+    borrowCommand.apply(context, args, reply);
+    if (this.#logged.length === length) {
+      this.#end ??= LoanStatus.over;
+      replyEnd(this.#reply, this.#end);
+    }
+    this.#wrap(borrowCommand, 0, args);
+  }
+
+  #runOnce(context: CommandContext, args: Args, reply: Reply): void {
+    const { database } = context;
+    stampedOnceCommand.apply(context, args, reply);
+    if (this.#happens) this.#wrap(stampedOnceCommand, database, args);
+  }
+
+  /** Puts what is logged so far into the operation that holds it, as its last argument. */
+  #wrap({ id }: DataCommand, database: number, args: Args): void {
+    this.complete();
+    const logged = this.#logged;
+    const parts = Array.from({ length: args.count - 2 }, (_, place) => args.look(place + 1));
+    const wrapped = argsOfParts([...parts, logged.bytes.subarray(this.#from, logged.length)]);
+    logged.length = this.#from;
+    encodeOperation(logged, id, database, 0, wrapped);
+  }
+
+  /** As {@link #record}, for an operation on keys of several shards. */
+  #recordOnBench(id: number, writing: CommandContext, args: Args, reply: Reply): void {
+    const outer = this.#contexts;
+    const bench = outer.writing.workbench!;
+    const reading = new BenchContext(outer.reading, writing.keyspace, writing.nowMs);
+    this.#contexts = { writing, reading, bench };
+    let isClean = false;
+    try {
+      this.#record(id, args, reply);
+      this.#end ??= this.#straysOn(bench);
+      isClean = this.ended === null;
+    } finally {
+      this.#contexts = outer;
+      // A script that was ended, or is not over yet, may have written keys that were not lent.
+      if (!isClean) bench.clear(true);
+    }
+  }
+
+  /** Keys that scripts have used and that were not lent; a workbench notices only those read. */
+  #straysOn(bench: Workbench): Strays | null {
+    const { keys, wantsAll } = bench.strays;
+    const found = new Map<string, Uint8Array>();
+    for (const key of keys) addKey(found, key);
+    const { bytes, view } = this.#logged;
+    visitSlotsOfEncoded(bytes, view, this.#from, (_slot, at, length) => {
+      if (!bench.has(view, at, length)) addKey(found, bytes.subarray(at, at + length));
+      return true;
+    });
+    return wantsAll || found.size > 0 ? { keys: [...found.values()], wantsAll } : null;
+  }
+
+  /** Runs a script, a pipeline or a transaction, and logs its effects. */
+  #record(id: number, args: Args, outerReply: Reply): void {
+    const [reply, effects, { writing }] = [this.#reply, this.#effects, this.#contexts];
+    reply.protocol = outerReply.protocol;
+    let replies: Uint8Array[] = [];
+    // Of what is known to end nothing runs, not even the other steps of its transaction.
+    if (this.#end === null) {
+      writing.withSeeds(effects.seed1, effects.seed2, () => {
+        if (id === CommandId.exec) this.#happens = runTransaction(writing, args, reply);
+        else if (id === CommandId.scriptPipeline) replies = this.#runPipeline(args);
+        else this.#runScript(args, writing.database);
+      });
+    }
+    const isTooMuch =
+      reply.overflowed || reply.length + effects.bytes > limits.scriptEffectsBytesMax;
+    if (isTooMuch) this.#end ??= tooMuch();
+    if (this.#end !== null) {
+      this.#happens = false;
+      reply.take();
+      replyEnd(reply, this.#end);
+      effects.dropMessages();
+      if (id === CommandId.scriptPipeline) replies = [reply.take()];
+    }
+    if (replies.length > 0) reply.array(replies.length);
+    for (const each of replies) reply.bulk(each, viewOf(each), 0, each.length);
+    outerReply.raw(reply.bytes.subarray(0, reply.length));
+    effects.encode(this.#logged, reply);
+  }
+
+  /** Runs as many scripts as there is time for; returns their replies. */
+  #runPipeline(args: Args): Uint8Array[] {
+    const { clock } = this.#runner;
+    const untilMs = clock.monotonicMs() + PIPELINE_MS_MAX;
+    // What takes long runs alone.
+    const countMax = this.#rules.limitMs === Infinity ? 1 : this.#pipelineMax;
+    const replies: Uint8Array[] = [];
+    const step = new Args();
+    let bytes = 0;
+    for (let index = 1; index < args.count && replies.length < countMax; index++) {
+      const isLong =
+        clock.monotonicMs() > untilMs || bytes + this.#effects.bytes > limits.scriptedEntryBytesMax;
+      if (index > 1 && isLong) break;
+      this.#before = replies.length;
+      const at = args.offset(index);
+      decodeOperation(args.bytes, args.view, at, step);
+      this.#runScript(step, operationDatabase(args.bytes, at));
+      if (this.#reply.overflowed) this.#end ??= tooMuch();
+      if (this.#end !== null) break;
+      const reply = this.#reply.take();
+      bytes += reply.length;
+      replies.push(reply);
+    }
+    return replies;
+  }
+
+  /** Arguments: see `scriptCommand`. */
+  #runScript(args: Args, database: number): void {
+    if (this.#end !== null) return;
+    const { engine, limitMs, callsMsMax, killed } = this.#rules;
+    const [flags = "", name = ""] = args.text(2).split(":");
+    const rights = {
+      user: args.text(1),
+      isReadOnly: flags.includes(ScriptFlag.onlyReads),
+      ignoresFullMemory: flags.includes(ScriptFlag.ignoresFullMemory),
+      limitMs,
+      callsMsMax,
+      killed,
+    };
+    const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, rights, database);
+    const source = args.look(3);
+    const [words, keysFrom, argumentsFrom] = [args, KEYS_FROM, KEYS_FROM + Number(args.text(4))];
+    if (name === "") {
+      engine.run({ source, words, keysFrom, argumentsFrom }, run, this.#reply);
+    } else {
+      const library = this.#runner.libraryOf(engine, source);
+      if (typeof library === "string") this.#reply.error(library);
+      else {
+        const call = { library, name, words, keysFrom, argumentsFrom };
+        engine.runFunction(call, run, this.#reply);
+      }
+    }
+    this.#end = run.ended;
+    // One that took too long may run again elsewhere, and writes to the node's log then.
+    if (run.isLate) this.isLate = true;
+    else run.flushLog();
+  }
+}

@@ -1,0 +1,325 @@
+// A leader foresees on a working set exactly what replicas do with its entries: random batches run
+// both ways, and replies and states are compared.
+import { afterEach, describe, expect, test, vi } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
+import { invariant } from "../../base/invariant.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { markedIf } from "../../commands/log/applied-commands.ts";
+import { borrowArguments, borrowCommand } from "../../commands/log/borrow.ts";
+import { endSessionsArguments, endSessionsCommand } from "../../commands/log/end-sessions.ts";
+import { type LoanPart, NO_FLAGS } from "../../commands/log/loan-format.ts";
+import {
+  declineArguments,
+  declineLoanCommand,
+  lendArguments,
+  lendKeysCommand,
+  readLentKeys,
+} from "../../commands/log/loans.ts";
+import { STAMP_BYTES, stampedOnceCommand } from "../../commands/log/once.ts";
+import {
+  encodedOperation,
+  encodeWithOrigin,
+  OperationBuffer,
+  operationCommandId,
+  type OperationOrigin,
+} from "../../commands/log/operation.ts";
+import { isScripted, scriptCommand, scriptPipelineCommand } from "../../commands/log/script.ts";
+import { execCommand } from "../../commands/log/transaction.ts";
+import { Semantics } from "../../commands/semantics.ts";
+import {
+  argsOf,
+  encodeStep,
+  encodeWatchList,
+  type Word,
+} from "../../commands/testing/command-tester.ts";
+import { SimRandom } from "../../platform/simulated/sim-random.ts";
+import { type Entry, EntryType } from "../../raft/types.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import { lineEngine } from "../../scripts/testing/line-engine.ts";
+import { emptyHeader } from "../apply/entry-header.ts";
+import { OperationRunner } from "../apply/operation-runner.ts";
+import { SessionTable } from "../apply/session-table.ts";
+import { Batch, LOGGED } from "../operations/batch.ts";
+import { ShardTester, TesterTarget } from "../testing/shard-tester.ts";
+import { moveSlots, slot } from "../testing/slot-play.ts";
+import { ScriptRunner } from "./script-runner.ts";
+
+const OWN = ["a", "b"];
+const OWN_AND_SET = [...OWN, "set"];
+const LENT = "lent";
+/** In the lender's shard, and never lent: a script that uses it is ended. */
+const FAR = "far";
+const COMMANDS = [
+  "set KEY 1",
+  "set KEY 2 px 30",
+  "incr KEY",
+  "del KEY",
+  "sadd set 1 2 3 4 5 6 7 8",
+  "spop set",
+  "hincrbyfloat KEY f 1.5",
+  "hgetall KEY",
+  "get KEY",
+  "rename KEY KEY",
+];
+
+const encoded = (command: DataCommand, words: readonly Word[], database = 0): Uint8Array =>
+  encodedOperation(command.id, database, argsOf(words));
+const holdsScript = (operation: Uint8Array): boolean =>
+  isScripted(operationCommandId(viewOf(operation), 0));
+const scriptOf = (lines: readonly string[], database = 0): Uint8Array =>
+  encoded(scriptCommand, ["", ":", lines.join("\n"), 0], database);
+
+function onceOf(token: string, operation: Uint8Array, protocol = 2): Uint8Array {
+  const stamp = Buffer.alloc(STAMP_BYTES, 1);
+  stamp[STAMP_BYTES - 1] = protocol;
+  return encoded(markedIf(holdsScript(operation), stampedOnceCommand), [token, stamp, operation]);
+}
+
+/** Draws operations of all kinds from few keys, tokens and sequences, so that many come twice. */
+class Operations {
+  /** Rises from round to round: what is numbered by it is new. */
+  round = 0;
+  readonly #random: SimRandom;
+  readonly #lent: LoanPart;
+
+  constructor(random: SimRandom, lent: LoanPart) {
+    this.#random = random;
+    this.#lent = lent;
+  }
+
+  below(count: number): number {
+    return this.#random.uint32() % count;
+  }
+
+  several<Item>(most: number, make: () => Item): Item[] {
+    return Array.from({ length: 1 + this.below(most) }, make);
+  }
+
+  any(): Uint8Array {
+    const kind = this.below(12);
+    if (kind < 6) return this.#withOrigin(this.#ofClient(OWN));
+    if (kind < 9) return this.#borrow();
+    if (kind === 9) {
+      const scripts = this.several(3, () => this.#script(OWN));
+      return this.#withOrigin(encoded(scriptPipelineCommand, scripts));
+    }
+    if (kind === 10) {
+      return encodedOperation(declineLoanCommand.id, 0, declineArguments(this.#loan(), 1));
+    }
+    const session = this.#session();
+    return encodedOperation(
+      endSessionsCommand.id,
+      0,
+      endSessionsArguments([[session, session]], []),
+    );
+  }
+
+  #ofClient(keys: readonly string[]): Uint8Array {
+    const inner = this.below(3) === 0 ? this.#transaction(keys) : this.#step(keys);
+    return this.below(3) === 0 ? onceOf(`token${this.#recent()}`, inner, 2 + this.below(2)) : inner;
+  }
+
+  #step(keys: readonly string[]): Uint8Array {
+    if (this.below(2) === 0) return this.#script(keys);
+    return encodeStep([this.below(2), ...this.#line(keys).split(" ")]);
+  }
+
+  #line(keys: readonly string[]): string {
+    const line = COMMANDS[this.below(COMMANDS.length)]!;
+    return line.replaceAll("KEY", () => keys[this.below(keys.length)]!);
+  }
+
+  #script(keys: readonly string[]): Uint8Array {
+    const lines = this.several(3, () => this.#line(this.below(15) === 0 ? [FAR] : keys));
+    return scriptOf(lines, this.below(2));
+  }
+
+  #transaction(keys: readonly string[]): Uint8Array {
+    const steps = this.several(3, () => this.#step(keys));
+    const key = Buffer.from(keys[this.below(keys.length)]!);
+    const missing = { database: 0, present: false, index: 2 ** 40, position: 0, key };
+    const watched = encodeWatchList(this.below(2) === 0 ? [missing] : []);
+    return encoded(markedIf(steps.some(holdsScript), execCommand), [watched, ...steps]);
+  }
+
+  #borrow(): Uint8Array {
+    const operation = this.#ofClient([...OWN, LENT]);
+    const system = [0, 1, 2].map((ahead) => Buffer.from(`token${this.round + ahead}`));
+    const borrowing = {
+      loan: this.#loan(),
+      led: null,
+      flags: { ...NO_FLAGS, isRefused: this.below(10) === 0 },
+      protocol: 2 + this.below(2),
+      own: { keys: OWN_AND_SET.map((key) => Buffer.from(key)), system },
+      parts: [{ ...this.#lent, timeMs: this.#lent.timeMs + 45 * this.round + this.below(60) }],
+    };
+    const { id } = markedIf(holdsScript(operation), borrowCommand);
+    return encodedOperation(id, 0, borrowArguments(borrowing, operation));
+  }
+
+  #loan(): { coordinator: number; number: number; below: number } {
+    return { coordinator: 1, number: this.#recent() * 3 + this.below(3), below: 0 };
+  }
+
+  #recent(): number {
+    return this.round + this.below(3);
+  }
+
+  #session(): number {
+    return 100 + this.#recent();
+  }
+
+  #withOrigin(operation: Uint8Array): Uint8Array {
+    if (this.below(2) === 0) return operation;
+    const origin: OperationOrigin = {
+      session: this.#session(),
+      sequence: this.below(4),
+      acknowledged: this.below(2),
+      protocol: 2 + this.below(2),
+    };
+    const made = new OperationBuffer(256);
+    encodeWithOrigin(made, operation, viewOf(operation), 0, operation.length, origin);
+    return made.part();
+  }
+}
+
+/** What one way of running has made of some entries. */
+interface Outcome {
+  /** By index and position. */
+  readonly replies: Record<string, string>;
+  state: string;
+}
+
+/** A shard that has the own keys, with entries that are proposed and not applied. */
+class Leader {
+  readonly shard = new ShardTester(2);
+  readonly lent: LoanPart;
+  readonly #random: SimRandom;
+  readonly #runner: ScriptRunner;
+  #ahead: Entry[] = [];
+
+  constructor(random: SimRandom) {
+    const lender = new ShardTester(1, 500);
+    moveSlots(lender, this.shard, OWN_AND_SET.map(slot));
+    lender.run(0, "set", LENT, "7");
+    const names = { keys: [Buffer.from(LENT)], system: [] };
+    const args = lendArguments({ coordinator: 9, number: 1, below: 0 }, 2, names);
+    const reply = Buffer.from(lender.apply(lendKeysCommand, args), "latin1");
+    this.lent = { shard: 1, names, ...readLentKeys(reply.subarray(reply.indexOf("\n") + 1, -2)) };
+    this.#random = random;
+    const clock = { monotonicMs: () => 0, wallMs: () => 0 };
+    this.#runner = new ScriptRunner({ clock, random, threads: null });
+  }
+
+  propose(operations: readonly Uint8Array[]): void {
+    const [random, batch, target] = [this.#random, new Batch(), new TesterTarget()];
+    for (const [sequence, bytes] of operations.entries()) {
+      batch.addEncoded(LOGGED, bytes, viewOf(bytes), 0, bytes.length, target, sequence);
+    }
+    const index = ++this.shard.index;
+    const timeMs = (this.shard.timeMs += 20);
+    const [seed1, seed2] = [random.uint32(), random.uint32()];
+    const header = { ...emptyHeader(), semantics: Semantics.oneTruth, timeMs, seed1, seed2 };
+    const rules = { engine: lineEngine, random, killed: null, limitMs: 1000, callsMsMax: 0 };
+    const sealed =
+      batch.scripts === 0
+        ? { data: batch.seal(header) }
+        : this.#runner.seal(batch, header, this.shard.leader, this.#ahead, index, rules);
+    invariant(sealed !== null && "data" in sealed, "scripts of tests are short");
+    this.#ahead.push({ index, term: 1, type: EntryType.normal, data: sealed.data });
+  }
+
+  /** The follower has never had a working set. */
+  applyAll(): void {
+    for (const { index, data } of this.#ahead) {
+      this.shard.leader.apply(index, 1, data, null);
+      this.shard.follower.apply(index, 1, data, null);
+    }
+    this.#ahead = [];
+  }
+}
+
+/**
+ * Runs rounds of entries both ways; returns the first round in which the two differ, if any.
+ *
+ * @param fault Is done to the working set before each operation.
+ */
+function firstDifference(
+  seed: number,
+  rounds: number,
+  fault?: (working: OperationRunner) => void,
+): [Outcome, Outcome] | null {
+  const random = new SimRandom(seed);
+  const leader = new Leader(random);
+  const operations = new Operations(random, leader.lent);
+  const { keyspace } = leader.shard.leader;
+  let outcome: Outcome = { replies: {}, state: "" };
+  const writer = new RespWriter(256);
+  const { prototype } = OperationRunner;
+  vi.spyOn(prototype, "mayRunAlike").mockReturnValue(false);
+  vi.spyOn(prototype, "run").mockImplementation(function (this: OperationRunner, data, view, at) {
+    const { context } = this;
+    const place = `${context.index}/${context.position}`;
+    if (context.keyspace.store.isSetOpen) fault?.(this);
+    const next = runOperation.call(this, data, view, at, writer);
+    const reply = writer.take().toString("latin1");
+    if (context.keyspace === keyspace) outcome.replies[place] = reply;
+    return next;
+  });
+  const rollback = keyspace.rollback.bind(keyspace);
+  let isLast = false;
+  keyspace.rollback = () => {
+    if (isLast) outcome.state = `${keyspace.digest(true)} ${keyspace.nowMs}`;
+    rollback();
+  };
+  for (; operations.round < rounds; operations.round++) {
+    isLast = false;
+    const batches = operations.several(3, () => operations.several(6, () => operations.any()));
+    for (const batch of batches.slice(1)) leader.propose(batch);
+    isLast = true;
+    const foreseen = (outcome = { replies: {}, state: "" });
+    // Operations behind the last script would not run on the working set.
+    leader.propose([...batches[0]!, scriptOf(["get a"])]);
+    const applied = (outcome = { replies: {}, state: "" });
+    leader.applyAll();
+    applied.state = `${keyspace.digest(true)} ${keyspace.nowMs}`;
+    if (JSON.stringify(foreseen) !== JSON.stringify(applied)) return [foreseen, applied];
+  }
+  leader.shard.check();
+  return null;
+}
+
+// oxlint-disable-next-line typescript/unbound-method -- it is called with its runner
+const runOperation = OperationRunner.prototype.run;
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+describe("what a leader foresees", () => {
+  test.each([1, 2, 3, 4])("is what replicas do, seed %i", (seed) => {
+    const [foreseen, applied] = firstDifference(seed, 60) ?? [];
+    expect(foreseen).toEqual(applied);
+  });
+
+  test("differs, and is seen to, when the working set forgets what has come before", () => {
+    const forget = (working: OperationRunner): void => {
+      working.sessions = new SessionTable(new SessionTable());
+    };
+    expect(firstDifference(1, 60, forget)).not.toBeNull();
+  });
+
+  test("differs, and is seen to, when the working set draws other numbers", () => {
+    const draw = (working: OperationRunner): void => void working.context.random32();
+    expect(firstDifference(1, 60, draw)).not.toBeNull();
+  });
+});
+
+test("a script runs once when its token comes twice in one batch, also for those behind it", () => {
+  const leader = new Leader(new SimRandom(1));
+  const pop = onceOf("token", scriptOf(["lpop a"]));
+  const check = scriptOf(["lindex a 0", "if-nil set b empty"]);
+  leader.propose([encodeStep(["rpush", "a", "1", "2"]), pop, pop, check]);
+  leader.applyAll();
+  expect(leader.shard.run(0, "exists", "b")).toBe(":0\r\n");
+});
