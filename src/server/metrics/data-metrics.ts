@@ -1,101 +1,74 @@
 // Metrics of what a node keeps: data in memory, its log and its snapshots on disk.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { KeyspaceView, LogView, SnapshotView, ValuesView } from "../node-view.ts";
+import type { ValuesView } from "../node-view.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import { plain } from "./rows.ts";
 
-type Row<View> = readonly [
-  name: string,
-  type: "counter" | "gauge",
-  help: string,
-  valueOf: (view: View) => number,
-];
+const keyspaceMetrics = plain(
+  ({ node }) => node.keyspace(),
+  [
+    [
+      "kvorum_expired_keys_total",
+      "Keys that were removed because their time had come.",
+      ({ expiredKeys }) => expiredKeys,
+    ],
+    [
+      "kvorum_expired_fields_total",
+      "Fields of hashes that were removed because their time had come.",
+      ({ expiredFields }) => expiredFields,
+    ],
+    [
+      "kvorum_evicted_keys_total",
+      "Keys that were removed to stay below the memory limit.",
+      ({ evictedKeys }) => evictedKeys,
+    ],
+    ["kvorum_key_hits_total", "Keys that were looked for and found.", ({ hits }) => hits],
+    ["kvorum_key_misses_total", "Keys that were looked for and not there.", ({ misses }) => misses],
+  ],
+);
 
-function metricsOf<View>(
-  viewOf: (server: RespServer) => View,
-  rows: readonly Row<View>[],
-): Metric<RespServer>[] {
-  return rows.map(([name, type, help, valueOf]) => ({
-    name,
-    type,
-    help,
-    read: (server, samples) => samples.add(valueOf(viewOf(server))),
-  }));
-}
+const logMetrics = plain(
+  ({ node }) => node.log(),
+  [
+    ["kvorum_log_writes_total", "Writes of the log.", ({ writes }) => writes],
+    [
+      "kvorum_log_written_bytes_total",
+      "Bytes of entries that went into the log.",
+      ({ writtenBytes }) => writtenBytes,
+    ],
+    ["kvorum_log_bytes", "Room that the log takes on disk.", ({ bytes }) => bytes],
+    ["kvorum_log_segments", "Files of the log.", ({ segments }) => segments],
+    [
+      "kvorum_log_writable",
+      "0 while the log cannot grow, since the disk is full: others must lead.",
+      ({ healthy }) => (healthy ? 1 : 0),
+    ],
+  ],
+);
 
-const keyspaceRows: readonly Row<KeyspaceView>[] = [
+const snapshotMetrics = plain(
+  ({ node }) => node.snapshots(),
   [
-    "kvorum_expired_keys_total",
-    "counter",
-    "Keys that were removed because their time had come.",
-    ({ expiredKeys }) => expiredKeys,
+    ["kvorum_snapshots_total", "Snapshots that were finished.", ({ count }) => count],
+    [
+      "kvorum_snapshot_running",
+      "1 while a snapshot is written.",
+      ({ running }) => (running ? 1 : 0),
+    ],
+    ["kvorum_snapshot_ok", "0 when the last snapshot failed.", ({ lastOk }) => (lastOk ? 1 : 0)],
+    [
+      "kvorum_snapshot_time_seconds",
+      "When the newest snapshot was finished, in Unix time; the start of the node before the first.",
+      ({ lastAtMs }) => lastAtMs / 1000,
+    ],
+    [
+      "kvorum_snapshot_duration_seconds",
+      "How long the last snapshot took; 0 before the first.",
+      ({ lastDurationMs }) => Math.max(0, lastDurationMs) / 1000,
+    ],
+    ["kvorum_snapshot_bytes", "Size of the last snapshot.", ({ lastBytes }) => lastBytes],
   ],
-  [
-    "kvorum_expired_fields_total",
-    "counter",
-    "Fields of hashes that were removed because their time had come.",
-    ({ expiredFields }) => expiredFields,
-  ],
-  [
-    "kvorum_evicted_keys_total",
-    "counter",
-    "Keys that were removed to stay below the memory limit.",
-    ({ evictedKeys }) => evictedKeys,
-  ],
-  ["kvorum_key_hits_total", "counter", "Keys that were looked for and found.", ({ hits }) => hits],
-  [
-    "kvorum_key_misses_total",
-    "counter",
-    "Keys that were looked for and not there.",
-    ({ misses }) => misses,
-  ],
-];
-
-const logRows: readonly Row<LogView>[] = [
-  ["kvorum_log_writes_total", "counter", "Writes of the log.", ({ writes }) => writes],
-  [
-    "kvorum_log_written_bytes_total",
-    "counter",
-    "Bytes of entries that went into the log.",
-    ({ writtenBytes }) => writtenBytes,
-  ],
-  ["kvorum_log_bytes", "gauge", "Room that the log takes on disk.", ({ bytes }) => bytes],
-  ["kvorum_log_segments", "gauge", "Files of the log.", ({ segments }) => segments],
-  [
-    "kvorum_log_writable",
-    "gauge",
-    "0 while the log cannot grow, since the disk is full: others must lead.",
-    ({ healthy }) => (healthy ? 1 : 0),
-  ],
-];
-
-const snapshotRows: readonly Row<SnapshotView>[] = [
-  ["kvorum_snapshots_total", "counter", "Snapshots that were finished.", ({ count }) => count],
-  [
-    "kvorum_snapshot_running",
-    "gauge",
-    "1 while a snapshot is written.",
-    ({ running }) => (running ? 1 : 0),
-  ],
-  [
-    "kvorum_snapshot_ok",
-    "gauge",
-    "0 when the last snapshot failed.",
-    ({ lastOk }) => (lastOk ? 1 : 0),
-  ],
-  [
-    "kvorum_snapshot_time_seconds",
-    "gauge",
-    "When the newest snapshot was finished, in Unix time; the start of the node before the first.",
-    ({ lastAtMs }) => lastAtMs / 1000,
-  ],
-  [
-    "kvorum_snapshot_duration_seconds",
-    "gauge",
-    "How long the last snapshot took; 0 before the first.",
-    ({ lastDurationMs }) => Math.max(0, lastDurationMs) / 1000,
-  ],
-  ["kvorum_snapshot_bytes", "gauge", "Size of the last snapshot.", ({ lastBytes }) => lastBytes],
-];
+);
 
 /** They have no sample where all values are in memory. */
 function valueMetric(
@@ -200,14 +173,14 @@ export const dataMetrics: readonly Metric<RespServer>[] = [
     help: "The limit of data in memory (`maxmemory`); 0: none.",
     read: ({ node }, samples) => samples.add(node.settings.maxMemoryBytes),
   },
-  ...metricsOf(({ node }) => node.keyspace(), keyspaceRows),
+  ...keyspaceMetrics,
   ...valueMetrics,
-  ...metricsOf(({ node }) => node.log(), logRows),
+  ...logMetrics,
   {
     name: "kvorum_log_write_seconds",
     type: "histogram",
     help: "Time of a write of the log until it was on disk.",
     read: ({ node }, samples) => samples.addHistogram(node.logWrites()),
   },
-  ...metricsOf(({ node }) => node.snapshots(), snapshotRows),
+  ...snapshotMetrics,
 ];

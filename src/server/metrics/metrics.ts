@@ -3,7 +3,6 @@ import { type Metric, metricsText } from "../../observe/metrics-text.ts";
 import { withAdded } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { features } from "../server.ts";
-import { balanceMetrics } from "./balance-metrics.ts";
 import { commandMetrics } from "./command-metrics.ts";
 import { dataMetrics } from "./data-metrics.ts";
 import { processMetrics } from "./process-metrics.ts";
@@ -11,7 +10,7 @@ import { shardMetrics } from "./shard-metrics.ts";
 
 /** All metrics of a node, in the order in which they are shown. */
 export const serverMetrics: readonly Metric<RespServer>[] = withAdded(
-  [...processMetrics, ...commandMetrics, ...shardMetrics, ...balanceMetrics, ...dataMetrics],
+  [...processMetrics, ...commandMetrics, ...shardMetrics, ...dataMetrics],
   features,
   ({ name }, { metricsAfter }) => metricsAfter?.[name],
 );
