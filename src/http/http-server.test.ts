@@ -166,3 +166,20 @@ test("an ending node is not ready, and still answers", async () => {
   open!.http.announceEnd();
   expect(await ask()).toBe(503);
 });
+
+test("a login is 429 while too many wrong ones of its address wait for their answers", async () => {
+  changeLimits({ loginGuessesMax: 1 });
+  const http = await start({ password: "right" });
+  // No time goes by, so the guess that comes first waits.
+  const answers = ["a", "b"].map((password) => {
+    return http.ask("/v1/login", { method: "POST", body: JSON.stringify({ password }) });
+  });
+  expect(await (await Promise.race(answers)).json()).toMatchObject({
+    status: 429,
+    code: "TOO_MANY",
+    detail: "too many failed logins from this address, try again later",
+  });
+  http.msPerTurn = 10;
+  const statuses = (await Promise.all(answers)).map(({ status }) => status);
+  expect(statuses.toSorted((left, right) => left - right)).toEqual([401, 429]);
+});
