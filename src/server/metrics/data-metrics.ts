@@ -58,7 +58,8 @@ const snapshotMetrics = plain(
     ["kvorum_snapshot_ok", "0 when the last snapshot failed.", ({ lastOk }) => (lastOk ? 1 : 0)],
     [
       "kvorum_snapshot_time_seconds",
-      "When the newest snapshot was finished, in Unix time; the start of the node before the first.",
+      "When the newest snapshot was finished, in Unix time; the start of the node before the " +
+        "first.",
       ({ lastAtMs }) => lastAtMs / 1000,
     ],
     [

@@ -1,5 +1,5 @@
-// Metrics of consensus: a sample for each shard that has a copy on this node, and those of the whole
-// cluster's division.
+// Metrics of consensus: a sample for each shard that has a copy on this node, and those of the
+// whole cluster's division.
 import type { Metric } from "../../observe/metrics-text.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { slotCount } from "../report/shard-sums.ts";
@@ -172,7 +172,7 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
 /** Shards that somebody may ask for keys. */
 function leaderless({ node }: RespServer): number {
   const { shards } = node.sharding.state();
-  return shards.filter(({ leaderId, slotCount }) => leaderId === 0 && slotCount > 0).length;
+  return shards.filter(({ leaderId, slots }) => leaderId === 0 && slots.length > 0).length;
 }
 
 /** Where nobody has said how many copies there shall be, each voter is one. */
