@@ -2,7 +2,6 @@
 // the syntax, the id from the name.
 import { invariant } from "../base/invariant.ts";
 import type { CommandDescription, DataCommand, KeySpecification } from "./command.ts";
-import { parseSyntax, type SyntaxArgument } from "./description/syntax.ts";
 import { CommandId } from "./ids.ts";
 
 /**
@@ -19,6 +18,9 @@ export type DataRow = RowOf<DataCommand>;
 
 const IDS = new Map<string, number>(Object.entries(CommandId));
 const READS_VALUES = ["RO access"];
+/** Brackets or parentheses with none inside. */
+const INNERMOST = /([[(])([^[\]()]*)[\])]/g;
+const REPEATED_KEYS = /^\*\d$/;
 
 /** Makes the data commands of one group of the documentation. */
 export function defineCommands(group: string, rows: readonly DataRow[]): DataCommand[] {
@@ -66,12 +68,13 @@ export function internalCommand(
 export function derivedFrom(
   row: RowOf<CommandDescription>,
 ): Pick<CommandDescription, "arity" | "keys" | "complexity"> {
-  const parts = parseSyntax(row.syntax ?? "");
+  const outline = outlineOf(row.syntax ?? "");
   const nameWords = row.name.includes("|") ? 2 : 1;
-  const least = nameWords + leastWords(parts);
+  const required = requiredOf(outline);
+  const least = nameWords + required;
   return {
-    arity: row.arity ?? (parts.some(varies) ? -least : least),
-    keys: row.keys ?? keysOf(parts, nameWords),
+    arity: row.arity ?? (required < outline.length ? -least : least),
+    keys: row.keys ?? keysOf(outline, nameWords),
     complexity: row.complexity ?? "O(1)",
   };
 }
@@ -89,40 +92,63 @@ export function namesKeys({ first, countAt, keyword }: KeySpecification): boolea
   return first > 0 || countAt !== undefined || keyword !== undefined;
 }
 
-/** The keys before the first argument whose length varies, and those that `numkeys` counts. */
-function keysOf(parts: readonly SyntaxArgument[], nameWords: number): KeySpecification {
+/**
+ * The words of a syntax that must be given, with a mark where more may be: `?`, or `*2` where keys
+ * repeat, each taking so many words. `parseSyntax` tells more, but would add 10 ms to every start.
+ *
+ * @example
+ * outlineOf("key value [key value ...] [NX|XX]"); // ["key", "value", "*2", "?"]
+ */
+function outlineOf(syntax: string): string[] {
+  let text = syntax;
+  while (text.includes("[") || text.includes("(")) {
+    const outlined = text.replaceAll(INNERMOST, (_, bracket: string, inside: string) =>
+      bracket === "[" ? optionalMark(inside.split(" ")) : shortestChoice(inside),
+    );
+    invariant(outlined !== text, `the brackets of ${syntax} are closed`);
+    text = outlined;
+  }
+  return text === "" ? [] : shortestChoice(text).split(" ");
+}
+
+function optionalMark(words: readonly string[]): string {
+  if (!isKey(words[0]!)) return "?";
+  if (words.at(-1) === "...") return `*${words.length - 1}`;
+  return words.at(-1) === "*1" ? "*1" : "?";
+}
+
+function shortestChoice(text: string): string {
+  const choices = text.split(" | ");
+  if (choices.length === 1) return text;
+  const counts = choices.map((choice) => requiredOf(choice.split(" ")));
+  const least = Math.min(...counts);
+  const isFixed = choices.every((choice) => choice.split(" ").length === least);
+  return choices[counts.indexOf(least)]! + (isFixed ? "" : " ?");
+}
+
+function requiredOf(outline: readonly string[]): number {
+  return outline.filter((word) => word !== "?" && !REPEATED_KEYS.test(word)).length;
+}
+
+function isKey(word: string): boolean {
+  return word === "key" || word.endsWith(":key");
+}
+
+/** The keys before the first optional argument, and those that `numkeys` counts. */
+function keysOf(outline: readonly string[], nameWords: number): KeySpecification {
   let keys = { first: 0, last: 0, step: 0 };
-  let index = nameWords;
-  for (const [place, part] of parts.entries()) {
-    if (part.name === "numkeys") {
-      const countStep = wordsOf(parts[place + 1]!);
-      return countStep === 1 ? { ...keys, countAt: index } : { ...keys, countAt: index, countStep };
-    }
-    const isKey = part.token === undefined && (part.parts[0] ?? part).type === "key";
+  const repeatsAt = outline.findIndex((word) => REPEATED_KEYS.test(word));
+  const step = repeatsAt === -1 ? 1 : Number(outline[repeatsAt]!.slice(1));
+  for (let place = 0; place < outline.length && outline[place] !== "?"; place++) {
+    const index = nameWords + place;
     const first = keys.first === 0 ? index : keys.first;
-    if (isKey && part.multiple) {
-      return { first, last: -1 - leastWords(parts.slice(place + 1)), step: wordsOf(part) };
+    if (outline[place] === "numkeys:integer") {
+      return step === 1
+        ? { ...keys, countAt: index }
+        : { ...keys, countAt: index, countStep: step };
     }
-    if (varies(part)) break;
-    if (isKey) keys = { first, last: index, step: 1 };
-    index += wordsOf(part);
+    if (place === repeatsAt) return { first, last: -1 - requiredOf(outline.slice(place)), step };
+    if (isKey(outline[place]!)) keys = { first, last: index, step: 1 };
   }
   return keys;
-}
-
-function leastWords(parts: readonly SyntaxArgument[]): number {
-  return parts.reduce((sum, part) => sum + (part.optional ? 0 : wordsOf(part)), 0);
-}
-
-/** The fewest words of an argument that is given once. */
-function wordsOf({ type, token, parts }: SyntaxArgument): number {
-  if (type === "pure-token") return 1;
-  const tokens = token === undefined ? 0 : 1;
-  if (type === "oneof") return tokens + Math.min(...parts.map(wordsOf));
-  return tokens + (type === "block" ? leastWords(parts) : 1);
-}
-
-function varies({ type, optional, multiple, parts }: SyntaxArgument): boolean {
-  if (optional || multiple || parts.some(varies)) return true;
-  return type === "oneof" && new Set(parts.map(wordsOf)).size > 1;
 }

@@ -15,29 +15,15 @@ import { bitmapCommands } from "./bitmaps/bitmap-commands.ts";
 import { hyperLogLogCommands } from "./hyperloglog/hyperloglog-commands.ts";
 import { objectCommands } from "./introspection/object-commands.ts";
 import { sortCommands } from "./sorting/sort-commands.ts";
-import { counterCommands } from "./strings/counters.ts";
-import { increxCommand } from "./strings/increx.ts";
+import { stringCommands } from "./strings/string-commands.ts";
 import { databaseCommands } from "./keys/databases.ts";
 import { expiryCommands } from "./keys/expiry.ts";
 import { keyCommands } from "./keys/keys.ts";
 import { scanCommands } from "./keys/scan.ts";
-import { stringDigestCommands } from "./strings/string-digest.ts";
-import { stringEditCommands } from "./strings/string-edit.ts";
-import { stringLcsCommands } from "./strings/string-lcs.ts";
-import { stringManyCommands } from "./strings/string-many.ts";
-import { stringReadCommands } from "./strings/string-read.ts";
-import { stringWriteCommands } from "./strings/string-write.ts";
 
 /** All data commands that clients call by name. */
 export const dataCommands: readonly DataCommand[] = [
-  ...stringReadCommands,
-  ...stringWriteCommands,
-  ...stringEditCommands,
-  ...stringManyCommands,
-  ...stringDigestCommands,
-  ...stringLcsCommands,
-  ...counterCommands,
-  increxCommand,
+  ...stringCommands,
   ...keyCommands,
   ...expiryCommands,
   ...databaseCommands,
