@@ -23,7 +23,7 @@ export function numberArgument(lua: Lua, state: Pointer, index: number): number 
   return lua.module._lua_tonumber(state, index);
 }
 
-/** The same, cut to an integer; without an argument `otherwise`. */
+/** A number argument, cut to an integer; `otherwise` when it is missing. */
 export function integerArgument(
   lua: Lua,
   state: Pointer,

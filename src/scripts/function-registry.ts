@@ -1,4 +1,5 @@
-// `redis.register_function`: what a library says of its functions while it is loaded.
+// What a library says of itself: its name in its first line, and its functions by
+// `redis.register_function` while it is loaded.
 import type { CommandCalls } from "./command-calls.ts";
 import { LuaType } from "./lua-memory.ts";
 import type { Pointer } from "./lua-module.ts";
@@ -7,7 +8,7 @@ import { SCRIPT_FLAGS } from "./shebang.ts";
 
 const NAME = /^[a-zA-Z0-9_]+$/;
 /** For names of functions, too. */
-export const BAD_NAME: string =
+const BAD_NAME: string =
   "ERR Library names can only contain letters, numbers, or underscores(_) " +
   "and must be at least one character long";
 
@@ -68,7 +69,7 @@ export class FunctionRegistry {
     if (count < 1 || count > 2) this.#fail(state, "wrong number of arguments to");
     const said = count === 1 ? this.#readTable(state) : this.#readPair(state);
     const { name, description, flags } = said;
-    if (!isName(name)) this.#calls.raise(state, BAD_NAME);
+    if (!NAME.test(name)) this.#calls.raise(state, BAD_NAME);
     if (functions.some((each) => each.name === name)) {
       this.#calls.raise(state, "ERR Function already exists in the library");
     }
@@ -94,7 +95,7 @@ export class FunctionRegistry {
     return { name, description: null, flags: [], hasCode: true };
   }
 
-  /** The same. */
+  /** Leaves the function on top of the stack, too. */
   #readTable(state: Pointer): Said {
     const lua = this.#lua;
     if (lua.argumentType(state, 1) !== LuaType.table) {
@@ -164,7 +165,23 @@ export class FunctionRegistry {
   }
 }
 
-/** Whether a library or a function may be called so. */
-export function isName(text: string): boolean {
-  return NAME.test(text);
+/** The name in `#!lua name=mylib`, or the error reply for a line that tells none. */
+export function libraryName(source: Uint8Array): string | { readonly error: string } {
+  if (source[0] !== 0x23 || source[1] !== 0x21) return { error: "ERR Missing library metadata" };
+  const end = source.indexOf(0x0a);
+  if (end < 0) return { error: "ERR Invalid library metadata" };
+  const line = Buffer.from(source.subarray(2, end)).toString("latin1");
+  const [engine = "", ...rest] = line.split(" ");
+  const options = rest.filter((word) => word !== "");
+  if (engine.toLowerCase() !== "lua") return { error: `ERR Engine '${engine}' not found` };
+  const other = options.find((option) => !option.startsWith("name="));
+  if (other !== undefined) return { error: `ERR Invalid metadata value given: ${other}` };
+  const [name, another] = options.map((option) =>
+    option.slice("name=".length).replace(/^(["'])(.*)\1$/, "$2"),
+  );
+  if (name === undefined) return { error: "ERR Library name was not given" };
+  if (another !== undefined) {
+    return { error: "ERR Invalid metadata value, name argument was given multiple times" };
+  }
+  return NAME.test(name) ? name : { error: BAD_NAME };
 }

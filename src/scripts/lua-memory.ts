@@ -64,12 +64,12 @@ export class LuaMemory {
     this.#view = viewOf(module.HEAPU8);
   }
 
-  /** All of it. */
+  /** All memory of the module. */
   get bytes(): Uint8Array {
     return this.module.HEAPU8;
   }
 
-  /** The same. */
+  /** A view of {@link bytes}. */
   get view(): DataView {
     if (this.#view.buffer !== this.module.HEAPU8.buffer) this.#view = viewOf(this.module.HEAPU8);
     return this.#view;

@@ -69,7 +69,7 @@ export interface ScriptEngine {
   run(call: ScriptCall, host: ScriptHost, reply: Reply): void;
 }
 
-/** The same for functions of libraries. */
+/** Runs functions of libraries as well. */
 export interface FunctionEngine extends ScriptEngine {
   /** Loads a library (`#!lua name=mylib`); or returns Redis's error text. */
   loadLibrary(source: Uint8Array): ScriptLibrary | string;

@@ -41,7 +41,7 @@ export class ScriptErrors {
     return `${this.text(state)} script: ${name}${place}`;
   }
 
-  /** The same without its place. */
+  /** The text of the error on top of the stack, without its place. */
   text(state: Pointer): string {
     const lua = this.#lua;
     const error = lua.top(state);

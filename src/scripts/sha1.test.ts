@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 import { sha1Hex } from "./sha1.ts";
 
-test("digests of all lengths around a block are those of OpenSSL", () => {
-  for (let length = 0; length < 200; length++) {
+test("digests of all lengths around the ends of its parts are those of the whole", () => {
+  for (const length of [0, 1, 64, 4095, 4096, 4097, 8192, 10_000]) {
     const bytes = Buffer.from(Array.from({ length }, (_, at) => (at * 37 + length) & 255));
     expect(sha1Hex(bytes)).toBe(createHash("sha1").update(bytes).digest("hex"));
   }

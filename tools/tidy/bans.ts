@@ -20,7 +20,10 @@ import {
 const EDGES = /^src\/(platform\/system|server|http|cli|embedded|adapters)\//;
 
 /** Modules that give the same result in every run. */
-const ALLOWED: ReadonlyMap<string, string> = new Map([["src/base/checksum.ts", "node:zlib"]]);
+const ALLOWED: ReadonlyMap<string, string> = new Map([
+  ["src/base/checksum.ts", "node:zlib"],
+  ["src/scripts/sha1.ts", "node:crypto"],
+]);
 
 const CLOCK = "take a Clock (src/platform/clock.ts) as an argument";
 const SCHEDULER = "take a Scheduler (src/platform/clock.ts) as an argument";

@@ -1,7 +1,7 @@
 // The database behind the sessions of one node: finds the shard of each command. While one shard
 // has all slots, which is the rule, that costs nothing.
 import { visitKeys } from "../../commands/table.ts";
-import { WriteRefusals, OperationLimit } from "./write-refusals.ts";
+import { OperationLimit, WriteRefusals } from "./write-refusals.ts";
 import type {
   CommandContext,
   CommandObserver,
@@ -19,7 +19,7 @@ import type { ChangeListener } from "../../replica/notifications/key-changes.ts"
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { BatchObserver } from "../../replica/operations/stage-times.ts";
-import { timedFrom } from "../../replica/apply/timed-from.ts";
+import { timedFrom } from "../../replica/apply/operation-timer.ts";
 import type { Args } from "../../resp/args.ts";
 import type { SlotLoads } from "../balance/slot-loads.ts";
 import type { Heartbeats } from "../heartbeats.ts";
@@ -31,7 +31,7 @@ import { SharedLogFrame } from "./shared-log-frame.ts";
 import type { WaitingOperation } from "./lane.ts";
 import { SessionLanes } from "./session-lanes.ts";
 import { runPipeline, runShared } from "./shared-operations.ts";
-import { SlotMap, type Route, Routes } from "./slot-map.ts";
+import { type Route, Routes, SlotMap } from "./slot-map.ts";
 import { refused } from "../../replica/outcome.ts";
 import type { KvorumNode } from "../node.ts";
 

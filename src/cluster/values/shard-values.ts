@@ -2,7 +2,7 @@
 // and has a copy mended whose disk has damaged one.
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import type { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
-import { fetchAhead } from "../../replica/apply/fetch-ahead.ts";
+import { fetchAhead } from "../../replica/apply/look-ahead.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import { StateRepair } from "./state-repair.ts";
 import { ValueRewriting } from "./value-rewriting.ts";

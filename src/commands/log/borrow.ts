@@ -96,7 +96,7 @@ export interface Borrowing {
   readonly parts: readonly LoanPart[];
 }
 
-/** The same, read from the arguments: good as long as they are. */
+/** A {@link Borrowing} as it is read: it points into the arguments. */
 export interface Borrowed {
   readonly loan: Loan;
   readonly led: LoanId | null;
@@ -141,7 +141,7 @@ export function borrowArguments(borrowed: Borrowing, operation: Uint8Array): Arg
   return argsOfParts([head, packNames(own.system), count, ...own.keys, ...lent, operation]);
 }
 
-/** Reads them; the operation is the last argument. */
+/** Reads what {@link borrowArguments} wrote; the operation is the last argument. */
 export function readBorrowed(args: Args): Borrowed {
   const led = ledOf(args);
   const loan = readLoan(args, HEAD_BYTES + (led === null ? 0 : LOAN_ID_BYTES));
@@ -166,7 +166,7 @@ function ledOf(args: Args): LoanId | null {
   return hasOne ? loanIdAt(args.view, behindLoan(args) + HEAD_BYTES) : null;
 }
 
-/** See {@link StepPlaces}. */
+/** Where a *borrow* has the times of its lenders, and the flag that refuses it. */
 export function borrowPlaces(args: Args): StepPlaces {
   const loan = ledOf(args);
   const times: number[] = [];

@@ -55,14 +55,14 @@ export const giveSlotsCommand: DataCommand = internalCommand("server", {
   summary: "Internal: asks for slots that the plan gives to another shard.",
 });
 
-/** All of them. */
+/** All requests to leaders. */
 export const leaderRequests: readonly DataCommand[] = [
   transactCommand,
   askHomeCommand,
   giveSlotsCommand,
 ];
 
-/** Whether an operation is one of them. */
+/** Whether an operation is a request to a leader. */
 export function isLeaderRequest(commandId: number): boolean {
   return commandId >= CommandId.transact && commandId <= CommandId.giveSlots;
 }
@@ -105,7 +105,7 @@ export function transactArguments(asker: Loan, transaction: Omit<Transaction, "a
   return argsOfParts(parts);
 }
 
-/** Reads them: good as long as they are. */
+/** Reads what {@link transactArguments} wrote; it points into the arguments. */
 export function readTransaction(args: Args): Transaction {
   const asker = readLoan(args, TRANSACTION_BYTES);
   const { bytes, view } = args;
@@ -134,7 +134,7 @@ export function giveArguments({ loan, version, slots }: SlotsWanted): Args {
   return argsOfParts([loanHead({ ...loan, below: version }, 0), packSlots(slots)]);
 }
 
-/** Reads them. */
+/** Reads what {@link giveArguments} wrote. */
 export function readSlotsWanted(args: Args): SlotsWanted {
   const { coordinator, number, below } = readLoan(args, 0);
   return { loan: { coordinator, number }, version: below, slots: unpackSlots(args.look(2)) };

@@ -105,7 +105,7 @@ export function givenLoan(keyspace: Keyspace, loan: LoanId): GivenLoan | null {
   return ref === 0 ? null : readGiven(keyspace, ref, loan);
 }
 
-/** All of them. */
+/** All loans that are out. */
 export function givenLoans(keyspace: Keyspace): GivenLoan[] {
   return given.all(keyspace, readGiven);
 }

@@ -20,7 +20,7 @@ export interface LoanId {
   readonly number: number;
 }
 
-/** The same as it stands in steps. */
+/** A loan as steps name it. */
 export interface Loan extends LoanId {
   /**
    * A client's node: all of its loans below this number are over. A home that has keys lent: the
@@ -38,17 +38,17 @@ export function ledLoan(home: number, term: number, number: number): LoanId {
   return { coordinator, number };
 }
 
-/** Whether a loan is such a one. */
+/** Whether the leader of its home has begun a loan: see {@link ledLoan}. */
 export function isLed({ coordinator }: LoanId): boolean {
   return coordinator < 0;
 }
 
-/** Of such a one. */
+/** The home of a loan that {@link isLed}. */
 export function homeOf({ coordinator }: LoanId): number {
   return Math.floor(-coordinator / TERMS);
 }
 
-/** Of such a one. */
+/** The term in which a loan that {@link isLed} was begun. */
 export function termOf({ coordinator }: LoanId): number {
   return -coordinator % TERMS;
 }
@@ -58,13 +58,13 @@ export const LOAN_ID_BYTES = 16;
 /** Bytes of the number of a lock, before what a lender gives and what it gets back. */
 export const LOCK_NUMBER_BYTES = 8;
 
-/** Writes one. */
+/** Writes a {@link LoanId}. */
 export function putLoanId(view: DataView, at: number, { coordinator, number }: LoanId): void {
   view.setFloat64(at, coordinator, true);
   view.setFloat64(at + 8, number, true);
 }
 
-/** Reads one. */
+/** Reads a {@link LoanId}. */
 export function loanIdAt(view: DataView, at: number): LoanId {
   return { coordinator: view.getFloat64(at, true), number: view.getFloat64(at + 8, true) };
 }
@@ -109,7 +109,7 @@ export const LoanStatus = {
 
 const STATUS_MAX = 0x1f;
 
-/** Whether bytes begin with one of these, in the place of a reply to a client. */
+/** Whether bytes begin with a {@link LoanStatus}, in the place of a reply to a client. */
 export function isStatus(reply: Uint8Array): boolean {
   return reply[0]! <= STATUS_MAX;
 }
@@ -140,7 +140,7 @@ export const NO_FLAGS: LoanFlags = {
   hasAllKeys: false,
   isHasty: false,
 };
-/** Set before the log: a hasty loan that would have to wait, or the decision of another leader. */
+/** Set before the log: a `noWait` loan that would have to wait, or another leader's decision. */
 export const REFUSED_BIT = 16;
 
 /** The flags in one byte. */

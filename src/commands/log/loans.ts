@@ -113,7 +113,7 @@ export const forgetLoansCommand: DataCommand = internalCommand("server", {
   },
 });
 
-/** All of them. */
+/** The steps of loans, but for the home's own (`borrow.ts`). */
 export const loanCommands: readonly DataCommand[] = [
   lendKeysCommand,
   returnKeysCommand,
@@ -174,7 +174,7 @@ export function readLent(reply: Uint8Array): LentKeys | number {
   return readLentKeys(reply);
 }
 
-/** The same, where it is known to hold keys: so it comes to the home. */
+/** Reads what {@link packLent} wrote. */
 export function readLentKeys(reply: Uint8Array): LentKeys {
   if (reply.length < LENT_HEAD_BYTES) throw damaged("what was lent");
   const view = viewOf(reply);
@@ -195,7 +195,7 @@ export function packDeclined(timeMs: number, changes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Reads it. */
+/** Reads what {@link packDeclined} wrote. */
 export function readDeclined(reply: Uint8Array): { timeMs: number; changes: Uint8Array } {
   return { timeMs: viewOf(reply).getFloat64(0, true), changes: reply.subarray(8) };
 }

@@ -1,5 +1,5 @@
-// Scripts as operations. They never get into the log: the leader runs them, and writes their effects
-// in their place. See docs/internals/scripts.md.
+// Scripts as operations. They never get into the log: the leader runs them, and writes their
+// effects in their place. See docs/internals/scripts.md.
 import { invariant } from "../../base/invariant.ts";
 import type { DataCommand, KeySpecification } from "../command.ts";
 import { internalCommand } from "../define.ts";

@@ -190,7 +190,7 @@ function arrive(context: CommandContext, args: Args, arrivals: readonly SlotArri
   state.sessions.merge(args.look(5));
 }
 
-/** See {@link StepPlaces}. */
+/** Where a *take* has its time, and the flag that refuses it. */
 export function takePlaces(args: Args): StepPlaces {
   const at = args.offset(1);
   const loan = args.length(1) === LED_TAKE_BYTES ? loanIdAt(args.view, at + TAKE_BYTES) : null;
@@ -248,7 +248,7 @@ export const unlockSlotsCommand: DataCommand = internalCommand("server", {
   }),
 });
 
-/** All of them. */
+/** The steps of moves. */
 export const slotCommands: readonly DataCommand[] = [
   lockSlotsCommand,
   takeSlotsCommand,
@@ -283,7 +283,7 @@ export function packSlots(slots: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** Reads them. */
+/** Reads what {@link packSlots} wrote. */
 export function unpackSlots(bytes: Uint8Array): number[] {
   const view = viewOf(bytes);
   return Array.from({ length: bytes.length / 2 }, (_, at) => view.getUint16(at * 2, true));
@@ -301,7 +301,7 @@ export function packGiven(lock: number, delivery: SlotDelivery): Uint8Array {
   return bytes;
 }
 
-/** Reads it. @param moves The version that the slots get. */
+/** Reads what {@link packGiven} wrote. @param moves The version that the slots get. */
 export function unpackGiven(
   bytes: Uint8Array,
   moves: number,

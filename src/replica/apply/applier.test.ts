@@ -19,7 +19,7 @@ import { Applier } from "./applier.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { emptyHeader } from "./entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
-import { timedFrom } from "./timed-from.ts";
+import { timedFrom } from "./operation-timer.ts";
 
 class Target implements ReplyTarget {
   readonly protocol = 2;

@@ -17,7 +17,7 @@ import type { Batch } from "../operations/batch.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header.ts";
 import { OperationTimer } from "./operation-timer.ts";
 import { SessionTable } from "./session-table.ts";
-import { expectKey } from "./expected-key.ts";
+import { expectKey } from "./look-ahead.ts";
 import { deliveryOf } from "./slot-delivery.ts";
 
 /** Lookups of keys that found something and those that did not, and keys evicted. */

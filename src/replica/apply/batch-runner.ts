@@ -6,7 +6,7 @@ import { operationLength } from "../../commands/log/operation.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { ENTRY_HEADER_BYTES } from "./entry-header.ts";
-import { expectKey } from "./expected-key.ts";
+import { expectKey } from "./look-ahead.ts";
 import type { OperationRunner } from "./operation-runner.ts";
 import { NOT_TIMED, type OperationTimer, TIMED_BYTES } from "./operation-timer.ts";
 import { refused, unknown } from "../outcome.ts";

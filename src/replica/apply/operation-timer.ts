@@ -10,7 +10,6 @@ import { Sampling } from "../../observe/sampling.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyTarget } from "../reply-target.ts";
-import { timedFrom } from "./timed-from.ts";
 
 /** Operations of at least so many bytes are timed: they may be slow. */
 export const TIMED_BYTES = 4096;
@@ -20,7 +19,7 @@ export const NOT_TIMED = -1;
 export class OperationTimer {
   /** Null: nothing is timed. */
   clock: Clock | null = null;
-  /** Which operations are timed: see `timed-from.ts`. */
+  /** Which operations are timed: see {@link timedFrom}. */
   from: Uint32Array;
   readonly #commands: CommandTable<DataCommand>;
   /** Of quick operations, by command id. */
@@ -56,7 +55,7 @@ export class OperationTimer {
     return endMs === NOT_TIMED ? this.clock.monotonicMs() : endMs;
   }
 
-  /** The same of operations that are quick, and like the one here; they are then told or passed. */
+  /** The time before quick operations like this, if a sample is due; `tell` or `pass` follows. */
   startOfQuick(view: DataView, at: number): number {
     const { clock } = this;
     if (clock === null || !this.#samplingOf(view, at).isDue) return NOT_TIMED;
@@ -92,4 +91,20 @@ export class OperationTimer {
   #samplingOf(view: DataView, at: number): Sampling {
     return (this.#samplings[operationCommandId(view, at)] ??= new Sampling());
   }
+}
+
+const NEVER = 2 ** 32 - 1;
+
+/**
+ * By command id: from so many arguments on its operations are timed, however short they are.
+ *
+ * @param isAll Every one is, though most take less time than looking at the clock.
+ */
+export function timedFrom(commands: readonly DataCommand[], isAll: boolean): Uint32Array {
+  const from = new Uint32Array(Math.max(...commands.map(({ id }) => id)) + 1);
+  from.fill(isAll ? 0 : NEVER);
+  for (const { id, costsByValue = false } of commands) {
+    if (costsByValue !== false) from[id] = costsByValue === "counted" && !isAll ? 2 : 0;
+  }
+  return from;
 }

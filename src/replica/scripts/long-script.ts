@@ -13,8 +13,8 @@ const BUSY = "BUSY Redis is busy running a script. You can only call";
 /** Slices grow with what a script has written: behind one this long the next is announced. */
 const LONG_SLICE_MS = 50;
 
-/** The same numbers in each slice: what a script writes by chance stays what it was. */
-class SameRandom implements Random {
+/** Draws equal numbers in each slice: what a script writes by chance stays what it was. */
+class SameRandom {
   readonly #random: Random;
   readonly #numbers: number[] = [];
   #place = 0;
@@ -29,10 +29,6 @@ class SameRandom implements Random {
 
   uint32(): number {
     return (this.#numbers[this.#place++] ??= this.#random.uint32());
-  }
-
-  fill(): never {
-    invariant(false, "scripts draw numbers");
   }
 }
 

@@ -41,7 +41,7 @@ export interface ScriptRules {
   /** How long one may take that calls commands all the time. */
   readonly callsMsMax: number;
   /** Seeds of what scripts write. */
-  readonly random: Random;
+  readonly random: Pick<Random, "uint32">;
   /** Why the script that comes first is to end; null: it runs. */
   readonly killed: string | null;
 }
@@ -69,8 +69,9 @@ export class Recording implements ScriptRecorder {
   /** The operation for the log stands at the end of this buffer, from this place on. */
   readonly #logged: OperationBuffer;
   readonly #from: number;
-  /** Why the operation does nothing; the same as far as an earlier run of the batch has told. */
+  /** Why the operation does nothing; null: it runs. */
   #end: ScriptEnd | null;
+  /** The end that an earlier run of the batch has found. */
   readonly #knownEnd: ScriptEnd | null;
   /** False: nothing has happened, so that the operation may be sent again under its token. */
   #happens = true;

@@ -67,7 +67,7 @@ export interface ScriptRights {
   /** It may write although memory is full. */
   readonly ignoresFullMemory: boolean;
   readonly limitMs: number;
-  /** The same for one that calls commands all the time; 0: there is no difference. */
+  /** The limit for one that calls commands all the time; 0: `limitMs` holds for it, too. */
   readonly callsMsMax: number;
   /** Why it ends at once; null: it runs. */
   readonly killed: string | null;

@@ -1,7 +1,6 @@
 // Makes the log entry of a batch with scripts in it: runs the batch on a working set, takes that
 // back, and writes in each script's place what it has done. Replicas never run a script.
 import { limits } from "../../base/limits/limits.ts";
-import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { largeBuffers } from "../../base/large-buffers.ts";
 import { Microseconds } from "../../base/microseconds.ts";
@@ -22,32 +21,16 @@ import { BySource } from "../../scripts/by-source.ts";
 import { loadScripts, scriptEngine } from "../../scripts/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
-import {
-  emptyHeader,
-  ENTRY_HEADER_BYTES,
-  type EntryHeader,
-  readEntryHeader,
-  writeEntryHeader,
-} from "../apply/entry-header.ts";
+import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
 import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
 import { type EndedScript, Recording, type ScriptRules } from "./recording.ts";
-import { OperationRunner } from "../apply/operation-runner.ts";
-import { SessionTable } from "../apply/session-table.ts";
-import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { CommandTable } from "../../commands/table.ts";
-import { appliedCommands } from "../../commands/log/applied-commands.ts";
-import { changesSlots, timeBroughtBy } from "../../commands/log/before-log.ts";
-import { stateOf } from "../../commands/log/loans.ts";
-import { releaseBytes } from "../../commands/log/steps.ts";
-import { NullReply } from "../../resp/reply.ts";
+import { Foresight } from "./foresight.ts";
 
 /** Scripts of one entry take about so long together, unless one alone takes longer. */
 const ENTRY_MS_MAX = 20;
-/** What is under way is run ahead of its time if that takes no longer. */
-const AHEAD_MS_MAX = 3;
 const LIBRARIES_MAX = 64;
 /** To load so much takes a hundred milliseconds. */
 const LONG_LIBRARY_BYTES = 256 * 1024;
@@ -68,6 +51,7 @@ export interface LongPlace {
 
 /** Why a working set is of no use: a script was ended after it had written, or needs a thread. */
 type Stop = "void" | "long";
+type Sealed = SealedEntry | LongPlace | "void";
 
 /** What a batch has become so far. */
 interface Sealing {
@@ -76,21 +60,6 @@ interface Sealing {
   readonly ended: Map<number, EndedScript>;
   readonly entry: OperationBuffer;
   readonly messages: ScriptMessage[];
-}
-
-/**
- * The commands of a working set. It cannot take back who has which slots, so steps that lock, lend
- * or move them only bring their time: nothing is proposed for those slots until they are applied.
- */
-const workingCommands: CommandTable<DataCommand> = new CommandTable(
-  appliedCommands.all.map((command) => (changesSlots(command.id) ? passedOver(command) : command)),
-);
-
-function passedOver(command: DataCommand): DataCommand {
-  return {
-    ...command,
-    apply: (context, args) => stateOf(context).reachTime(timeBroughtBy(command.id, args)),
-  };
 }
 
 /** What scripts need of the machine. */
@@ -110,9 +79,7 @@ export class ScriptRunner {
   readonly effects: Effects = new Effects();
   /** An operation before it gets its origin. */
   readonly #logged = new OperationBuffer(4096);
-  /** Nobody reads the replies on a working set, but scripts take their protocol from it. */
-  readonly #unread = new NullReply();
-  #working: OperationRunner | null = null;
+  #foresight: Foresight | null = null;
   readonly #libraries = new BySource<ScriptLibrary>();
   #isLoading = false;
 
@@ -174,81 +141,22 @@ export class ScriptRunner {
     rules: ScriptRules,
   ): SealedEntry | LongPlace | null {
     failpoints.reached?.("scripts.run");
-    const { keyspace } = applier;
-    const { writeIndex, writePosition } = keyspace;
+    if (this.#foresight?.applier !== applier) {
+      this.#foresight = new Foresight(applier, this.clock, this.random);
+    }
+    const working = this.#foresight;
     // A script that was ended in the middle must leave no trace: all run again, without it.
     const ended = new Map<number, EndedScript>();
     for (;;) {
-      const working = this.#beginWorkingSet(applier);
-      try {
-        if (!this.#runAhead(working, ahead)) return null;
-        this.#beginEntry(working, header, index);
-        const entry = new OperationBuffer(undefined, largeBuffers);
-        const sealed = this.#run(working, batch, header, { rules, ended, entry, messages: [] });
-        if (sealed !== null) return sealed;
-      } finally {
-        keyspace.rollback();
-        keyspace.writeIndex = writeIndex;
-        keyspace.writePosition = writePosition;
-        keyspace.nowMs = applier.timeMs;
-        working.context.scripts = null;
-        releaseBytes(working.args);
-      }
+      const entry = new OperationBuffer(undefined, largeBuffers);
+      const sealing = { rules, ended, entry, messages: [] };
+      const run = (): Sealed => this.#run(working, batch, header, sealing);
+      const sealed = working.at(header, index, ahead, run);
+      if (sealed !== "void") return sealed;
     }
   }
 
-  /** The interpreter that applies entries, once more, over a state that can be taken back. */
-  #beginWorkingSet({ keyspace, sessions, timeMs, context }: Applier): OperationRunner {
-    const draft = new SessionTable(sessions);
-    if (this.#working?.context.keyspace !== keyspace) {
-      this.#working = new OperationRunner(keyspace, draft, workingCommands);
-    }
-    const working = this.#working;
-    working.sessions = draft;
-    working.timeMs = timeMs;
-    working.context.onLongWork = working.reading.onLongWork = context.onLongWork;
-    keyspace.begin();
-    return working;
-  }
-
-  #beginEntry(working: OperationRunner, header: EntryHeader, index: number): void {
-    const { reading } = working;
-    working.beginEntry(header, index);
-    reading.seed(this.random.uint32(), this.random.uint32());
-    reading.semantics = header.semantics;
-    reading.keyspace.prefetch.forget();
-  }
-
-  /** Puts the working set into the state that the next entry will find; false: it takes long. */
-  #runAhead(working: OperationRunner, ahead: readonly Entry[]): boolean {
-    if (ahead.length === 0) return true;
-    failpoints.reached?.("scripts.ahead");
-    const { access } = working.context.keyspace;
-    const untilMs = this.clock.monotonicMs() + AHEAD_MS_MAX;
-    const header = emptyHeader();
-    // Keys count as used when these entries are applied.
-    if (access !== null) access.muted = true;
-    const isDone = ahead.every(({ data, index }) => {
-      const view = viewOf(data);
-      readEntryHeader(view, header);
-      this.#beginEntry(working, header, index);
-      for (let at = ENTRY_HEADER_BYTES, left = header.operations; left > 0; left--) {
-        if (this.clock.monotonicMs() > untilMs) return false;
-        at = working.run(data, view, at, this.#unread);
-      }
-      return true;
-    });
-    if (access !== null) access.muted = false;
-    return isDone;
-  }
-
-  /** Null: the working set is void. */
-  #run(
-    working: OperationRunner,
-    batch: Batch,
-    header: EntryHeader,
-    sealing: Sealing,
-  ): SealedEntry | LongPlace | null {
+  #run(working: Foresight, batch: Batch, header: EntryHeader, sealing: Sealing): Sealed {
     const { entry, messages } = sealing;
     entry.skip(ENTRY_HEADER_BYTES);
     const startMs = this.clock.monotonicMs();
@@ -261,7 +169,7 @@ export class ScriptRunner {
         const isScript = isScripted(operationCommandId(view, at));
         const isLate = this.clock.monotonicMs() - startMs > ENTRY_MS_MAX;
         const isFull = entry.length + (isScript ? 0 : length) > limits.scriptedEntryBytesMax;
-        this.#unread.protocol = target.protocol;
+        working.unread.protocol = target.protocol;
         if (logged > 0 && (isFull || (isScript && isLate))) stop = "cut";
         else if (isScript) {
           scriptsLeft--;
@@ -269,7 +177,7 @@ export class ScriptRunner {
         } else {
           encodeWithOrigin(entry, bytes, view, at, length, null);
           // Only scripts behind it need to see what it does.
-          if (scriptsLeft > 0) working.run(bytes, view, at, this.#unread);
+          if (scriptsLeft > 0) working.run(bytes, view, at, working.unread);
         }
         if (stop !== null) return;
         logged++;
@@ -277,7 +185,7 @@ export class ScriptRunner {
       count++;
     });
     if (stop === "long") return { longAt: count };
-    if (stop === "void") return null;
+    if (stop === "void") return stop;
     header.operations = logged;
     writeEntryHeader(entry.view, header);
     return { data: entry.part(), count, messages };
@@ -285,7 +193,7 @@ export class ScriptRunner {
 
   /** Runs an operation with scripts, and adds what it has done to the entry. */
   #record(
-    working: OperationRunner,
+    working: Foresight,
     { bytes, view }: OperationBuffer,
     at: number,
     place: number,
@@ -296,7 +204,7 @@ export class ScriptRunner {
     this.#logged.recycle();
     const recording = new Recording(this, rules, { writing, reading }, logged, ended.get(place));
     writing.scripts = recording;
-    working.run(bytes, view, at, this.#unread);
+    working.run(bytes, view, at, working.unread);
     writing.scripts = null;
     const end = recording.ended;
     if (end !== null) {

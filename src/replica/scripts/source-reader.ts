@@ -7,8 +7,9 @@ import { Args } from "../../resp/args.ts";
 import { loadScripts } from "../../scripts/loaded-engine.ts";
 import type { ScriptLibrary } from "../../scripts/script-engine.ts";
 import { MessageBytes } from "../../scripts/thread/exchange.ts";
-import { readWords, Task, writeTexts } from "../../scripts/thread/messages.ts";
+import { readWords, Task, writeWords } from "../../scripts/thread/messages.ts";
 import type { SpareThread } from "./script-thread.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 
 /** Up to so many compile in some ten milliseconds, which is what a thread takes to start. */
 export const SHORT_SOURCE_BYTES: number = 64 * 1024;
@@ -71,7 +72,7 @@ function askThread(
       isGiven = true;
       thread.isIdle = false;
       const message = new MessageBytes();
-      writeTexts(message, task, 2, [source]);
+      writeWords(message, task, 2, argsOf([source]));
       exchange.answer(message.bytes, message.view, message.length);
     };
     const goOn = (): void => {

@@ -21,11 +21,12 @@ import {
   Question,
   readWords,
   Task,
-  writeTexts,
+  writeWords,
 } from "../../scripts/thread/messages.ts";
 import { ScriptPast } from "./effects.ts";
 import { replyEnd, ScriptRun } from "./script-run.ts";
 import type { ScriptThread } from "./script-thread.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 
 /** A slice takes so long, or more when it takes long to repeat what was done before it. */
 const SLICE_MS = 20;
@@ -147,7 +148,7 @@ export class ThreadEngine implements FunctionEngine {
     const texts = [source, Buffer.from(name, "latin1")];
     for (const number of [argumentsFrom - keysFrom, seed]) texts.push(Buffer.from(String(number)));
     for (let at = keysFrom; at < words.count; at++) texts.push(words.look(at));
-    writeTexts(this.#message, Task.run, protocol, texts);
+    writeWords(this.#message, Task.run, protocol, argsOf(texts));
     const { bytes, view, length } = this.#message;
     this.#thread.isIdle = false;
     this.#exchange.answer(bytes, view, length);

@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { Args } from "../../resp/args.ts";
 import { EXCHANGE_BYTES, LoopSide, MessageBytes, ThreadSide } from "./exchange.ts";
-import { kindOf, protocolOf, Question, readWords, writeTexts } from "./messages.ts";
+import { kindOf, protocolOf, Question, readWords, writeWords } from "./messages.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 
 test.each([0, 1, 100, 262_143, 262_144, 262_145, 1_000_000])(
   "%i bytes go there and come back",
@@ -27,7 +28,7 @@ test.each([0, 1, 100, 262_143, 262_144, 262_145, 1_000_000])(
     const thread = new ThreadSide(memory, answer);
     const question = new MessageBytes();
     for (let round = 0; round < 3; round++) {
-      writeTexts(question, Question.call, 3, [Buffer.from("GET"), text]);
+      writeWords(question, Question.call, 3, argsOf([Buffer.from("GET"), text]));
       expect(loop.sleep()).toBe(true);
       thread.ask(question);
       const { bytes, length } = thread.taken;

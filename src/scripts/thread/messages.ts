@@ -35,7 +35,7 @@ const PROTOCOL_AT = 1;
 const COUNT_AT = 4;
 const HEAD_BYTES = 8;
 
-/** Writes a message with the words of a command. */
+/** Writes a message with some words. */
 export function writeWords(into: MessageBytes, kind: number, protocol: number, args: Args): void {
   const { count } = args;
   into.clear();
@@ -48,25 +48,6 @@ export function writeWords(into: MessageBytes, kind: number, protocol: number, a
     into.view.setUint32(HEAD_BYTES + index * 4, length, true);
     const at = into.add(length);
     copyBytes(args.bytes, args.view, args.offset(index), into.bytes, into.view, at, length);
-  }
-}
-
-/** The same with words that lie apart. */
-export function writeTexts(
-  into: MessageBytes,
-  kind: number,
-  protocol: number,
-  texts: readonly Uint8Array[],
-): void {
-  into.clear();
-  into.add(HEAD_BYTES + texts.length * 4);
-  into.bytes[0] = kind;
-  into.bytes[PROTOCOL_AT] = protocol;
-  into.view.setUint32(COUNT_AT, texts.length, true);
-  for (const [index, text] of texts.entries()) {
-    into.view.setUint32(HEAD_BYTES + index * 4, text.length, true);
-    const at = into.add(text.length);
-    into.bytes.set(text, at);
   }
 }
 

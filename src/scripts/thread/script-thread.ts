@@ -7,17 +7,8 @@ import { RespWriter } from "../../resp/writer.ts";
 import { LuaEngine } from "../lua-engine.ts";
 import type { ScriptHost, ScriptLibrary } from "../script-engine.ts";
 import { MessageBytes, ThreadSide } from "./exchange.ts";
-import {
-  Job,
-  kindOf,
-  May,
-  protocolOf,
-  Question,
-  readWords,
-  Task,
-  writeTexts,
-  writeWords,
-} from "./messages.ts";
+import { Job, kindOf, May, protocolOf, Question, readWords, Task, writeWords } from "./messages.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 
 /** Runs the scripts that the loop gives, one after the other, until the thread is ended. */
 export async function runScripts(
@@ -33,7 +24,7 @@ export async function runScripts(
   const args = new Args();
   let last: Uint8Array = Buffer.alloc(0);
   for (;;) {
-    writeTexts(message, Question.next, 2, [last]);
+    writeWords(message, Question.next, 2, argsOf([last]));
     side.ask(message);
     reply.protocol = protocolOf(side.taken);
     const task = kindOf(side.taken);
@@ -95,7 +86,7 @@ class DistantHost implements ScriptHost {
 
   log(level: number, text: string): void {
     const texts = [Buffer.from(String(level)), Buffer.from(text)];
-    writeTexts(this.#message, Question.log, 2, texts);
+    writeWords(this.#message, Question.log, 2, argsOf(texts));
     this.#side.ask(this.#message);
   }
 

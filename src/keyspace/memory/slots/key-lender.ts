@@ -1,7 +1,13 @@
 // Reads the records of some keys for another shard, and puts in what became of them there.
 import { viewOf } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
-import { DATABASE_COUNT, NO_EXPIRY, type Ref, STORED_DATABASES, SYSTEM_DATABASE } from "../../keyspace.ts";
+import {
+  DATABASE_COUNT,
+  NO_EXPIRY,
+  type Ref,
+  STORED_DATABASES,
+  SYSTEM_DATABASE,
+} from "../../keyspace.ts";
 import { slotOf } from "../../../base/slot.ts";
 import type { LentNames } from "../../loans.ts";
 import type { SlotLock } from "../../ownership.ts";
@@ -11,7 +17,16 @@ import { dueAt, relinkFields } from "../expiry/expiry-links.ts";
 import { readChanges } from "./key-changes.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED, WROTE } from "../snapshots/record-writer.ts";
-import { CHUNK_HEADER_BYTES, CHUNK_VERSION, CHUNK_VERSION_BY_HASH, Item, putIndex, REMOVAL_BYTES, REMOVALS_HEADER_BYTES, sealChunk } from "../snapshots/format.ts";
+import {
+  CHUNK_HEADER_BYTES,
+  CHUNK_VERSION,
+  CHUNK_VERSION_BY_HASH,
+  Item,
+  putIndex,
+  REMOVAL_BYTES,
+  REMOVALS_HEADER_BYTES,
+  sealChunk,
+} from "../snapshots/format.ts";
 import type { Store } from "../store.ts";
 import { flushDatabase, swapDatabases } from "../tables/whole-databases.ts";
 import { Change } from "../working-set.ts";

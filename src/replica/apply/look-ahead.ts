@@ -1,0 +1,58 @@
+// Looks into operations that have not been decoded, for the keys they will most likely ask for.
+import {
+  firstArgumentAt,
+  operationDatabase,
+  operationLength,
+} from "../../commands/log/operation.ts";
+import { type KeyPrefetch, LOOK_AHEAD_MAX } from "../../keyspace/key-prefetch.ts";
+import { STORED_DATABASES } from "../../keyspace/keyspace.ts";
+import { viewOf } from "../../base/bytes.ts";
+import { type Entry, EntryType } from "../../raft/types.ts";
+import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header.ts";
+
+/**
+ * Tells of the first argument of an operation, which most often is its key. Returns where the next
+ * operation starts. Bytes are not trusted: what does not add up is left to the decoder.
+ */
+export function expectKey(
+  prefetch: KeyPrefetch,
+  place: number,
+  data: Uint8Array,
+  view: DataView,
+  at: number,
+): number {
+  const end = data.length;
+  const keyAt = firstArgumentAt(data, at);
+  if (keyAt > end) {
+    prefetch.expectNothing(place);
+    return at;
+  }
+  const length = view.getInt32(keyAt - 4, true);
+  const database = operationDatabase(data, at);
+  if (length < 0 || length > end - keyAt || database >= STORED_DATABASES)
+    prefetch.expectNothing(place);
+  else prefetch.expect(place, database, view, keyAt, length);
+  const size = operationLength(view, at);
+  return size < 0 ? end : Math.min(end, at + size);
+}
+
+const header = emptyHeader();
+
+/**
+ * Asks for the values of the keys that entries name first. They come into memory while the entries
+ * become durable, so that applying does not wait for the disk.
+ */
+export function fetchAhead(prefetch: KeyPrefetch, entries: readonly Entry[]): void {
+  for (const { type, data } of entries) {
+    if (type !== EntryType.normal) continue;
+    const view = viewOf(data);
+    readEntryHeader(view, header);
+    let at = ENTRY_HEADER_BYTES;
+    for (let left = header.operations; left > 0; left -= LOOK_AHEAD_MAX) {
+      const count = Math.min(left, LOOK_AHEAD_MAX);
+      for (let place = 0; place < count; place++) at = expectKey(prefetch, place, data, view, at);
+      prefetch.fetch(count);
+    }
+  }
+  prefetch.forget();
+}

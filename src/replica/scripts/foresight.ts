@@ -1,0 +1,116 @@
+// The state that a leader's next entry will find: operations run by the interpreter that applies
+// them, on a working set and a draft of the table of replies, and are taken back afterwards.
+import { viewOf } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { changesSlots, timeBroughtBy } from "../../commands/log/before-log.ts";
+import { stateOf } from "../../commands/log/loans.ts";
+import { releaseBytes } from "../../commands/log/steps.ts";
+import { CommandTable } from "../../commands/table.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Random } from "../../platform/random.ts";
+import type { Entry } from "../../raft/types.ts";
+import { NullReply } from "../../resp/reply.ts";
+import type { Applier } from "../apply/applier.ts";
+import {
+  emptyHeader,
+  ENTRY_HEADER_BYTES,
+  type EntryHeader,
+  readEntryHeader,
+} from "../apply/entry-header.ts";
+import { OperationRunner } from "../apply/operation-runner.ts";
+import { SessionTable } from "../apply/session-table.ts";
+
+/** What is under way is run ahead of its time if that takes no longer. */
+const AHEAD_MS_MAX = 3;
+
+/**
+ * A working set cannot take back who has which slots, so steps that lock, lend or move them only
+ * bring their time. Nothing is proposed for those slots until the steps are applied.
+ */
+const commands: CommandTable<DataCommand> = new CommandTable(
+  appliedCommands.all.map((command) => (changesSlots(command.id) ? passedOver(command) : command)),
+);
+
+function passedOver(command: DataCommand): DataCommand {
+  return {
+    ...command,
+    apply: (context, args) => stateOf(context).reachTime(timeBroughtBy(command.id, args)),
+  };
+}
+
+export class Foresight extends OperationRunner {
+  readonly applier: Applier;
+  /** Nobody reads the replies here, but scripts take their protocol from it. */
+  readonly unread: NullReply = new NullReply();
+  readonly #clock: Clock;
+  readonly #random: Random;
+
+  constructor(applier: Applier, clock: Clock, random: Random) {
+    super(applier.keyspace, new SessionTable(applier.sessions), commands);
+    this.applier = applier;
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  /**
+   * Calls `work` at the beginning of an entry, and takes back all that it does.
+   *
+   * @param ahead All entries before it that are not applied, in order.
+   * @returns Null when these take too long to be run here as well.
+   */
+  at<Result>(
+    header: EntryHeader,
+    index: number,
+    ahead: readonly Entry[],
+    work: () => Result,
+  ): Result | null {
+    const { keyspace, sessions, timeMs, context } = this.applier;
+    const { writeIndex, writePosition } = keyspace;
+    this.sessions = new SessionTable(sessions);
+    this.timeMs = timeMs;
+    this.context.onLongWork = this.reading.onLongWork = context.onLongWork;
+    keyspace.begin();
+    try {
+      if (ahead.length > 0 && !this.#runAhead(ahead)) return null;
+      this.#begin(header, index);
+      return work();
+    } finally {
+      keyspace.rollback();
+      keyspace.writeIndex = writeIndex;
+      keyspace.writePosition = writePosition;
+      keyspace.nowMs = timeMs;
+      this.context.scripts = null;
+      releaseBytes(this.args);
+    }
+  }
+
+  #begin(header: EntryHeader, index: number): void {
+    this.beginEntry(header, index);
+    this.reading.seed(this.#random.uint32(), this.#random.uint32());
+    this.reading.semantics = header.semantics;
+    this.applier.keyspace.prefetch.forget();
+  }
+
+  #runAhead(ahead: readonly Entry[]): boolean {
+    failpoints.reached?.("scripts.ahead");
+    const { access } = this.applier.keyspace;
+    const untilMs = this.#clock.monotonicMs() + AHEAD_MS_MAX;
+    const header = emptyHeader();
+    // Keys count as used when these entries are applied.
+    if (access !== null) access.muted = true;
+    const isDone = ahead.every(({ data, index }) => {
+      const view = viewOf(data);
+      readEntryHeader(view, header);
+      this.#begin(header, index);
+      for (let at = ENTRY_HEADER_BYTES, left = header.operations; left > 0; left--) {
+        if (this.#clock.monotonicMs() > untilMs) return false;
+        at = this.run(data, view, at, this.unread);
+      }
+      return true;
+    });
+    if (access !== null) access.muted = false;
+    return isDone;
+  }
+}
