@@ -120,7 +120,7 @@ export class Dialer implements ConnectionOwner {
   tick(): void {
     const open = this.open;
     if (open === null) return;
-    // It lasted: the next failure is a new story.
+    // The connection has lasted a tick: after the next failure, pauses begin short again.
     this.#failures = 0;
     open.tick();
     if (open.state === "open") this.onDrain(open);

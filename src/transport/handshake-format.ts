@@ -1,6 +1,6 @@
 // Byte layout of the handshake's records; drawn in docs/internals/peer-format.md. No state, no
 // decisions.
-import { viewOf } from "../base/bytes.ts";
+import { getUint53, setUint53, viewOf } from "../base/bytes.ts";
 import { MAC_BYTES } from "../platform/authenticator.ts";
 
 /**
@@ -72,7 +72,6 @@ const RESERVED_AT = 15;
 const NODE_AT = 16;
 const INCARNATION_AT = 24;
 const NONCE_AT = 32;
-const TWO_POW_32 = 2 ** 32;
 
 /** What one side says of itself before it proves anything. */
 export interface Hello {
@@ -98,8 +97,8 @@ export function encodeHello(hello: Hello): Uint8Array {
   bytes[ROLE_AT] = ROLES.indexOf(hello.role);
   bytes[KIND_AT] = KINDS.indexOf(hello.kind);
   bytes[CLUSTER_LENGTH_AT] = hello.clusterId.length;
-  writeUint64(view, NODE_AT, hello.nodeId);
-  writeUint64(view, INCARNATION_AT, hello.incarnation);
+  setUint53(view, NODE_AT, hello.nodeId);
+  setUint53(view, INCARNATION_AT, hello.incarnation);
   bytes.set(hello.nonce, NONCE_AT);
   for (let at = 0; at < hello.clusterId.length; at++) {
     bytes[HELLO_HEADER_BYTES + at] = hello.clusterId.charCodeAt(at);
@@ -130,8 +129,8 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
   const view = viewOf(bytes);
   const role = ROLES[bytes[ROLE_AT]!];
   const kind = KINDS[bytes[KIND_AT]!];
-  const nodeId = readUint64(view, NODE_AT);
-  const incarnation = readUint64(view, INCARNATION_AT);
+  const nodeId = getUint53(view, NODE_AT);
+  const incarnation = getUint53(view, INCARNATION_AT);
   if (!role || !kind) return null;
   if (nodeId > Number.MAX_SAFE_INTEGER || incarnation > Number.MAX_SAFE_INTEGER) return null;
   const idBytes = bytes.subarray(HELLO_HEADER_BYTES);
@@ -192,13 +191,4 @@ export function decodeRefusal(bytes: Uint8Array): RefusalReason {
 function isPrintable(bytes: Uint8Array): boolean {
   for (const byte of bytes) if (byte < 0x21 || byte > 0x7e) return false;
   return true;
-}
-
-function writeUint64(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value % TWO_POW_32, true);
-  view.setUint32(at + 4, Math.floor(value / TWO_POW_32), true);
-}
-
-function readUint64(view: DataView, at: number): number {
-  return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_POW_32;
 }

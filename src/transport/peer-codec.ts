@@ -11,6 +11,40 @@ const { FrameType } = wire;
 /** Kinds whose codec is the generated one. */
 type RareMessage = Exclude<PeerMessage, Forward | ForwardReply | SnapshotChunk>;
 
+type Body<Kind> = Omit<Extract<RareMessage, { kind: Kind }>, "kind">;
+type Codec<T> = readonly [
+  read: (reader: PbfReader, end: number) => T,
+  write: (message: T, writer: PbfWriter) => void,
+];
+
+const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: Codec<Body<Kind>> } = {
+  snapshotStatus: [wire.readSnapshotStatus, wire.writeSnapshotStatus],
+  nodeHeartbeat: [wire.readNodeHeartbeat, wire.writeNodeHeartbeat],
+  joinRequest: [wire.readJoinRequest, wire.writeJoinRequest],
+  joinReply: [wire.readJoinReply, wire.writeJoinReply],
+  bootstrapRequest: [wire.readBootstrapRequest, wire.writeBootstrapRequest],
+  bootstrapReply: [wire.readBootstrapReply, wire.writeBootstrapReply],
+  statusRequest: [wire.readStatusRequest, wire.writeStatusRequest],
+  statusReply: [wire.readStatusReply, wire.writeStatusReply],
+  actRequest: [wire.readActRequest, wire.writeActRequest],
+  actReply: [wire.readActReply, wire.writeActReply],
+  channelMessage: [wire.readChannelMessage, wire.writeChannelMessage],
+  channelInterest: [wire.readChannelInterest, wire.writeChannelInterest],
+  channelInterestTaken: [wire.readChannelInterestTaken, wire.writeChannelInterestTaken],
+  shardNews: [wire.readShardNews, wire.writeShardNews],
+  shardWatch: [wire.readShardWatch, wire.writeShardWatch],
+  keyNews: [wire.readKeyNews, wire.writeKeyNews],
+  nodeLoad: [wire.readNodeLoad, wire.writeNodeLoad],
+  forwardPart: [wire.readForwardPart, wire.writeForwardPart],
+  forwardsHeld: [wire.readForwardsHeld, wire.writeForwardsHeld],
+  forwardsLeft: [wire.readForwardsLeft, wire.writeForwardsLeft],
+};
+
+/** By the type byte of their frames. */
+const RARE_KINDS = new Map(
+  (Object.keys(RARE_CODECS) as RareMessage["kind"][]).map((kind) => [frameTypeOf(kind), kind]),
+);
+
 /** Beyond the bytes they carry, the hand-written messages need less than this. */
 const OVERHEAD_BYTES_MAX = 128;
 /** pbf makes sure of this much room before it writes a number, however short that is. */
@@ -54,29 +88,10 @@ export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): n
       const { channel = NO_BYTES, data = NO_BYTES } = message;
       return OVERHEAD_BYTES_MAX + channel.length + data.length;
     }
-    case "snapshotStatus":
-    case "nodeHeartbeat":
-    case "joinRequest":
-    case "joinReply":
-    case "bootstrapRequest":
-    case "bootstrapReply":
-    case "statusRequest":
-    case "statusReply":
-    case "actRequest":
-    case "actReply":
-    case "channelInterest":
-    case "channelInterestTaken":
-    case "shardNews":
-    case "shardWatch":
-    case "keyNews":
-    case "nodeLoad":
-    case "forwardsHeld":
-    case "forwardsLeft":
+    default:
       scratch.pos = 0;
       writeRare(message, scratch);
       return scratch.pos + WRITER_AHEAD_BYTES;
-    default:
-      return message satisfies never;
   }
 }
 
@@ -108,50 +123,8 @@ export function readPeerMessage(
       return readForwardReply(reader, end);
     case FrameType.snapshotChunk:
       return readSnapshotChunk(reader, end);
-    case FrameType.snapshotStatus:
-      return { kind: "snapshotStatus", ...readRare(wire.readSnapshotStatus, reader, end) };
-    case FrameType.nodeHeartbeat:
-      return { kind: "nodeHeartbeat", ...readRare(wire.readNodeHeartbeat, reader, end) };
-    case FrameType.joinRequest:
-      return { kind: "joinRequest", ...readRare(wire.readJoinRequest, reader, end) };
-    case FrameType.joinReply:
-      return { kind: "joinReply", ...readRare(wire.readJoinReply, reader, end) };
-    case FrameType.bootstrapRequest:
-      return { kind: "bootstrapRequest", ...readRare(wire.readBootstrapRequest, reader, end) };
-    case FrameType.bootstrapReply:
-      return { kind: "bootstrapReply", ...readRare(wire.readBootstrapReply, reader, end) };
-    case FrameType.statusRequest:
-      return { kind: "statusRequest", ...readRare(wire.readStatusRequest, reader, end) };
-    case FrameType.statusReply:
-      return { kind: "statusReply", ...readRare(wire.readStatusReply, reader, end) };
-    case FrameType.actRequest:
-      return { kind: "actRequest", ...readRare(wire.readActRequest, reader, end) };
-    case FrameType.actReply:
-      return { kind: "actReply", ...readRare(wire.readActReply, reader, end) };
-    case FrameType.channelMessage:
-      return { kind: "channelMessage", ...readRare(wire.readChannelMessage, reader, end) };
-    case FrameType.channelInterest:
-      return { kind: "channelInterest", ...readRare(wire.readChannelInterest, reader, end) };
-    case FrameType.channelInterestTaken: {
-      const taken = readRare(wire.readChannelInterestTaken, reader, end);
-      return { kind: "channelInterestTaken", ...taken };
-    }
-    case FrameType.shardNews:
-      return { kind: "shardNews", ...readRare(wire.readShardNews, reader, end) };
-    case FrameType.shardWatch:
-      return { kind: "shardWatch", ...readRare(wire.readShardWatch, reader, end) };
-    case FrameType.keyNews:
-      return { kind: "keyNews", ...readRare(wire.readKeyNews, reader, end) };
-    case FrameType.nodeLoad:
-      return { kind: "nodeLoad", ...readRare(wire.readNodeLoad, reader, end) };
-    case FrameType.forwardPart:
-      return { kind: "forwardPart", ...readRare(wire.readForwardPart, reader, end) };
-    case FrameType.forwardsHeld:
-      return { kind: "forwardsHeld", ...readRare(wire.readForwardsHeld, reader, end) };
-    case FrameType.forwardsLeft:
-      return { kind: "forwardsLeft", ...readRare(wire.readForwardsLeft, reader, end) };
     default:
-      return null;
+      return readRare(type, reader, end);
   }
 }
 
@@ -265,62 +238,18 @@ function readSnapshotChunk(reader: ProtoReader, end: number): SnapshotChunk {
 }
 
 function writeRare(message: RareMessage, writer: PbfWriter): void {
-  switch (message.kind) {
-    case "snapshotStatus":
-      return wire.writeSnapshotStatus(message, writer);
-    case "nodeHeartbeat":
-      return wire.writeNodeHeartbeat(message, writer);
-    case "joinRequest":
-      return wire.writeJoinRequest(message, writer);
-    case "joinReply":
-      return wire.writeJoinReply(message, writer);
-    case "bootstrapRequest":
-      return wire.writeBootstrapRequest(message, writer);
-    case "bootstrapReply":
-      return wire.writeBootstrapReply(message, writer);
-    case "statusRequest":
-      return wire.writeStatusRequest(message, writer);
-    case "statusReply":
-      return wire.writeStatusReply(message, writer);
-    case "actRequest":
-      return wire.writeActRequest(message, writer);
-    case "actReply":
-      return wire.writeActReply(message, writer);
-    case "channelMessage":
-      return wire.writeChannelMessage(message, writer);
-    case "channelInterest":
-      return wire.writeChannelInterest(message, writer);
-    case "channelInterestTaken":
-      return wire.writeChannelInterestTaken(message, writer);
-    case "shardNews":
-      return wire.writeShardNews(message, writer);
-    case "shardWatch":
-      return wire.writeShardWatch(message, writer);
-    case "keyNews":
-      return wire.writeKeyNews(message, writer);
-    case "nodeLoad":
-      return wire.writeNodeLoad(message, writer);
-    case "forwardPart":
-      return wire.writeForwardPart(message, writer);
-    case "forwardsHeld":
-      return wire.writeForwardsHeld(message, writer);
-    case "forwardsLeft":
-      return wire.writeForwardsLeft(message, writer);
-    default:
-      return message satisfies never;
-  }
+  // The compiler does not see that message and codec are of the same kind.
+  (RARE_CODECS[message.kind][1] as Codec<RareMessage>[1])(message, writer);
 }
 
 /** The generated readers trust lengths and numbers: what they made is checked afterwards. */
-function readRare<T>(
-  read: (pbf: PbfReader, end: number) => T,
-  reader: ProtoReader,
-  end: number,
-): T {
-  const message = read(reader, end);
+function readRare(type: number, reader: ProtoReader, end: number): RareMessage | null {
+  const kind = RARE_KINDS.get(type);
+  if (kind === undefined) return null;
+  const body = RARE_CODECS[kind][0](reader, end);
   if (reader.pos !== end) throw new MalformedMessage("a field passes its message's end");
-  checkNumbers(message);
-  return message;
+  checkNumbers(body);
+  return { kind, ...body } as RareMessage;
 }
 
 function checkNumbers(value: unknown): void {
