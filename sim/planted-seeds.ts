@@ -1,6 +1,7 @@
 // Seeds that find the planted bugs. When the plan of a seed changes, these do too: look for them
 // anew with `npm run sim -- --planted`, and with `--fault` or `--trial` for rare schedules.
-import type { LOG_BUGS, PlantedBug, ScriptedBug, SHARD_BUGS } from "../src/base/planted-bugs.ts";
+import type { LOG_BUGS, ScriptedBug, SHARD_BUGS } from "../src/base/testing/planted-groups.ts";
+import type { PlantedBug } from "../src/base/planted-bugs.ts";
 import type { InvariantName } from "./invariants/names.ts";
 import type { Play } from "./run/play.ts";
 

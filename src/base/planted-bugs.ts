@@ -111,32 +111,5 @@ export const plantedBugs = {
   endedShardTakes: false,
 };
 
-/** Those of transactions over shards: random plays of their steps find them. */
-export const SHARD_BUGS = [
-  "loanAfterItsEnd",
-  "locksNotSeen",
-  "declineForgotten",
-  "borrowedTwice",
-  "outcomesNotKept",
-  "forgottenEarly",
-  "changesDropped",
-  "oldLeaderAnswers",
-  "locksHaveNoNumbers",
-  "versionsStartAnew",
-] as const;
-
-/** Those whose schedule chance hardly gives: each has a test that plays it. */
-export type ScriptedBug =
-  | "refusedLendsLater"
-  | "tokensStay"
-  | "refusalForAllSendings"
-  | "oldWriteGoesAgain"
-  | "oldPlanMoves"
-  | "endedShardTakes"
-  | "fullLenderRefuses";
-
-/** Those of the log: random crashes of a log alone find them. */
-export const LOG_BUGS = ["tornTailAccepted"] as const;
-
 /** The name of one bug. */
 export type PlantedBug = keyof typeof plantedBugs;

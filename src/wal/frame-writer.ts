@@ -20,7 +20,10 @@ import {
 import { SECTOR_BYTES, type WalOptions } from "./wal-types.ts";
 
 const RETRY_MS = 1_000;
-/** They wake nobody. Behind a seal somebody may wait who came while it was written. */
+/**
+ * The listener is not told of these frames. It is told of a seal: an append may have come while
+ * that was written, and waits for the disk to be free.
+ */
 const ENDS = FrameFlag.open | FrameFlag.close;
 
 /** What the write loop tells the log. */

@@ -10,7 +10,7 @@ import { readSegmentHeader } from "./wal-format.ts";
 import { SECTOR_BYTES } from "./wal-types.ts";
 import { invariant } from "../base/invariant.ts";
 
-/** The part of the room that there would be without them which they may take. */
+/** Kept files take at most this part of the room that the disk would have without them. */
 const ROOM_PART = 1 / 2;
 
 /** How much is worth keeping. */

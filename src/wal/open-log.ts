@@ -134,7 +134,7 @@ async function assemble(
     kept.begin();
   };
   const queue = new FrameQueue(frameBytesMax(segmentBytes), lastSequence + 1);
-  const history = new LogHistory(disk, pool, { segments, kept, tracks });
+  const history = new LogHistory(disk, pool.gate, segments, kept, tracks);
   return { options, queue, segments, pool, history, tracks, report: reportOf(found), settle };
 }
 

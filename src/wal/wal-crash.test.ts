@@ -4,7 +4,7 @@
 import { deepStrictEqual, ok } from "node:assert";
 import type { Buffer } from "node:buffer";
 import { describe, expect, test } from "vitest";
-import { LOG_BUGS } from "../base/planted-bugs.ts";
+import { LOG_BUGS } from "../base/testing/planted-groups.ts";
 import { plant } from "../base/testing/plant.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
 import { SimRandom } from "../platform/simulated/sim-random.ts";

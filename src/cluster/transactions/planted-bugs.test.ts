@@ -1,6 +1,7 @@
 // Random plays of transactions over shards find each rule that is left out.
 import { beforeAll, expect, test } from "vitest";
-import { type PlantedBug, SHARD_BUGS } from "../../base/planted-bugs.ts";
+import type { PlantedBug } from "../../base/planted-bugs.ts";
+import { SHARD_BUGS } from "../../base/testing/planted-groups.ts";
 import { plant } from "../../base/testing/plant.ts";
 import { type Loan, NO_FLAGS } from "../../commands/log/loan-format.ts";
 import {
