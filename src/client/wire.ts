@@ -158,7 +158,7 @@ export class Wire {
     });
   }
 
-  /** A node that owes a reply may have its reasons, and would say so over another connection. */
+  /** A reply may rightly take long: a second connection tells whether the node is still there. */
   #watchOn(): void {
     this.#watch = nodeScheduler.after(this.#silenceMs, () => void this.#look());
   }
@@ -180,7 +180,7 @@ export class Wire {
   async quit(): Promise<void> {
     this.#isLeft = true;
     const end = nodeScheduler.after(limits.connectMsMax, () => this.#redis.disconnect());
-    // It is gone already, then.
+    // QUIT fails only when the connection is gone already.
     await this.#redis.quit().catch(() => null);
     end.cancel();
   }
@@ -210,7 +210,7 @@ async function connected(
     disableClientInfo: true,
     connectTimeout: connectTimeoutMs,
     retryStrategy: () => null,
-    // Who is gone says no goodbye.
+    // A node that is gone never confirms the end: do not wait long for it.
     disconnectTimeout: GOODBYE_MS,
     ...(isEncrypted ? { tls: { ...tls } } : {}),
   });
@@ -225,7 +225,7 @@ async function connected(
   });
   try {
     await redis.connect();
-    // Servers that stop speak to us in other words; users without the right to say it do not mind.
+    // By this name a server that stops knows the library; users without the right to it go on.
     await redis.client("SETINFO", "LIB-NAME", "kvorum").catch((error: unknown) => {
       if (!isReply(error) || OUTSIDE.test(error.message)) throw error;
     });

@@ -6,7 +6,7 @@ import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/log/applied-commands.ts";
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
-import { loadAhead } from "../keyspace/memory/value-log/load-ahead.ts";
+import { loadAhead } from "../keyspace/memory/value-log/read-ahead.ts";
 import { ValueFiles } from "../keyspace/memory/value-log/value-files.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import { resolveRaftConfig } from "../raft/raft-config.ts";

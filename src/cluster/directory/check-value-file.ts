@@ -5,8 +5,7 @@ import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
-import { isEntryOf, keyOf } from "../../keyspace/memory/value-log/record-key.ts";
-import { isEntrySound } from "../../keyspace/memory/value-log/value-log.ts";
+import { isEntryOf, isEntrySound, keyOf } from "../../keyspace/memory/value-log/value-log.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { ValuesObserver } from "./check-values.ts";
 

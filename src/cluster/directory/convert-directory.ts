@@ -6,7 +6,7 @@ import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
-import { keyOf } from "../../keyspace/memory/value-log/record-key.ts";
+import { keyOf } from "../../keyspace/memory/value-log/value-log.ts";
 import { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";

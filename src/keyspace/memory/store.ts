@@ -103,7 +103,7 @@ export class Store {
   readonly residency: Residency | null;
   readonly undo: UndoLog = new UndoLog();
   readonly signals: KeySignals;
-  /** Versions given since start: more of them, and something was written. */
+  /** Counts the versions given since the start: when it rises, something was written. */
   stamps = 0;
   isSetOpen = false;
   ownership: Ownership;
@@ -146,6 +146,13 @@ export class Store {
     const database = new Database(id);
     this.byId[id] = database;
     return database;
+  }
+
+  /**
+   * Whether a database is still part of the keyspace: it may be flushed while a read is awaited.
+   */
+  holds(db: Database): boolean {
+    return !db.dropped && this.byId[db.id] === db;
   }
 
   /** Lets two numbers of `SELECT` change places. */
@@ -229,7 +236,7 @@ export class Store {
     this.#stamp(words, base);
   }
 
-  /** Nobody needs records as they are now: they may be changed where they stand. */
+  /** No pinned state or working set needs old records: they may be changed where they stand. */
   get isLoose(): boolean {
     return !this.isSetOpen && this.pins.count === 0;
   }

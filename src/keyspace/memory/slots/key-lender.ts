@@ -1,5 +1,5 @@
 // Reads the records of some keys for another shard, and puts in what became of them there.
-import { viewOf } from "../../../base/bytes.ts";
+import { setUint53, viewOf } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import {
   DATABASE_COUNT,
@@ -22,7 +22,6 @@ import {
   CHUNK_VERSION,
   CHUNK_VERSION_BY_HASH,
   Item,
-  putIndex,
   REMOVAL_BYTES,
   REMOVALS_HEADER_BYTES,
   sealChunk,
@@ -71,19 +70,19 @@ export class KeyLender {
   /**
    * The records of keys as they are, with the last removals in their slots.
    *
-   * @param isBrief Nobody will look at the values: most come as empty strings.
+   * @param keysOnly Nobody will look at the values: most come as empty strings.
    * @param knownMs Keys that have expired later than this are left out.
    * @returns Null when that would be more than `limitBytes`.
    */
   read(
     names: LentNames,
     limitBytes: number,
-    isBrief = false,
+    keysOnly = false,
     knownMs: number = Infinity,
   ): Uint8Array | null {
     const store = this.#store;
     const writer = (this.#writer ??= new RecordWriter(store));
-    const records = new RecordList(store, writer, isBrief, knownMs);
+    const records = new RecordList(store, writer, keysOnly, knownMs);
     const removals: number[] = [];
     for (let place = 0; place < names.offsets.length; place++) {
       const isSystem = place >= names.keys;
@@ -175,15 +174,15 @@ export class RecordList {
   readonly #writer: RecordWriter;
   readonly #refs: Ref[] = [];
   readonly #numbers: number[] = [];
-  readonly #isBrief: boolean;
+  readonly #keysOnly: boolean;
   readonly #knownMs: number;
 
   /** For the last two see `KeyLender.read`. */
-  constructor(store: Store, writer: RecordWriter, isBrief = false, knownMs: number = Infinity) {
+  constructor(store: Store, writer: RecordWriter, keysOnly = false, knownMs: number = Infinity) {
     this.#knownMs = knownMs;
     this.#store = store;
     this.#writer = writer;
-    this.#isBrief = isBrief;
+    this.#keysOnly = keysOnly;
   }
 
   /** Makes a name the one that is looked for. */
@@ -213,7 +212,7 @@ export class RecordList {
 
   /** Fields that expire tell whether there is a key at all. */
   #isShort(ref: Ref): boolean {
-    return this.#isBrief && !this.#store.arena.hasTimedFields(ref);
+    return this.#keysOnly && !this.#store.arena.hasTimedFields(ref);
   }
 
   get isEmpty(): boolean {
@@ -254,7 +253,7 @@ function putRemovals(view: DataView, from: number, removals: readonly number[]):
     at += REMOVALS_HEADER_BYTES;
     for (const end = place + count * 2; place < end; place += 2, at += REMOVAL_BYTES) {
       view.setUint16(at, removals[place]!, true);
-      putIndex(view, at + 2, removals[place + 1]!);
+      setUint53(view, at + 2, removals[place + 1]!);
     }
   }
   return at;

@@ -13,19 +13,19 @@ import type { Database } from "../tables/database.ts";
 import { dueAt, unlinkExpiry } from "../expiry/expiry-links.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED, WROTE } from "../snapshots/record-writer.ts";
-import type { ShardFacts } from "../snapshots/slot-items.ts";
 import {
   CHUNK_HEADER_BYTES,
   CHUNK_VERSION,
   CHUNK_VERSION_BY_HASH,
   Item,
-  putIndex,
   REMOVAL_BYTES,
   REMOVALS_HEADER_BYTES,
   sealChunk,
+  type ShardItem,
 } from "../snapshots/format.ts";
 import type { Store } from "../store.ts";
 import { TOUCHED_ENTRIES } from "../tables/table-cursor.ts";
+import { setUint53 } from "../../../base/bytes.ts";
 
 /** Called for a record that stands in its table; must change no table. */
 type RecordVisitor = (ref: Ref, number: number, db: Database, slot: number) => void;
@@ -80,7 +80,7 @@ export class SlotMover {
     writer.at += REMOVALS_HEADER_BYTES;
     for (const slot of slots) {
       view.setUint16(writer.at, slot, true);
-      putIndex(view, writer.at + 2, Math.max(store.removals[slot]!, store.lastFlushIndex));
+      setUint53(view, writer.at + 2, Math.max(store.removals[slot]!, store.lastFlushIndex));
       writer.at += REMOVAL_BYTES;
     }
     eachRecord(store, slots, (ref, number) => {
@@ -159,7 +159,7 @@ export class SlotMover {
 }
 
 /** A snapshot is loaded: what its shard knows of slots, too. */
-export function restoreOwnership(store: Store, facts: ShardFacts, runs: readonly SlotRun[]): void {
+export function restoreOwnership(store: Store, facts: ShardItem, runs: readonly SlotRun[]): void {
   const ownership = new Ownership(facts.shard);
   ownership.restore(runs);
   ownership.epoch = facts.epoch;

@@ -202,13 +202,13 @@ export class Workbench {
   /**
    * Empties it for the next operation.
    *
-   * @param isStrange It may hold keys that were not put in.
+   * @param holdsOthers It may hold keys that were not put in.
    */
-  clear(isStrange: boolean = this.isAstray): void {
+  clear(holdsOthers: boolean = this.isAstray): void {
     const keyspace = this.#keyspace;
     const { store } = keyspace;
     const isLarge = store.arena.segments.touchedBytes > KEPT_BYTES_MAX;
-    if (isStrange || isLarge || store.nodes.hasDoomed || keyspace.wholes.length > 0) {
+    if (holdsOthers || isLarge || store.nodes.hasDoomed || keyspace.wholes.length > 0) {
       this.#keyspace = this.#make();
       this.#loader = new LentLoader(this.#keyspace.store);
       this.#writer = new RecordWriter(this.#keyspace.store);

@@ -11,7 +11,7 @@ import {
   SHARD_ITEM_BYTES,
   SLOT_RUN_BYTES,
   SLOTS_HEADER_BYTES,
-} from "./slot-items.ts";
+} from "./format.ts";
 import type { Store } from "../store.ts";
 
 const LANES = 4;

@@ -3,25 +3,26 @@ import { invariant } from "../../../base/invariant.ts";
 import { DATABASE_COUNT, STORED_DATABASES } from "../../keyspace.ts";
 import type { SlotRun } from "../../ownership.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { LEAF_ITEM_BYTES, leafItemBytes, readLeaf, usesOfLeaf } from "./leaf-item.ts";
-import type { MemoryKeyspace } from "../memory-keyspace.ts";
-import { RecordLoader } from "./record-loader.ts";
-import {
-  isRunSound,
-  readSlotRun,
-  SHARD_ITEM_BYTES,
-  type ShardFacts,
-  SLOT_RUN_BYTES,
-  SLOTS_HEADER_BYTES,
-} from "./slot-items.ts";
-import { restoreOwnership } from "../slots/slot-mover.ts";
 import {
   CHUNK_HEADER_BYTES,
   END_ITEM_BYTES,
   HEAD_ITEM_BYTES,
   HEAD_SYSTEM_BYTES,
+  isRunSound,
   Item,
+  LEAF_ITEM_BYTES,
+  leafItemBytes,
+  readLeaf,
+  readSlotRun,
+  SHARD_ITEM_BYTES,
+  type ShardItem,
+  SLOT_RUN_BYTES,
+  SLOTS_HEADER_BYTES,
+  usesOfLeaf,
 } from "./format.ts";
+import type { MemoryKeyspace } from "../memory-keyspace.ts";
+import { RecordLoader } from "./record-loader.ts";
+import { restoreOwnership } from "../slots/slot-mover.ts";
 
 /** Behind all operations of an entry. */
 const POSITION_MAX = 0xffff;
@@ -34,7 +35,7 @@ export class SnapshotLoader extends RecordLoader {
   #index = 0;
   #lastFlushIndex = 0;
   readonly #keys: number[] = [];
-  #shard: ShardFacts | null = null;
+  #shard: ShardItem | null = null;
   readonly #slotRuns: SlotRun[] = [];
   #isEnded = false;
 

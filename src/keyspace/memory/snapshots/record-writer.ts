@@ -1,6 +1,6 @@
 // Writes records as items of a chunk: one that fits whole, others in pieces. Which ones come, and
 // in what order, is for the caller.
-import { copyBytes, viewOf } from "../../../base/bytes.ts";
+import { copyBytes, setUint53, viewOf } from "../../../base/bytes.ts";
 import { RecordType, type Ref } from "../../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 import { PlainReader } from "../collections/plain-value.ts";
@@ -13,7 +13,6 @@ import {
   ITEM_HAS_EXPIRY,
   ITEM_LENGTH_SHIFT,
   PIECE_LENGTH_BYTES,
-  putIndex,
   RECORD_HEADER_BYTES,
 } from "./format.ts";
 import { FIELD_BYTES, TWO_32 } from "../records/record.ts";
@@ -84,9 +83,9 @@ export class RecordWriter {
     view.setUint8(at + 3, expireAt === 0 ? 0 : ITEM_HAS_EXPIRY);
     view.setUint32(at + 4, keyLength, true);
     view.setUint32(at + 8, 0, true);
-    putIndex(view, at + 12, arena.versionIndex(ref));
+    setUint53(view, at + 12, arena.versionIndex(ref));
     view.setUint16(at + 18, arena.versionPosition(ref), true);
-    if (expireAt !== 0) putIndex(view, at + RECORD_HEADER_BYTES, expireAt);
+    if (expireAt !== 0) setUint53(view, at + RECORD_HEADER_BYTES, expireAt);
     this.at = at + RECORD_HEADER_BYTES + (expireAt === 0 ? 0 : EXPIRY_BYTES);
     const [bytes, source] = [arena.bytes[ref >>> 16]!, arena.views[ref >>> 16]!];
     copyBytes(bytes, source, arena.keyOffset(ref), target, view, this.at, keyLength);
@@ -123,9 +122,9 @@ export class RecordWriter {
     view.setUint8(at + 3, flags | (Math.floor(valueLength / TWO_32) << ITEM_LENGTH_SHIFT));
     view.setUint32(at + 4, keyLength, true);
     view.setUint32(at + 8, valueLength, true);
-    putIndex(view, at + 12, arena.versionIndex(ref));
+    setUint53(view, at + 12, arena.versionIndex(ref));
     view.setUint16(at + 18, arena.versionPosition(ref), true);
-    if (expireAt !== 0) putIndex(view, at + RECORD_HEADER_BYTES, expireAt);
+    if (expireAt !== 0) setUint53(view, at + RECORD_HEADER_BYTES, expireAt);
     this.at = at + headerBytes;
     if (isSpan) {
       this.#reader.open(ref);

@@ -8,29 +8,27 @@ import type { Pin } from "./pins.ts";
 import type { RefQueue } from "../records/ref-queue.ts";
 import { NO_ROOM, RecordWriter, STARTED, WROTE } from "./record-writer.ts";
 import {
-  factsOf,
-  putShard,
-  putSlotRuns,
-  type ShardFacts,
-  SLOT_RUN_BYTES,
-  SLOTS_HEADER_BYTES,
-} from "./slot-items.ts";
-import {
   CHUNK_BYTES_MIN,
   CHUNK_VERSION,
   CHUNK_VERSION_BY_HASH,
   END_ITEM_BYTES,
+  factsOf,
   HEAD_ITEM_BYTES,
   HEAD_SYSTEM_BYTES,
   Item,
+  leafItemBytes,
   PART_HEADER_BYTES,
   PIECE_LENGTH_BYTES,
-  putIndex,
+  putLeaf,
+  putShard,
+  putSlotRuns,
   REMOVAL_BYTES,
   REMOVALS_HEADER_BYTES,
   sealChunk,
+  type ShardItem,
+  SLOT_RUN_BYTES,
+  SLOTS_HEADER_BYTES,
 } from "./format.ts";
-import { leafItemBytes, putLeaf } from "./leaf-item.ts";
 import type { Store } from "../store.ts";
 import {
   DEPTH_MASK,
@@ -44,6 +42,7 @@ import {
 import { KeysAhead } from "../value-log/read-ahead.ts";
 import { StateLeaves } from "../value-log/state-leaves.ts";
 import { TableCursor, TOUCHED_ENTRIES } from "../tables/table-cursor.ts";
+import { setUint53 } from "../../../base/bytes.ts";
 
 /** Records looked at in one call, so that a state mostly changed since does not take long. */
 const STEPS_MAX = 8192;
@@ -68,7 +67,7 @@ export class SnapshotStream {
   readonly #lastFlushIndex: number;
   readonly #keys: number[];
   /** Of a shard whose slots moved: what it knows of them. */
-  readonly #shard: ShardFacts | null;
+  readonly #shard: ShardItem | null;
   readonly #slotRuns: readonly SlotRun[];
   #runAt = 0;
   #removalSlot = 0;
@@ -153,11 +152,11 @@ export class SnapshotStream {
     const hasSystem = this.#keys[SYSTEM_DATABASE]! > 0;
     view.setUint8(at, Item.head);
     view.setUint8(at + 1, hasSystem ? 1 : 0);
-    putIndex(view, at + 2, this.index);
-    putIndex(view, at + 10, this.#lastFlushIndex);
+    setUint53(view, at + 2, this.index);
+    setUint53(view, at + 10, this.#lastFlushIndex);
     this.#out.at += HEAD_ITEM_BYTES + (hasSystem ? HEAD_SYSTEM_BYTES : 0);
     for (let countAt = at + 18, number = 0; countAt < this.#out.at; countAt += 8) {
-      putIndex(view, countAt, this.#keys[number++]!);
+      setUint53(view, countAt, this.#keys[number++]!);
     }
     if (this.#shard !== null) this.#out.at = putShard(view, this.#out.at, this.#shard);
   }
@@ -186,7 +185,7 @@ export class SnapshotStream {
       if (index === 0) continue;
       if (at + REMOVAL_BYTES > this.#out.target.length) break;
       view.setUint16(at, this.#removalSlot, true);
-      putIndex(view, at + 2, index);
+      setUint53(view, at + 2, index);
       at += REMOVAL_BYTES;
       count++;
     }
@@ -358,7 +357,7 @@ export class SnapshotStream {
   #writeEnd(): void {
     if (this.#out.room < END_ITEM_BYTES) return;
     this.#out.view.setUint16(this.#out.at, Item.end, true);
-    putIndex(this.#out.view, this.#out.at + 2, this.#records);
+    setUint53(this.#out.view, this.#out.at + 2, this.#records);
     this.#out.at += END_ITEM_BYTES;
     this.#isEnded = true;
     this.release();

@@ -27,7 +27,7 @@ export class Table {
   /** Leaf of the last `locate`, 0 when the slot has no table, and the word of the place in it. */
   leaf = 0;
   place = 0;
-  /** More of them: a record has come, gone or moved. */
+  /** Rises whenever a record has come, gone or moved. */
   changes = 0;
   /** Brings the records of a cold leaf into memory, at once; returns the leaf that has them. */
   warm: (cold: number) => number = neverCold;

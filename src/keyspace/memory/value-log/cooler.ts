@@ -1,5 +1,5 @@
-// Lets what nobody has used since it came by last leave memory, to the value log: many values at a
-// time, and whole leaves of the tables, while the keyspace goes on changing.
+// Moves what was not used since the last pass from memory to the value log: many values at a time,
+// and whole leaves of the tables, while the keyspace goes on changing.
 import { limits } from "../../../base/limits/limits.ts";
 import type { Ref } from "../../keyspace.ts";
 import { entriesBytes } from "../collections/root.ts";

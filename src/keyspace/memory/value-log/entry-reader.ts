@@ -56,7 +56,7 @@ export class EntryReader {
       const entry = this.log.readSoon(place);
       return entry !== null && isRight(entry) ? entry : null;
     } catch (error) {
-      // Who reads it again, while others run, makes it known.
+      // The caller falls back on `fetch`, which reports the damage.
       if (isValueDamage(error)) return null;
       throw error;
     }
@@ -82,7 +82,7 @@ export class EntryReader {
     };
     const fail = (error: unknown): void => {
       this.#coming.delete(name);
-      // Else the node has ended.
+      // Errors of the disk come as damage: anything else means that the node has ended.
       if (isValueDamage(error)) this.#noteDamage(name, error);
     };
     const coming = this.log.read(place).then(end, fail);
@@ -118,7 +118,7 @@ export class EntryReader {
   }
 }
 
-/** Both together have more bits than a number. */
+/** A text, since file and offset together have more bits than a number. */
 function nameOf({ file, offset }: EntryPlace): string {
   return `${file}:${offset}`;
 }

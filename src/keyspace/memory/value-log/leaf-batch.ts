@@ -95,7 +95,7 @@ export function expectImage(
   words[base + WORD_IMAGE_VERSION + 1] = Math.floor(index / TWO_32) | (position << 16);
 }
 
-/** It is there: the leaf, if that is still the same; else 0. */
+/** The image has arrived in the log: its leaf, if that is unchanged since; else 0. */
 export function leafExpecting(store: Store, place: LeafPlace, batch: number): number {
   const { arena } = store;
   const leaf = leafAt(store, place);

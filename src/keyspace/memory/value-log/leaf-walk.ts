@@ -20,13 +20,13 @@ export interface LeafPlace {
 }
 
 /** The leaf that is at a place now; 0: none. */
-export function leafAt({ arena, byId }: Store, { db, slot, hash }: LeafPlace): number {
+export function leafAt(store: Store, { db, slot, hash }: LeafPlace): number {
   const root = db.roots[slot]!;
-  if (db.dropped || byId[db.id] !== db || root === 0) return 0;
-  return leafOf(arena.words, root, hash | 0);
+  if (!store.holds(db) || root === 0) return 0;
+  return leafOf(store.arena.words, root, hash | 0);
 }
 
-/** What all nodes share is left out: it stays in memory. */
+/** Leaves out the system's own database, which stays in memory. */
 export class LeafWalk {
   /** Times that it came to the end, and began anew. */
   turns = 0;

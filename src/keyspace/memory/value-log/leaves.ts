@@ -65,7 +65,7 @@ export class Leaves {
     return this.#store.arena.words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_COUNT]!;
   }
 
-  /** At once. */
+  /** Brings a leaf back at once: the loop waits for the disk. */
   #warm(cold: number): number {
     const words = this.#store.arena.words[cold >>> 16]!;
     const base = (cold & 0xffff) << 2;
@@ -143,7 +143,7 @@ export class Leaves {
     return this.fetch(db, slot, hash);
   }
 
-  /** It may have come by another way, and may be gone again, with other records. */
+  /** An image was read. Meanwhile its leaf may have come back otherwise, and left with another. */
   #arrive(
     db: Database,
     slot: number,
@@ -151,7 +151,7 @@ export class Leaves {
     { file, offset }: EntryPlace,
     entry: Uint8Array,
   ): void {
-    if (db.dropped || this.#store.byId[db.id] !== db) return;
+    if (!this.#store.holds(db)) return;
     const cold = this.find(db, slot, hash);
     if (cold === 0) return;
     const now = this.placeOf(cold);

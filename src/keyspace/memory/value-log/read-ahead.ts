@@ -1,12 +1,12 @@
-// Reads the keys that a walk over a pinned state will come to, and their values if it has them:
-// many at once and off the loop.
+// Brings keys into memory before they are needed, many at once and off the loop: for a walk over a
+// pinned state, and for a long log that is replayed.
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import type { Database } from "../tables/database.ts";
 import type { Pin } from "../snapshots/pins.ts";
 import type { Store } from "../store.ts";
-import { hashEndOf, leafOf, WORD_COUNT } from "../tables/table-page.ts";
+import { hashEndOf, isColdLeaf, leafOf, WORD_COUNT } from "../tables/table-page.ts";
 import { eachEntry } from "./leaf-image.ts";
-import type { LeafPlace } from "./leaf-walk.ts";
+import { type LeafPlace, LeafWalk } from "./leaf-walk.ts";
 import { placeOf } from "./logged-bytes.ts";
 import type { EntryPlace } from "./value-log.ts";
 
@@ -14,6 +14,7 @@ import type { EntryPlace } from "./value-log.ts";
 const RECORDS_MAX = 8192;
 const BYTES_MAX = 1024 * 1024;
 
+/** Reads the keys that a walk will come to, and their values if it has them. */
 export class KeysAhead {
   readonly #store: Store;
   readonly #pin: Pin;
@@ -109,5 +110,33 @@ export class KeysAhead {
       this.#slot = (this.#slot + 1) % SLOT_COUNT;
       if (this.#slot === 0) this.#at++;
     }
+  }
+}
+
+/** Leaves that are read together. */
+const LEAVES_AT_ONCE = 4096;
+/** Of a log, at least, that works with one leaf. */
+const BYTES_PER_LEAF = 512;
+
+/**
+ * Brings in all leaves, if the log works with most of them: in the order in which they stand on
+ * disk, which takes a fraction of the time that one read for each takes when its turn comes.
+ *
+ * @param limitBytes There is so much room for them.
+ */
+export async function loadAhead(store: Store, logBytes: number, limitBytes: number): Promise<void> {
+  const { residency, tableGrowth } = store;
+  if (residency === null || logBytes < tableGrowth.coldLeaves * BYTES_PER_LEAF) return;
+  const { leaves } = residency;
+  const walk = new LeafWalk(store);
+  let roomBytes = limitBytes;
+  while (walk.turns === 0 && roomBytes > 0) {
+    const places: LeafPlace[] = [];
+    walk.run(LEAVES_AT_ONCE, (db, leaf, slot, hash) => {
+      if (!isColdLeaf(store.arena.words, leaf)) return 0;
+      places.push({ db, slot, hash });
+      return 1;
+    });
+    roomBytes -= await leaves.enterAll(places);
   }
 }

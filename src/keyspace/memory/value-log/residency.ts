@@ -12,18 +12,22 @@ import { collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-lo
 import type { Database } from "../tables/database.ts";
 import { FLAG_USED, TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { Store } from "../store.ts";
-import { ColdExpiry } from "./cold-expiry.ts";
 import { EntryReader } from "./entry-reader.ts";
 import { Leaves, type ValueUses } from "./leaves.ts";
 import { ENTRY_IS_AS_PUT, ENTRY_IS_TREE, entryFlagsOf, placeOf, setPlace } from "./logged-bytes.ts";
-import { isEntryOf, isEntryWith, keyOf } from "./record-key.ts";
 import {
   ENTRY_HEAD_BYTES,
   type EntryPlace,
+  isEntryOf,
+  isEntryWith,
   keyLengthOf,
+  keyOf,
   sealEntry,
   type ValueLog,
 } from "./value-log.ts";
+import { dueSecondsOf } from "../tables/cold-page.ts";
+import { PageKind } from "../tables/table-page.ts";
+import { LeafWalk } from "./leaf-walk.ts";
 
 export class Residency {
   readonly uses: ValueUses = { hits: 0, fetched: 0, awaited: 0 };
@@ -88,7 +92,7 @@ export class Residency {
     const { keyHash: hash, slot } = this.#store;
     const coming = leaves.fetch(db, slot, hash);
     if (coming === null) {
-      // Where it is damaged, whoever needs it hears so.
+      // Still cold: the leaf is damaged, and the command that needs it gets the error.
       if (leaves.find(db, slot, hash) !== 0) return null;
       return this.#fetchValue(db, view, offset, length);
     }
@@ -152,7 +156,7 @@ export class Residency {
   ): void {
     const store = this.#store;
     const { arena } = store;
-    if (db.dropped || store.byId[db.id] !== db) return;
+    if (!store.holds(db)) return;
     const keyLength = keyLengthOf(entry, 0);
     const root = db.roots[slot]!;
     const ref = store.table.find(root, keyHash, viewOf(entry), ENTRY_HEAD_BYTES, keyLength);
@@ -164,7 +168,7 @@ export class Residency {
     this.warm(db, ref, entry);
   }
 
-  /** The same for a record that is kept for a pinned state alone. */
+  /** As `warm`, for a record that is kept for a pinned state alone. */
   warmImage(db: Database, ref: Ref): Ref {
     const { arena } = this.#store;
     const made = this.#make(db, ref, this.entryOf(ref));
@@ -258,4 +262,43 @@ function copyVersion({ arena }: Store, from: Ref, to: Ref): void {
   const [fromBase, toBase] = [(from & 0xffff) << 2, (to & 0xffff) << 2];
   target[toBase + WORD_VERSION_LOW] = source[fromBase + WORD_VERSION_LOW]!;
   target[toBase + WORD_VERSION_HIGH] = source[fromBase + WORD_VERSION_HIGH]!;
+}
+
+/** Each look goes over this part of all leaves: a key is found some seconds late at most. */
+const LOOKS = 64;
+const LEAVES_MIN = 1024;
+/** Leaves that come back at once. */
+const FETCHED_MAX = 64;
+
+/**
+ * Finds keys whose time has come while their records are not in memory, where the expiry index does
+ * not know them: they come back, and are found there.
+ */
+export class ColdExpiry {
+  readonly #store: Store;
+  readonly #leaves: Leaves;
+  readonly #walk: LeafWalk;
+
+  constructor(store: Store, leaves: Leaves) {
+    this.#store = store;
+    this.#leaves = leaves;
+    this.#walk = new LeafWalk(store);
+  }
+
+  /** Looks at the next leaves. */
+  look(nowMs: number): void {
+    const { arena, tableGrowth } = this.#store;
+    const { coldLeaves } = tableGrowth;
+    if (coldLeaves === 0) return;
+    let fetched = 0;
+    this.#walk.run(Math.max(LEAVES_MIN, coldLeaves / LOOKS), (db, leaf, slot, hash) => {
+      const words = arena.words[leaf >>> 16]!;
+      const base = (leaf & 0xffff) << 2;
+      if ((words[base]! & 0xff) !== PageKind.cold) return 1;
+      const dueSeconds = dueSecondsOf(words, base);
+      if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;
+      void this.#leaves.fetch(db, slot, hash | 0);
+      return ++fetched < FETCHED_MAX ? 1 : Infinity;
+    });
+  }
 }

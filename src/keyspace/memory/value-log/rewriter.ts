@@ -125,7 +125,7 @@ export class Rewriter {
   /** The value has another place, if its record still says the old one. */
   #settle({ db, place: from }: Moving, entry: Buffer, to: EntryPlace): void {
     const store = this.#store;
-    if (db.dropped || store.byId[db.id] !== db) return;
+    if (!store.holds(db)) return;
     const view = viewOf(entry);
     const ref: Ref = store.locate(db, entry, view, ENTRY_HEAD_BYTES, keyLengthOf(entry, 0));
     if (ref === 0 || !store.arena.isLogged(ref)) return;

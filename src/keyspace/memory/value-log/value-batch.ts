@@ -64,11 +64,11 @@ export class ValueBatch implements LogBatch {
   }
 
   settle(first: EntryPlace): void {
-    const { arena, byId, pins } = this.#store;
+    const { arena, pins } = this.#store;
     const { entries } = this;
     const view = viewOf(entries);
     for (const { db, index, position, at, length } of this.#written) {
-      if (db.dropped || byId[db.id] !== db) continue;
+      if (!this.#store.holds(db)) continue;
       const ref = this.#find(db, view, at);
       if (ref === 0 || arena.isCold(ref) || pins.isBeingWritten(ref)) continue;
       if (arena.versionIndex(ref) !== index || arena.versionPosition(ref) !== position) continue;

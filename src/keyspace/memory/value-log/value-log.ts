@@ -4,6 +4,8 @@ import { Buffer } from "node:buffer";
 import { crc32 } from "../../../base/checksum.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
+import type { Ref } from "../../keyspace.ts";
+import type { Arena } from "../records/arena.ts";
 
 /** Where an entry is. Files have numbers from 1 on. */
 export interface EntryPlace {
@@ -102,4 +104,21 @@ export function keyLengthOf(bytes: Uint8Array, at: number): number {
 /** The length of the entry is part of it, so that no other stretch of the file passes for it. */
 function checksumOf(bytes: Uint8Array, at: number, length: number): number {
   return crc32(bytes, at + KEY_LENGTH_AT, length - KEY_LENGTH_AT, length);
+}
+
+/** The key of a record; good until the record moves. */
+export function keyOf(arena: Arena, ref: Ref): Buffer {
+  const at = arena.keyOffset(ref);
+  return arena.bytes[ref >>> 16]!.subarray(at, at + arena.keyLength(ref));
+}
+
+/** Whether the entry at a place has the key of a record. */
+export function isEntryOf(arena: Arena, ref: Ref, bytes: Uint8Array, at: number): boolean {
+  return isEntryWith(keyOf(arena, ref), bytes, at);
+}
+
+/** Whether it has this key. */
+export function isEntryWith(key: Buffer, bytes: Uint8Array, at: number): boolean {
+  const keyAt = at + ENTRY_HEAD_BYTES;
+  return key.equals(bytes.subarray(keyAt, keyAt + keyLengthOf(bytes, at)));
 }
