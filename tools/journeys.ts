@@ -42,9 +42,9 @@ function row(name: string, ...cells: readonly (string | number)[]): string {
 }
 
 async function main(args: readonly string[]): Promise<void> {
-  const names = args.filter((arg) => arg !== "--files");
+  const chosen = args.filter((arg) => arg !== "--files");
   const isChosen = ({ name }: Journey): boolean =>
-    names.length === 0 || names.some((start) => name.startsWith(start));
+    chosen.length === 0 || chosen.some((start) => name.startsWith(start));
   const inspector = new Session();
   inspector.connect();
   await inspector.post("Profiler.enable");

@@ -73,26 +73,20 @@ export function frameTypeOf(kind: PeerMessage["kind"]): number {
  * @param scratch The rare kinds are encoded into it to know their length.
  */
 export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): number {
-  switch (message.kind) {
-    case "forward":
-      return OVERHEAD_BYTES_MAX + message.operation.length;
-    case "forwardReply":
-      return OVERHEAD_BYTES_MAX + message.reply.length;
-    case "snapshotChunk": {
-      const markBytes = message.mark === null ? 0 : snapshotMarkBytesMax(message.mark);
-      return OVERHEAD_BYTES_MAX + markBytes + message.data.length;
-    }
-    case "forwardPart":
-      return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
-    case "channelMessage": {
-      const { channel = NO_BYTES, data = NO_BYTES } = message;
-      return OVERHEAD_BYTES_MAX + channel.length + data.length;
-    }
-    default:
-      scratch.pos = 0;
-      writeRare(message, scratch);
-      return scratch.pos + WRITER_AHEAD_BYTES;
+  if (message.kind === "forward") return OVERHEAD_BYTES_MAX + message.operation.length;
+  if (message.kind === "forwardReply") return OVERHEAD_BYTES_MAX + message.reply.length;
+  if (message.kind === "forwardPart") return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
+  if (message.kind === "snapshotChunk") {
+    const markBytes = message.mark === null ? 0 : snapshotMarkBytesMax(message.mark);
+    return OVERHEAD_BYTES_MAX + markBytes + message.data.length;
   }
+  if (message.kind === "channelMessage") {
+    const { channel = NO_BYTES, data = NO_BYTES } = message;
+    return OVERHEAD_BYTES_MAX + channel.length + data.length;
+  }
+  scratch.pos = 0;
+  writeRare(message, scratch);
+  return scratch.pos + WRITER_AHEAD_BYTES;
 }
 
 /** Writes a message. */
