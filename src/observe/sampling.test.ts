@@ -1,6 +1,6 @@
 // Which runs are timed, and for how many each time stands.
 import { expect, test } from "vitest";
-import { Sampling } from "./sampling.ts";
+import { Sampling } from "./latency-histogram.ts";
 
 test("what runs rarely is timed each time, what runs often once in 128, and stands for all", () => {
   const sampling = new Sampling();

@@ -1,10 +1,17 @@
 // Standing for election, voting, and being asked to stand.
 import { failpoints } from "../base/failpoints.ts";
-import { hasOneVoter } from "./conf-change.ts";
-import { becomeCandidate, becomeLeader, becomeFollower, becomePreCandidate } from "./roles.ts";
+import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 import type { RaftState } from "./state.ts";
-import { MessageType, Role, VOTE_BY_TRANSFER } from "./types.ts";
-import type { Message, MessageType as Type, NodeId, Term, Vote } from "./types.ts";
+import {
+  type Message,
+  MessageType,
+  type MessageType as Type,
+  type NodeId,
+  Role,
+  type Term,
+  type Vote,
+  VOTE_BY_TRANSFER,
+} from "./types.ts";
 
 /** Stands for election if this node may; a node that does not know who votes next may not. */
 export function maybeCampaign(raft: RaftState): void {
@@ -29,7 +36,7 @@ export function standIfWaiting(raft: RaftState): void {
   failpoints.reached?.("raft.election.waitIsOver");
   raft.standWhenApplied = null;
   if (waiting === "transfer") onTimeoutNow(raft);
-  else if (raft.leader === 0 && hasOneVoter(raft.members.conf)) maybeCampaign(raft);
+  else if (raft.leader === 0 && raft.members.hasOneVoter) maybeCampaign(raft);
 }
 
 /** The leader asked this node to take over: no pre-vote, and voters do not protect the leader. */

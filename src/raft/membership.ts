@@ -1,6 +1,6 @@
 // The configuration in force and the leader's progress of each member: who counts, and what a
 // quorum has.
-import { isJoint } from "./conf-change.ts";
+import { hasOneVoter, isJoint } from "./conf-change.ts";
 import { Progress } from "./progress.ts";
 import type { ConfState, Index, NodeId, RaftConfig, Vote } from "./types.ts";
 import { invariant } from "../base/invariant.ts";
@@ -14,6 +14,8 @@ type Field = "match" | "round" | "commit";
 /** Members, their progress, and the questions to a quorum of them. */
 export class Membership {
   conf: ConfState;
+  /** Of `conf`; kept, since every read asks for it. */
+  hasOneVoter = false;
   /** All members but this node, in the order of the configuration. */
   peers: Progress[] = [];
   #voters: Progress[] = [];
@@ -51,6 +53,7 @@ export class Membership {
       if (id !== this.#config.id) this.peers.push(progress);
     }
     this.conf = conf;
+    this.hasOneVoter = hasOneVoter(conf);
     this.#voters = conf.voters.map((id) => this.#byId.get(id)!);
     this.#outgoing = conf.votersOutgoing.map((id) => this.#byId.get(id)!);
     invariant(

@@ -109,6 +109,10 @@ export class Raft {
   get conf(): ConfState {
     return this.#state.members.conf;
   }
+  /** Whether a single node decides alone: one voter, and no change under way. */
+  get hasOneVoter(): boolean {
+    return this.#state.members.hasOneVoter;
+  }
   get logBytes(): number {
     return this.#state.log.bytes;
   }

@@ -29,7 +29,7 @@ import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
-import { hasOneVoter, membersOf } from "../raft/conf-change.ts";
+import { membersOf } from "../raft/conf-change.ts";
 import { limits } from "../base/limits/limits.ts";
 import { patienceMs } from "./outcome.ts";
 
@@ -124,7 +124,7 @@ export class Replica {
   readable(): boolean {
     if (!this.#serving) return false;
     const { applier, clock, lease, raft } = this;
-    if (!hasOneVoter(raft.conf) && !lease.holds(this.#host.clock.monotonicMs())) return false;
+    if (!raft.hasOneVoter && !lease.holds(this.#host.clock.monotonicMs())) return false;
     // Reads of one batch of input share a time: asking the clock for each costs two percent.
     this.#readMs = applier.holdsExpiries ? clock.readMs() : applier.timeMs;
     if (clock.wantsTick) this.#host.wantTurn(this);

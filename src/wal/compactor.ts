@@ -7,7 +7,7 @@ import type { EntryRange, Segment, SegmentList } from "./segments.ts";
 import type { FileGate } from "./file-gate.ts";
 import { type FrameVisitor, SegmentReader } from "./segment-reader.ts";
 import type { ShardTrack } from "./shard-track.ts";
-import { RecordKind, RecordReader } from "./wal-records.ts";
+import { RecordKind, RecordReader } from "./wal-format.ts";
 import { copyBytesMax, type WalOptions } from "./wal-types.ts";
 import { invariant } from "../base/invariant.ts";
 

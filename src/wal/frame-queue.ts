@@ -2,11 +2,15 @@
 // entries cut into pieces.
 import { failpoints } from "../base/failpoints.ts";
 import type { ShardTrack } from "./shard-track.ts";
-import { ENTRY_HEADER_BYTES, PIECE_HEADER_BYTES, writePiece } from "./wal-records.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  FRAME_HEADER_BYTES,
+  PIECE_HEADER_BYTES,
+  writePiece,
+} from "./wal-format.ts";
 import { Buffer } from "node:buffer";
 import { viewOf } from "../base/bytes.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
-import { FRAME_HEADER_BYTES } from "./wal-format.ts";
 import { SECTOR_BYTES } from "./wal-types.ts";
 
 /**

@@ -1,6 +1,6 @@
 // Entries that are longer than a frame, put together from their pieces.
 import { Buffer } from "node:buffer";
-import { RecordKind, type RecordReader } from "./wal-records.ts";
+import { RecordKind, type RecordReader } from "./wal-format.ts";
 
 interface HalfEntry {
   readonly index: number;

@@ -2,8 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../base/limits/limits.ts";
 import { patternBytes, WalMachine } from "./testing/sim-log.ts";
-import { FRAME_PAYLOAD_LIMIT } from "./wal-format.ts";
-import { ENTRY_HEADER_BYTES, PIECE_HEADER_BYTES } from "./wal-records.ts";
+import { ENTRY_HEADER_BYTES, FRAME_PAYLOAD_LIMIT, PIECE_HEADER_BYTES } from "./wal-format.ts";
 import { frameBytesMax } from "./wal-types.ts";
 
 afterEach(() => changeLimits({}));

@@ -10,7 +10,7 @@ import { HalfEntries } from "./half-entries.ts";
 import { END_UNKNOWN, type Segment, type SegmentList } from "./segments.ts";
 import { type Place, SegmentContents, type ShardContents } from "./segment-contents.ts";
 import { type FrameVisitor, SegmentReader } from "./segment-reader.ts";
-import { RecordKind, RecordReader } from "./wal-records.ts";
+import { RecordKind, RecordReader } from "./wal-format.ts";
 import type { KeptLimits, KeptSegments } from "./kept-segments.ts";
 import type { ShardTrack } from "./shard-track.ts";
 

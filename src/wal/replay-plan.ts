@@ -1,6 +1,6 @@
 // First pass over the log: which entries were replaced later, and which were copied forward. The
 // second pass (replay.ts) can then tell each entry that counts once, in order.
-import { RecordKind, type RecordReader } from "./wal-records.ts";
+import { RecordKind, type RecordReader } from "./wal-format.ts";
 
 /** An entry that was copied forward. */
 export interface CopiedEntry {

@@ -6,7 +6,7 @@ import type { FoundFrame, FoundLog, FoundSegment } from "./recovery.ts";
 import { planRecord, ShardPlan } from "./replay-plan.ts";
 import { Segment } from "./segments.ts";
 import { ShardTrack } from "./shard-track.ts";
-import { RecordKind, RecordReader } from "./wal-records.ts";
+import { RecordKind, RecordReader } from "./wal-format.ts";
 import type { WalVisitor } from "./wal-types.ts";
 
 /** Frames of a segment that were not kept when it was found. */

@@ -1,6 +1,6 @@
 // What lies where in one segment, as far as reading old entries back needs to know. Made by reading
 // the segment, when somebody first needs it.
-import { RecordKind, type RecordReader } from "./wal-records.ts";
+import { RecordKind, type RecordReader } from "./wal-format.ts";
 import { SECTOR_BYTES } from "./wal-types.ts";
 
 /** Bytes between two places from which a segment can be read: so much is read at a time. */

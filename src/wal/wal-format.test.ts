@@ -5,30 +5,28 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import {
+  DROP_BYTES,
   emptyFrameHeader,
+  ENTRY_HEADER_BYTES,
   FRAME_HEADER_BYTES,
   frameDiskBytes,
   FrameFlag,
-  isFrameSound,
-  readFrameHeader,
-  readSegmentHeader,
-  writeFrame,
-  writeSegmentHeader,
-} from "./wal-format.ts";
-import {
-  DROP_BYTES,
-  ENTRY_HEADER_BYTES,
   HARD_STATE_BYTES,
+  isFrameSound,
   MARK_BYTES,
   PIECE_HEADER_BYTES,
+  readFrameHeader,
+  readSegmentHeader,
   RecordKind,
   RecordReader,
   writeDrop,
   writeEntry,
+  writeFrame,
   writeHardState,
   writeMark,
   writePiece,
-} from "./wal-records.ts";
+  writeSegmentHeader,
+} from "./wal-format.ts";
 
 const UINT53 = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 

@@ -10,10 +10,10 @@ import { type OpenedLog, openLog } from "./open-log.ts";
 import type { Segment, SegmentList } from "./segments.ts";
 import type { SegmentPool } from "./segment-pool.ts";
 import { ShardTrack } from "./shard-track.ts";
-import { FrameFlag } from "./wal-format.ts";
 import {
   DROP_BYTES,
   ENTRY_HEADER_BYTES,
+  FrameFlag,
   HARD_STATE_BYTES,
   MARK_BYTES,
   RecordKind,
@@ -22,7 +22,7 @@ import {
   writeEntry,
   writeHardState,
   writeMark,
-} from "./wal-records.ts";
+} from "./wal-format.ts";
 import {
   resolveWalOptions,
   type WalEnvironment,

@@ -1,7 +1,6 @@
 // How much of the log the core keeps in memory; the rest is in the log's files: see
 // docs/decisions/0002-single-raft-entry-cache.md.
 import { largeBuffers } from "../../base/large-buffers.ts";
-import { hasOneVoter } from "../../raft/conf-change.ts";
 import { entryBytes } from "../../raft/log.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { Raft } from "../../raft/raft-core.ts";
@@ -18,7 +17,7 @@ const LONE_LOG_BYTES = 256 * 1024;
  */
 export function trimLog(raft: Raft, log: ReplicaLog, cachedBytes: number): void {
   if (raft.logBytes <= Math.min(LONE_LOG_BYTES, cachedBytes)) return;
-  const bytesMax = hasOneVoter(raft.conf) ? Math.min(LONE_LOG_BYTES, cachedBytes) : cachedBytes;
+  const bytesMax = raft.hasOneVoter ? Math.min(LONE_LOG_BYTES, cachedBytes) : cachedBytes;
   let bytes = raft.logBytes;
   if (bytes <= bytesMax) return;
   const long: Entry[] = [];

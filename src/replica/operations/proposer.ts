@@ -119,7 +119,7 @@ export class Proposer {
     const { services, random, threads } = this.scripts;
     const engine = scriptEngine();
     invariant(engine !== null, "scripts run when their engine is loaded");
-    const silentMsMax = hasOneVoter(this.#raft.conf) ? Infinity : SILENT_MS_MAX;
+    const silentMsMax = this.#raft.hasOneVoter ? Infinity : SILENT_MS_MAX;
     const common = { engine, random, killed: null };
     if (threads !== null) {
       const callsMsMax = Math.min(CALLS_MS_MAX, silentMsMax, services.limitMs);
@@ -141,7 +141,7 @@ export class Proposer {
       this.#clock.hold();
     }
     const { long } = this;
-    const repeatMsMax = hasOneVoter(this.#raft.conf) ? Infinity : REPEAT_MS_MAX;
+    const repeatMsMax = this.#raft.hasOneVoter ? Infinity : REPEAT_MS_MAX;
     const sealed = long.run(applier, lastIndex + 1, repeatMsMax);
     this.goesOn = long.isAsked;
     if (sealed === null || this.#raft.refusal(sealed.data.length) !== null) return 0;

@@ -3,8 +3,7 @@ import type { CommandDescription, DataCommand } from "../../commands/command.ts"
 import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { LatencyHistogram } from "../../observe/latency-histogram.ts";
-import { Sampling } from "../../observe/sampling.ts";
+import { LatencyHistogram, Sampling } from "../../observe/latency-histogram.ts";
 import { isAct } from "./audit.ts";
 import type { Session } from "./session.ts";
 
