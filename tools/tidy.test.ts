@@ -32,6 +32,27 @@ test("an empty tree is tidy", () => {
   expect(findingsOf({})).toEqual([]);
 });
 
+describe("the server's core", () => {
+  const feature = { "src/server/features/a/feature.ts": "export type A = 1;\n" };
+  const passOn = (path: string): string =>
+    `import type { A } from "${path}";\nexport type B = A;\n`;
+
+  test("imports no feature, not even a type", () => {
+    const core = { "src/server/core/b.ts": passOn("../features/a/feature.ts") };
+    expect(findingsOf({ ...feature, ...core })).toEqual([
+      expect.stringMatching(/^src\/server\/core\/b\.ts:2: the core reaches a feature/),
+    ]);
+  });
+
+  test("nor a file that imports one, which others may", () => {
+    const between = { ...feature, "src/server/c.ts": passOn("./features/a/feature.ts") };
+    expect(findingsOf(between)).toEqual([]);
+    expect(findingsOf({ ...between, "src/server/core/b.ts": passOn("../c.ts") })).toEqual([
+      expect.stringContaining("src/server/c.ts -> src/server/features/a/feature.ts"),
+    ]);
+  });
+});
+
 describe("import direction", () => {
   const empty = "export const one = 1;";
 

@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkBans } from "./tidy/bans.ts";
 import { checkDocumentation } from "./tidy/documentation.ts";
+import { checkCore } from "./tidy/features.ts";
 import { checkGraph } from "./tidy/graph.ts";
 import { checkLayers } from "./tidy/layers.ts";
 import { checkLengths, LINE_CHARACTERS_MAX, tightenRatchet, type Ratchet } from "./tidy/lengths.ts";
@@ -57,6 +58,7 @@ export function check({ files, sources, ratchet }: Tree): Finding[] {
   return [
     ...sources.flatMap(checkSyntax),
     ...checkLayers(sources),
+    ...checkCore(sources),
     ...checkGraph(sources),
     ...checkBans(sources),
     ...checkDocumentation(sources),

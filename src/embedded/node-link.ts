@@ -19,9 +19,7 @@ import type { Reply } from "../resp/reply.ts";
 import type { Backend } from "../server/core/backend.ts";
 import type { CommandEntry } from "../server/core/command-entry.ts";
 import { type ChannelNames, listenTo } from "../server/features/channels/local-listener.ts";
-import { ClientPause } from "../server/features/pause/feature.ts";
-import { AccessControl } from "../server/features/users/access-control.ts";
-import { LocalClient } from "../server/local-client.ts";
+import { LocalClient, OWNER } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { OpenCalls } from "./open-calls.ts";
 import { ValueReply } from "./value-reply.ts";
@@ -40,7 +38,6 @@ export class NodeLink implements Link, ReplyTarget {
   readonly sessionId: number;
   readonly words: WordBuffer = new WordBuffer();
   readonly #server: RespServer;
-  readonly #pause: ClientPause;
   readonly #backend: Backend;
   readonly #direct = new Map<string, CommandEntry>();
   readonly #get: DataCommand;
@@ -66,7 +63,6 @@ export class NodeLink implements Link, ReplyTarget {
   ) {
     this.random = random;
     this.#server = server;
-    this.#pause = server.get(ClientPause);
     this.#backend = server.backend;
     this.scheduler = server.scheduler;
     this.clock = server.clock;
@@ -127,7 +123,7 @@ export class NodeLink implements Link, ReplyTarget {
   call(command: Command, _repeat: Repeat, asBytes: boolean): Promise<Value> {
     const entry = this.#direct.get(command[0] as string);
     if (this.#ended !== null) return Promise.reject(this.#ended);
-    if (entry === undefined || this.#pause.holdsWrites) {
+    if (entry === undefined || this.#server.holdsWrites) {
       return this.#callShared(command, asBytes);
     }
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
@@ -190,7 +186,7 @@ export class NodeLink implements Link, ReplyTarget {
     const client = new LocalClient(this.#server, {
       remote: "embedded",
       isOwn: true,
-      user: this.#server.get(AccessControl).owner,
+      user: OWNER,
     });
     this.#sessions.add(client);
     return client;

@@ -1,7 +1,6 @@
 // Commands of HTTP's clients: into a shared session where that is safe, into one of their own
 // otherwise.
 import type { ReplyValue } from "../resp/reply-reader.ts";
-import { ClientPause } from "../server/features/pause/feature.ts";
 import { Tracer } from "../server/features/tracing/tracer.ts";
 import type { LocalClient } from "../server/local-client.ts";
 import { type Freshness, LATEST } from "../server/core/session-state.ts";
@@ -41,7 +40,7 @@ export async function runCommand(
 /** Runs a command that writes and does not wait; resolves with its reply, an error included. */
 export async function runWrite(call: Call, database: number, words: Words): Promise<ReplyValue> {
   const { clients, server } = call.context;
-  const isHeld = server.get(ClientPause).holdsWrites || !server.node.report.isLed();
+  const isHeld = server.holdsWrites || !server.node.report.isLed();
   if (isHeld) return runAlone(call, database, words);
   return callTraced(call, clients.writer(call.user, database), words);
 }

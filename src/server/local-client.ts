@@ -5,7 +5,6 @@ import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
 import { AccessControl } from "./features/users/access-control.ts";
-import type { User } from "./features/users/user.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
@@ -116,10 +115,13 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
+/** Stands for the program that the node runs in, which may do everything. */
+export const OWNER: unique symbol = Symbol("owner");
+
 /** Who a client is and how it reads. */
 export interface LocalClientOptions {
   readonly remote: string;
-  readonly user: string | User | null;
+  readonly user: string | typeof OWNER | null;
   readonly freshness?: Freshness;
   /** Many share it, and `maxclients` holds for their connections instead. */
   readonly isShared?: boolean;
@@ -169,7 +171,8 @@ export class LocalClient {
     session.state.failed = this.#failed;
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
-    const user = typeof who.user === "string" ? server.get(AccessControl).find(who.user) : who.user;
+    const access = server.get(AccessControl);
+    const user = who.user === OWNER ? access.owner : access.find(who.user);
     if (user?.isOn === true) session.logIn(user);
     else {
       this.close();
@@ -199,13 +202,7 @@ export class LocalClient {
 
   /** The same for words of any number. */
   send(words: readonly (string | Uint8Array)[]): Promise<ReplyValue> {
-    if (this.#connection.closed) return Promise.reject(disconnected());
-    return new Promise((resolve, reject) => {
-      // Words that are none throw here, before anybody waits for a reply.
-      const bytes = encodeCommand(words);
-      this.#waiters.push({ resolve, reject, confirmations: 0 });
-      this.#connection.receive(bytes);
-    });
+    return this.#request(words, 0);
   }
 
   /**
@@ -213,10 +210,15 @@ export class LocalClient {
    * or with the error reply. The client must have said `HELLO 3`.
    */
   listen(command: string, names: readonly (string | Uint8Array)[]): Promise<ReplyValue> {
+    return this.#request([command, ...names], names.length);
+  }
+
+  #request(words: readonly (string | Uint8Array)[], confirmations: number): Promise<ReplyValue> {
     if (this.#connection.closed) return Promise.reject(disconnected());
     return new Promise((resolve, reject) => {
-      const bytes = encodeCommand([command, ...names]);
-      this.#waiters.push({ resolve, reject, confirmations: names.length });
+      // Words that are none throw here, before anybody waits for a reply.
+      const bytes = encodeCommand(words);
+      this.#waiters.push({ resolve, reject, confirmations });
       this.#connection.receive(bytes);
     });
   }

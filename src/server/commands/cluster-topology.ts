@@ -3,6 +3,7 @@ import type { Reply } from "../../resp/reply.ts";
 import type { Session } from "../core/session.ts";
 import { type Master, mastersOf } from "../core/cluster-masters.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
+import { writeMap } from "./family.ts";
 
 /** Who asks for the topology is a cluster client: from now on it may be redirected. */
 function topologyFor(session: Session): readonly Master[] {
@@ -77,21 +78,15 @@ function writeShardNode(
   const offsets = shards.map(({ appliedIndex, durable }) =>
     member.isSelf ? appliedIndex : (durable.get(member.id) ?? 0),
   );
-  reply.map(7);
-  reply.bulkText("id");
-  reply.bulkText(member.name);
-  reply.bulkText(session.server.node.identity.clientsUseTls ? "tls-port" : "port");
-  reply.integer(member.announcedPort);
-  reply.bulkText("ip");
-  reply.bulkText(host);
-  reply.bulkText("endpoint");
-  reply.bulkText(host);
-  reply.bulkText("role");
-  reply.bulkText(member === master ? "master" : "replica");
-  reply.bulkText("replication-offset");
-  reply.integer(offsets.reduce((sum, offset) => sum + offset, 0));
-  reply.bulkText("health");
-  reply.bulkText(member.isOnline ? "online" : "fail");
+  writeMap(reply, {
+    id: member.name,
+    [session.server.node.identity.clientsUseTls ? "tls-port" : "port"]: member.announcedPort,
+    ip: host,
+    endpoint: host,
+    role: member === master ? "master" : "replica",
+    "replication-offset": offsets.reduce((sum, offset) => sum + offset, 0),
+    health: member.isOnline ? "online" : "fail",
+  });
 }
 
 /** CLUSTER NODES: a line for each node, in the order of node ids. */
@@ -149,18 +144,13 @@ export function writeLinks(session: Session, reply: Reply): void {
   const linked = session.server.node.report.nodes().filter((member) => member.linkedAtMs > 0);
   reply.array(linked.length);
   for (const member of linked) {
-    reply.map(6);
-    reply.bulkText("direction");
-    reply.bulkText("to");
-    reply.bulkText("node");
-    reply.bulkText(member.name);
-    reply.bulkText("create-time");
-    reply.integer(Math.floor(member.linkedAtMs));
-    reply.bulkText("events");
-    reply.bulkText("r");
-    reply.bulkText("send-buffer-allocated");
-    reply.integer(0);
-    reply.bulkText("send-buffer-used");
-    reply.integer(0);
+    writeMap(reply, {
+      direction: "to",
+      node: member.name,
+      "create-time": Math.floor(member.linkedAtMs),
+      events: "r",
+      "send-buffer-allocated": 0,
+      "send-buffer-used": 0,
+    });
   }
 }

@@ -1,13 +1,20 @@
 // COMMAND: what clients learn about all commands of this server; the replies themselves come from
 // the table.
+import { CommandDocs } from "../../commands/description/docs.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { Session } from "../core/session.ts";
 import { family, type Row } from "./family.ts";
 
-function run(session: Session, args: Args, reply: Reply): void {
-  session.server.commandDocs().run(args, reply);
+/** By server; made when it is first asked for. */
+const made = new WeakMap<Session["server"], CommandDocs>();
+
+function run({ server }: Session, args: Args, reply: Reply): void {
+  const docs =
+    made.get(server) ?? new CommandDocs(server.commands.all.map(({ description }) => description));
+  made.set(server, docs);
+  docs.run(args, reply);
 }
 
 type About = readonly [name: string, syntax: string, summary: string];

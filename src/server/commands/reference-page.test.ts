@@ -6,7 +6,7 @@ import { ownCommands } from "../server.ts";
 
 const INTRODUCTION = `Connections, transactions, the server and the cluster. Replies and errors are
 those of Redis 7.2; what differs says so below. This page is made from the command tables
-(\`src/server/commands/table.ts\`): edit those, or the notes in
+(\`src/server/server.ts\`): edit those, or the notes in
 \`src/server/commands/reference-page.test.ts\`.`;
 
 const NOTES = new Map<string, string>([

@@ -1,9 +1,7 @@
 // The parameters of CONFIG that belong to no other feature, and how parameters are set.
 import { limits } from "../../base/limits/limits.ts";
 import type { RespServer } from "../core/resp-server.ts";
-import { outputBufferLimit } from "./buffer-limit.ts";
 import { hintParameters } from "./hints.ts";
-import { memoryParameters } from "./memory-parameters.ts";
 import {
   type Change,
   fixed,
@@ -16,7 +14,10 @@ import {
 } from "./parameter.ts";
 import { singleValueParameters } from "./single-value.ts";
 import { tlsParameters } from "./tls-parameters.ts";
-import { readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
+import { type Read, readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
+import type { SubscriberBuffer } from "../core/server-options.ts";
+import { COMMAND_WORK_MAX } from "../../commands/work.ts";
+import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
 
 const MIB = 1024 * 1024;
 const CLIENTS_MAX = 1_000_000;
@@ -30,6 +31,132 @@ const OUR_LEVELS = { debug: "debug", verbose: "debug", notice: "info", warning: 
 const THEIR_LEVELS = { debug: "debug", info: "notice", warn: "warning", error: "warning" } as const;
 
 const HOLDS = "acknowledged writes are always logged";
+
+const CLASSES = new Set(["normal", "slave", "replica", "pubsub"]);
+const LIMIT_BYTES_MAX = 64 * 1024 ** 3;
+
+function showBufferLimit({ options }: RespServer): string {
+  const limit = options.outputBufferBytesMax;
+  const { hardBytes, softBytes, softMs } = options.subscriberBuffer;
+  const subscribers = `${hardBytes} ${softBytes} ${softMs / 1000}`;
+  return `normal ${limit} 0 0 slave ${limit} 0 0 pubsub ${subscribers}`;
+}
+
+/** The classes that are given. */
+interface Limits {
+  normal?: SubscriberBuffer;
+  pubsub?: SubscriberBuffer;
+}
+
+/** Reads `normal 64mb 0 0 pubsub 32mb 8mb 60`. */
+function readBufferLimit(text: string): Read<Limits> {
+  const words = text.split(" ").filter((part) => part !== "");
+  if (words.length === 0 || words.length % 4 !== 0) {
+    return { error: "Wrong number of arguments in buffer limit configuration." };
+  }
+  const value: Limits = {};
+  for (let at = 0; at < words.length; at += 4) {
+    const kind = words[at]!.toLowerCase();
+    if (!CLASSES.has(kind)) {
+      return { error: "Invalid client class specified in buffer limit configuration." };
+    }
+    const limits = readLimits(words[at + 1]!, words[at + 2]!, words[at + 3]!);
+    if ("error" in limits) return limits;
+    if (kind === "pubsub") value.pubsub = limits.value;
+    else if (limits.value.softBytes !== 0) return { error: "only pubsub has a soft limit" };
+    else if (kind === "normal") value.normal = limits.value;
+  }
+  return { value };
+}
+
+function readLimits(hard: string, soft: string, seconds: string): Read<SubscriberBuffer> {
+  const limit = readMemory(hard, 0, LIMIT_BYTES_MAX);
+  const softLimit = readMemory(soft, 0, LIMIT_BYTES_MAX);
+  const softSeconds = readInteger(seconds, 0, 2 ** 31 - 1);
+  if ("error" in limit || "error" in softLimit || "error" in softSeconds) {
+    return { error: "Error in hard, soft or soft_seconds setting in buffer limit configuration." };
+  }
+  const softMs = softSeconds.value * 1000;
+  return { value: { hardBytes: limit.value, softBytes: softLimit.value, softMs } };
+}
+
+/** The limit on what waits to be sent to a client. */
+const outputBufferLimit: Parameter = tunable({
+  name: "client-output-buffer-limit",
+  value: "limits",
+  standard: "normal 128mb 0 0 pubsub 32mb 8mb 60",
+  summary: "Bytes that may wait to be sent to a client before it is closed.",
+  get: showBufferLimit,
+  read: readBufferLimit,
+  set: ({ options }, { normal, pubsub }) => {
+    if (normal !== undefined && normal.hardBytes < MIB) {
+      return "the hard limit of normal clients must be 1mb or more: no client is without a limit";
+    }
+    if (normal !== undefined) options.outputBufferBytesMax = normal.hardBytes;
+    if (pubsub !== undefined) options.subscriberBuffer = pubsub;
+    return null;
+  },
+});
+
+const INTEGER_MAX = 2 ** 31 - 1;
+const SAMPLES_MAX = 64;
+
+/** Set for all nodes: whoever leads writes it into the log. */
+const workParameter: Parameter = tunable({
+  name: "command-work-max",
+  value: "elements",
+  standard: String(COMMAND_WORK_MAX),
+  summary:
+    "Elements that one command may look at (unions and the like): it holds up all nodes; 0: any.",
+  get: ({ node }) => String(node.settings.commandWorkMax),
+  read: (text) => readInteger(text, 0, INTEGER_MAX),
+  set: ({ node }, value) => node.change("commandWorkMax", value),
+});
+
+/** What may be used, and what goes then. The leader decides, and any node may come to lead. */
+const evictionParameters: readonly Parameter[] = [
+  live({
+    name: "maxmemory",
+    summary: "Bytes of data above which keys are evicted or writes refused; 0: no limit.",
+    get: ({ node }) => String(node.settings.maxMemoryBytes),
+    read: (text) => readMemory(text, 0, UNBOUNDED),
+    set: ({ node }, value) => node.change("maxMemoryBytes", value),
+  }),
+  live({
+    name: "maxmemory-policy",
+    summary: "What goes when memory is full.",
+    get: ({ node }) => node.settings.maxMemoryPolicy,
+    read: (text) => readWord(text, EVICTION_POLICIES),
+    set: ({ node }, value) => node.change("maxMemoryPolicy", value),
+  }),
+  tunable({
+    name: "maxmemory-samples",
+    value: "n",
+    standard: "5",
+    summary: "Keys looked at for each one that must go.",
+    get: ({ node }) => String(node.settings.maxMemorySamples),
+    read: (text) => readInteger(text, 1, SAMPLES_MAX),
+    set: ({ node }, value) => node.change("maxMemorySamples", value),
+  }),
+  tunable({
+    name: "lfu-log-factor",
+    value: "n",
+    standard: "10",
+    summary: "How much harder each step of a key's counter of uses is than the one before.",
+    get: ({ node }) => String(node.settings.lfuLogFactor),
+    read: (text) => readInteger(text, 0, INTEGER_MAX),
+    set: ({ node }, value) => node.change("lfuLogFactor", value),
+  }),
+  tunable({
+    name: "lfu-decay-time",
+    value: "minutes",
+    standard: "1",
+    summary: "Minutes without use after which a key's counter loses one; 0: it never does.",
+    get: ({ node }) => String(node.settings.lfuDecayMinutes),
+    read: (text) => readInteger(text, 0, INTEGER_MAX),
+    set: ({ node }, value) => node.change("lfuDecayMinutes", value),
+  }),
+];
 
 /** What a client may do. */
 const clientParameters: readonly Parameter[] = [
@@ -86,7 +213,8 @@ const clientParameters: readonly Parameter[] = [
 
 /** What is kept and how. */
 const dataParameters: readonly Parameter[] = [
-  ...memoryParameters,
+  ...evictionParameters.map(shared),
+  shared(workParameter),
   live({
     name: "appendfsync",
     summary: "When a write is on disk: always before it is acknowledged, every second, or no.",

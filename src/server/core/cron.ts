@@ -16,6 +16,16 @@ export interface TrafficRates {
   usecPerTurn: number;
 }
 
+/** What the rates are made of. */
+function countsOf(server: RespServer) {
+  const { inputBytes, outputBytes } = server.stats;
+  const { loopTurns, loopBusyMs } = server.node.process();
+  const [atMs, commands] = [server.clock.monotonicMs(), server.commandsProcessed()];
+  return { atMs, commands, inputBytes, outputBytes, loopTurns, loopBusyMs };
+}
+
+type Counts = ReturnType<typeof countsOf>;
+
 /** The periodic work of one server. */
 export class ServerCron {
   readonly rates: TrafficRates = {
@@ -29,12 +39,6 @@ export class ServerCron {
   readonly stalls: LatencyHistogram = new LatencyHistogram();
   readonly #server: RespServer;
   #timer: Timer | null = null;
-  #sampledAtMs = 0;
-  #commands = 0;
-  #inputBytes = 0;
-  #outputBytes = 0;
-  #turns = 0;
-  #busyMs = 0;
 
   constructor(server: RespServer) {
     this.#server = server;
@@ -43,8 +47,7 @@ export class ServerCron {
   /** Begins, unless it runs already. */
   start(): void {
     if (this.#timer !== null) return;
-    this.#remember();
-    this.#wait();
+    this.#wait(countsOf(this.#server));
   }
 
   /** Stops for good or until {@link start}. */
@@ -53,10 +56,11 @@ export class ServerCron {
     this.#timer = null;
   }
 
-  #wait(): void {
+  #wait(before: Counts): void {
     this.#timer = this.#server.scheduler.after(PERIOD_MS, () => {
-      this.#wait();
-      this.#measure();
+      const now = countsOf(this.#server);
+      this.#wait(now);
+      this.#measure(before, now);
       const { node, parts, systemData } = this.#server;
       const stalls = node.takeStalls();
       this.stalls.record(stalls.loopMs * 1000);
@@ -66,30 +70,15 @@ export class ServerCron {
     });
   }
 
-  #measure(): void {
-    const { stats, clock, node } = this.#server;
-    const { loopTurns, loopBusyMs } = node.process();
-    const seconds = Math.max(1, clock.monotonicMs() - this.#sampledAtMs) / 1000;
-    const perSecond = (now: number, before: number): number =>
-      Math.max(0, Math.round((now - before) / seconds));
-    this.rates.commandsPerSecond = perSecond(this.#server.commandsProcessed(), this.#commands);
-    this.rates.inputBytesPerSecond = perSecond(stats.inputBytes, this.#inputBytes);
-    this.rates.outputBytesPerSecond = perSecond(stats.outputBytes, this.#outputBytes);
-    this.rates.turnsPerSecond = perSecond(loopTurns, this.#turns);
-    const turns = Math.max(1, loopTurns - this.#turns);
-    this.rates.usecPerTurn = Math.max(0, Math.round(((loopBusyMs - this.#busyMs) * 1000) / turns));
-    this.#remember();
-  }
-
-  #remember(): void {
-    const { stats, clock, node } = this.#server;
-    const { loopTurns, loopBusyMs } = node.process();
-    this.#turns = loopTurns;
-    this.#busyMs = loopBusyMs;
-    this.#sampledAtMs = clock.monotonicMs();
-    this.#commands = this.#server.commandsProcessed();
-    this.#inputBytes = stats.inputBytes;
-    this.#outputBytes = stats.outputBytes;
+  #measure(before: Counts, now: Counts): void {
+    const grown = (name: keyof Counts): number => Math.max(0, now[name] - before[name]);
+    const seconds = Math.max(1, grown("atMs")) / 1000;
+    const { rates } = this;
+    rates.commandsPerSecond = Math.round(grown("commands") / seconds);
+    rates.inputBytesPerSecond = Math.round(grown("inputBytes") / seconds);
+    rates.outputBytesPerSecond = Math.round(grown("outputBytes") / seconds);
+    rates.turnsPerSecond = Math.round(grown("loopTurns") / seconds);
+    rates.usecPerTurn = Math.round((grown("loopBusyMs") * 1000) / Math.max(1, grown("loopTurns")));
   }
 
   #closeIdle(): void {

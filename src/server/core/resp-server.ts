@@ -5,7 +5,6 @@ import { Microseconds } from "../../base/microseconds.ts";
 import type { ChannelRelay } from "../../cluster/channel-relay.ts";
 import { CommandTable } from "../../commands/table.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { CommandDocs } from "../../commands/description/docs.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Connection, ConnectionHandler, Listener, Network } from "../../platform/network.ts";
 import type { Random } from "../../platform/random.ts";
@@ -109,6 +108,8 @@ export class RespServer {
   readonly writeRefusal: WriteRefusal;
   /** The error of a node that was removed from its cluster; null: it is a member. */
   removal: string | null = null;
+  /** Sessions that want to write are held: who submits without a session must use one now. */
+  holdsWrites = false;
   /** Null: this node has its port for itself. */
   workers: OtherWorkers | null = null;
   readonly environment: ServerEnvironment;
@@ -130,7 +131,6 @@ export class RespServer {
   readonly #partsByClass = new Map<PartClass, Part>();
   readonly #slowUsecs = new Map<Part, number>();
   readonly #listeners: Listener[] = [];
-  #commandDocs: CommandDocs | null = null;
 
   constructor(
     environment: ServerEnvironment,
@@ -378,12 +378,6 @@ export class RespServer {
     let calls = 0;
     for (const entry of this.commands.all) calls += entry.calls;
     return calls;
-  }
-
-  /** What COMMAND tells of all commands; made when it is first asked for. */
-  commandDocs(): CommandDocs {
-    this.#commandDocs ??= new CommandDocs(this.commands.all.map(({ description }) => description));
-    return this.#commandDocs;
   }
 
   /** Sets the counters behind INFO to zero, here and in the node. */

@@ -16,7 +16,8 @@ other route (\`basic_auth\` in Prometheus's configuration), unless the node was 
 \`--metrics-open yes\`. No sample holds a key, a value or the name of a user. Counters start at zero
 with the node, and again with CONFIG RESETSTAT. A dashboard and alert rules are in \`deploy/\`.
 
-This page is made from the tables in \`src/server/metrics/\`: edit those.
+This page is made from the tables in \`src/server/metrics/\` and \`src/server/features/\`:
+edit those.
 
 | metric | type | labels | what it tells |
 | --- | --- | --- | --- |

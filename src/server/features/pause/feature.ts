@@ -30,7 +30,6 @@ export interface Pause {
  * less.
  */
 export class ClientPause implements Part {
-  holdsWrites = false;
   #holdsAll = false;
   #endsAtMs = 0;
   #timer: Timer | null = null;
@@ -79,7 +78,7 @@ export class ClientPause implements Part {
   }
 
   #holdWrites(isOn: boolean): void {
-    this.holdsWrites = isOn;
+    this.#server.holdsWrites = isOn;
     this.#server.switchPart(this, isOn);
   }
 

@@ -1,7 +1,7 @@
 // Client-side caching: tells clients which copies of values they must not use any more.
 import type { Writer } from "../../../commands/command.ts";
 import type { ChangeListener } from "../../../replica/notifications/key-changes.ts";
-import type { Args } from "../../../resp/args.ts";
+import { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 import { writeBytes } from "../../commands/family.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
@@ -11,9 +11,11 @@ import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { type User, userOf } from "../users/user.ts";
 import { Broadcasts } from "./broadcasts.ts";
-import { keysOf, nameOf, readByAll, reads } from "./read-keys.ts";
 import { TrackedClient, type TrackingOptions, type VoidKeys } from "./tracked-client.ts";
 import { TrackedKeys } from "./tracked-keys.ts";
+import { countedKeys } from "../../../commands/table.ts";
+import { decodeQueued, type OpenTransaction } from "../../core/transaction-state.ts";
+import { findTouchedKey } from "../users/touched-keys.ts";
 
 /** Where clients in RESP2 hear of what another connection has read. */
 const CHANNEL = "__redis__:invalidate";
@@ -231,4 +233,41 @@ function readableBy(user: User, names: readonly string[]): readonly string[] {
       selector.mayUse(KeyAccess.read, bytes, 0, bytes.length),
     );
   });
+}
+
+/** Where a script that is queued has the number of its keys: see `scriptCommand`. */
+const QUEUED_KEY_COUNT_AT = 4;
+
+/** Whether a command may read keys: of a script only the leader knows what it does. */
+function reads({ description, operation }: CommandEntry): boolean {
+  return operation !== null || description.flags.includes("readonly");
+}
+
+/** All keys of a command. */
+function keysOf({ description }: CommandEntry, args: Args): string[] {
+  const keys: string[] = [];
+  findTouchedKey(description, args, (index) => keys.push(nameOf(args.look(index))) > 0);
+  return keys;
+}
+
+/** Keys that are read by the commands of a transaction. */
+function readByAll(transaction: OpenTransaction): string[] {
+  const { operations, entries, starts } = transaction;
+  const args = new Args();
+  return entries.flatMap((entry, place) => {
+    if (!reads(entry)) return [];
+    decodeQueued(operations, starts[place]!, entry.name, args);
+    return entry.operation === null ? keysOf(entry, args) : queuedScriptKeys(args);
+  });
+}
+
+function queuedScriptKeys(args: Args): string[] {
+  const first = QUEUED_KEY_COUNT_AT + 1;
+  const count = countedKeys(args, QUEUED_KEY_COUNT_AT, 1);
+  return Array.from({ length: count }, (_, index) => nameOf(args.look(first + index)));
+}
+
+/** The name of a key. */
+function nameOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
 }

@@ -21,13 +21,13 @@ import { family } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
 import { readContextOf } from "../../core/reads.ts";
 import { deferReply } from "../../core/late-replies.ts";
-import type { OpenTransaction } from "../../core/transaction-state.ts";
+import { type OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 import { onceCommands, refuseToken, runsOnce, submitOnce } from "./once.ts";
 import { execArguments, withReplies } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
-import { WatchRequest } from "./watch-request.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 import { markedIf } from "../../../commands/log/applied-commands.ts";
+import { WATCH_VERSION_BYTES, watchVersionsCommand } from "../../../commands/log/watch-versions.ts";
 
 function tooBig(): string {
   const { transactionBytesMax, transactionCommandsMax } = limits;
@@ -247,26 +247,43 @@ function unwatch(session: Session, _args: Args, reply: Reply): void {
   reply.ok();
 }
 
+/** Takes the reply of an operation in the place of its session, whose input waits meanwhile. */
+abstract class SessionRequest extends RawReplyTarget {
+  protected readonly session: Session;
+  protected readonly finish: (write: (reply: Reply) => void) => void;
+
+  constructor(session: Session, protocol: number) {
+    super(protocol, session.sessionId);
+    this.session = session;
+    this.finish = deferReply(session);
+  }
+
+  /** Moves on while this waits: commands before it may be open in another shard. */
+  get acknowledged(): number {
+    return this.session.acknowledged;
+  }
+
+  failReply(_sequence: number, { error }: Failure): void {
+    this.finish((reply) => reply.error(error));
+  }
+}
+
 /**
  * An EXEC with SELECT or PUBLISH in it: input waits. An abort leaves the session in its old
  * database, and nobody hears of it.
  */
-class WaitingExec extends RawReplyTarget {
-  readonly #session: Session;
+class WaitingExec extends SessionRequest {
   readonly #databaseBefore: number;
   readonly #afterCommit: (() => void)[] = [];
-  readonly #finish: (write: (reply: Reply) => void) => void;
 
   static begin(session: Session, transaction: OpenTransaction): WaitingExec {
     return new WaitingExec(session, transaction);
   }
 
   constructor(session: Session, transaction: OpenTransaction) {
-    super(session.protocol, session.sessionId);
-    this.#session = session;
+    super(session, session.protocol);
     const { state, server } = session;
     this.#databaseBefore = state.database;
-    this.#finish = deferReply(session);
     const { watched } = state;
     state.transaction = null;
     state.watched = null;
@@ -281,29 +298,74 @@ class WaitingExec extends RawReplyTarget {
     server.backend.submit(command, writes, this.#databaseBefore, args, this, sequence);
   }
 
-  /** Moves on while this waits: commands before it may be open in another shard. */
-  get acknowledged(): number {
-    return this.#session.acknowledged;
-  }
-
-  failReply(_sequence: number, { error }: Failure): void {
-    this.#session.state.database = this.#databaseBefore;
-    this.#finish((reply) => reply.error(error));
+  override failReply(sequence: number, failure: Failure): void {
+    this.session.state.database = this.#databaseBefore;
+    super.failReply(sequence, failure);
   }
 
   hasLeft(): boolean {
-    return this.#session.hasLeft();
+    return this.session.hasLeft();
   }
 
   ran(command: DataCommand, usec: number, args: Args, quickRuns: number): void {
-    this.#session.ran(command, usec, args, quickRuns);
+    this.session.ran(command, usec, args, quickRuns);
   }
 
   rawReply(_sequence: number, bytes: Uint8Array): void {
     const isRun = bytes[0] === 0x2a && bytes[1] !== 0x2d;
-    if (!isRun) this.#session.state.database = this.#databaseBefore;
+    if (!isRun) this.session.state.database = this.#databaseBefore;
     else for (const act of this.#afterCommit) act();
-    this.#finish((reply) => reply.raw(bytes));
+    this.finish((reply) => reply.raw(bytes));
+  }
+}
+
+function tooMany(): string {
+  const most = `one connection watches at most ${limits.watchedBytesMax} bytes of keys`;
+  return `ERR ${most}; EXEC is refused unless UNWATCH comes first`;
+}
+
+/** Asks the leader, in order with the session's other operations, for the versions of the keys. */
+class WatchRequest extends SessionRequest {
+  readonly #database: number;
+  readonly #args: Args;
+
+  static begin(session: Session, args: Args): WatchRequest {
+    return new WatchRequest(session, args);
+  }
+
+  constructor(session: Session, args: Args) {
+    super(session, 2);
+    this.#database = session.state.database;
+    this.#args = args.copy();
+    const { backend } = session.server;
+    const sequence = session.order.last;
+    backend.submit(watchVersionsCommand, false, this.#database, args, this, sequence);
+  }
+
+  rawReply(_sequence: number, bytes: Uint8Array): void {
+    const start = bytes.indexOf(0x0a) + 1;
+    const args = this.#args;
+    const expected = (args.count - 1) * WATCH_VERSION_BYTES;
+    if (bytes[0] !== 0x24 || bytes.length < start + expected) {
+      const error = Buffer.from(bytes).toString("latin1", 1).trimEnd();
+      this.finish((reply) => reply.error(error));
+      return;
+    }
+    const view = new DataView(bytes.buffer, bytes.byteOffset + start, expected);
+    const watched = (this.session.state.watched ??= new WatchedKeys());
+    for (let key = 1; key < args.count; key++) {
+      const at = (key - 1) * WATCH_VERSION_BYTES;
+      const version = {
+        database: this.#database,
+        present: view.getUint8(at) === 1,
+        index: view.getFloat64(at + 1, true),
+        position: view.getUint16(at + 9, true),
+      };
+      if (watched.add(version, args, key)) continue;
+      this.finish((reply) => reply.error(tooMany()));
+      return;
+    }
+    this.finish((reply) => reply.ok());
   }
 }
 
