@@ -18,7 +18,7 @@ export interface LentNames {
 }
 
 /** What an operation has asked for beyond the keys that were put in. */
-export interface Strays {
+export interface UndeclaredKeys {
   readonly keys: readonly Uint8Array[];
   /** It walks through all keys, or counts them. */
   readonly wantsAll: boolean;

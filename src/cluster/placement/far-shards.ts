@@ -38,7 +38,7 @@ export class FarShards {
       {
         forward: (to, operation) => peers.sendForward(id, to, operation),
         leave: (to, requests) => peers.tellLeft(id, to, requests),
-        tellsStraysInText: (node) => !peers.takesParts(node),
+        tellsUndeclaredInText: (node) => !peers.takesParts(node),
         refusesInText: (node) => !peers.knowsOutcomes(node),
       },
       () => environment.clock.monotonicMs(),

@@ -174,10 +174,10 @@ export class Router {
     const isSystem = database === SYSTEM_DATABASE;
     const route = isSystem ? this.#first : this.#routes.of(command, args, this.#first);
     const mayReorder = isSystem || target.isUnordered === true;
-    const mayStray = isScripted(command.id);
+    const mayUseOtherKeys = isScripted(command.id);
     if (
       typeof route !== "string" &&
-      !mayStray &&
+      !mayUseOtherKeys &&
       (mayReorder || this.#lanes.enter(route, isWrite, target, sequence))
     ) {
       route.submit(command, isWrite, database, args, target, sequence);

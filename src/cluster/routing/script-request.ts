@@ -2,9 +2,9 @@
 // tells when it uses others. Then nothing has happened, and it runs as an operation over shards.
 import { encodeOperation, OperationBuffer } from "../../commands/log/operation.ts";
 import { scriptPipelineCommand } from "../../commands/log/script.ts";
-import { readStrays } from "../../commands/log/loan-format.ts";
+import { readUndeclared } from "../../commands/log/loan-format.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import type { Strays } from "../../keyspace/loans.ts";
+import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
@@ -22,7 +22,7 @@ export interface ScriptsOutcome {
   /** How many were answered, from the first on. */
   readonly answered: number;
   /** The next one uses these keys, which it did not name; null: it has not run. */
-  readonly strays: Strays | null;
+  readonly undeclared: UndeclaredKeys | null;
 }
 
 /** Runs scripts of one connection, at least the first, and answers those that ran. */
@@ -97,22 +97,22 @@ export class ScriptRequest implements ReplyTarget {
 
   rawReply(_sequence: number, bytes: Uint8Array, isRead?: boolean): void {
     const replies = this.#repliesIn(bytes);
-    const strays = readStrays(replies[0]!);
-    const answered = strays === null ? replies.length : 0;
+    const undeclared = readUndeclared(replies[0]!);
+    const answered = undeclared === null ? replies.length : 0;
     for (const [place, { target, sequence }] of this.#scripts.slice(0, answered).entries()) {
       target.rawReply(sequence, replies[place]!, isRead);
     }
-    this.#onEnd({ answered, strays });
+    this.#onEnd({ answered, undeclared });
   }
 
   failReply(_sequence: number, failure: Failure): void {
     for (const { target, sequence } of this.#scripts) target.failReply(sequence, failure);
-    this.#onEnd({ answered: this.#scripts.length, strays: null });
+    this.#onEnd({ answered: this.#scripts.length, undeclared: null });
   }
 
   /** Its keys are in several shards by now: the scripts go one by one. */
   takeApart(): void {
-    this.#onEnd({ answered: 0, strays: null });
+    this.#onEnd({ answered: 0, undeclared: null });
   }
 
   #repliesIn(bytes: Uint8Array): readonly Uint8Array[] {

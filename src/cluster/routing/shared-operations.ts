@@ -6,22 +6,22 @@ import { invariant } from "../../base/invariant.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import {
   decodeOperation,
+  hasOrigin,
   operationCommandId,
   operationDatabase,
-  hasOrigin,
 } from "../../commands/log/operation.ts";
 import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { execCommand } from "../../commands/log/transaction.ts";
-import { readStrays } from "../../commands/log/loan-format.ts";
+import { readUndeclared } from "../../commands/log/loan-format.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import type { SlotMap as SlotPlaces, TransactionCoordinator } from "../transactions/coordinator.ts";
 import { itemsOf } from "../transactions/reply-parts.ts";
-import type { Strays } from "../../keyspace/loans.ts";
+import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
 import type { WaitingOperation } from "./lane.ts";
-import type { SlotMap, Route } from "./slot-map.ts";
+import type { Route, SlotMap } from "./slot-map.ts";
 import { gaveUp } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
@@ -79,13 +79,13 @@ export async function runShared(
   const { bytes, target, sequence, isWrite } = operations[0]!;
   const isOfAll = readsAllKeys(operationCommandId(viewOf(bytes), 0));
   const places = placesOf(map, isOfAll ? target.shardsMeant : null);
-  let strays: Strays | null = null;
+  let undeclared: UndeclaredKeys | null = null;
   if (typeof route === "string" && isWrite && hasOrigin(bytes, 0)) {
     const earlier = await coordinator.recall(bytes, places);
     if (earlier.kind === "elsewhere") return operations;
     // One that only asked for more keys has not happened.
-    if (earlier.kind === "known") strays = readStrays(earlier.reply);
-    if (earlier.kind === "known" && strays === null) {
+    if (earlier.kind === "known") undeclared = readUndeclared(earlier.reply);
+    if (earlier.kind === "known" && undeclared === null) {
       failpoints.reached?.("lanes.recalled");
       if (earlier.reply.length > 0) target.rawReply(sequence, earlier.reply);
       else target.failReply(sequence, REPLY_FORGOTTEN);
@@ -94,8 +94,8 @@ export async function runShared(
   }
   if (typeof route !== "string") {
     const outcome = await runScripts(route, operations);
-    if (outcome.strays === null) return operations.slice(outcome.answered);
-    ({ strays } = outcome);
+    if (outcome.undeclared === null) return operations.slice(outcome.answered);
+    ({ undeclared } = outcome);
   } else if (target instanceof ScriptRequest && target.isPipeline) {
     target.takeApart();
     return [];
@@ -108,7 +108,7 @@ export async function runShared(
   const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const operation = { command, args, database, protocol, isGone };
-  const outcome = await coordinator.run(operation, places, strays);
+  const outcome = await coordinator.run(operation, places, undeclared);
   if (outcome.outcome === "again") return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);

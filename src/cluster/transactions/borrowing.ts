@@ -67,7 +67,7 @@ export async function borrowAll(
       if (bytes > limits.loanBytesMax) failure ??= LoanStatus.tooLarge;
     }
   };
-  if (flags.isHasty) await Promise.all(asked.map(ask));
+  if (flags.noWait) await Promise.all(asked.map(ask));
   else {
     for (const lender of asked) {
       await ask(lender);

@@ -11,14 +11,14 @@ import {
   transactCommand,
   type Transaction,
 } from "../../commands/log/leader-requests.ts";
-import { isStatus, type Loan, LoanStatus, readStrays } from "../../commands/log/loan-format.ts";
+import { isStatus, type Loan, LoanStatus, readUndeclared } from "../../commands/log/loan-format.ts";
 import { type NamedKeys, namedKeys, readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { encodedOperation } from "../../commands/log/operation.ts";
 import { ReadPurpose } from "../../commands/log/read-keys.ts";
 import type { Recalled } from "../../commands/log/recall.ts";
 import { isScripted } from "../../commands/log/script.ts";
 import { markOf } from "../../commands/log/slot-tokens.ts";
-import type { Strays } from "../../keyspace/loans.ts";
+import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { type Outcome, refused, replyOf } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
@@ -27,7 +27,7 @@ import { tooLarge } from "./borrowing.ts";
 import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
 import { KeyReads, type KeyReadsHost } from "./key-reads.ts";
-import { bytesOf, GONE, type LogPort, bulkOf } from "./log-port.ts";
+import { bulkOf, bytesOf, GONE, type LogPort } from "./log-port.ts";
 import type { Returns } from "./returns.ts";
 import { WATCH_VERSION_BYTES } from "../../commands/log/watch-versions.ts";
 import { argsOf } from "../../resp/argument-words.ts";
@@ -115,12 +115,12 @@ export class TransactionCoordinator implements LoanNumbers {
   /**
    * Runs an operation, whose arguments stay as they are until it is answered.
    *
-   * @param strays What it is known to use without naming it.
+   * @param undeclared What it is known to use without naming it.
    */
   async run(
     operation: SharedOperation,
     map: SlotMap,
-    strays: Strays | null = null,
+    undeclared: UndeclaredKeys | null = null,
   ): Promise<SharedOutcome> {
     const { command, args, database, protocol } = operation;
     if (command.id === CommandId.watchVersions) {
@@ -133,38 +133,40 @@ export class TransactionCoordinator implements LoanNumbers {
     const encoded: Encoded = {
       bytes: encodedOperation(command.id, database, args),
       isScript: isScripted(command.id),
-      isBrief: NEED_NO_VALUES.has(command.id),
+      keysOnly: NEED_NO_VALUES.has(command.id),
       protocol,
       named: namedKeys(command, args),
       map,
     };
-    const { isBrief, named } = encoded;
+    const { keysOnly, named } = encoded;
     if (named.onlyReads && !named.readsAll) {
       const groups = groupByShard(encoded, false);
       const keys = groups.map(({ shard, names }) => ({ shard, keys: names.keys }));
       const brief = command.id === CommandId.touch ? ReadPurpose.use : ReadPurpose.presence;
-      const purpose = isBrief ? brief : ReadPurpose.values;
+      const purpose = keysOnly ? brief : ReadPurpose.values;
       const reply = await this.#keyReads.read({ ...operation, purpose }, keys);
       if (reply !== null) return { outcome: "done", reply, usec: this.#keyReads.usec };
     }
-    return this.#runWithStrays(strays === null ? encoded : withStrays(encoded, strays));
+    return this.#runWithUndeclared(
+      undeclared === null ? encoded : withUndeclared(encoded, undeclared),
+    );
   }
 
   /** Runs an operation again with the keys that it turns out to use. */
-  async #runWithStrays(first: Encoded): Promise<SharedOutcome> {
+  async #runWithUndeclared(first: Encoded): Promise<SharedOutcome> {
     let operation = first;
-    let isWhole = first.named.isWhole;
+    let allSlots = first.named.allSlots;
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      isWhole ||= operation.named.readsAll;
-      const transaction = transactionOf(operation, isWhole);
+      allSlots ||= operation.named.readsAll;
+      const transaction = transactionOf(operation, allSlots);
       const decided = await (this.hasEarlierNodes
         ? this.earlier.run(transaction)
         : this.#askHome(transaction));
       if (decided.outcome !== "done" || !isStatus(decided.reply)) return decided;
       const [status] = decided.reply;
-      const strays = readStrays(decided.reply);
-      if (strays !== null) operation = withStrays(operation, strays);
-      else if (status === LoanStatus.needsAll && !isWhole) isWhole = true;
+      const undeclared = readUndeclared(decided.reply);
+      if (undeclared !== null) operation = withUndeclared(operation, undeclared);
+      else if (status === LoanStatus.needsAll && !allSlots) allSlots = true;
       else if (status === LoanStatus.tooLarge) return tooLarge();
       else if (status !== LoanStatus.forgotten || plantedBugs.forgottenGoesAgain) return AGAIN;
       else return REPLY_FORGOTTEN;
@@ -197,7 +199,7 @@ export class TransactionCoordinator implements LoanNumbers {
 interface Encoded {
   readonly bytes: Uint8Array;
   readonly isScript: boolean;
-  readonly isBrief: boolean;
+  readonly keysOnly: boolean;
   readonly protocol: number;
   readonly named: NamedKeys;
   readonly map: SlotMap;
@@ -208,14 +210,14 @@ interface Group {
   readonly names: { readonly keys: Uint8Array[]; readonly system: Uint8Array[] };
 }
 
-function withStrays(operation: Encoded, { keys, wantsAll }: Strays): Encoded {
+function withUndeclared(operation: Encoded, { keys, wantsAll }: UndeclaredKeys): Encoded {
   const { named } = operation;
   const readsAll = named.readsAll || wantsAll;
   return { ...operation, named: { ...named, keys: [...named.keys, ...keys], readsAll } };
 }
 
 /** The keys of each shard that is concerned, by its number: the last one is home. */
-function groupByShard({ named, map }: Encoded, isWhole: boolean): Group[] {
+function groupByShard({ named, map }: Encoded, allSlots: boolean): Group[] {
   const groups = new Map<number, Group>();
   const groupOf = (shard: number): Group => {
     const known = groups.get(shard) ?? { shard, names: { keys: [], system: [] } };
@@ -225,11 +227,11 @@ function groupByShard({ named, map }: Encoded, isWhole: boolean): Group[] {
   for (const key of named.keys) {
     groupOf(map.shardOf(slotOf(viewOf(key), 0, key.length))).names.keys.push(key);
   }
-  if (isWhole) for (const shard of map.shards) groupOf(shard);
+  if (allSlots) for (const shard of map.shards) groupOf(shard);
   const { token } = named;
   if (token !== null) {
     const { slot, name } = token;
-    const homes = isWhole ? [...map.shards] : [Math.min(...map.shards)];
+    const homes = allSlots ? [...map.shards] : [Math.min(...map.shards)];
     for (const shard of slot === null ? homes : [map.shardOf(slot)]) {
       groupOf(shard).names.system.push(name);
     }
@@ -240,13 +242,13 @@ function groupByShard({ named, map }: Encoded, isWhole: boolean): Group[] {
   return [...groups.values()].toSorted((left, right) => left.shard - right.shard);
 }
 
-function transactionOf(operation: Encoded, isWhole: boolean): Omit<Transaction, "asker"> {
-  const { bytes, isScript, isBrief, protocol, named } = operation;
-  const shards = groupByShard(operation, isWhole);
+function transactionOf(operation: Encoded, allSlots: boolean): Omit<Transaction, "asker"> {
+  const { bytes, isScript, keysOnly, protocol, named } = operation;
+  const shards = groupByShard(operation, allSlots);
   // A token without a slot would be lent alone, and only slots can be locked.
   const lendsNoKey = shards.slice(0, -1).some(({ names }) => names.keys.length === 0);
-  if (lendsNoKey && !isWhole) return transactionOf(operation, true);
-  const flags = { isWhole, isBrief, hasAllKeys: named.readsAll, isHasty: false };
+  if (lendsNoKey && !allSlots) return transactionOf(operation, true);
+  const flags = { allSlots, keysOnly, hasAllKeys: named.readsAll, noWait: false };
   return { flags, isScript, protocol, shards, operation: bytes };
 }
 

@@ -31,19 +31,19 @@ export class EarlierLoans {
     this.#numbers = numbers;
   }
 
-  /** @param isHasty All lenders are asked at once; who meets a lock asks them in their order. */
+  /** @param noWait All lenders are asked at once; who meets a lock asks them in their order. */
   async run(
     transaction: Omit<Transaction, "asker">,
-    isHasty: boolean = !transaction.flags.isWhole && transaction.shards.length > 2,
+    noWait: boolean = !transaction.flags.allSlots && transaction.shards.length > 2,
   ): Promise<Outcome> {
     const { protocol, isScript, shards, operation } = transaction;
     const { shard: home, names: own } = shards.at(-1)!;
-    const flags = { ...transaction.flags, isHasty };
+    const flags = { ...transaction.flags, noWait };
     const loan = this.#numbers.open();
     const { parts, lenders } = await borrowAll(this.#port, loan, home, shards.slice(0, -1), flags);
     if (!Array.isArray(parts)) {
       void this.#end(loan, home, lenders, UNCHANGED);
-      if (isHasty && parts === LoanStatus.locked) return this.run(transaction, false);
+      if (noWait && parts === LoanStatus.locked) return this.run(transaction, false);
       return typeof parts === "number" ? statusOf(parts) : parts;
     }
     const command = markedIf(isScript, borrowCommand);

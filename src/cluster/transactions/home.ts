@@ -106,14 +106,14 @@ export class Home {
     invariant(shards.at(-1)?.shard === this.shard, "an operation is sent to its home");
     const isKnown = !this.#replica.applier.sessions.isNew(asker.coordinator, asker.number);
     if (isKnown) return this.#refuse(transaction);
-    return this.#attempt(transaction, !flags.isWhole && shards.length > 2);
+    return this.#attempt(transaction, !flags.allSlots && shards.length > 2);
   }
 
-  async #attempt(transaction: Transaction, isHasty: boolean): Promise<Outcome> {
+  async #attempt(transaction: Transaction, noWait: boolean): Promise<Outcome> {
     const id = this.begin();
     const asked: readonly ShardNames[] = transaction.shards.slice(0, -1);
     const loan = loanOf(id, this.#replica.clock.latestMs);
-    const flags = isHasty ? { ...transaction.flags, isHasty } : transaction.flags;
+    const flags = noWait ? { ...transaction.flags, noWait } : transaction.flags;
     const { parts, lenders } = await borrowAll(this.#port, loan, this.shard, asked, flags);
     if (Array.isArray(parts)) {
       failpoints.reached?.("loan.lent");
@@ -122,7 +122,7 @@ export class Home {
     void this.end(id, lenders, UNCHANGED);
     if (typeof parts !== "number") return parts;
     if (parts === LoanStatus.tooLarge) return tooLarge();
-    const isMet = isHasty && parts === LoanStatus.locked;
+    const isMet = noWait && parts === LoanStatus.locked;
     return isMet ? this.#attempt(transaction, false) : this.#refuse(transaction);
   }
 

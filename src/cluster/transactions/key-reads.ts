@@ -133,7 +133,7 @@ export class KeyReads {
       const reply = this.#writer.take();
       reading.hits += context.hits;
       reading.misses += context.misses;
-      return bench.isAstray ? null : reply;
+      return bench.usesUndeclared ? null : reply;
     } finally {
       bench.clear();
       this.usec = (this.#host.clock.monotonicMs() - startMs) * 1000;

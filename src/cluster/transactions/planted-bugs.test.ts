@@ -60,7 +60,7 @@ test.each([false, true])("a refused lend lends only by refusedLendsLater: %s", (
   const names = { keys: [Buffer.from("a")], system: [] };
   const loanOf = (coordinator: number): Loan => ({ coordinator, number: 1, below: 1 });
   const lend = (loan: Loan): string =>
-    lender.apply(lendKeysCommand, lendArguments(loan, 2, names, { ...NO_FLAGS, isHasty: true }));
+    lender.apply(lendKeysCommand, lendArguments(loan, 2, names, { ...NO_FLAGS, noWait: true }));
   lend(loanOf(100));
   lend(loanOf(101));
   lender.apply(returnKeysCommand, returnArguments(loanOf(100), 0, new Uint8Array(0)));

@@ -33,7 +33,7 @@ test("the next leader finds the key lent for too long", async () => {
   const { old, reply } = await runUnanswered(cluster, 2, "incr", key);
   const loan = { coordinator: 12_345, number: 1, below: 1 };
   const names = { keys: [Buffer.from(key)], system: [] };
-  const flags = { isWhole: false, isBrief: false, hasAllKeys: false, isHasty: false };
+  const flags = { allSlots: false, keysOnly: false, hasAllKeys: false, noWait: false };
   const { logs } = cluster.machine(old).node!.node.transactions;
   void logs.run(2, lendKeysCommand, lendArguments(loan, NOWHERE, names, flags));
   const { ownership } = cluster.replicaAt(old, 2).applier.keyspace;

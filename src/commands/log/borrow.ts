@@ -44,7 +44,7 @@ import {
   NameRanges,
   type NamesToLend,
   packNames,
-  packStrays,
+  packUndeclared,
   putLoanId,
   readLoan,
   type StepPlaces,
@@ -211,9 +211,9 @@ function layOut(
   own: LentNames,
 ): boolean {
   if (flags.hasAllKeys) bench.holdAll();
-  const content = keyspace.loans.read(own, limits.loanBytesMax, flags.isBrief);
+  const content = keyspace.loans.read(own, limits.loanBytesMax, flags.keysOnly);
   if (content === null) return false;
-  if (!flags.isBrief && !flags.hasAllKeys) keyspace.loans.noteUse(own);
+  if (!flags.keysOnly && !flags.hasAllKeys) keyspace.loans.noteUse(own);
   bench.keyspace.fieldsAsPut = keyspace.fieldsAsPut;
   bench.add(own, content);
   for (const part of parts) bench.add(part.names, part.content);
@@ -255,7 +255,7 @@ export function refusalOfBorrowed({ keyspace }: CommandContext, borrowed: Borrow
   const { ownership } = keyspace;
   if (flags.isRefused === true) return LoanStatus.over;
   if (hasEnded(keyspace)) return LoanStatus.elsewhere;
-  if (flags.isWhole) {
+  if (flags.allSlots) {
     if (ownership.hasLocks) return LoanStatus.locked;
     const count = parts.reduce((sum, { slots }) => sum + slots, ownership.count);
     if (count !== SLOT_COUNT) return LoanStatus.elsewhere;
@@ -284,7 +284,10 @@ function run(
   const own = borrowed.flags.hasAllKeys ? withAllNames(keyspace, borrowed.own) : borrowed.own;
   if (own === null) return LoanStatus.tooLarge;
   const bench = context.workbench!;
-  invariant(!bench.isAstray && !bench.hasWholeChanges, "an operation finds the workbench cleared");
+  invariant(
+    !bench.usesUndeclared && !bench.hasWholeChanges,
+    "an operation finds the workbench cleared",
+  );
   invariant(context.nowMs === timeMs, "the home has reached the time of all its lenders");
   try {
     if (!layOut(bench, keyspace, borrowed, own)) return LoanStatus.tooLarge;
@@ -292,8 +295,8 @@ function run(
     capture.protocol = borrowed.protocol;
     runOnBench(context, new BenchContext(context, bench.keyspace, timeMs), args);
     const reply = capture.take();
-    if (bench.isAstray) return { reply: packStrays(bench.strays), packed: NOTHING };
-    if (bench.hasWholeChanges && !borrowed.flags.isWhole) return LoanStatus.needsAll;
+    if (bench.usesUndeclared) return { reply: packUndeclared(bench.undeclared), packed: NOTHING };
+    if (bench.hasWholeChanges && !borrowed.flags.allSlots) return LoanStatus.needsAll;
     const outcomes: LoanOutcome[] = [];
     for (const { shard, names, lockNumber } of borrowed.parts) {
       const changed = bench.changesOf(names);

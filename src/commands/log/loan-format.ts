@@ -1,7 +1,7 @@
 // Bytes of the steps by which shards lend each other keys. Layout: docs/internals/loans.md.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
-import type { LentNames, Strays } from "../../keyspace/loans.ts";
+import type { LentNames, UndeclaredKeys } from "../../keyspace/loans.ts";
 import { Args } from "../../resp/args.ts";
 import type { KeySpecification } from "../command.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -98,7 +98,7 @@ export const LoanStatus = {
   /** The keys hold more than `loanBytesMax`. */
   tooLarge: 5,
   /** The operation asks for keys that were not lent. */
-  astray: 6,
+  undeclared: 6,
   /** Keys have changed since they were read. */
   changed: 8,
   /** It empties or swaps databases: all shards have to lend all they have. */
@@ -123,39 +123,39 @@ const NO_BYTES = Buffer.alloc(0);
 /** What holds for a loan in all shards. */
 export interface LoanFlags {
   /** All slots of all shards stand still, whatever keys are named. */
-  readonly isWhole: boolean;
+  readonly allSlots: boolean;
   /** The operation does not look at values. */
-  readonly isBrief: boolean;
+  readonly keysOnly: boolean;
   /** The operation walks through all keys: all shards lend all they have. */
   readonly hasAllKeys: boolean;
   /** It waits for no lock: other shards are asked at the same time. */
-  readonly isHasty: boolean;
+  readonly noWait: boolean;
   /** It is not to happen: said before the log. */
   readonly isRefused?: boolean;
 }
 
 export const NO_FLAGS: LoanFlags = {
-  isWhole: false,
-  isBrief: false,
+  allSlots: false,
+  keysOnly: false,
   hasAllKeys: false,
-  isHasty: false,
+  noWait: false,
 };
 /** Set before the log: a `noWait` loan that would have to wait, or another leader's decision. */
 export const REFUSED_BIT = 16;
 
 /** The flags in one byte. */
-export function flagBits({ isWhole, isBrief, hasAllKeys, isHasty, isRefused }: LoanFlags): number {
-  const what = (isWhole ? 1 : 0) | (isBrief ? 2 : 0) | (hasAllKeys ? 4 : 0);
-  return what | (isHasty ? 8 : 0) | (isRefused === true ? REFUSED_BIT : 0);
+export function flagBits({ allSlots, keysOnly, hasAllKeys, noWait, isRefused }: LoanFlags): number {
+  const what = (allSlots ? 1 : 0) | (keysOnly ? 2 : 0) | (hasAllKeys ? 4 : 0);
+  return what | (noWait ? 8 : 0) | (isRefused === true ? REFUSED_BIT : 0);
 }
 
 /** Reads what {@link flagBits} gave. */
 export function flagsFrom(bits: number): LoanFlags {
   return {
-    isWhole: (bits & 1) !== 0,
-    isBrief: (bits & 2) !== 0,
+    allSlots: (bits & 1) !== 0,
+    keysOnly: (bits & 2) !== 0,
     hasAllKeys: (bits & 4) !== 0,
-    isHasty: (bits & 8) !== 0,
+    noWait: (bits & 8) !== 0,
     isRefused: (bits & REFUSED_BIT) !== 0,
   };
 }
@@ -308,13 +308,13 @@ export function damaged(what: string): DbError {
  * Tells of keys that an operation uses and does not name: it has done nothing, and runs again with
  * them. The bytes begin with their status, as no reply to a client does, whatever its text.
  */
-export function packStrays({ keys, wantsAll }: Strays): Uint8Array {
-  return Buffer.concat([Uint8Array.of(LoanStatus.astray, wantsAll ? 1 : 0), packNames(keys)]);
+export function packUndeclared({ keys, wantsAll }: UndeclaredKeys): Uint8Array {
+  return Buffer.concat([Uint8Array.of(LoanStatus.undeclared, wantsAll ? 1 : 0), packNames(keys)]);
 }
 
-/** Reads what {@link packStrays} gave; null: the reply is something else. */
-export function readStrays(bytes: Uint8Array): Strays | null {
-  if (bytes[0] !== LoanStatus.astray) return null;
+/** Reads what {@link packUndeclared} gave; null: the reply is something else. */
+export function readUndeclared(bytes: Uint8Array): UndeclaredKeys | null {
+  if (bytes[0] !== LoanStatus.undeclared) return null;
   return { keys: unpackNames(bytes.subarray(2)), wantsAll: bytes[1] === 1 };
 }
 

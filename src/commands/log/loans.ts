@@ -11,7 +11,7 @@ import type { LentNames } from "../../keyspace/loans.ts";
 import { isLoan, loanLockOf, type SlotOwnership, WHOLE_LOAN } from "../../keyspace/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { CommandContext, DataCommand, AppliedState } from "../command.ts";
+import type { AppliedState, CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import {
@@ -211,7 +211,7 @@ export function slotsOfKeys({ view, offsets, lengths, keys }: LentNames): number
 
 /** The slots that {@link lendKeysCommand} locks, from its arguments. */
 export function slotsLentBy(args: Args): readonly number[] {
-  return isWholeLoan(args) ? ALL_SLOTS : slotsOfKeys(namesIn(args));
+  return lendsAllSlots(args) ? ALL_SLOTS : slotsOfKeys(namesIn(args));
 }
 
 /** Whether a step lends what is lent already: it gets the same answer, and waits for nobody. */
@@ -225,16 +225,16 @@ export function isLentAgain(keyspace: Keyspace, commandId: number, args: Args): 
  *
  * @param args In the memory of the batch that becomes the entry.
  */
-export function refuseHasty(commandId: number, args: Args): boolean {
+export function refuseNoWait(commandId: number, args: Args): boolean {
   if (commandId !== CommandId.lendKeys) return false;
   const at = behindLoan(args) + 4;
-  if (!flagsFrom(args.bytes[at]!).isHasty) return false;
+  if (!flagsFrom(args.bytes[at]!).noWait) return false;
   args.bytes[at]! |= REFUSED_BIT;
   return true;
 }
 
-function isWholeLoan(args: Args): boolean {
-  return flagsFrom(args.bytes[behindLoan(args) + 4]!).isWhole;
+function lendsAllSlots(args: Args): boolean {
+  return flagsFrom(args.bytes[behindLoan(args) + 4]!).allSlots;
 }
 
 function namesIn(args: Args): NameRanges {
@@ -276,8 +276,8 @@ function lend(context: CommandContext, args: Args, reply: Reply): void {
   const { coordinator, number, below } = loan;
   const isOver = sessions.replyTo(coordinator, number, below, context.nowMs) !== null;
   const lent = isOver && !plantedBugs.loanAfterItsEnd ? OVER : lendTo(loan, context, args);
-  const { isHasty } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
-  const goesOnWithout = isHasty && lent !== OVER && lent[0] !== LoanStatus.done;
+  const { noWait } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
+  const goesOnWithout = noWait && lent !== OVER && lent[0] !== LoanStatus.done;
   if (goesOnWithout && !plantedBugs.refusedLendsLater) {
     sessions.remember(coordinator, number, OVER);
   }
@@ -287,21 +287,23 @@ function lend(context: CommandContext, args: Args, reply: Reply): void {
 /** Locks the slots of the keys, and gives their records; or a status alone. */
 function lendTo(loan: Loan, context: CommandContext, args: Args): Uint8Array {
   const { keyspace, nowMs, index, position } = context;
-  const { isWhole, isBrief, hasAllKeys, isRefused } = flagsFrom(args.bytes[behindLoan(args) + 4]!);
+  const { allSlots, keysOnly, hasAllKeys, isRefused } = flagsFrom(
+    args.bytes[behindLoan(args) + 4]!,
+  );
   const named = namesIn(args);
-  if (named.keys === 0 && !isWhole) throw damaged("no keys");
+  if (named.keys === 0 && !allSlots) throw damaged("no keys");
   const { ownership, loans } = keyspace;
-  const slots = isWhole ? ALL_SLOTS.filter((slot) => ownership.has(slot)) : slotsOfKeys(named);
+  const slots = allSlots ? ALL_SLOTS.filter((slot) => ownership.has(slot)) : slotsOfKeys(named);
   const given = ownership.hasLocks ? givenLoan(keyspace, loan) : null;
-  const present = isRefused ? LoanStatus.locked : openStatus(ownership, slots, named, isWhole);
+  const present = isRefused ? LoanStatus.locked : openStatus(ownership, slots, named, allSlots);
   if (given === null && present !== LoanStatus.done) return Uint8Array.of(present);
   const names = hasAllKeys ? withAllNames(keyspace, named) : named;
   // A home that does not go so far in time would take for alive what has been seen expired here.
   const knownMs = isLed(loan) ? loan.below : Infinity;
-  const records = names && loans.read(names, limits.loanBytesMax, isBrief, knownMs);
+  const records = names && loans.read(names, limits.loanBytesMax, keysOnly, knownMs);
   if (records === null || names === null) return Uint8Array.of(LoanStatus.tooLarge);
-  if (!isBrief && !hasAllKeys) loans.noteUse(names);
-  const lock = given?.lock ?? (isWhole ? WHOLE_LOAN : loanLockOf(slots[0]!));
+  if (!keysOnly && !hasAllKeys) loans.noteUse(names);
+  const lock = given?.lock ?? (allSlots ? WHOLE_LOAN : loanLockOf(slots[0]!));
   const lockNumber = given?.lockNumber ?? index * POSITIONS + position;
   if (given === null) {
     const { coordinator, number } = loan;
@@ -320,9 +322,9 @@ function openStatus(
   ownership: SlotOwnership,
   slots: readonly number[],
   names: LentNames,
-  isWhole: boolean,
+  allSlots: boolean,
 ): number {
-  if (!isWhole) return statusOf(ownership, slots);
+  if (!allSlots) return statusOf(ownership, slots);
   if (ownership.hasLocks) return LoanStatus.locked;
   const isHere = slots.length > 0 && slotsOfKeys(names).every((slot) => ownership.has(slot));
   return isHere ? LoanStatus.done : LoanStatus.elsewhere;

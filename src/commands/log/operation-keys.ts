@@ -196,7 +196,7 @@ export interface NamedKeys {
   readonly keys: readonly Uint8Array[];
   readonly token: NamedToken | null;
   /** It empties or swaps databases, or asks for a token. */
-  readonly isWhole: boolean;
+  readonly allSlots: boolean;
   /** One of its steps walks through all keys, or counts them. */
   readonly readsAll: boolean;
   /** Nothing in it can write. */
@@ -207,9 +207,9 @@ export interface NamedKeys {
 export function namedKeys(command: DataCommand, args: Args): NamedKeys {
   const keys = new Map<string, Uint8Array>();
   let token: NamedToken | null = null;
-  let [isWhole, readsAll, onlyReads] = [false, false, true];
+  let [allSlots, readsAll, onlyReads] = [false, false, true];
   const onOperation = ({ id, flags }: DataCommand, own: Args): true => {
-    isWhole ||= needsAllSlots(id, own);
+    allSlots ||= needsAllSlots(id, own);
     readsAll ||= readsAllKeys(id);
     if (id !== CommandId.exec) onlyReads &&= !flags.includes("write");
     if (unmarked(id) === CommandId.stampedOnce) {
@@ -221,7 +221,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
     addKey(keys, args.bytes.subarray(offset, offset + length));
     return true;
   });
-  return { keys: [...keys.values()], token, isWhole, readsAll, onlyReads };
+  return { keys: [...keys.values()], token, allSlots, readsAll, onlyReads };
 }
 
 /** The reply to a write for which {@link isForOtherShard} is true. */

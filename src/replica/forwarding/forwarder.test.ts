@@ -94,7 +94,7 @@ describe("Forwarder", () => {
       {
         forward: send,
         leave: (to, given) => left.push(`${to}:${given.join()}`),
-        tellsStraysInText: () => false,
+        tellsUndeclaredInText: () => false,
         refusesInText: () => true,
       },
       () => nowMs,

@@ -3,9 +3,9 @@
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/log/operation.ts";
-import { withoutStraysText } from "../../commands/log/strays-in-text.ts";
+import { withoutUndeclaredText } from "../../commands/log/undeclared-in-text.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
-import { type ForwardAnswer, type Leaders, type RequestNumbers, isRefusal } from "./leaders.ts";
+import { type ForwardAnswer, isRefusal, type Leaders, type RequestNumbers } from "./leaders.ts";
 import { Outstanding, type ReplyPart, Waits, Writers } from "./outstanding.ts";
 import { type Failure, gaveUp, isTooOld, patienceMs, refused, REFUSED_LATER } from "../outcome.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
@@ -173,8 +173,8 @@ export class Forwarder {
       return true;
     }
     const { target, sequence, isWrite, bytes } = operation;
-    const isOld = isWrite && this.#leaders.tellsStraysInText(from);
-    const reply = isOld ? withoutStraysText(bytes, answer.reply) : answer.reply;
+    const isOld = isWrite && this.#leaders.tellsUndeclaredInText(from);
+    const reply = isOld ? withoutUndeclaredText(bytes, answer.reply) : answer.reply;
     if (operation.sends > 1 && isWrite && this.#leaders.refusesInText(from) && isRefusal(reply)) {
       this.#endRefused(from, operation, REFUSED_LATER);
       return true;

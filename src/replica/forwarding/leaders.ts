@@ -40,7 +40,7 @@ export interface Leaders {
   /** Sends one operation to a node; false when it was certainly not sent. */
   forward(to: number, operation: ForwardedOperation): boolean;
   /** Whether a node is of a release that tells in a text which keys a script needs as well. */
-  tellsStraysInText(node: number): boolean;
+  tellsUndeclaredInText(node: number): boolean;
   /** The same for refusals, which look like replies there. */
   refusesInText(node: number): boolean;
   /** Says that nobody waits any more for the replies of reads. */

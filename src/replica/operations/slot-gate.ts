@@ -11,7 +11,7 @@ import {
   visitSlots,
   visitSlotsOfEncoded,
 } from "../../commands/log/operation-keys.ts";
-import { isLentAgain, refuseHasty } from "../../commands/log/loans.ts";
+import { isLentAgain, refuseNoWait } from "../../commands/log/loans.ts";
 import {
   checkBeforeLog,
   comesFromOtherShard,
@@ -215,7 +215,7 @@ export class SlotGate {
       if (isLentAgain(this.#replica.applier.keyspace, id, this.#args)) return false;
       const mustWait = this.#isAllWanted && slots.length > 0;
       if (mustWait || slots.some((slot) => this.#isLocked(slot))) {
-        if (refuseHasty(id, this.#args)) return false;
+        if (refuseNoWait(id, this.#args)) return false;
         // Else others would take its slots in turn, and its own turn would never come.
         for (const slot of slots) this.#wanted.add(slot);
         return true;
@@ -226,7 +226,10 @@ export class SlotGate {
     const isOrdered = keepsOrder(id);
     if (isOrdered && this.#sessions.has(sessionId)) return true;
     if (isScripted(id) && this.#passing.size > 0) return true;
-    if (this.#ownership.hasLocks && (readsAllKeys(id) || (isOrdered && this.#mayStray(id)))) {
+    if (
+      this.#ownership.hasLocks &&
+      (readsAllKeys(id) || (isOrdered && this.#mayUseOtherKeys(id)))
+    ) {
       // Slots may be elsewhere already, and what happened to lent keys is not known here yet.
       this.#isAllWanted = true;
       if (isOrdered) this.#sessions.add(sessionId);
@@ -238,7 +241,7 @@ export class SlotGate {
   }
 
   /** A script on the only shard with slots: nobody else would look for keys it does not name. */
-  #mayStray(id: number): boolean {
+  #mayUseOtherKeys(id: number): boolean {
     return isScripted(id) && this.#ownership.count === SLOT_COUNT;
   }
 

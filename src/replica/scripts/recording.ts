@@ -21,7 +21,7 @@ import {
 } from "../../commands/log/operation.ts";
 import { ScriptFlag, unmarked } from "../../commands/log/script.ts";
 import { runTransaction } from "../../commands/log/transaction.ts";
-import type { Strays } from "../../keyspace/loans.ts";
+import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
@@ -162,7 +162,7 @@ export class Recording implements ScriptRecorder {
     let isClean = false;
     try {
       this.#record(id, args, reply);
-      this.#end ??= this.#straysOn(bench);
+      this.#end ??= this.#undeclaredOn(bench);
       isClean = this.ended === null;
     } finally {
       this.#contexts = outer;
@@ -172,8 +172,8 @@ export class Recording implements ScriptRecorder {
   }
 
   /** Keys that scripts have used and that were not lent; a workbench notices only those read. */
-  #straysOn(bench: Workbench): Strays | null {
-    const { keys, wantsAll } = bench.strays;
+  #undeclaredOn(bench: Workbench): UndeclaredKeys | null {
+    const { keys, wantsAll } = bench.undeclared;
     const found = new Map<string, Uint8Array>();
     for (const key of keys) addKey(found, key);
     const { bytes, view } = this.#logged;

@@ -11,11 +11,11 @@ import {
   operationDatabase,
 } from "../../commands/log/operation.ts";
 import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-keys.ts";
-import { packStrays } from "../../commands/log/loan-format.ts";
+import { packUndeclared } from "../../commands/log/loan-format.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
-import type { Strays } from "../../keyspace/loans.ts";
+import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
@@ -77,12 +77,12 @@ export interface ScriptRights {
  * Why a script was ended: an error for who sent it, keys that it needs as well, or a `LoanStatus`
  * for the coordinator that sent it to the wrong shard.
  */
-export type ScriptEnd = string | Strays | number;
+export type ScriptEnd = string | UndeclaredKeys | number;
 
 /** Replies what a script was ended for. */
 export function replyEnd(reply: Reply, end: ScriptEnd): void {
   if (typeof end === "string") reply.error(end);
-  else reply.raw(typeof end === "number" ? Uint8Array.of(end) : packStrays(end));
+  else reply.raw(typeof end === "number" ? Uint8Array.of(end) : packUndeclared(end));
 }
 
 /** What is the same for all scripts of a node. */
@@ -141,7 +141,7 @@ export class ScriptRun implements ScriptHost {
    */
   pause(past: ScriptPast): void {
     const { bench } = this.#contexts;
-    if (bench?.isAstray === true) this.ended ??= bench.strays;
+    if (bench?.usesUndeclared === true) this.ended ??= bench.undeclared;
     else this.keep(past);
   }
 
@@ -229,7 +229,7 @@ export class ScriptRun implements ScriptHost {
     const missing = this.#missingRight(args);
     if (missing !== null) return REFUSALS[missing];
     if (!this.#contexts.writing.keyspace.ownership.isWhole) {
-      this.ended = this.#strayOf(command, args);
+      this.ended = this.#endForKeys(command, args);
       if (this.ended !== null) return this.interruption();
     }
     if (!isWrite) return null;
@@ -238,7 +238,7 @@ export class ScriptRun implements ScriptHost {
   }
 
   /** Null, or the keys that are not in this shard, or an error when they stand still. */
-  #strayOf(command: DataCommand, args: Args): ScriptEnd | null {
+  #endForKeys(command: DataCommand, args: Args): ScriptEnd | null {
     const { ownership } = this.#contexts.writing.keyspace;
     const isHere = (slot: number): boolean => ownership.has(slot) && !ownership.isLocked(slot);
     const hasAll = ownership.count === SLOT_COUNT;

@@ -131,7 +131,7 @@ export class JsonEncoder {
     return true;
   }
 
-  /** Goes on with the fields of an object; false: a table in it is open now. */
+  /** Goes on with an object; false: a table in it comes first. */
   #fields(state: Pointer, sink: ByteSink, object: OpenTable, open: OpenTable[]): boolean {
     const lua = this.#lua;
     const depth = open.length;

@@ -34,7 +34,7 @@ import {
 } from "../../../commands/log/leader-requests.ts";
 import { type Outcome, unknown } from "../../../replica/outcome.ts";
 import { Home } from "../home.ts";
-import { Returns, AbandonedLoans } from "../returns.ts";
+import { AbandonedLoans, Returns } from "../returns.ts";
 
 const LOOKS_MAX = 100;
 const MOVED = Buffer.from("-MOVED\r\n");
@@ -231,9 +231,9 @@ export class LoanPlay implements LogPort {
         (given) => given.coordinator === coordinator && given.number === number,
       );
       if (isOut) return false;
-      const { isWhole, isHasty } = flagsFrom(args.look(1)[isBorrow(command) ? 24 : 28]!);
-      if (isHasty && !isBorrow(command)) return false;
-      if (isWhole && ownership.hasLocks) return true;
+      const { allSlots, noWait } = flagsFrom(args.look(1)[isBorrow(command) ? 24 : 28]!);
+      if (noWait && !isBorrow(command)) return false;
+      if (allSlots && ownership.hasLocks) return true;
     }
     return namedKeys(command, args).keys.some((key) =>
       ownership.isLocked(slotOf(viewOf(key), 0, key.length)),

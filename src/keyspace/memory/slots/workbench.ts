@@ -6,7 +6,7 @@ import {
   type ScanPosition,
   SYSTEM_DATABASE,
 } from "../../keyspace.ts";
-import type { LentNames, Strays } from "../../loans.ts";
+import type { LentNames, UndeclaredKeys } from "../../loans.ts";
 import type { Database } from "../tables/database.ts";
 import { type RemovedKey, type WholeChange, writeChanges } from "./key-changes.ts";
 import { RecordList } from "./key-lender.ts";
@@ -18,8 +18,8 @@ import { RecordWriter } from "../snapshots/record-writer.ts";
 const CHANGED: number = 2 ** 48 - 1;
 /** A keyspace that has taken more memory is not used again. */
 const KEPT_BYTES_MAX: number = 8 * 1024 * 1024;
-/** More strays are told the next time. */
-const STRAY_BYTES_MAX: number = 256 * 1024;
+/** More undeclared keys are told the next time. */
+const UNDECLARED_BYTES_MAX: number = 256 * 1024;
 const TWO_32 = 2 ** 32;
 const NOTHING = new Uint8Array(0);
 
@@ -29,8 +29,8 @@ class LentKeyspace extends MemoryKeyspace {
   readonly lent = new Set<number>();
   readonly wholes: WholeChange[] = [];
   /** Keys that were asked for and not put in, by their places. */
-  readonly strays = new Map<number, Uint8Array>();
-  strayBytes = 0;
+  readonly undeclared = new Map<number, Uint8Array>();
+  undeclaredBytes = 0;
   wantsAll = false;
   hasAll = false;
 
@@ -41,16 +41,16 @@ class LentKeyspace extends MemoryKeyspace {
   override peek(database: number, view: DataView, offset: number, length: number): Ref {
     const ref = super.peek(database, view, offset, length);
     if (database !== SYSTEM_DATABASE && !this.lent.has(this.place)) {
-      this.#noteStray(view, offset, length);
+      this.#noteUndeclared(view, offset, length);
     }
     return ref;
   }
 
-  #noteStray(view: DataView, offset: number, length: number): void {
-    if (this.strayBytes > STRAY_BYTES_MAX || this.strays.has(this.place)) return;
+  #noteUndeclared(view: DataView, offset: number, length: number): void {
+    if (this.undeclaredBytes > UNDECLARED_BYTES_MAX || this.undeclared.has(this.place)) return;
     const key = new Uint8Array(view.buffer, view.byteOffset + offset, length);
-    this.strays.set(this.place, Uint8Array.from(key));
-    this.strayBytes += length + 1;
+    this.undeclared.set(this.place, Uint8Array.from(key));
+    this.undeclaredBytes += length + 1;
   }
 
   override size(database: number): number {
@@ -124,15 +124,15 @@ export class Workbench {
   }
 
   /** The operation has asked for a key that was not put in, or for all keys. */
-  get isAstray(): boolean {
-    const { strays, wantsAll } = this.#keyspace;
-    return wantsAll || strays.size > 0;
+  get usesUndeclared(): boolean {
+    const { undeclared, wantsAll } = this.#keyspace;
+    return wantsAll || undeclared.size > 0;
   }
 
   /** The same in detail: some of them, where there are many. */
-  get strays(): Strays {
-    const { strays, wantsAll } = this.#keyspace;
-    return { keys: [...strays.values()], wantsAll };
+  get undeclared(): UndeclaredKeys {
+    const { undeclared, wantsAll } = this.#keyspace;
+    return { keys: [...undeclared.values()], wantsAll };
   }
 
   /** All keys of all shards are put in: the operation may walk through them. */
@@ -204,7 +204,7 @@ export class Workbench {
    *
    * @param holdsOthers It may hold keys that were not put in.
    */
-  clear(holdsOthers: boolean = this.isAstray): void {
+  clear(holdsOthers: boolean = this.usesUndeclared): void {
     const keyspace = this.#keyspace;
     const { store } = keyspace;
     const isLarge = store.arena.segments.touchedBytes > KEPT_BYTES_MAX;
@@ -235,8 +235,8 @@ export class Workbench {
     store.settle();
     keyspace.prefetch.forget();
     keyspace.lent.clear();
-    keyspace.strays.clear();
-    keyspace.strayBytes = 0;
+    keyspace.undeclared.clear();
+    keyspace.undeclaredBytes = 0;
     keyspace.wantsAll = false;
     keyspace.hasAll = false;
   }

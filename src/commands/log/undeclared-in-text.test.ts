@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import { CommandId } from "../ids.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import { encodeOperation, OperationBuffer } from "./operation.ts";
-import { packStrays, readStrays } from "./loan-format.ts";
-import { withoutStraysText } from "./strays-in-text.ts";
+import { packUndeclared, readUndeclared } from "./loan-format.ts";
+import { withoutUndeclaredText } from "./undeclared-in-text.ts";
 
-const STRAYS = { keys: [Buffer.from("one"), Buffer.from("two")], wantsAll: false };
-const TEXT = `-ASTRAY ${Buffer.from(packStrays(STRAYS)).toString("base64")}\r\n`;
+const UNDECLARED = { keys: [Buffer.from("one"), Buffer.from("two")], wantsAll: false };
+const TEXT = `-ASTRAY ${Buffer.from(packUndeclared(UNDECLARED)).toString("base64")}\r\n`;
 
 function operation(commandId: number): Uint8Array {
   const buffer = new OperationBuffer(64);
@@ -20,27 +20,27 @@ function bulk(content: Buffer): Buffer {
 }
 
 test("reads the keys that an earlier leader asks for", () => {
-  const alone = withoutStraysText(operation(CommandId.script), Buffer.from(TEXT));
-  expect(readStrays(alone)).toEqual(STRAYS);
+  const alone = withoutUndeclaredText(operation(CommandId.script), Buffer.from(TEXT));
+  expect(readUndeclared(alone)).toEqual(UNDECLARED);
   const together = Buffer.concat([Buffer.from("*1\r\n"), bulk(Buffer.from(TEXT))]);
-  expect(readStrays(withoutStraysText(operation(CommandId.scriptPipeline), together))).toEqual(
-    STRAYS,
-  );
+  expect(
+    readUndeclared(withoutUndeclaredText(operation(CommandId.scriptPipeline), together)),
+  ).toEqual(UNDECLARED);
   // Status, time, length of what lenders get, and the reply.
   const borrowed = bulk(Buffer.concat([Buffer.of(1), Buffer.alloc(12), Buffer.from(TEXT)]));
-  const packed = bulk(Buffer.from(packStrays(STRAYS)));
-  expect(withoutStraysText(operation(CommandId.scriptedBorrow), borrowed)).toEqual(packed);
+  const packed = bulk(Buffer.from(packUndeclared(UNDECLARED)));
+  expect(withoutUndeclaredText(operation(CommandId.scriptedBorrow), borrowed)).toEqual(packed);
 });
 
 test.each(["-ASTRAY BgA=\r\n", "-ASTRAY BgAB\r\n", "-ASTRAY\r\n", "-ASTRAY x y\r\n", "$-1\r\n"])(
   "leaves %j to the client",
   (text) => {
     const reply = Buffer.from(text);
-    expect(withoutStraysText(operation(CommandId.script), reply)).toBe(reply);
+    expect(withoutUndeclaredText(operation(CommandId.script), reply)).toBe(reply);
   },
 );
 
 test("leaves what other commands reply as it is", () => {
   const reply = Buffer.from(TEXT);
-  expect(withoutStraysText(operation(CommandId.get), reply)).toBe(reply);
+  expect(withoutUndeclaredText(operation(CommandId.get), reply)).toBe(reply);
 });
