@@ -4,8 +4,8 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../base/errors.ts";
 import type { ClientTls } from "../platform/system/client-socket.ts";
 import { type ClientAddress, RespClient } from "../client/resp-client.ts";
-import { neighbourPort, HTTP_PORT_OFFSET } from "./settings/server-config.ts";
 import { infoFieldsOf } from "./replies.ts";
+import { HTTP_PORT_OFFSET, neighbourPort } from "./settings/setting.ts";
 
 /** What commander makes of the flags. */
 export interface ConnectFlags {

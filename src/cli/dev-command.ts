@@ -12,7 +12,7 @@ import type { LogMessage } from "../base/log-messages.ts";
 import { IDENTITY_FILE } from "../cluster/directory/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { readRunning } from "./cluster/cluster-status.ts";
-import { neighbourPort, HTTP_PORT_OFFSET, PEER_PORT_OFFSET } from "./settings/server-config.ts";
+import { HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "./settings/setting.ts";
 import { takeSignals } from "./signals.ts";
 import { withAddress } from "./connect-flags.ts";
 

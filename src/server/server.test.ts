@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
 import { serverMetrics } from "./metrics/metrics.ts";
-import { features, ownCommands } from "./server.ts";
+import { features, ownCommands, parameters } from "./server.ts";
 import { ServerTester } from "./testing/server-tester.ts";
 
 test("each row that a feature adds others behind is there", async () => {
@@ -16,10 +16,8 @@ test("each row that a feature adds others behind is there", async () => {
 });
 
 test("no two features have a parameter or a task of one name", () => {
-  const names = features.flatMap(({ parameters = [], tasks = [] }) => [
-    ...parameters.map(({ name }) => name),
-    ...tasks.map(({ kind }) => `task ${kind}`),
-  ]);
+  const kinds = features.flatMap(({ tasks = [] }) => tasks).map(({ kind }) => `task ${kind}`);
+  const names = [...parameters.map(({ name }) => name), ...kinds];
   expect(names).toEqual([...new Set(names)]);
 });
 

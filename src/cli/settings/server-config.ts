@@ -13,16 +13,17 @@ import { parameters } from "../../server/server.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { WalSync } from "../../wal/wal-types.ts";
 import { ioThreadsMax, usualIoThreads } from "./io-threads.ts";
-import { type SettingValue, badConfig } from "./setting.ts";
+import {
+  badConfig,
+  HTTP_PORT_OFFSET,
+  neighbourPort,
+  PEER_PORT_OFFSET,
+  PORT_MAX,
+  type SettingValue,
+} from "./setting.ts";
 import { describeTls, resolveTls, type TlsConfig } from "./tls-config.ts";
 import type { LogMessage } from "../../base/log-messages.ts";
 import { serverSettings } from "./settings.ts";
-
-const PORT_MAX = 65_535;
-/** How far the port for peers is from the main one, where nobody says. */
-export const PEER_PORT_OFFSET = 10_000;
-/** The same for HTTP. */
-export const HTTP_PORT_OFFSET = 2_000;
 
 type Values = ReadonlyMap<string, SettingValue>;
 
@@ -129,12 +130,6 @@ function logFormatOf(values: Values): ServerConfig["logFormat"] {
 function parametersOf(values: Values): Map<string, string> {
   const given = parameters.filter(({ name, atStart }) => atStart !== undefined && values.has(name));
   return new Map(given.map(({ name }) => [name, String(values.get(name))]));
-}
-
-/** A port that follows from the main one: so much above it, or below it where there is no room. */
-export function neighbourPort(port: number, offset: number): number {
-  if (port === 0) return 0;
-  return port + offset <= PORT_MAX ? port + offset : port - offset;
 }
 
 /** `HOST:PORT`, `[V6]:PORT`, or a host alone, which is asked at this node's own peer port. */

@@ -1,6 +1,5 @@
 // `kvorum config print`: each setting with its value, who gave it, and how it can be changed.
-import { neighbourPort, HTTP_PORT_OFFSET, PEER_PORT_OFFSET } from "./server-config.ts";
-import type { GivenValue } from "./setting.ts";
+import { type GivenValue, HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "./setting.ts";
 import { serverSettings } from "./settings.ts";
 import { textTable } from "../text-table.ts";
 

@@ -60,11 +60,11 @@ function readBufferLimit(text: string): Read<Limits> {
     if (!CLASSES.has(kind)) {
       return { error: "Invalid client class specified in buffer limit configuration." };
     }
-    const limits = readLimits(words[at + 1]!, words[at + 2]!, words[at + 3]!);
-    if ("error" in limits) return limits;
-    if (kind === "pubsub") value.pubsub = limits.value;
-    else if (limits.value.softBytes !== 0) return { error: "only pubsub has a soft limit" };
-    else if (kind === "normal") value.normal = limits.value;
+    const given = readLimits(words[at + 1]!, words[at + 2]!, words[at + 3]!);
+    if ("error" in given) return given;
+    if (kind === "pubsub") value.pubsub = given.value;
+    else if (given.value.softBytes !== 0) return { error: "only pubsub has a soft limit" };
+    else if (kind === "normal") value.normal = given.value;
   }
   return { value };
 }
