@@ -26,7 +26,7 @@ import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { NullReply, type Reply } from "../../resp/reply.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import type { FunctionEngine } from "../../scripts/script-engine.ts";
 import { type Effects, tooMuch, type WorkingContexts } from "./effects.ts";
@@ -186,7 +186,9 @@ export class Recording implements ScriptRecorder {
 
   /** Runs a script, a pipeline or a transaction, and logs its effects. */
   #record(id: number, args: Args, outerReply: Reply): void {
-    const [reply, effects, { writing }] = [this.#reply, this.#effects, this.#contexts];
+    const reply = this.#reply;
+    const effects = this.#effects;
+    const { writing } = this.#contexts;
     reply.protocol = outerReply.protocol;
     let replies: Uint8Array[] = [];
     // Of what is known to end nothing runs, not even the other steps of its transaction.
@@ -209,7 +211,7 @@ export class Recording implements ScriptRecorder {
     }
     if (replies.length > 0) reply.array(replies.length);
     for (const each of replies) reply.bulk(each, viewOf(each), 0, each.length);
-    outerReply.raw(reply.bytes.subarray(0, reply.length));
+    if (!(outerReply instanceof NullReply)) outerReply.raw(reply.bytes.subarray(0, reply.length));
     effects.encode(this.#logged, reply);
   }
 
@@ -254,14 +256,14 @@ export class Recording implements ScriptRecorder {
     };
     const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, rights, database);
     const source = args.look(3);
-    const [words, keysFrom, argumentsFrom] = [args, KEYS_FROM, KEYS_FROM + Number(args.text(4))];
+    const argumentsFrom = KEYS_FROM + Number(args.text(4));
     if (name === "") {
-      engine.run({ source, words, keysFrom, argumentsFrom }, run, this.#reply);
+      engine.run({ source, words: args, keysFrom: KEYS_FROM, argumentsFrom }, run, this.#reply);
     } else {
       const library = this.#runner.libraryOf(engine, source);
       if (typeof library === "string") this.#reply.error(library);
       else {
-        const call = { library, name, words, keysFrom, argumentsFrom };
+        const call = { library, name, words: args, keysFrom: KEYS_FROM, argumentsFrom };
         engine.runFunction(call, run, this.#reply);
       }
     }
