@@ -391,8 +391,8 @@ describe("pages", () => {
   });
 
   test("refuses code that names a page or a heading which is not there", () => {
-    const code = "// See docs/b.md#two and docs/c.md.\n// And docs/b.md#one.\n";
-    expect(findingsOf({ "sim/a.ts": code, "docs/b.md": "# Two" })).toEqual([
+    const text = "// See docs/b.md#two and docs/c.md.\n// And docs/b.md#one.\n";
+    expect(findingsOf({ "sim/a.ts": text, "docs/b.md": "# Two" })).toEqual([
       "sim/a.ts:1: docs/c.md is not there; name the file as it is now",
       "sim/a.ts:2: docs/b.md has no heading #one; link to one that is there",
     ]);
@@ -413,6 +413,28 @@ describe("pages", () => {
       "docs/reference/b.md:1: docs/README.md lacks this page; link to it there",
     ]);
   });
+
+  const code = {
+    "sim/run/a.ts": "// oldName\nclass Shard {\n  #isIdle = MAX_SIZE;\n}\nconst shardOf = 1;\n",
+    "sim/b.ts": "const wakeUp = 1;\n",
+  };
+
+  test.each([
+    "`Shard`, `Shard.isIdle`, `#isIdle`, `shardOf(key)`, `MAX_SIZE`, `run/`, `sim/run/`",
+    "`GET key`, `anything`, `--some-flag`, `/v1/keys/`",
+    "```ts\nconst madeUp = `madeUp`;\n```",
+  ])("lets a page name %s", (page) => {
+    expect(findingsOf({ ...code, "docs/a.md": page })).toEqual([]);
+  });
+
+  test.each(["Lobby", "oldName", "#letGo", "letGo()", "MIN_SIZE", "Shard.wakeUp", "sim/load/"])(
+    "refuses a page that names %s, which the code has not",
+    (name) => {
+      expect(findingsOf({ ...code, "docs/a.md": `# A\nSee \`${name}\`.` })).toEqual([
+        expect.stringContaining(`docs/a.md:2: ${name} is not in the code`),
+      ]);
+    },
+  );
 
   const head = "# 0007: It is so\n\nDate: 2026-01-02. Status: accepted.\n";
   const body = "## Question\n## Decision\n";

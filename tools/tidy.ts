@@ -9,6 +9,7 @@ import { checkBans } from "./tidy/bans.ts";
 import { checkDocumentation } from "./tidy/documentation.ts";
 import { checkCore } from "./tidy/features.ts";
 import { checkGraph } from "./tidy/graph.ts";
+import { checkIdentifiers } from "./tidy/identifiers.ts";
 import { checkLayers } from "./tidy/layers.ts";
 import { checkLengths, LINE_CHARACTERS_MAX, tightenRatchet, type Ratchet } from "./tidy/lengths.ts";
 import { checkLinks } from "./tidy/links.ts";
@@ -65,6 +66,7 @@ export function check({ files, sources, ratchet }: Tree): Finding[] {
     ...checkLengths(sources, ratchet),
     ...checkLeaks(files),
     ...checkLinks(files),
+    ...checkIdentifiers(files, sources),
     ...checkIndexes(files),
     ...checkDecisions(files),
     ...checkErrorCodes(sources, errorPage),

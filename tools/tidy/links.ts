@@ -14,8 +14,8 @@ interface Link {
 const LINK = /\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g;
 const PAGE_IN_CODE = /(?<![\w/.])(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g;
 const SOURCE_IN_PAGE = /`([\w./-]+\.(?:ts|mjs))`/g;
-/** Its links are made up. */
-const OWN_TEST = "tools/tidy.test.ts";
+/** Its links and names are made up. */
+export const OWN_TEST = "tools/tidy.test.ts";
 
 /** Checks the links of all files. */
 export function checkLinks(files: readonly TextFile[]): Finding[] {
@@ -64,7 +64,7 @@ export function linksOf(file: TextFile): Link[] {
 }
 
 /** All matches of a pattern, each with the number of the line in which it begins. */
-function matchesOf(text: string, pattern: RegExp): { line: number; match: string[] }[] {
+export function matchesOf(text: string, pattern: RegExp): { line: number; match: string[] }[] {
   return [...text.matchAll(pattern)].map((match) => ({
     line: text.slice(0, match.index).split("\n").length,
     match,
@@ -72,12 +72,12 @@ function matchesOf(text: string, pattern: RegExp): { line: number; match: string
 }
 
 /** `a/b/c.ts` as `a`, `a/b` and `a/b/c.ts`. */
-function withFolders(path: string): string[] {
+export function withFolders(path: string): string[] {
   return path.split("/").map((_, last, parts) => parts.slice(0, last + 1).join("/"));
 }
 
 /** `a/b/c.ts` as `a/b/c.ts`, `b/c.ts` and `c.ts`. */
-function endsOf(path: string): string[] {
+export function endsOf(path: string): string[] {
   return path.split("/").map((_, first, parts) => parts.slice(first).join("/"));
 }
 
