@@ -2,6 +2,7 @@
 import { fork, type ChildProcess } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { Play, SeedReport } from "./play.ts";
+import { V8_FLAGS } from "./v8-flags.ts";
 
 /** What a process is asked to play. */
 export interface Task extends Play {
@@ -55,7 +56,8 @@ function playInChild(
   next: () => Task | null,
   onAnswer: (answer: Answer) => void,
 ): Promise<void> {
-  const child = fork(WORKER, [], { serialization: "advanced" });
+  const execArgv = [...process.execArgv, ...V8_FLAGS];
+  const child = fork(WORKER, [], { execArgv, serialization: "advanced" });
   return new Promise((resolve, reject) => {
     let playing: Task | null = first;
     const give = (task: Task | null): void => {
