@@ -68,7 +68,7 @@ async function play(act: Act, scene: Scene, load: ChildProcess): Promise<number>
 }
 
 async function run(options: LargeOptions): Promise<number> {
-  const lab = new Lab();
+  const lab = new Lab("disk");
   const load = fork(LOAD, { execArgv: process.execArgv });
   const probe = new Probe();
   try {

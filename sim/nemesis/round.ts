@@ -58,7 +58,7 @@ export async function playRound(plan: RoundPlan): Promise<RoundReport> {
 
 class Round {
   readonly #plan: RoundPlan;
-  readonly #lab = new Lab();
+  readonly #lab = new Lab("disk");
   readonly #network = new PeerNetwork();
   readonly #findings: string[] = [];
   readonly #undecided: string[] = [];

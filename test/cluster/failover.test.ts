@@ -12,7 +12,7 @@ describe("three nodes", () => {
   let cluster: ProcessCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await ProcessCluster.start(lab);
   });
 

@@ -25,7 +25,7 @@ describe("a node killed under load", () => {
   let server: KvorumServer;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     server = await KvorumServer.start(lab);
   });
 

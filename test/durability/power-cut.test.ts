@@ -37,7 +37,7 @@ async function cutOften(lab: Lab, seed: number, cuts: number): Promise<CutServer
 describe("a server whose power is cut", () => {
   let lab: Lab;
   beforeAll(() => {
-    lab = new Lab();
+    lab = new Lab("disk");
   });
   afterAll(async () => {
     await lab.close();

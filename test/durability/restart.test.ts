@@ -16,7 +16,7 @@ const RESTART_MS_MAX = 15_000;
 describe("a node that is stopped and started again", () => {
   let lab: Lab;
   beforeEach(() => {
-    lab = new Lab();
+    lab = new Lab("disk");
   });
   afterEach(async () => {
     await lab.close();

@@ -26,7 +26,7 @@ describe.skipIf(!isInstalled("strace"))("the log under strace", () => {
   let calls: SystemCall[];
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     const file = join(lab.freshFolder("strace"), "calls");
     const options = ["-f", "-ttt", "-T", "-y", "-s", "20000", "-e", `trace=${TRACED}`];
     const server = await KvorumServer.start(lab, { under: ["strace", ...options, "-o", file] });

@@ -28,7 +28,7 @@ describe("a log that is much longer than the data", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await FaultCluster.start(lab);
   });
 

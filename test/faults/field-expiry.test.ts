@@ -15,7 +15,7 @@ let lab: Lab;
 let cluster: FaultCluster;
 
 beforeAll(async () => {
-  lab = new Lab();
+  lab = new Lab("disk");
   cluster = await FaultCluster.start(lab);
 });
 

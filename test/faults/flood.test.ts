@@ -17,7 +17,7 @@ describe("a flood of pipelined writes", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await FaultCluster.start(lab);
   });
 

@@ -13,7 +13,7 @@ describe("a leader that is asked to end", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await FaultCluster.start(lab);
   });
 

@@ -23,7 +23,7 @@ describe("a cluster whose leaders are killed", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await FaultCluster.start(lab);
   });
 

@@ -26,7 +26,7 @@ describe("a leader that is stopped and goes on", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await FaultCluster.start(lab);
   });
 

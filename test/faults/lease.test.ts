@@ -22,7 +22,7 @@ describe("a voter that starts anew inside a lease", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     network = new PeerNetwork();
     cluster = await FaultCluster.start(lab, { network });
   });

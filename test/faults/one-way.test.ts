@@ -38,7 +38,7 @@ describe("bytes between nodes that vanish", () => {
   let cluster: FaultCluster;
 
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     network = new PeerNetwork();
     cluster = await FaultCluster.start(lab, { network });
   });

@@ -17,7 +17,7 @@ let server: KvorumServer;
 let client: RespConnection;
 
 beforeAll(async () => {
-  lab = new Lab();
+  lab = new Lab("disk");
   server = await KvorumServer.start(lab, { engine: "disk", fsync: "no" });
   client = await server.connect();
 });

@@ -100,7 +100,7 @@ async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
 
 describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
   beforeAll(async () => {
-    lab = new Lab();
+    lab = new Lab("disk");
     cluster = await ProcessCluster.start(lab, PLACES.length, ["--fsync", "no"]);
   });
 

@@ -17,7 +17,7 @@ let lab: Lab;
 let server: KvorumServer;
 
 beforeAll(async () => {
-  lab = new Lab();
+  lab = new Lab("disk");
   server = await KvorumServer.start(lab, { fsync: "no" });
   await server.with(async (connection) => {
     for (let at = 0; at < KEYS; at += 10_000) {

@@ -1,7 +1,7 @@
 // One test file's processes and folders: everything that is started here ends with it, in all
 // cases.
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,16 +10,36 @@ import { Program } from "./program.ts";
 /** The repository's folder. */
 export const repository: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const REAPER = join(repository, "bench", "servers", "reaper.mjs");
+const IN_MEMORY = "/dev/shm";
+/** Enough for the files of tests that run side by side. */
+const FREE_BYTES_MIN = 8 * 2 ** 30;
+
+/**
+ * Whether folders can lie in memory. Each node that starts writes and syncs 130 MB of empty log:
+ * on a disk that is a third of what it costs, and holds up the syncs of all others.
+ */
+function hasRoomInMemory(): boolean {
+  if (process.env["TMPDIR"] !== undefined || !existsSync("/proc/mounts")) return false;
+  const mounts = readFileSync("/proc/mounts", "utf8").split("\n");
+  const mount = mounts.findLast((line) => line.includes(` ${IN_MEMORY} tmpfs rw`));
+  // Tests install programs, and run them.
+  if (mount === undefined || mount.includes("noexec")) return false;
+  const { bavail, bsize } = statfsSync(IN_MEMORY);
+  return Math.min(bavail * bsize, process.availableMemory()) >= FREE_BYTES_MIN;
+}
 
 /** Starts processes and makes folders; {@link close} ends and removes them all. */
 export class Lab {
   /** A fresh folder. */
-  readonly folder: string = mkdtempSync(join(tmpdir(), "kvorum-test-"));
+  readonly folder: string;
   readonly #programs = new Set<Program>();
   readonly #reaper: ChildProcess;
   #folders = 0;
 
-  constructor() {
+  /** @param place "disk" where it matters that a sync takes time, or that files take no memory. */
+  constructor(place: "disk" | "anywhere" = "anywhere") {
+    const parent = place === "anywhere" && hasRoomInMemory() ? IN_MEMORY : tmpdir();
+    this.folder = mkdtempSync(join(parent, "kvorum-test-"));
     // Ends the processes and removes the folder when this one is killed before it can.
     this.#reaper = spawn(process.execPath, [REAPER], {
       detached: true,

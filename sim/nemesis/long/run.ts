@@ -32,7 +32,7 @@ export async function playLong(
 ): Promise<boolean> {
   const { minutes, shards, seed, keep } = options;
   const journal = new Journal(print);
-  const lab = new Lab();
+  const lab = new Lab("disk");
   const network = new PeerNetwork();
   const onBroken = (error: unknown): void => journal.found(`the run broke: ${errorText(error)}`);
   process.on("uncaughtException", onBroken);
