@@ -138,12 +138,16 @@ export class RespConnection {
 
 /** A command as RESP. */
 export function encode(args: readonly Argument[]): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${args.length}\r\n`)];
+  const parts: Uint8Array[] = [];
+  let text = `*${args.length}\r\n`;
   for (const arg of args) {
-    const bytes = typeof arg === "object" ? arg : Buffer.from(String(arg));
-    parts.push(Buffer.from(`$${bytes.length}\r\n`), Buffer.from(bytes), Buffer.from("\r\n"));
+    if (typeof arg === "object") {
+      parts.push(Buffer.from(`${text}$${arg.length}\r\n`), arg);
+      text = "\r\n";
+    } else text += `$${Buffer.byteLength(String(arg))}\r\n${arg}\r\n`;
   }
-  return Buffer.concat(parts);
+  const rest = Buffer.from(text);
+  return parts.length === 0 ? rest : Buffer.concat([...parts, rest]);
 }
 
 /** The outcome of `work`, or an error that says `what` after `timeoutMs`. */
