@@ -1,4 +1,4 @@
-// The simulator as a command. `npm test` plays many seeds with it, beside all tests.
+// The simulator as a command. `npm test` plays many whole seeds with it, these among them.
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -17,7 +17,7 @@ function simulate(...args: string[]): Promise<{ readonly status: number; readonl
 }
 
 test("plays seeds and sums up", async () => {
-  const { status, text } = await simulate("--seeds", "2", "--no-minimise");
+  const { status, text } = await simulate("--seeds", "2", "--commands", "20", "--no-minimise");
   expect(text).toContain("seeds        2, 0 failed, 0 undecided");
   expect(status).toBe(0);
 });
