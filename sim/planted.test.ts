@@ -21,16 +21,12 @@ async function finder({ rule, ...play }: FoundBy): Promise<number | null> {
 afterEach(() => plant(""));
 
 describe("planted bugs", () => {
-  test.each(Object.entries(FOUND_BY))(
-    "%s is found",
-    async (bug, found) => {
-      plant(bug);
-      const seed = await finder(found);
-      expect(seed).not.toBeNull();
-      if (seed !== found.seed) console.warn(`${bug}: write seed ${seed} into planted-seeds.ts`);
-    },
-    300_000,
-  );
+  test.each(Object.entries(FOUND_BY))("%s is found", async (bug, found) => {
+    plant(bug);
+    const seed = await finder(found);
+    expect(seed).not.toBeNull();
+    if (seed !== found.seed) console.warn(`${bug}: write seed ${seed} into planted-seeds.ts`);
+  });
 
   test("an unknown name is refused", () => {
     expect(() => plant("nothing")).toThrow('there is no planted bug "nothing"');

@@ -115,6 +115,5 @@ describe("a flood of writes through followers", () => {
         expect(most).toBeLessThanOrEqual(NODE_MAX + CLIENTS * SESSION_MIN);
       }
     },
-    120_000,
   );
 });

@@ -21,14 +21,10 @@ test("a follower catches up while the queue to it is full", async () => {
   const value = "x".repeat(VALUE_BYTES);
   const begunMs = cluster.world.nowMs;
   for (let at = 0; at < VALUES; at++) await cluster.run(leader, "set", `key:${at}`, value);
-  await cluster.until(
-    "the follower has all",
-    () => {
-      const { applier } = cluster.machine(follower).node!.node.system.replica;
-      return applier.keyspace.stats().keys === VALUES;
-    },
-    300_000,
-  );
+  await cluster.until("the follower has all", () => {
+    const { applier } = cluster.machine(follower).node!.node.system.replica;
+    return applier.keyspace.stats().keys === VALUES;
+  });
   const neededMs = (VALUES * VALUE_BYTES) / BYTES_PER_MS;
   expect((cluster.world.nowMs - begunMs) / neededMs).toBeLessThan(1.5);
 });

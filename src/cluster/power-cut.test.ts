@@ -161,6 +161,5 @@ describe("power cuts", () => {
     async ({ nodes, cuts, sync, engine }) => {
       expect(await play(nodes, cuts, sync, engine)).toEqual([]);
     },
-    300_000,
   );
 });

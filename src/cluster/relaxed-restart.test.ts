@@ -108,22 +108,18 @@ describe("a machine that comes back without what it acknowledged", () => {
     { sync: "everysec", crash: "powerCut" },
     { sync: "no", crash: "powerCut" },
     { sync: "no", crash: "kill" },
-  ] as const)(
-    "elects nobody who may lack it: --fsync $sync, $crash",
-    async ({ sync, crash }) => {
-      const withRule = [];
-      const without = [];
-      for (const seed of SEEDS) {
-        withRule.push(await tell(seed, sync, crash, false));
-        without.push(await tell(seed, sync, crash, true));
-      }
-      const right = { kept: true, replaced: false, equal: true, doubted: true };
-      expect(withRule).toEqual(SEEDS.map(() => right));
-      // Without the rule the same machines lose the write, unless chance kept it on the disk.
-      expect(without.filter(({ kept }) => !kept).length).toBeGreaterThanOrEqual(SEEDS.length / 4);
-    },
-    120_000,
-  );
+  ] as const)("elects nobody who may lack it: --fsync $sync, $crash", async ({ sync, crash }) => {
+    const withRule = [];
+    const without = [];
+    for (const seed of SEEDS) {
+      withRule.push(await tell(seed, sync, crash, false));
+      without.push(await tell(seed, sync, crash, true));
+    }
+    const right = { kept: true, replaced: false, equal: true, doubted: true };
+    expect(withRule).toEqual(SEEDS.map(() => right));
+    // Without the rule the same machines lose the write, unless chance kept it on the disk.
+    expect(without.filter(({ kept }) => !kept).length).toBeGreaterThanOrEqual(SEEDS.length / 4);
+  });
 
   test("is trusted at once when only its process was killed: --fsync everysec", async () => {
     const story = new Story(1, "everysec");

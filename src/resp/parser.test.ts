@@ -342,7 +342,7 @@ describe("any input", () => {
       ),
       { numRuns: 20_000, seed: 4 },
     );
-  }, 30_000);
+  });
 
   test("that comes byte by byte costs time in proportion to its length", () => {
     const words = Array.from({ length: 2_000 }, (_, index) => `value-${index}`);

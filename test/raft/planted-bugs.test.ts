@@ -32,7 +32,7 @@ describe("the simulation finds", () => {
     { bug: "jointChangeSkipped", seed: 800, rule: "a leader has all committed entries" },
     { bug: "commitBeyondMatched", seed: 125, rule: "committed entries never change" },
   ];
-  test.each(found)("$bug", { timeout: 120_000 }, ({ bug, seed, rule }) => {
+  test.each(found)("$bug", ({ bug, seed, rule }) => {
     plant(bug);
     expect(firstFault(seed)).toContain(rule);
   });

@@ -70,17 +70,13 @@ test("nine tenths of the work on a tenth of the slots are even again within a mi
   await cluster.world.settle(node.sharding.change((plan) => spreadPlan(plan, 3, MEMBERS)));
   await cluster.until("each has a third", () => slotsOf(cluster).every((count) => count > 5000));
   isHot = true;
-  await cluster.until(
-    "each has its part of them",
-    () => {
-      const hot = [...node.shards.values()].map(({ replica: { applier } }) => {
-        const { ownership } = applier.keyspace;
-        return [...Array(tenth).keys()].filter((slot) => ownership.has(slot)).length;
-      });
-      return hot.every((count) => count > tenth * 0.27 && count < tenth * 0.4);
-    },
-    60_000,
-  );
+  await cluster.until("each has its part of them", () => {
+    const hot = [...node.shards.values()].map(({ replica: { applier } }) => {
+      const { ownership } = applier.keyspace;
+      return [...Array(tenth).keys()].filter((slot) => ownership.has(slot)).length;
+    });
+    return hot.every((count) => count > tenth * 0.27 && count < tenth * 0.4);
+  });
   expect(node.balancing.changes().map(({ change }) => change)).toEqual(["even"]);
 });
 

@@ -140,6 +140,5 @@ describe("large values", () => {
       expect(findings).toEqual([]);
       expect(snapshots).toMatchObject([{ keys: 6 }]);
     },
-    60_000,
   );
 });

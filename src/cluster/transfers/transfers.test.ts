@@ -83,17 +83,13 @@ test("nodes that join at once get their data one by one, and know why they wait"
   changeLimits({ snapshotsMax: 1 });
   const { transfers } = cluster.machine(1).node!.node.system;
   let most = 0;
-  await cluster.until(
-    "all have the data",
-    () => {
-      const sent = transfers.list().filter(({ phase, bytes, totalBytes }) => {
-        return phase === "sends" && bytes < totalBytes / 2;
-      });
-      most = Math.max(most, sent.length);
-      return joining.every((number) => hasData(cluster, number));
-    },
-    120_000,
-  );
+  await cluster.until("all have the data", () => {
+    const sent = transfers.list().filter(({ phase, bytes, totalBytes }) => {
+      return phase === "sends" && bytes < totalBytes / 2;
+    });
+    most = Math.max(most, sent.length);
+    return joining.every((number) => hasData(cluster, number));
+  });
   expect(most).toBe(1);
   expect(cluster.machine(1).fatal).toBe(null);
   expect(told(cluster, 1, "sending a snapshot")).toBe(joining.length);

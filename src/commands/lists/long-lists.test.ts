@@ -93,7 +93,7 @@ function elementOf(word: number, salt: number): string {
   return String(salt % 7).repeat([0, 1, 2, 20, 127, 300, 5000][word]!);
 }
 
-test("every change is the one that an array sees", { timeout: 60_000 }, () => {
+test("every change is the one that an array sees", () => {
   fc.assert(
     fc.property(steps, (run) => {
       const play = new Play();

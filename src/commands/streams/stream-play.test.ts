@@ -10,7 +10,7 @@ const SHAPES: readonly StreamPlayShape[] = [
   { seed: 3, keys: 8, lengthMax: 500, bytesMax: 60_000 },
 ];
 
-test.each(SHAPES)("%o", { timeout: 60_000 }, (shape) => {
+test.each(SHAPES)("%o", (shape) => {
   const play = new StreamPlay(shape);
   for (let round = 0; round < 5; round++) {
     play.run(1100);

@@ -44,4 +44,4 @@ test("a long source is read in a thread, and the loop's engine is left alone", a
     spare.drop(Infinity);
   }
   // From source a thread starts slowly.
-}, 60_000);
+});

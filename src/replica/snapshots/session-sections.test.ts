@@ -114,7 +114,7 @@ test("a section that is longer than any may be today is read all the same", () =
   }
 });
 
-test("more than 64 MiB of them, as they were written once", { timeout: 60_000 }, () => {
+test("more than 64 MiB of them, as they were written once", () => {
   const { sessions } = emptyState();
   fill(sessions, 200_000, 250);
   const stream = oneSection(sessions);
