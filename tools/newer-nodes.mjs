@@ -1,8 +1,6 @@
-// Runs parts of the tests on newer Nodes that are supported; all of them run on the oldest.
-import { spawnSync } from "node:child_process";
+// Newer Nodes that are supported, on which parts of the tests run; all of them run on the oldest.
 import { join } from "node:path";
 import { installBeside } from "./beside.mjs";
-import { root } from "./build.mjs";
 
 /** Versions, and the tests that run on each. */
 export const NEWER_NODES = [
@@ -28,15 +26,8 @@ export const NEWER_NODES = [
   },
 ];
 
-/** Runs vitest with these arguments on one of them; true when the tests passed. */
-export function testOnNode({ version, parts }, args) {
+/** The program of one of them, installed when it is first asked for; null when that failed. */
+export function programOf(version) {
   const modules = installBeside(`node-${version}`, { node: version });
-  if (modules === null) return false;
-  const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-  const run = spawnSync(join(modules, "node", "bin", "node"), [vitest, ...args, ...parts], {
-    cwd: root,
-    stdio: "inherit",
-  });
-  if (run.error !== undefined) console.error(run.error.message);
-  return run.status === 0;
+  return modules === null ? null : join(modules, "node", "bin", "node");
 }

@@ -1,27 +1,28 @@
 // `npm test`: set-up, types, lint, format and every test; its last line is "N passed, N failed".
-// Runs all steps even when one fails. Arguments go to vitest and leave out the other checks.
-import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
-import { constants, setPriority } from "node:os";
+// Runs all steps even when one fails. `--changed [BASE]` leaves out the tests that a change cannot
+// touch; other arguments go to vitest and leave out the other checks.
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join, relative } from "node:path";
 import { root } from "./build.mjs";
-import { NEWER_NODES, testOnNode } from "./newer-nodes.mjs";
+import { NEWER_NODES, programOf } from "./newer-nodes.mjs";
+import { runProgram } from "./programs.mjs";
 import { ensureBuilt, ensureInstalled, isNodeNewEnough } from "./setup.mjs";
 
-const filters = process.argv.slice(2);
+const given = process.argv.slice(2).flatMap((arg) => arg.split(/(?<=^--changed)=/));
+const isForChange = given[0] === "--changed";
+const filters = isForChange ? [] : given;
 const buildFolder = join(root, ".build");
-const report = join(buildFolder, "vitest.json");
+const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
+const SIMULATOR = "sim/main.ts";
 const SIMULATED_SEEDS = 60;
+/** Each process of the simulator compiles all code anew, and unit tests fill the other cores. */
+const SIMULATOR_JOBS = Math.ceil(availableParallelism() / 3);
 const total = { passed: 0, failed: 0, skipped: 0 };
 /** What failed, to be said again at the end of a long output. */
 const failures = [];
 const FAILURE_LINES = 30;
-
-/** Runs a program of node_modules in the foreground; true when it exits with 0. */
-function run(program, args) {
-  const file = join(root, "node_modules", ".bin", program);
-  return spawnSync(file, args, { cwd: root, stdio: "inherit" }).status === 0;
-}
 
 /** Counts one check that is not a test of vitest. */
 function check(name, worked) {
@@ -39,46 +40,78 @@ function fail(name, message = "") {
   total.failed += 1;
 }
 
-/**
- * Plays seeds in the simulator beside all other checks, with the processor time that those leave:
- * waiting for real processes, they leave a lot. Returns what tells the result, once it is there.
- */
-function startSimulator() {
-  const log = join(buildFolder, "simulator.log");
-  const output = openSync(log, "w");
-  const args = ["sim/main.ts", "--seeds", `${SIMULATED_SEEDS}`, "--no-minimise"];
-  const child = spawn(process.execPath, ["--import", "tsx", ...args], {
-    cwd: root,
-    stdio: ["ignore", output, output],
-  });
-  setPriority(child.pid, constants.priority.PRIORITY_LOW);
-  const ended = new Promise((resolve) => {
-    child.on("exit", resolve);
-    child.on("error", resolve);
-  });
-  process.on("exit", () => child.kill());
-  return async () => {
-    const status = await ended;
-    const text = readFileSync(log, "utf8");
-    console.log(text);
-    const wanted = `seeds        ${SIMULATED_SEEDS}, 0 failed, 0 undecided`;
-    check(`simulator, ${SIMULATED_SEEDS} seeds`, status === 0 && text.includes(wanted));
-  };
+/** Says how long after the start something has ended. */
+function tellEnd(name) {
+  console.log(`ended  ${name}, after ${Math.round(process.uptime())} s`);
+}
+
+async function checkSources() {
+  for (const [name, program, ...args] of [
+    ["format", "oxfmt", "--check"],
+    ["types", "tsc", "-p", "tsconfig.json"],
+    ["lint", "oxlint"],
+  ]) {
+    const { worked } = await runProgram(join(root, "node_modules", ".bin", program), args, "low");
+    check(name, worked);
+  }
+}
+
+async function simulate() {
+  const options = ["--seeds", `${SIMULATED_SEEDS}`, "--jobs", `${SIMULATOR_JOBS}`, "--no-minimise"];
+  const args = ["--import", "tsx", SIMULATOR, ...options];
+  const { worked, lines } = await runProgram(process.execPath, args, "low");
+  const wanted = `seeds        ${SIMULATED_SEEDS}, 0 failed, 0 undecided`;
+  check(`simulator, ${SIMULATED_SEEDS} seeds`, worked && lines.includes(wanted));
+  tellEnd("simulator");
 }
 
 /**
- * Runs vitest by `start`, which gets its arguments and returns true when it exits with 0, and adds
- * its counts; a file that cannot even be loaded is one failure.
+ * Runs vitest by `start`, which gets Node's arguments and says whether it `worked`, and adds its
+ * counts; a file that cannot even be loaded is one failure.
  */
-function runTests(name, start) {
+async function runTests(name, selection, start) {
+  const report = join(buildFolder, `${name.replaceAll(" ", "-")}.json`);
   rmSync(report, { force: true });
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-  const worked = start(["run", ...reporters]);
+  const { worked } = await start([VITEST, "run", ...reporters, ...selection]);
   const before = total.failed;
   if (existsSync(report)) addReport(name, JSON.parse(readFileSync(report, "utf8")));
   // Errors outside of tests (an unhandled rejection, a crash of vitest) show in the exit code
   // alone.
   if (!worked && total.failed === before) fail(name);
+  tellEnd(name);
+}
+
+/** What only computes. It takes the processor time that tests leave which wait. */
+async function compute({ files, isSimulated }) {
+  await Promise.all([
+    runTests("unit tests", ["--project=unit", ...files], (args) =>
+      runProgram(process.execPath, args, "low"),
+    ),
+    checkSources().then(() => (isSimulated ? simulate() : undefined)),
+  ]);
+}
+
+/** What needs real time, and ports: two runs of vitest at once would take the same ones. */
+async function testInRealTime({ files }) {
+  await runTests("tests in real time", ["--project=!unit", ...files], (args) =>
+    runProgram(process.execPath, args),
+  );
+  if (isForChange || !process.env.NEWER_NODES) return;
+  for (const { version, parts } of NEWER_NODES) {
+    const node = programOf(version);
+    if (node === null) fail(`installation of Node ${version}`);
+    else await runTests(`Node ${version}`, parts, (args) => runProgram(node, args));
+  }
+}
+
+/** The files of tests that the change can touch, and whether it can touch the simulator. */
+async function selectChanged(base = "HEAD") {
+  const { tsImport } = await import("tsx/esm/api");
+  const { Change } = await tsImport("./changed.ts", import.meta.url);
+  const { paths, tests, users } = Change.since(root, base);
+  console.log(`changed files: ${paths.length}; files of tests to run: ${tests.length}`);
+  return { files: tests, isSimulated: users.has(SIMULATOR) };
 }
 
 function addReport(name, result) {
@@ -102,23 +135,30 @@ function finish() {
   process.exit(failed === 0 ? 0 : 1);
 }
 
+if (isForChange && given.length > 2) {
+  fail("arguments", "--changed takes one commit to compare with, and nothing else");
+  finish();
+}
 if (!isNodeNewEnough() || !(await ensureInstalled())) {
   fail("installation");
   finish();
 }
 mkdirSync(buildFolder, { recursive: true });
 check("build", await ensureBuilt());
-const everything = filters.length === 0;
-const finishSimulator = everything ? startSimulator() : null;
-if (everything) {
-  check("types", run("tsc", ["-p", "tsconfig.json"]));
-  check("lint", run("oxlint", []));
-  check("format", run("oxfmt", ["--check"]));
+if (filters.length > 0) {
+  await runTests("tests", filters, (args) => ({
+    worked: spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status === 0,
+  }));
+  finish();
 }
-runTests("tests", (args) => run("vitest", [...args, ...filters]));
-if (everything && process.env.NEWER_NODES) {
-  for (const node of NEWER_NODES)
-    runTests(`Node ${node.version}`, (args) => testOnNode(node, args));
-}
-await finishSimulator?.();
+const selection = isForChange
+  ? await selectChanged(given[1]).catch((error) => {
+      fail("--changed", error.message);
+      finish();
+    })
+  : { files: [], isSimulated: true };
+const computing = compute(selection);
+// Strict times are those of a quiet machine.
+if (process.env.STRICT_TIMES === "1") await computing;
+await Promise.all([computing, testInRealTime(selection)]);
 finish();
