@@ -12,6 +12,7 @@ const NICENESS = constants.priority.PRIORITY_BELOW_NORMAL;
 const AGAIN_MS = 100;
 /** Who runs, as `process.kill` takes it: a group has a negative number. */
 const running = new Set();
+let sessionNiceness = NICENESS;
 
 process.on("exit", () => {
   for (const id of running) process.kill(id, "SIGTERM");
@@ -42,23 +43,38 @@ export async function runProgram(command, args, priority = "normal") {
     const id = detached ? -child.pid : child.pid;
     running.add(id);
     child.on("exit", () => running.delete(id));
-    if (detached) await lowerPriority(child.pid);
+    if (detached) {
+      setPriority(child.pid, NICENESS);
+      await setSessionPriority(child.pid);
+    }
   }
   return { worked: (await closed) === 0, lines };
+}
+
+/**
+ * Lets the programs of low priority compete with the rest of a busy machine again, as far as a user
+ * may: a process keeps its own priority, its session does not.
+ */
+export async function endLowPriority() {
+  sessionNiceness = constants.priority.PRIORITY_NORMAL;
+  for (const id of running) if (id < 0) await setSessionPriority(-id);
 }
 
 /**
  * Linux may share the processor between sessions first, and each server of a test is one: there a
  * process's own priority counts only inside its session.
  */
-async function lowerPriority(pid) {
-  setPriority(pid, NICENESS);
-  const ofSession = `/proc/${pid}/autogroup`;
-  while (existsSync(ofSession)) {
+async function setSessionPriority(pid) {
+  const file = `/proc/${pid}/autogroup`;
+  while (existsSync(file)) {
     try {
-      return writeFileSync(ofSession, `${NICENESS}`);
+      writeFileSync(file, `${sessionNiceness}`);
+      return;
     } catch (error) {
-      if (error.code !== "EAGAIN") return console.log(`priority not lowered: ${error.message}`);
+      if (error.code !== "EAGAIN") {
+        console.log(`the priority of process ${pid} stays: ${error.message}`);
+        return;
+      }
       await pause(AGAIN_MS);
     }
   }

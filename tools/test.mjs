@@ -7,7 +7,7 @@ import { availableParallelism } from "node:os";
 import { join, relative } from "node:path";
 import { root } from "./build.mjs";
 import { NEWER_NODES, programOf } from "./newer-nodes.mjs";
-import { runProgram } from "./programs.mjs";
+import { endLowPriority, runProgram } from "./programs.mjs";
 import { ensureBuilt, ensureInstalled, isNodeNewEnough } from "./setup.mjs";
 
 const given = process.argv.slice(2).flatMap((arg) => arg.split(/(?<=^--changed)=/));
@@ -157,8 +157,10 @@ const selection = isForChange
       finish();
     })
   : { files: [], isSimulated: true };
-const computing = compute(selection);
-// Strict times are those of a quiet machine.
-if (process.env.STRICT_TIMES === "1") await computing;
-await Promise.all([computing, testInRealTime(selection)]);
+if (process.env.STRICT_TIMES === "1") {
+  // Strict times are those of a quiet machine.
+  await endLowPriority();
+  await compute(selection);
+  await testInRealTime(selection);
+} else await Promise.all([compute(selection), testInRealTime(selection).then(endLowPriority)]);
 finish();
