@@ -58,6 +58,8 @@ export interface ScriptRecorder {
   run(commandId: number, context: CommandContext, args: Args, reply: Reply): boolean;
   /** Runs a step of a transaction with scripts, in the database that the context names. */
   step(command: DataCommand, args: Args, reply: Reply): void;
+  /** Nothing comes of the operation, whether its scripts have run or not. */
+  onRefused(): void;
 }
 
 /** What a shard's state machine keeps beside its keyspace. */

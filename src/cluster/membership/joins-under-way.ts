@@ -17,7 +17,7 @@ export class JoinsUnderWay {
     this.#clock = clock;
   }
 
-  /** A member has come up: when it starts anew it has no cluster for a moment, as the first time. */
+  /** A member has come up: at its next start it will have no cluster for a moment again. */
   onPeerUp(): void {
     this.#refusedMs.clear();
   }

@@ -246,7 +246,9 @@ function decide(
   const timeMs = Math.max(context.nowMs, ...borrowed.parts.map((part) => part.timeMs));
   stateOf(context).reachTime(timeMs);
   const result = refusalOfBorrowed(context, borrowed) ?? run(context, args, borrowed, timeMs);
-  return typeof result === "number" ? { reply: Uint8Array.of(result), packed: null } : result;
+  if (typeof result !== "number") return result;
+  context.scripts?.onRefused();
+  return { reply: Uint8Array.of(result), packed: null };
 }
 
 /** Why the operation must not run here: the coordinator did not know where all slots are. */

@@ -21,6 +21,9 @@ import {
 } from "../apply/entry-header.ts";
 import { OperationRunner } from "../apply/operation-runner.ts";
 import { SessionTable } from "../apply/session-table.ts";
+import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
+import { Args } from "../../resp/args.ts";
+import type { Batch } from "../operations/batch.ts";
 
 /** What is under way is run ahead of its time if that takes no longer. */
 const AHEAD_MS_MAX = 3;
@@ -38,6 +41,18 @@ function passedOver(command: DataCommand): DataCommand {
     ...command,
     apply: (context, args) => stateOf(context).reachTime(timeBroughtBy(command.id, args)),
   };
+}
+
+/** Gives an entry the time that such steps in it bring: whether they will count is not foreseen. */
+export function takeTimeOfSteps(header: EntryHeader, batch: Batch): void {
+  if (batch.steps === 0) return;
+  const args = new Args(8);
+  batch.forEach((_kind, { bytes, view }, at) => {
+    const id = operationCommandId(view, at);
+    if (!changesSlots(id)) return;
+    decodeOperation(bytes, view, at, args);
+    header.timeMs = Math.max(header.timeMs, timeBroughtBy(id, args));
+  });
 }
 
 export class Foresight extends OperationRunner {
@@ -58,7 +73,7 @@ export class Foresight extends OperationRunner {
    * Calls `work` at the beginning of an entry, and takes back all that it does.
    *
    * @param ahead All entries before it that are not applied, in order.
-   * @returns Null when these take too long to be run here as well.
+   * @returns Null when these have to be applied first: they take too long, or leave the time open.
    */
   at<Result>(
     header: EntryHeader,
@@ -106,7 +121,10 @@ export class Foresight extends OperationRunner {
       this.#begin(header, index);
       for (let at = ENTRY_HEADER_BYTES, left = header.operations; left > 0; left--) {
         if (this.#clock.monotonicMs() > untilMs) return false;
+        const [id, timeMs] = [operationCommandId(view, at), this.timeMs];
         at = this.run(data, view, at, this.unread);
+        // Whether such a step counts, and so its time, shows when it is applied.
+        if (this.timeMs > timeMs && changesSlots(id)) return false;
       }
       return true;
     });

@@ -125,6 +125,10 @@ export class Recording implements ScriptRecorder {
     else this.#effects.run(this.#contexts, command, database, args, reply);
   }
 
+  onRefused(): void {
+    this.#effects.dropMessages();
+  }
+
   #runBorrow(context: CommandContext, args: Args, reply: Reply): void {
     // Slots that are on their way may be here when the entry is applied: it is refused then, too.
     this.#end ??= refusalOfBorrowed(context, readBorrowed(args));

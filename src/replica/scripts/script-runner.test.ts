@@ -7,13 +7,15 @@ import type { DataCommand } from "../../commands/command.ts";
 import { markedIf } from "../../commands/log/applied-commands.ts";
 import { borrowArguments, borrowCommand } from "../../commands/log/borrow.ts";
 import { endSessionsArguments, endSessionsCommand } from "../../commands/log/end-sessions.ts";
-import { type LoanPart, NO_FLAGS } from "../../commands/log/loan-format.ts";
+import { type LoanPart, NO_FLAGS, ledLoan } from "../../commands/log/loan-format.ts";
 import {
   declineArguments,
   declineLoanCommand,
   lendArguments,
   lendKeysCommand,
   readLentKeys,
+  returnArguments,
+  returnKeysCommand,
 } from "../../commands/log/loans.ts";
 import { STAMP_BYTES, stampedOnceCommand } from "../../commands/log/once.ts";
 import {
@@ -43,6 +45,7 @@ import { Batch, LOGGED } from "../operations/batch.ts";
 import { ShardTester, TesterTarget } from "../testing/shard-tester.ts";
 import { moveSlots, slot } from "../testing/slot-play.ts";
 import { ScriptRunner } from "./script-runner.ts";
+import { changesSlots } from "../../commands/log/before-log.ts";
 
 const OWN = ["a", "b"];
 const OWN_AND_SET = [...OWN, "set"];
@@ -96,12 +99,22 @@ class Operations {
   }
 
   any(): Uint8Array {
-    const kind = this.below(12);
+    const kind = this.below(13);
     if (kind < 6) return this.#withOrigin(this.#ofClient(OWN));
     if (kind < 9) return this.#borrow();
     if (kind === 9) {
       const scripts = this.several(3, () => this.#script(OWN));
       return this.#withOrigin(encoded(scriptPipelineCommand, scripts));
+    }
+    if (kind === 12) {
+      // Of a loan that is over: the time in it counts for nothing.
+      const timeMs = this.#lent.timeMs + 45 * this.round + this.below(200);
+      const loan = { ...ledLoan(3, 1, 1), below: 0 };
+      return encodedOperation(
+        returnKeysCommand.id,
+        0,
+        returnArguments(loan, timeMs, Buffer.alloc(0)),
+      );
     }
     if (kind === 10) {
       return encodedOperation(declineLoanCommand.id, 0, declineArguments(this.#loan(), 1));
@@ -211,7 +224,8 @@ class Leader {
     this.#runner = new ScriptRunner({ clock, random, threads: null });
   }
 
-  propose(operations: readonly Uint8Array[]): void {
+  /** @returns The messages of its scripts; null: it has to wait for what is under way. */
+  propose(operations: readonly Uint8Array[]): readonly unknown[] | null {
     const [random, batch, target] = [this.#random, new Batch(), new TesterTarget()];
     for (const [sequence, bytes] of operations.entries()) {
       batch.addEncoded(LOGGED, bytes, viewOf(bytes), 0, bytes.length, target, sequence);
@@ -223,10 +237,15 @@ class Leader {
     const rules = { engine: lineEngine, random, killed: null, limitMs: 1000, callsMsMax: 0 };
     const sealed =
       batch.scripts === 0
-        ? { data: batch.seal(header) }
+        ? { data: batch.seal(header), messages: [] }
         : this.#runner.seal(batch, header, this.shard.leader, this.#ahead, index, rules);
-    invariant(sealed !== null && "data" in sealed, "scripts of tests are short");
+    if (sealed === null) {
+      this.shard.index--;
+      return null;
+    }
+    invariant("data" in sealed, "scripts of tests are short");
     this.#ahead.push({ index, term: 1, type: EntryType.normal, data: sealed.data });
+    return sealed.messages;
   }
 
   /** The follower has never had a working set. */
@@ -263,11 +282,14 @@ function firstDifference(
     if (context.keyspace.store.isSetOpen) fault?.(this);
     const next = runOperation.call(this, data, view, at, writer);
     const reply = writer.take().toString("latin1");
-    if (context.keyspace === keyspace) outcome.replies[place] = reply;
+    // A working set passes over these, and nobody hears its replies.
+    const isPassedOver = changesSlots(operationCommandId(view, at));
+    if (context.keyspace === keyspace && !isPassedOver) outcome.replies[place] = reply;
     return next;
   });
   const rollback = keyspace.rollback.bind(keyspace);
   let isLast = false;
+  let compared = 0;
   keyspace.rollback = () => {
     if (isLast) outcome.state = `${keyspace.digest(true)} ${keyspace.nowMs}`;
     rollback();
@@ -279,12 +301,15 @@ function firstDifference(
     isLast = true;
     const foreseen = (outcome = { replies: {}, state: "" });
     // Operations behind the last script would not run on the working set.
-    leader.propose([...batches[0]!, scriptOf(["get a"])]);
+    const isForeseen = leader.propose([...batches[0]!, scriptOf(["get a"])]) !== null;
     const applied = (outcome = { replies: {}, state: "" });
     leader.applyAll();
     applied.state = `${keyspace.digest(true)} ${keyspace.nowMs}`;
+    if (!isForeseen) continue;
     if (JSON.stringify(foreseen) !== JSON.stringify(applied)) return [foreseen, applied];
+    compared++;
   }
+  expect(compared).toBeGreaterThan(rounds / 2);
   leader.shard.check();
   return null;
 }
@@ -298,7 +323,7 @@ afterEach(() => {
 
 describe("what a leader foresees", () => {
   test.each([1, 2, 3, 4])("is what replicas do, seed %i", (seed) => {
-    const [foreseen, applied] = firstDifference(seed, 60) ?? [];
+    const [foreseen, applied] = firstDifference(seed, 80) ?? [];
     expect(foreseen).toEqual(applied);
   });
 
@@ -322,4 +347,18 @@ test("a script runs once when its token comes twice in one batch, also for those
   leader.propose([encodeStep(["rpush", "a", "1", "2"]), pop, pop, check]);
   leader.applyAll();
   expect(leader.shard.run(0, "exists", "b")).toBe(":0\r\n");
+});
+
+test("a script over shards that has to run again has published nothing", () => {
+  const leader = new Leader(new SimRandom(1));
+  const borrowOf = (number: number, lines: readonly string[]): Uint8Array => {
+    const loan = { coordinator: 1, number, below: 0 };
+    const own = { keys: [Buffer.from("a")], system: [] };
+    const borrowing = { loan, led: null, flags: NO_FLAGS, protocol: 2, own, parts: [leader.lent] };
+    const { id } = markedIf(true, borrowCommand);
+    return encodedOperation(id, 0, borrowArguments(borrowing, scriptOf(lines)));
+  };
+  expect(leader.propose([borrowOf(1, ["publish news 1", "incr a"])])).toHaveLength(1);
+  // For that all shards have to lend all that they have.
+  expect(leader.propose([borrowOf(2, ["publish news 2", "flushall"])])).toHaveLength(0);
 });

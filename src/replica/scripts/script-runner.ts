@@ -27,7 +27,7 @@ import { noServices, type ScriptMessage, type ScriptServices } from "./script-se
 import { SpareThread } from "./script-thread.ts";
 import { type EndedScript, Recording, type ScriptRules } from "./recording.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { Foresight } from "./foresight.ts";
+import { Foresight, takeTimeOfSteps } from "./foresight.ts";
 
 /** Scripts of one entry take about so long together, unless one alone takes longer. */
 const ENTRY_MS_MAX = 20;
@@ -130,7 +130,7 @@ export class ScriptRunner {
    * Runs the operations of a batch that becomes the next entry.
    *
    * @param ahead All entries before it that are not applied, in order.
-   * @returns Null: those before it take too long to be run here as well, and must be applied first.
+   * @returns Null: those before it must be applied first.
    */
   seal(
     batch: Batch,
@@ -145,6 +145,7 @@ export class ScriptRunner {
       this.#foresight = new Foresight(applier, this.clock, this.random);
     }
     const working = this.#foresight;
+    takeTimeOfSteps(header, batch);
     // A script that was ended in the middle must leave no trace: all run again, without it.
     const ended = new Map<number, EndedScript>();
     for (;;) {
