@@ -20,21 +20,24 @@ import type { Batch } from "./operations/batch.ts";
 import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/intake.ts";
 import { Lease, LeaseGuard } from "./reads/lease.ts";
-import { trimLog } from "./log/log-cache.ts";
 import { Operations } from "./operations/operations.ts";
 import { Persister } from "./log/persister.ts";
 import { Proposer } from "./operations/proposer.ts";
 import { Reads } from "./reads/reads.ts";
-import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
+import type { ReplicaHost, ReplicaOptions, ReplicaLog } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import { limits } from "../base/limits/limits.ts";
 import { patienceMs } from "./outcome.ts";
+import { largeBuffers } from "../base/large-buffers.ts";
+import { entryBytes } from "../raft/log.ts";
 
 /** A turn that has taken so long takes up nothing more: heartbeats come between. */
 const TURN_MS_MAX = 20;
+/** Bytes of entries that a node without followers keeps in memory at most. */
+const LONE_LOG_BYTES = 256 * 1024;
 
 /** One replica. All methods run on the node's one loop; none waits. */
 export class Replica {
@@ -411,7 +414,7 @@ export class Replica {
       if (behind !== null) this.retryReads([behind]);
       throw error;
     }
-    this.proposer.scripts.publish(batch);
+    for (const message of batch.messages) this.proposer.scripts.services.publish(message);
     operations.onApplied(batch);
     if (behind !== null) this.#reads.take(behind);
   }
@@ -472,4 +475,28 @@ export class Replica {
     this.operations.retryReads(batches);
     this.#host.wantTurn(this);
   }
+}
+
+/**
+ * Drops the oldest applied entries when they are too many, until half is left. At a time when no
+ * message with entries waits to be encoded: their memory is used again. The rest is in the log's
+ * files: see docs/decisions/0002-single-raft-entry-cache.md.
+ *
+ * @param cachedBytes Bytes of entries to keep for followers.
+ */
+function trimLog(raft: Raft, log: ReplicaLog, cachedBytes: number): void {
+  if (raft.logBytes <= Math.min(LONE_LOG_BYTES, cachedBytes)) return;
+  const bytesMax = raft.hasOneVoter ? Math.min(LONE_LOG_BYTES, cachedBytes) : cachedBytes;
+  let bytes = raft.logBytes;
+  if (bytes <= bytesMax) return;
+  const long: Entry[] = [];
+  let index = raft.firstIndex - 1;
+  while (bytes > bytesMax / 2 && index < raft.appliedIndex) {
+    const entry = raft.entryAt(++index)!;
+    const { length } = entry.data;
+    bytes -= entryBytes(entry);
+    if (length >= largeBuffers.bytesMin && log.copies(length)) long.push(entry);
+  }
+  raft.compact(index);
+  for (const entry of long) if (entry.index < raft.firstIndex) largeBuffers.give(entry.data);
 }

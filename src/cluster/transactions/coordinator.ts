@@ -23,7 +23,6 @@ import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { type Outcome, refused, replyOf } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 import { AllKeys, BUSY } from "./all-keys.ts";
-import { tooLarge } from "./borrowing.ts";
 import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
 import { KeyReads, type KeyReadsHost } from "./key-reads.ts";
@@ -31,6 +30,7 @@ import { bulkOf, bytesOf, GONE, type LogPort } from "./log-port.ts";
 import type { Returns } from "./returns.ts";
 import { WATCH_VERSION_BYTES } from "../../commands/log/watch-versions.ts";
 import { argsOf } from "../../resp/argument-words.ts";
+import { tooLarge } from "./home.ts";
 
 /** Commands that look at no value: those stay where they are, however large. */
 const NEED_NO_VALUES: ReadonlySet<number> = new Set([

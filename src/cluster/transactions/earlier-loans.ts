@@ -4,11 +4,11 @@ import { Fifo } from "../../base/fifo.ts";
 import { borrowArguments, borrowCommand, readBorrowReply } from "../../commands/log/borrow.ts";
 import type { Transaction } from "../../commands/log/leader-requests.ts";
 import { type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
-import { borrowAll } from "./borrowing.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { markedIf } from "../../commands/log/applied-commands.ts";
+import { borrowAll } from "./home.ts";
 
 /** Numbers of a node's transactions. */
 export interface LoanNumbers {

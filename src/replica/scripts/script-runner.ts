@@ -121,11 +121,6 @@ export class ScriptRunner {
     return library;
   }
 
-  /** A batch has been applied: who listens may hear of it. */
-  publish({ messages }: Batch): void {
-    for (const message of messages) this.services.publish(message);
-  }
-
   /**
    * Runs the operations of a batch that becomes the next entry.
    *
