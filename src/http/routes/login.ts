@@ -1,10 +1,9 @@
 // Logins for browsers and tools.
 import { z } from "zod";
 import { AccessControl } from "../../server/features/users/access-control.ts";
+import { DEFAULT_USER } from "../../server/features/users/user.ts";
 import { remoteOf, shownName } from "../logins.ts";
 import { route, type Route } from "../route.ts";
-
-const DEFAULT_USER = "default";
 
 const identity = z.object({
   user: z.string().nullable().describe("null: nobody has logged in"),

@@ -84,13 +84,11 @@ function getKeys(session: Session, args: Args, reply: Reply): void {
   const count = integerArgument(args, 3);
   if (Number.isNaN(slot) || Number.isNaN(count)) reply.error(NOT_AN_INTEGER);
   else if (!isSlot(slot) || count < 0) reply.error(BAD_SLOT_OR_COUNT);
-  else writeKeys(session.server.node, slot, Math.min(count, SLOT_KEYS_MAX), reply);
-}
-
-function writeKeys(node: NodeView, slot: number, count: number, reply: Reply): void {
-  const keys = node.keysInSlot(slot, count);
-  reply.array(keys.length);
-  for (const key of keys) reply.bulk(key, viewOf(key), 0, key.length);
+  else {
+    const keys = session.server.node.keysInSlot(slot, Math.min(count, SLOT_KEYS_MAX));
+    reply.array(keys.length);
+    for (const key of keys) reply.bulk(key, viewOf(key), 0, key.length);
+  }
 }
 
 /** The one figure that is kept by slot. */

@@ -136,10 +136,6 @@ function quit(session: Session, _args: Args, reply: Reply): void {
   reply.ok();
 }
 
-function okay(_session: Session, _args: Args, reply: Reply): void {
-  reply.ok();
-}
-
 function readonly({ state, server }: Session, _args: Args, reply: Reply): void {
   state.readsHere = true;
   if (server.node.report.nodes().some(({ isSelf, isReplica }) => isSelf && isReplica)) {
@@ -234,7 +230,7 @@ const cluster = family("cluster", [
     categories: ["connection"],
     summary: "Accepted for Redis Cluster's clients; slots are never between two nodes here.",
     since: "3.0.0",
-    run: okay,
+    run: (_session, _args, reply) => reply.ok(),
   },
 ]);
 

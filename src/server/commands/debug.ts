@@ -16,11 +16,9 @@ const NOT_ALLOWED =
   "ERR DEBUG command not allowed. It reaches into the server and is there for tests only; " +
   "INFO, SLOWLOG and CLIENT LIST tell what the server does";
 
-/** One subcommand of DEBUG. */
+/** One subcommand of DEBUG; each takes one argument. */
 interface DebugCommand {
-  /** Arguments with `DEBUG` and the subcommand's name. */
-  readonly count: number;
-  /** As shown in HELP. */
+  /** As shown in HELP; its first word is the name. */
   readonly syntax: string;
   readonly summary: string;
   /** Only on a node that was started with --debug-commands. */
@@ -97,60 +95,44 @@ const REFUSED = new Map<string, string>([
   ["CHANGE-REPL-ID", "copies follow the log of their leader, and need no such id"],
 ]);
 
-const subcommands: ReadonlyMap<string, DebugCommand> = new Map([
-  [
-    "OBJECT",
-    {
-      count: 3,
-      syntax: "OBJECT <key>",
-      summary: "Facts of a key's value in this node's copy of the data.",
-      isGuarded: false,
-      run: object,
-    },
-  ],
-  [
-    "PROTOCOL",
-    {
-      count: 3,
-      syntax: `PROTOCOL <${SAMPLE_NAMES}>`,
-      summary: "A reply of that type, for tests of clients.",
-      isGuarded: true,
-      run: sample,
-    },
-  ],
-  [
-    "SET-ACTIVE-EXPIRE",
-    {
-      count: 3,
-      syntax: "SET-ACTIVE-EXPIRE <0|1>",
-      summary:
-        "Accepted, without effect: an expired key is never seen, and the leader always removes it.",
-      isGuarded: false,
-      run: (_session, _args, reply) => reply.ok(),
-    },
-  ],
-  [
-    "SLEEP",
-    {
-      count: 3,
-      syntax: "SLEEP <seconds>",
-      summary: "Stands still, as a stopped process would; 60 seconds at most.",
-      isGuarded: true,
-      run: sleep,
-    },
-  ],
-]);
+const subcommands: readonly DebugCommand[] = [
+  {
+    syntax: "OBJECT <key>",
+    summary: "Facts of a key's value in this node's copy of the data.",
+    isGuarded: false,
+    run: object,
+  },
+  {
+    syntax: `PROTOCOL <${SAMPLE_NAMES}>`,
+    summary: "A reply of that type, for tests of clients.",
+    isGuarded: true,
+    run: sample,
+  },
+  {
+    syntax: "SET-ACTIVE-EXPIRE <0|1>",
+    summary:
+      "Accepted, without effect: an expired key is never seen, and the leader always removes it.",
+    isGuarded: false,
+    run: (_session, _args, reply) => reply.ok(),
+  },
+  {
+    syntax: "SLEEP <seconds>",
+    summary: "Stands still, as a stopped process would; 60 seconds at most.",
+    isGuarded: true,
+    run: sleep,
+  },
+];
 
 function debug(session: Session, args: Args, reply: Reply): void {
   const name = word(args, 1).toUpperCase();
-  const command = subcommands.get(name);
+  const command = subcommands.find(({ syntax }) => syntax.split(" ")[0] === name);
   const instead = REFUSED.get(name);
   const isAllowed = session.server.node.identity.debugAllowed;
-  if (name === "HELP" && args.count === 2) writeHelp("debug", [...subcommands.values()], reply);
+  if (name === "HELP" && args.count === 2) writeHelp("debug", subcommands, reply);
   else if (instead !== undefined)
     reply.error(`ERR DEBUG ${name} is not used in Kvorum: ${instead}`);
   else if (!isAllowed && command?.isGuarded !== false) reply.error(NOT_ALLOWED);
-  else if (command?.count !== args.count) {
+  else if (command === undefined || args.count !== 3) {
     const shown = echoed(args, 1);
     reply.error(
       `ERR unknown subcommand or wrong number of arguments for '${shown}'. Try DEBUG HELP.`,

@@ -21,7 +21,7 @@ import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
 
 const MIB = 1024 * 1024;
 const CLIENTS_MAX = 1_000_000;
-const SECONDS_MAX = 2 ** 31 - 1;
+const INTEGER_MAX = 2 ** 31 - 1;
 const FSYNC = ["always", "everysec", "no"] as const;
 const BALANCE = ["on", "advise", "off"] as const;
 const ORDER = ["all", "shard"] as const;
@@ -72,7 +72,7 @@ function readBufferLimit(text: string): Read<Limits> {
 function readLimits(hard: string, soft: string, seconds: string): Read<SubscriberBuffer> {
   const limit = readMemory(hard, 0, LIMIT_BYTES_MAX);
   const softLimit = readMemory(soft, 0, LIMIT_BYTES_MAX);
-  const softSeconds = readInteger(seconds, 0, 2 ** 31 - 1);
+  const softSeconds = readInteger(seconds, 0, INTEGER_MAX);
   if ("error" in limit || "error" in softLimit || "error" in softSeconds) {
     return { error: "Error in hard, soft or soft_seconds setting in buffer limit configuration." };
   }
@@ -98,7 +98,6 @@ const outputBufferLimit: Parameter = tunable({
   },
 });
 
-const INTEGER_MAX = 2 ** 31 - 1;
 const SAMPLES_MAX = 64;
 
 /** Set for all nodes: whoever leads writes it into the log. */
@@ -180,7 +179,7 @@ const clientParameters: readonly Parameter[] = [
     standard: "0",
     summary: "Seconds without a command after which a connection is closed; 0: never.",
     get: ({ options }) => String(Math.round(options.idleMsMax / 1000)),
-    read: (text) => readInteger(text, 0, SECONDS_MAX),
+    read: (text) => readInteger(text, 0, INTEGER_MAX),
     set: ({ options }, value) => {
       options.idleMsMax = value * 1000;
     },

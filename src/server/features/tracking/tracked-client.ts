@@ -93,7 +93,10 @@ export class TrackedClient {
   tell(keys: VoidKeys): void {
     this.#waitingKeys += keys?.length ?? 0;
     const isAll = keys === null || this.#waitingKeys > WAITING_KEYS_MAX;
-    if (isAll) this.#forget();
+    if (isAll) {
+      this.#waiting = [];
+      this.#waitingKeys = 0;
+    }
     const behind = plantedBugs.changeToldEarly ? -1 : this.newestRead;
     this.#waiting.push({ keys: isAll ? null : keys, behind });
   }
@@ -105,10 +108,5 @@ export class TrackedClient {
     const taken = this.#waiting.splice(0, held === -1 ? Infinity : held).map(({ keys }) => keys);
     for (const keys of taken) this.#waitingKeys -= keys?.length ?? 0;
     return taken;
-  }
-
-  #forget(): void {
-    this.#waiting = [];
-    this.#waitingKeys = 0;
   }
 }

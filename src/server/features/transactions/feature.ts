@@ -224,7 +224,7 @@ function multi(session: Session, _args: Args, reply: Reply): void {
 function exec(session: Session, _args: Args, reply: Reply): void {
   const { transaction } = session.state;
   if (transaction === null) reply.error("ERR EXEC without MULTI");
-  else WaitingExec.begin(session, transaction);
+  else void new WaitingExec(session, transaction);
 }
 
 function discard(session: Session, _args: Args, reply: Reply): void {
@@ -239,7 +239,7 @@ function discard(session: Session, _args: Args, reply: Reply): void {
 
 function watch(session: Session, args: Args, reply: Reply): void {
   if (session.state.transaction !== null) reply.error("ERR WATCH inside MULTI is not allowed");
-  else WatchRequest.begin(session, args);
+  else void new WatchRequest(session, args);
 }
 
 function unwatch(session: Session, _args: Args, reply: Reply): void {
@@ -275,10 +275,6 @@ abstract class SessionRequest extends RawReplyTarget {
 class WaitingExec extends SessionRequest {
   readonly #databaseBefore: number;
   readonly #afterCommit: (() => void)[] = [];
-
-  static begin(session: Session, transaction: OpenTransaction): WaitingExec {
-    return new WaitingExec(session, transaction);
-  }
 
   constructor(session: Session, transaction: OpenTransaction) {
     super(session, session.protocol);
@@ -328,10 +324,6 @@ function tooMany(): string {
 class WatchRequest extends SessionRequest {
   readonly #database: number;
   readonly #args: Args;
-
-  static begin(session: Session, args: Args): WatchRequest {
-    return new WatchRequest(session, args);
-  }
 
   constructor(session: Session, args: Args) {
     super(session, 2);
