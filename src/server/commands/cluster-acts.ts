@@ -16,7 +16,6 @@ const JOINS_INSTEAD =
 function lead(session: Session, to: number): void {
   actLater(session, to === 0 ? "" : `node ${to}`, async () => {
     await session.server.node.moveLeadership(to);
-    return (late) => late.ok();
   });
 }
 
@@ -41,7 +40,6 @@ function forget(session: Session, args: Args, reply: Reply): void {
   const nodeId = member.id;
   actLater(session, `node ${nodeId}`, async () => {
     await session.server.node.removeNode(nodeId);
-    return (late) => late.ok();
   });
 }
 

@@ -3,7 +3,7 @@ import type { Reply } from "../../resp/reply.ts";
 import type { Session } from "../core/session.ts";
 import { type Master, mastersOf } from "../core/cluster-masters.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
-import { writeMap } from "./family.ts";
+import { type Fields, writeMap } from "./family.ts";
 
 /** Who asks for the topology is a cluster client: from now on it may be redirected. */
 function topologyFor(session: Session): readonly Master[] {
@@ -55,30 +55,22 @@ export function writeShards(session: Session, reply: Reply): void {
   const topology = topologyFor(session);
   reply.array(topology.length);
   for (const master of topology) {
-    const slots = slotsOf(master).flat();
-    reply.map(2);
-    reply.bulkText("slots");
-    reply.array(slots.length);
-    for (const slot of slots) reply.integer(slot);
-    reply.bulkText("nodes");
-    reply.array(1 + master.replicas.length);
-    for (const member of [master.member, ...master.replicas]) {
-      writeShardNode(session, master, member, reply);
-    }
+    const members = [master.member, ...master.replicas];
+    const nodes = members.map((member) => shardNodeFields(session, master, member));
+    writeMap(reply, { slots: slotsOf(master).flat(), nodes });
   }
 }
 
-function writeShardNode(
+function shardNodeFields(
   session: Session,
   { member: master, shards }: Master,
   member: NodeDetail,
-  reply: Reply,
-): void {
+): Fields {
   const host = hostFor(session, member);
   const offsets = shards.map(({ appliedIndex, durable }) =>
     member.isSelf ? appliedIndex : (durable.get(member.id) ?? 0),
   );
-  writeMap(reply, {
+  return {
     id: member.name,
     [session.server.node.identity.clientsUseTls ? "tls-port" : "port"]: member.announcedPort,
     ip: host,
@@ -86,7 +78,7 @@ function writeShardNode(
     role: member === master ? "master" : "replica",
     "replication-offset": offsets.reduce((sum, offset) => sum + offset, 0),
     health: member.isOnline ? "online" : "fail",
-  });
+  };
 }
 
 /** CLUSTER NODES: a line for each node, in the order of node ids. */
@@ -135,7 +127,8 @@ function nodeLine(session: Session, master: Master, member: NodeDetail): string 
   ].join(" ");
 }
 
-function rangeText([first, last]: ShardDetail["slots"][number]): string {
+/** `7` or `0-99`. */
+export function rangeText([first, last]: ShardDetail["slots"][number]): string {
   return first === last ? String(first) : `${first}-${last}`;
 }
 

@@ -116,24 +116,52 @@ export function word(args: Args, index: number): string {
   return Buffer.from(args.look(index).subarray(0, WORD_BYTES_MAX)).toString("latin1");
 }
 
+/** Bytes as text, one character per byte. */
+export function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}
+
 /** Writes text that holds one byte per character. */
 export function writeBytes(text: string, reply: Reply): void {
   const bytes = Buffer.from(text, "latin1");
   reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
 }
 
-/** Writes a map: numbers as integers, texts as bulk strings; a function writes its value itself. */
-export function writeMap(
-  reply: Reply,
-  fields: Readonly<Record<string, number | string | (() => void)>>,
-): void {
+/** Writes a list of such texts. */
+export function writeTexts(texts: readonly string[], reply: Reply): void {
+  reply.array(texts.length);
+  for (const text of texts) writeBytes(text, reply);
+}
+
+/** Writes a set of words. */
+export function writeFlags(flags: readonly string[], reply: Reply): void {
+  reply.set(flags.length);
+  for (const flag of flags) reply.bulkText(flag);
+}
+
+/** A map in a reply: numbers are integers, texts bulk strings; a function writes for itself. */
+export interface Fields {
+  readonly [name: string]: Value;
+}
+type Value = number | string | (() => void) | readonly (number | Fields)[];
+
+export function writeMap(reply: Reply, fields: Fields): void {
   const entries = Object.entries(fields);
   reply.map(entries.length);
   for (const [name, value] of entries) {
     reply.bulkText(name);
     if (typeof value === "number") reply.integer(value);
     else if (typeof value === "string") reply.bulkText(value);
-    else value();
+    else if (typeof value === "function") value();
+    else writeList(reply, value);
+  }
+}
+
+function writeList(reply: Reply, items: readonly (number | Fields)[]): void {
+  reply.array(items.length);
+  for (const item of items) {
+    if (typeof item === "number") reply.integer(item);
+    else writeMap(reply, item);
   }
 }
 

@@ -10,7 +10,8 @@ import { actLater } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
 import type { ShardingWish } from "../cluster-sharding.ts";
 import type { ShardShare, SlotRange } from "../report/types.ts";
-import { container, echoed, type Row } from "./family.ts";
+import { container, echoed, type Fields, type Row, writeMap } from "./family.ts";
+import { rangeText } from "./cluster-topology.ts";
 
 const SHARDS_MAX = 256;
 const BAD_COUNT = `ERR a cluster has 1 to ${SHARDS_MAX} shards`;
@@ -19,79 +20,39 @@ const BAD_COPIES =
 const BAD_NODE = "ERR the number of a node is expected, as kvorum status tells it";
 const BAD_ID = "ERR the number of a shard is expected, as KV.SHARD LIST tells it";
 
-/** `0-99 200`. */
-function rangesText(ranges: readonly SlotRange[]): string {
-  return ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(" ");
-}
-
 function list({ server }: Session, _args: Args, reply: Reply): void {
   const { movesFromMs, copies, drained, shards } = server.node.sharding.state();
-  const facts: Facts = [
-    ["moves-from", Number.isFinite(movesFromMs) ? movesFromMs : -1],
-    ["copies", copies],
-    ["drained", drained],
-    ["shards", shards.map(shardFacts)],
-  ];
-  writeFacts(facts, reply);
+  const movesFrom = Number.isFinite(movesFromMs) ? movesFromMs : -1;
+  writeMap(reply, { "moves-from": movesFrom, copies, drained, shards: shards.map(shardFields) });
 }
 
-function shardFacts(shard: ShardShare): Facts {
-  return [
-    ["id", shard.id],
-    ["leader", shard.leaderId],
-    ["voters", shard.voterIds],
-    ["slots", rangesText(shard.slots)],
-    ["slot-count", shard.slotCount],
-    ["keys", shard.keys],
-    ["bytes", shard.bytes],
-    ["coming-slots", shard.comingSlots],
-    ["going-slots", shard.goingSlots],
-    ["large-slots", shard.largeSlots],
-    ["leaves", shard.leaves ? 1 : 0],
-  ];
-}
-
-/** A reply that is a map: numbers, texts, and lists of numbers or of maps. */
-type Facts = readonly (readonly [name: string, value: number | string | readonly Item[]])[];
-type Item = number | Facts;
-
-function writeFacts(facts: Facts, reply: Reply): void {
-  reply.map(facts.length);
-  for (const [name, value] of facts) {
-    reply.bulkText(name);
-    if (typeof value === "number") reply.integer(value);
-    else if (typeof value === "string") reply.bulkText(value);
-    else {
-      reply.array(value.length);
-      for (const each of value) {
-        if (typeof each === "number") reply.integer(each);
-        else writeFacts(each, reply);
-      }
-    }
-  }
+function shardFields(shard: ShardShare): Fields {
+  return {
+    id: shard.id,
+    leader: shard.leaderId,
+    voters: shard.voterIds,
+    slots: shard.slots.map(rangeText).join(" "),
+    "slot-count": shard.slotCount,
+    keys: shard.keys,
+    bytes: shard.bytes,
+    "coming-slots": shard.comingSlots,
+    "going-slots": shard.goingSlots,
+    "large-slots": shard.largeSlots,
+    leaves: shard.leaves ? 1 : 0,
+  };
 }
 
 function plan({ server }: Session, _args: Args, reply: Reply): void {
   const { sharding } = server.node;
   const { change, reason, effect, nodes, changes } = sharding.advice();
-  const busy = nodes.map(({ id, busyPermille }): Facts => [
-    ["id", id],
-    ["busy-permille", busyPermille],
-  ]);
-  const done = changes.map((each): Facts => [
-    ["at", each.atMs],
-    ["change", each.change],
-    ["reason", each.reason],
-  ]);
-  const facts: Facts = [
-    ["balance", sharding.balance],
-    ["change", change],
-    ["reason", reason],
-    ["effect", effect],
-    ["nodes", busy],
-    ["changes", done],
-  ];
-  writeFacts(facts, reply);
+  writeMap(reply, {
+    balance: sharding.balance,
+    change,
+    reason,
+    effect,
+    nodes: nodes.map(({ id, busyPermille }) => ({ id, "busy-permille": busyPermille })),
+    changes: changes.map((each) => ({ at: each.atMs, change: each.change, reason: each.reason })),
+  });
 }
 
 /** Reads what is wanted from the arguments up to `end`; a text is the error reply. */

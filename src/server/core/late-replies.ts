@@ -29,14 +29,14 @@ export function deferReply(session: Session): (write: (reply: Reply) => void) =>
 
 /**
  * Runs an administrative act that takes a while, and reports it when it is done. It answers with
- * what the act resolves with, or with the error reply that a `DbError` holds.
+ * what the act resolves with (nothing: OK), or with the error reply that a `DbError` holds.
  *
  * @param subject Names of what it is done to, for the audit log.
  */
 export function actLater(
   session: Session,
   subject: string,
-  act: () => Promise<(reply: Reply) => void>,
+  act: () => Promise<((reply: Reply) => void) | void>,
 ): void {
   const command = session.lastEntry!.name;
   const user = session.state.user.name;
@@ -45,7 +45,7 @@ export function actLater(
     try {
       const write = await act();
       reportAct(session, { command, subject, user, outcome: "done" });
-      answer(write);
+      answer(write ?? ((late) => late.ok()));
     } catch (error) {
       // A bug is one for the whole process.
       if (!(error instanceof DbError)) throw error;

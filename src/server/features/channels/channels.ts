@@ -3,6 +3,7 @@ import { viewOf } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { channelMatches, type ChannelRelay, ChannelScope } from "../../../cluster/channel-relay.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import { textOf } from "../../commands/family.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
 import { refusedChannel } from "../users/refusal.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -296,10 +297,6 @@ export function takePart(names: Iterator<string>): string[] {
     part.push(next.value);
   }
   return part;
-}
-
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
 /** What a name takes here and in the list of its listeners, beside its own bytes. */

@@ -11,7 +11,7 @@ import type { Reply } from "../../../resp/reply.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import { ANY_LENGTH } from "../../core/cluster-level.ts";
 import { partFor } from "../../core/cluster-masters.ts";
-import { container, family, writeBytes } from "../../commands/family.ts";
+import { container, family, writeTexts } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
 import { Channels } from "./channels.ts";
@@ -66,8 +66,7 @@ function listNames(scope: ChannelScope): Run {
     const found = names.filter(
       (name) => pattern === null || channelMatches(pattern, Buffer.from(name, "latin1")),
     );
-    reply.array(found.length);
-    for (const name of found) writeBytes(name, reply);
+    writeTexts(found, reply);
   };
 }
 

@@ -136,10 +136,6 @@ class Explanation implements Connection, BatchObserver {
     const leader =
       this.#leader ||
       (node.report.localShards().find(({ number }) => number === shard)?.leader ?? 0);
-    const shards = (): void => {
-      reply.array(this.#shards.length);
-      for (const each of this.#shards) reply.integer(each);
-    };
     writeMap(reply, {
       node: node.identity.nodeId,
       slot: this.#slot,
@@ -148,7 +144,7 @@ class Explanation implements Connection, BatchObserver {
       way: this.#way(leader),
       index: this.#stages?.index ?? 0,
       term: this.#stages?.term ?? 0,
-      ...(this.#shards.length > 1 && { shards }),
+      ...(this.#shards.length > 1 && { shards: this.#shards }),
     });
   }
 

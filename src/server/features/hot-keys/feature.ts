@@ -3,7 +3,7 @@ import { integerArgument } from "../../../commands/arguments.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { Feature } from "../../core/feature.ts";
-import { type HotKey, HotKeys } from "./hot-keys.ts";
+import { HotKeys } from "./hot-keys.ts";
 import type { Session } from "../../core/session.ts";
 import { container, writeBytes, writeMap } from "../../commands/family.ts";
 
@@ -22,19 +22,12 @@ function get({ server }: Session, args: Args, reply: Reply): void {
     "tracking-active": 1,
     "collection-duration-ms": Math.round(seconds * 1000),
     "all-accesses": accesses,
-    "by-accesses": () => {
-      reply.array(keys.length);
-      for (const key of keys) writeKey(key, reply);
-    },
-  });
-}
-
-function writeKey({ database, key, accesses, perSecond }: HotKey, reply: Reply): void {
-  writeMap(reply, {
-    key: () => writeBytes(key, reply),
-    database,
-    accesses,
-    "per-second": () => reply.double(String(Math.round(perSecond * 100) / 100)),
+    "by-accesses": keys.map((hot) => ({
+      key: () => writeBytes(hot.key, reply),
+      database: hot.database,
+      accesses: hot.accesses,
+      "per-second": () => reply.double(String(Math.round(hot.perSecond * 100) / 100)),
+    })),
   });
 }
 

@@ -84,7 +84,6 @@ function flush(session: Session, args: Args, reply: Reply): void {
   }
   actLater(session, "", async () => {
     await session.server.get(ScriptStore).flush();
-    return (late) => late.ok();
   });
 }
 

@@ -14,6 +14,7 @@ import {
   family,
   type Row,
   writeBytes,
+  writeFlags,
   writeMap,
 } from "../../commands/family.ts";
 import { actLater } from "../../core/late-replies.ts";
@@ -81,7 +82,6 @@ function remove(session: Session, args: Args, _reply: Reply): void {
   const name = args.text(2);
   actLater(session, name, async () => {
     await session.server.get(LibraryStore).remove(name);
-    return (late) => late.ok();
   });
 }
 
@@ -96,7 +96,6 @@ function flush(session: Session, args: Args, reply: Reply): void {
   }
   actLater(session, "", async () => {
     await session.server.get(LibraryStore).flush();
-    return (late) => late.ok();
   });
 }
 
@@ -138,7 +137,6 @@ function restore(session: Session, args: Args, reply: Reply): void {
       await nextTurn(scheduler);
     }
     await libraries.restore(given, policy);
-    return (late) => late.ok();
   });
 }
 
@@ -169,27 +167,16 @@ function writeLibrary(
   withCode: boolean,
   reply: Reply,
 ): void {
-  reply.map(withCode ? 4 : 3);
-  reply.bulkText("library_name");
-  writeBytes(name, reply);
-  reply.bulkText("engine");
-  reply.bulkText("LUA");
-  reply.bulkText("functions");
-  reply.array(functions.length);
-  for (const { name: own, description, flags } of functions) {
-    reply.map(3);
-    reply.bulkText("name");
-    writeBytes(own, reply);
-    reply.bulkText("description");
-    if (description === null) reply.nil();
-    else writeBytes(description, reply);
-    reply.bulkText("flags");
-    reply.set(flags.length);
-    for (const flag of flags) reply.bulkText(flag);
-  }
-  if (!withCode) return;
-  reply.bulkText("library_code");
-  writeBytes(Buffer.from(source).toString("latin1"), reply);
+  writeMap(reply, {
+    library_name: () => writeBytes(name, reply),
+    engine: "LUA",
+    functions: functions.map(({ name: own, description, flags }) => ({
+      name: () => writeBytes(own, reply),
+      description: () => (description === null ? reply.nil() : writeBytes(description, reply)),
+      flags: () => writeFlags(flags, reply),
+    })),
+    ...(withCode && { library_code: () => reply.bulk(source, viewOf(source), 0, source.length) }),
+  });
 }
 
 function stats({ server }: Session, _args: Args, reply: Reply): void {

@@ -37,7 +37,6 @@ export function flagsOf(said: readonly string[], onlyReads: boolean): string {
 export function kill(session: Session, isFunction: boolean): void {
   actLater(session, "", async () => {
     await session.server.node.killScript(isFunction);
-    return (late) => late.ok();
   });
 }
 

@@ -11,7 +11,7 @@ import type { Feature, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { withOtherWorkers, type WorkerTask } from "../../core/workers.ts";
-import { container, writeBytes } from "../../commands/family.ts";
+import { container, writeTexts } from "../../commands/family.ts";
 import { type EntryIds, entryIds } from "../../core/sessions.ts";
 
 const ARGUMENTS_SHOWN_MAX = 32;
@@ -152,8 +152,7 @@ function writeSlowEntry(entry: SlowEntry, reply: Reply): void {
   reply.integer(entry.id);
   reply.integer(entry.time);
   reply.integer(entry.usec);
-  reply.array(entry.args.length);
-  for (const arg of entry.args) writeBytes(arg, reply);
+  writeTexts(entry.args, reply);
   reply.bulkText(entry.client);
   reply.bulkText(entry.clientName);
 }

@@ -8,7 +8,14 @@ import { live } from "../../config/parameter.ts";
 import { readInteger, UNBOUNDED } from "../../config/values.ts";
 import type { Feature } from "../../core/feature.ts";
 import { refusalOfWorker } from "../../core/sessions.ts";
-import { onOrOff, subcommands, word, writeBytes } from "../../commands/family.ts";
+import {
+  onOrOff,
+  subcommands,
+  word,
+  writeFlags,
+  writeMap,
+  writeTexts,
+} from "../../commands/family.ts";
 import type { Session } from "../../core/session.ts";
 import type { TrackedClient, TrackingOptions } from "./tracked-client.ts";
 import { Tracking } from "./tracking.ts";
@@ -160,17 +167,11 @@ function flagsOf(client: TrackedClient | null): string[] {
 
 function showTracking(session: Session, _args: Args, reply: Reply): void {
   const tracking = clientOf(session);
-  const flags = flagsOf(tracking);
-  const prefixes = [...(tracking?.prefixes ?? [])].toSorted();
-  reply.map(3);
-  reply.bulkText("flags");
-  reply.set(flags.length);
-  for (const flag of flags) reply.bulkText(flag);
-  reply.bulkText("redirect");
-  reply.integer(redirectOf(session));
-  reply.bulkText("prefixes");
-  reply.array(prefixes.length);
-  for (const prefix of prefixes) writeBytes(prefix, reply);
+  writeMap(reply, {
+    flags: () => writeFlags(flagsOf(tracking), reply),
+    redirect: redirectOf(session),
+    prefixes: () => writeTexts([...(tracking?.prefixes ?? [])].toSorted(), reply),
+  });
 }
 
 const FLAGS = ["noscript", "loading", "stale"] as const;

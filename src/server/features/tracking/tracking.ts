@@ -3,7 +3,7 @@ import type { Writer } from "../../../commands/command.ts";
 import type { ChangeListener } from "../../../replica/notifications/key-changes.ts";
 import { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
-import { writeBytes } from "../../commands/family.ts";
+import { textOf, writeTexts } from "../../commands/family.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
 import { KeyAccess } from "../users/selector.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
@@ -139,7 +139,7 @@ export class Tracking implements ChangeListener, Part {
   }
 
   changed(key: Uint8Array, writer: Writer): void {
-    const name = nameOf(key);
+    const name = textOf(key);
     for (const client of this.#readersOf(name)) {
       // It knows the new value, or wants to, and must hear of the next change.
       if (client.skips(name, writer)) this.keys.add(name, client.session.id);
@@ -214,13 +214,8 @@ export class Tracking implements ChangeListener, Part {
   }
 
   #writeKeys(keys: VoidKeys): void {
-    const writer = this.#writer;
-    if (keys === null) {
-      writer.nil();
-      return;
-    }
-    writer.array(keys.length);
-    for (const name of keys) writeBytes(name, writer);
+    if (keys === null) this.#writer.nil();
+    else writeTexts(keys, this.#writer);
   }
 }
 
@@ -246,7 +241,7 @@ function reads({ description, operation }: CommandEntry): boolean {
 /** All keys of a command. */
 function keysOf({ description }: CommandEntry, args: Args): string[] {
   const keys: string[] = [];
-  findTouchedKey(description, args, (index) => keys.push(nameOf(args.look(index))) > 0);
+  findTouchedKey(description, args, (index) => keys.push(textOf(args.look(index))) > 0);
   return keys;
 }
 
@@ -264,10 +259,5 @@ function readByAll(transaction: OpenTransaction): string[] {
 function queuedScriptKeys(args: Args): string[] {
   const first = QUEUED_KEY_COUNT_AT + 1;
   const count = countedKeys(args, QUEUED_KEY_COUNT_AT, 1);
-  return Array.from({ length: count }, (_, index) => nameOf(args.look(first + index)));
-}
-
-/** The name of a key. */
-function nameOf({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+  return Array.from({ length: count }, (_, index) => textOf(args.look(first + index)));
 }

@@ -21,7 +21,16 @@ import { reportAct } from "../../core/audit.ts";
 import { actLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { withOtherWorkers, type WorkerTask } from "../../core/workers.ts";
-import { container, echoed, type Row, writeBytes, writeMap } from "../../commands/family.ts";
+import {
+  container,
+  echoed,
+  type Fields,
+  type Row,
+  writeBytes,
+  writeFlags,
+  writeMap,
+  writeTexts,
+} from "../../commands/family.ts";
 
 const GENPASS_BITS = 256;
 const GENPASS_BITS_MAX = 4096;
@@ -38,11 +47,6 @@ const HIDDEN = "(secret)";
 const NEEDS_SECRET =
   "this cluster asks its clients for passwords, so its nodes need a secret as well: start all of " +
   "them again with the same --cluster-secret-file (or KVORUM_CLUSTER_SECRET), the new one too";
-
-function replyTexts(texts: readonly string[], reply: Reply): void {
-  reply.array(texts.length);
-  for (const text of texts) writeBytes(text, reply);
-}
 
 function setUser(session: Session, args: Args, reply: Reply): void {
   const name = args.text(2);
@@ -65,7 +69,6 @@ function setUser(session: Session, args: Args, reply: Reply): void {
   }
   actLater(session, name, async () => {
     await session.server.get(AccessControl).setUser(name, rules);
-    return (late) => late.ok();
   });
 }
 
@@ -101,49 +104,38 @@ function getUser(session: Session, args: Args, reply: Reply): void {
     return;
   }
   const [own, ...more] = user.selectors;
-  reply.map(6);
-  reply.bulkText("flags");
-  reply.set(user.flags.length);
-  for (const flag of user.flags) reply.bulkText(flag);
-  reply.bulkText("passwords");
-  replyTexts(user.passwords, reply);
-  replySelector(own!, reply);
-  reply.bulkText("selectors");
-  reply.array(more.length);
-  for (const selector of more) {
-    reply.map(3);
-    replySelector(selector, reply);
-  }
+  writeMap(reply, {
+    flags: () => writeFlags(user.flags, reply),
+    passwords: () => writeTexts(user.passwords, reply),
+    ...selectorFields(own!, reply),
+    selectors: more.map((selector) => selectorFields(selector, reply)),
+  });
 }
 
-function replySelector(selector: Selector, reply: Reply): void {
-  reply.bulkText("commands");
-  writeBytes(selector.describeCommands(), reply);
-  reply.bulkText("keys");
-  writeBytes(selector.describeKeys(), reply);
-  reply.bulkText("channels");
-  writeBytes(selector.describeChannels(), reply);
+function selectorFields(selector: Selector, reply: Reply): Fields {
+  return {
+    commands: () => writeBytes(selector.describeCommands(), reply),
+    keys: () => writeBytes(selector.describeKeys(), reply),
+    channels: () => writeBytes(selector.describeChannels(), reply),
+  };
 }
 
 function list(session: Session, _args: Args, reply: Reply): void {
   const line = (user: User): string => ["user", user.name, ...user.toRules()].join(" ");
-  replyTexts(session.server.get(AccessControl).users.map(line), reply);
+  writeTexts(session.server.get(AccessControl).users.map(line), reply);
 }
 
 function categories(session: Session, args: Args, reply: Reply): void {
   if (args.count === 2) {
-    replyTexts(CATEGORIES, reply);
+    writeTexts(CATEGORIES, reply);
     return;
   }
   const category = args.text(2).toLowerCase();
   if (args.count > 3) reply.error(BAD_CAT);
   else if (!CATEGORIES.includes(category)) reply.error(`ERR Unknown category '${echoed(args, 2)}'`);
   else {
-    const found = commandsIn(session.server.commands, category);
-    replyTexts(
-      found.map(({ name }) => name),
-      reply,
-    );
+    const names = commandsIn(session.server.commands, category).map(({ name }) => name);
+    writeTexts(names, reply);
   }
 }
 
@@ -322,7 +314,7 @@ const rows: readonly Row[] = [
     summary: "The names of all users.",
     complexity: "O(N) in the users",
     run: ({ server }, _args, reply) =>
-      replyTexts(
+      writeTexts(
         server.get(AccessControl).users.map(({ name }) => name),
         reply,
       ),
