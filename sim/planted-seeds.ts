@@ -85,7 +85,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   anyLeaderDecides: byTrial("late decision", 1, TORN),
   proposedGivenUp: byTrial("unknown decision", 1, TORN),
   lastFailureCounts: byTrial("unknown decision", 1, TORN),
-  unknownBurstGoesAgain: byTrial("unknown decision", 2, ONCE),
+  unknownPipelineGoesAgain: byTrial("unknown decision", 2, ONCE),
   forgottenGoesAgain: {
     ...byTrial("unheard decisions", 2, ONCE),
     limits: { repliesOfSessionMax: 4 },

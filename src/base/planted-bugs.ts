@@ -88,7 +88,7 @@ export const plantedBugs = {
   /** Of all sendings of a step the last one alone says what became of it. */
   lastFailureCounts: false,
   /** A pipeline over shards goes again when its fate is not known. */
-  unknownBurstGoesAgain: false,
+  unknownPipelineGoesAgain: false,
   /** A transaction of which the home knows no more goes again. */
   forgottenGoesAgain: false,
   /** A write whose reply had to make room counts as a new one. */

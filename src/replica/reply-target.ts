@@ -60,7 +60,7 @@ export interface ReplyTarget {
    * Whoever wants this reply has gone, or sends no more, which looks the same. What had to wait for
    * a leader is not run for him then: he may have sent it again elsewhere.
    */
-  hasLeft?(sequence: number): boolean;
+  isAbandoned?(sequence: number): boolean;
   /** Operations that are not answered, with the one that it submits now. */
   readonly openOperations?: number;
   /** It stands for a client of another node, which judges for itself what became of a write. */

@@ -79,8 +79,8 @@ export class ScriptRequest implements ReplyTarget {
     return this.#target.acknowledged;
   }
 
-  hasLeft(sequence: number): boolean {
-    return this.#target.hasLeft?.(sequence) === true;
+  isAbandoned(sequence: number): boolean {
+    return this.#target.isAbandoned?.(sequence) === true;
   }
 
   ran(command: DataCommand, usec: number, args: Args, quickRuns: number): void {

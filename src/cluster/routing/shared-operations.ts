@@ -38,7 +38,7 @@ export async function runPipeline(
   const outcome = await coordinator.run(operation, placesOf(map));
   if (outcome.outcome === "again" || outcome.outcome === "notDone") return false;
   if (outcome.outcome !== "done") {
-    if (plantedBugs.unknownBurstGoesAgain) return false;
+    if (plantedBugs.unknownPipelineGoesAgain) return false;
     for (const { target, sequence, isWrite } of operations) {
       target.failReply(sequence, isWrite ? outcome : gaveUp("shard", false));
     }

@@ -130,7 +130,7 @@ export class SimClient implements ReplyTarget {
     });
   }
 
-  hasLeft(): boolean {
+  isAbandoned(): boolean {
     return this.left;
   }
 

@@ -32,7 +32,7 @@ class TestTarget implements ReplyTarget {
     this.sessionId = sessionId;
   }
 
-  hasLeft(): boolean {
+  isAbandoned(): boolean {
     return this.left;
   }
 

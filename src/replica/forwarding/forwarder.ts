@@ -247,9 +247,9 @@ export class Forwarder {
     this.#confirmed = false;
     for (const operation of this.#outstanding.values()) {
       this.#wait(operation);
-      const hasLeft = operation.target.hasLeft?.(operation.sequence) === true;
-      operation.notBeforeMs = hasLeft ? NEVER : 0;
-      this.#isAnyLeft ||= hasLeft;
+      const isAbandoned = operation.target.isAbandoned?.(operation.sequence) === true;
+      operation.notBeforeMs = isAbandoned ? NEVER : 0;
+      this.#isAnyLeft ||= isAbandoned;
     }
     this.#sendWaiting();
   }

@@ -152,12 +152,12 @@ export class Batch {
   }
 
   /** Whether somebody who wants a reply has left. O(operations). */
-  hasLeft(): boolean {
-    let hasLeft = false;
+  hasAbandoned(): boolean {
+    let isAbandoned = false;
     this.askers.forEach((_kind, target, sequence) => {
-      hasLeft ||= target.hasLeft?.(sequence) === true;
+      isAbandoned ||= target.isAbandoned?.(sequence) === true;
     });
-    return hasLeft;
+    return isAbandoned;
   }
 
   /**

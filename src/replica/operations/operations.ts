@@ -353,7 +353,7 @@ export class Operations {
     if (!hasLeader) this.#leaderlessMs = this.#clock.monotonicMs();
     const { count, sinceMs } = this.open;
     if (!hasLeader || count === 0 || sinceMs > this.#leaderlessMs) return false;
-    if (!this.open.hasLeft()) return false;
+    if (!this.open.hasAbandoned()) return false;
     this.#failAbandoned();
     // Nothing may be left of that batch: then the next one is about to go.
     this.dropAbandoned(true);
@@ -363,13 +363,13 @@ export class Operations {
   #failAbandoned(): void {
     failpoints.reached?.("batch.left");
     const batch = this.takeOpen();
-    const hasLeft = (target: ReplyTarget, sequence: number): boolean =>
-      target.hasLeft?.(sequence) === true;
-    const [left, kept] = this.divide(batch, hasLeft);
+    const isAbandoned = (target: ReplyTarget, sequence: number): boolean =>
+      target.isAbandoned?.(sequence) === true;
+    const [abandoned, kept] = this.divide(batch, isAbandoned);
     if (kept.count > 0) this.putFirst([kept]);
-    left.giveUp("client");
+    abandoned.giveUp("client");
     this.recycle(batch);
-    this.recycle(left);
+    this.recycle(abandoned);
   }
 
   /** Two batches: operations of which something is true, and the others. */

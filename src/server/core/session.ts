@@ -98,7 +98,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     else for (const part of this.server.parts) part.onInputEnded?.(this);
   }
 
-  hasLeft(): boolean {
+  isAbandoned(): boolean {
     return this.#closed || this.#inputEnded;
   }
 

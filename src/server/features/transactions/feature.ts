@@ -299,8 +299,8 @@ class WaitingExec extends SessionRequest {
     super.failReply(sequence, failure);
   }
 
-  hasLeft(): boolean {
-    return this.session.hasLeft();
+  isAbandoned(): boolean {
+    return this.session.isAbandoned();
   }
 
   ran(command: DataCommand, usec: number, args: Args, quickRuns: number): void {

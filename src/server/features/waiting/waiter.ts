@@ -95,7 +95,7 @@ export class Attempts extends RawReplyTarget {
     this.closeReply(sequence);
   }
 
-  hasLeft(sequence: number): boolean {
+  isAbandoned(sequence: number): boolean {
     const waiter = this.#open.get(sequence);
     return waiter === undefined || waiter.isOver || waiter.inputEnded;
   }
