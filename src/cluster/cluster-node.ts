@@ -24,6 +24,7 @@ import { askToJoin, Backoff, identityOf, joinRequest, toWire } from "./membershi
 import { JoinState } from "./membership/join-state.ts";
 import { JoinsUnderWay } from "./membership/joins-under-way.ts";
 import { Membership } from "./membership/membership.ts";
+import { emptyJoinReply } from "./membership/membership-answers.ts";
 import type { MemberAddress } from "./membership/membership-types.ts";
 import { requireNoOriginal } from "./membership/original.ts";
 import { clusterName } from "./names.ts";
@@ -77,7 +78,7 @@ export class ClusterNode {
   /** Whether nodes prove to each other that they belong together. */
   readonly hasSecret: boolean;
 
-  private constructor(
+  constructor(
     node: KvorumNode,
     transport: PeerTransport,
     membership: Membership,
@@ -128,16 +129,6 @@ export class ClusterNode {
     failpoints.reached?.("close.nodeClosed");
     await this.transport.close();
     failpoints.reached?.("close.done");
-  }
-
-  /** For {@link ClusterNode.open}. */
-  static make(
-    node: KvorumNode,
-    transport: PeerTransport,
-    membership: Membership,
-    hasSecret: boolean,
-  ): ClusterNode {
-    return new ClusterNode(node, transport, membership, hasSecret);
   }
 }
 
@@ -212,7 +203,7 @@ class Opening implements PeerHandler {
     this.#membership = membership;
     await this.#joinState?.remove();
     failpoints.reached?.("start.done");
-    return ClusterNode.make(node, this.transport, membership, this.#options.secret.length > 0);
+    return new ClusterNode(node, this.transport, membership, this.#options.secret.length > 0);
   }
 
   async #requireNoOriginal(node: KvorumNode, { book }: AddressList): Promise<void> {
@@ -320,16 +311,16 @@ class Opening implements PeerHandler {
   // ---- what peers say meanwhile
 
   onRaft(from: number, shard: number, message: RaftMessage): void {
-    if (this.#membership?.hears(from) === true) this.#node?.peers.onRaft(from, shard, message);
+    if (this.#membership?.hears(from) === true) this.#node?.peers.onRaft(shard, message);
   }
 
   onMessage(from: number, message: MemberMessage): void {
     if (this.#membership?.hears(from) === true) this.#node?.peers.onMessage(from, message);
   }
 
-  onPeerUp(id: number, incarnation: number): void {
+  onPeerUp(id: number): void {
     this.#joins.onPeerUp();
-    this.#node?.peers.onPeerUp(id, incarnation);
+    this.#node?.peers.onPeerUp(id);
   }
 
   onPeerDown(id: number): void {
@@ -346,31 +337,18 @@ class Opening implements PeerHandler {
 
   onCall(origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void): void {
     if (this.#node !== null) {
-      this.#node.peers.onCall(origin, request, reply);
+      this.#node.onCall(origin, request, reply);
       return;
     }
-    if (request.kind === "joinRequest") reply(this.#tryLater());
-    else if (request.kind === "statusRequest") reply(this.#status());
+    if (request.kind === "joinRequest") {
+      reply(emptyJoinReply(JoinOutcome.tryLater, "it is no member itself yet"));
+    } else if (request.kind === "statusRequest") reply(this.#status());
     else if (request.kind === "actRequest") {
       reply({ kind: "actReply", outcome: ActOutcome.actElsewhere, detail: "" });
     } else if (this.#bootstrap === null) {
       const detail = "it was started without --bootstrap-expect";
       reply(bootstrapReply(BootstrapOutcome.bootstrapRefused, { detail }));
     } else this.#bootstrap.answer(request).then(reply, this.#environment.onFatal);
-  }
-
-  #tryLater(): JoinReply {
-    return {
-      kind: "joinReply",
-      outcome: JoinOutcome.tryLater,
-      clusterId: "",
-      nodeId: 0,
-      redirect: undefined,
-      members: [],
-      detail: "it is no member itself yet",
-      hashSeed: [],
-      firstVoters: [],
-    };
   }
 
   /** Members may knock before this node knows that it is one: nothing to worry about. */

@@ -12,9 +12,10 @@ import {
 } from "../replica/removals/eviction-policy.ts";
 import { Evictor } from "../replica/removals/evictor.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { ReplicaSet } from "../replica/replica-set.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
 import { ValueCache } from "./values/value-cache.ts";
+import type { Heartbeats } from "./heartbeats.ts";
+import type { KvorumNode } from "./node.ts";
+import type { Shard } from "./shard.ts";
 
 const FULL_PERMILLE = 1000;
 /**
@@ -45,29 +46,6 @@ export interface MemorySettings extends EvictionSettings {
   maxMemoryBytes: number;
 }
 
-/** What the other nodes say of their memory. */
-export interface PeerMemory {
-  /** A peer with a copy of a shard uses more than this part of its limit. */
-  anyOverMemory(permille: number, shard: number): boolean;
-  /**
-   * Bytes used here at which the first peer is at its limit; `Infinity` when none has one, or peers
-   * have other data.
-   */
-  limitBytes(): number;
-  /** Bytes of one shard at which the first peer with a copy is, where they have other data. */
-  partBytes(shard: number): number;
-}
-
-/** Memory of the other shards at a node. */
-export interface OtherMemory {
-  dataBytes(): number;
-  /** Any of them has keys that may go. */
-  hasVictims(): boolean;
-}
-
-/** What the memory of a shard works with. */
-export type MemoryEnvironment = Pick<NodeEnvironment, "clock" | "random" | "scheduler" | "report">;
-
 /** Memory of one shard at one node, which share a limit with the node's other shards. */
 export class Memory {
   readonly settings: MemorySettings = { maxMemoryBytes: 0, ...evictionDefaults };
@@ -75,37 +53,33 @@ export class Memory {
   readonly access: AccessClocks;
   readonly #replica: Replica;
   readonly #clock: Clock;
-  readonly #peers: PeerMemory;
-  readonly #others: OtherMemory;
+  readonly #peers: Heartbeats;
+  readonly #node: KvorumNode;
+  readonly #shard: Shard;
   readonly #evictor: Evictor;
+  /** Memory for values that may leave it, where no limit is set; 0: they stay. */
   readonly #cacheBytes: number;
   /** Where values may leave memory; null: all stay. */
   readonly cache: ValueCache | null;
   /** Data as part of the limit when it was last looked at, if there was something to evict. */
   #filled = 0;
 
-  /**
-   * @param others The node's other shards.
-   * @param cacheBytes Memory for values that may leave it, where no limit is set; 0: they stay.
-   */
-  constructor(
-    replica: Replica,
-    { incarnation, identities }: ReplicaSet,
-    peers: PeerMemory,
-    others: OtherMemory,
-    { clock, random, scheduler, report }: MemoryEnvironment,
-    cacheBytes = 0,
-  ) {
+  constructor(node: KvorumNode, shard: Shard) {
+    const { replica } = shard;
+    const { incarnation, identities } = node.replicas;
+    const { clock, random, scheduler, report } = node.environment;
+    const cacheBytes = node.options.engine === "disk" ? node.options.cacheBytes : 0;
     this.#replica = replica;
     this.#clock = clock;
-    this.#peers = peers;
-    this.#others = others;
+    this.#peers = node.heartbeats;
+    this.#node = node;
+    this.#shard = shard;
     this.access = new AccessClocks(incarnation);
     this.#cacheBytes = cacheBytes;
     const cache = {
       keyspace: () => replica.applier.keyspace,
       ownBytes: () => this.dataBytes,
-      allBytes: () => this.dataBytes + others.dataBytes(),
+      allBytes: () => this.dataBytes + this.#otherBytes,
       limitBytes: () => this.#cacheLimitBytes,
       scheduler,
       onFailed: (error: unknown) => {
@@ -141,11 +115,6 @@ export class Memory {
       residency.leaves.onWarm = () => this.cache!.look();
   }
 
-  /** Something was applied, or has come into memory. */
-  look(): void {
-    this.cache?.look();
-  }
-
   /** What the policy has to know of keys. */
   get #accessKind(): "recency" | "frequency" | null {
     const { by } = evictionRules[this.settings.maxMemoryPolicy];
@@ -179,7 +148,7 @@ export class Memory {
     // The clocks are only as good as the time they are given: the node's tick is late under load.
     if (this.#accessKind !== null) this.#tickAccess(stats);
     const ownBytes = dataBytes(stats);
-    const bytes = ownBytes + this.#others.dataBytes();
+    const bytes = ownBytes + this.#otherBytes;
     this.#filled = Math.max(bytes / limitBytes, ownBytes / partBytes);
     // What is on its way back is enough, or will be missed later.
     if (!this.#evictor.ready || stats.freesSoon) return;
@@ -271,17 +240,17 @@ export class Memory {
     const [limitBytes, partBytes] = [this.#nodeBytes(), this.#partBytes()];
     if (limitBytes === Infinity && partBytes === Infinity) return false;
     const stats = this.#stats();
-    if (this.#evicts(stats) || this.#others.hasVictims()) {
+    if (this.#evicts(stats) || this.#node.shardSet.hasVictimsBeside(this.#shard)) {
       // What peers said a second ago is no reason: eviction may have made that room since.
       const ownBytes = dataBytes(stats);
-      const bytes = ownBytes + this.#others.dataBytes();
+      const bytes = ownBytes + this.#otherBytes;
       // No eviction makes more room than there is.
       if (bytesTaken > Math.min(limitBytes, partBytes)) return true;
       return isFarAbove(bytes, limitBytes) || isFarAbove(ownBytes, partBytes);
     }
     if (bytesTaken > 0) {
       const ownBytes = dataBytes(stats) + bytesTaken;
-      if (ownBytes + this.#others.dataBytes() > limitBytes || ownBytes > partBytes) return true;
+      if (ownBytes + this.#otherBytes > limitBytes || ownBytes > partBytes) return true;
     }
     const { shard } = this.#replica.options;
     const isFull = this.#pressurePermille(stats) > FULL_PERMILLE;
@@ -298,16 +267,22 @@ export class Memory {
     return dataBytes(this.#stats());
   }
 
+  /** The same of the node's other shards. */
+  get #otherBytes(): number {
+    const { shards, shardSet } = this.#node;
+    return shards.size === 1 ? 0 : shardSet.dataBytesBeside(this.#shard);
+  }
+
   #pressurePermille(stats: KeyspaceStats): number {
     if (this.isAddressed) return Math.ceil(this.#addressed * FULL_PERMILLE);
     const { maxMemoryBytes } = this.settings;
     if (maxMemoryBytes === 0 || this.cache?.isStuck === false) return 0;
     // Where nothing makes room for them, operations on their way count too.
     const used =
-      this.#evicts(stats) || this.#others.hasVictims()
+      this.#evicts(stats) || this.#node.shardSet.hasVictimsBeside(this.#shard)
         ? dataBytes(stats)
         : stats.liveBytes - stats.tokenBytes + this.#replica.pendingBytes;
-    return Math.floor(((used + this.#others.dataBytes()) * FULL_PERMILLE) / maxMemoryBytes);
+    return Math.floor(((used + this.#otherBytes) * FULL_PERMILLE) / maxMemoryBytes);
   }
 
   /** There are keys that may go. */

@@ -3,8 +3,6 @@ import { membersOf, standsAlone } from "../raft/conf-change.ts";
 import { KeySignals } from "../keyspace/key-signals.ts";
 import type { DiskLock } from "../platform/disk.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { Batch } from "../replica/operations/batch.ts";
-import type { Forwarder } from "../replica/forwarding/forwarder.ts";
 import type { StartingNodes } from "./membership/starting-nodes.ts";
 import { ReplicaSet } from "../replica/replica-set.ts";
 import type { MemberMessage, CallOrigin, CallRequest, CallReply } from "../transport/handler.ts";
@@ -153,7 +151,7 @@ export class KvorumNode {
       flushReplies: () => this.flushReplies(),
       beforeTurn: (isClosing) => this.router.beforeTurn(isClosing),
       onApplied: (replica) => this.#onApplied(replica),
-      giveBack: (batch) => this.giveBack(batch),
+      giveBack: (batch) => this.router.takeBack(batch),
       takeRequest: (...request) => this.transactions.takeRequest(...request),
       onLeadership: (replica) => this.#onLeadership(replica),
       onLogFull: (isFull) => this.#onLogFull(isFull),
@@ -204,6 +202,10 @@ export class KvorumNode {
     return this.router.refusals.isLogFull;
   }
 
+  /**
+   * False: the log is full, and the disk has no room for the snapshots of all shards. Those of a
+   * part would not shorten the log, but take the room in which it could go on.
+   */
   get hasRoomToSave(): boolean {
     if (!this.isLogFull) return true;
     let bytes = 0;
@@ -220,7 +222,6 @@ export class KvorumNode {
   /** Connects the node to its peers. */
   attach(transport: PeerTransport): void {
     this.#transport = transport;
-    this.peers.attach(transport);
   }
 
   get transport(): PeerTransport | null {
@@ -239,11 +240,6 @@ export class KvorumNode {
     return this.#transport?.send(to, message) ?? false;
   }
 
-  /** Bytes of data in the node's other shards. */
-  dataBytesBeside(shard: Shard): number {
-    return this.shards.size === 1 ? 0 : this.shardSet.dataBytesBeside(shard);
-  }
-
   /** Ids of all nodes. */
   members(): readonly number[] {
     return [...membersOf(this.system.replica.raft.conf)];
@@ -257,21 +253,6 @@ export class KvorumNode {
   /** The protocol of a peer; 0: there is no connection to it. */
   versionOf(id: number): number {
     return this.#transport?.versionOf(id) ?? 0;
-  }
-
-  /** Operations that the leader of a shard must run; they outlive the copy that is here. */
-  forwarderOf(shard: number): Forwarder {
-    return this.farShards.forwarderOf(shard);
-  }
-
-  /** Slots have left a shard since these operations were sent to it. */
-  giveBack(batch: Batch): void {
-    this.router.takeBack(batch);
-  }
-
-  /** Keys have changed of which there is no copy here. */
-  onKeyNews(): void {
-    this.system.replica.onAnswered();
   }
 
   /** The leader of another shard has told something. */
@@ -350,7 +331,7 @@ export class KvorumNode {
   async #recover(): Promise<void> {
     const { sync, segmentBytes } = this.options;
     const recovery = new Recovery();
-    const last = await readLastRun(this.environment, this.options);
+    const last = await readLastRun(this.environment.disk, this.options.directory);
     const mustExist = last !== null || (await this.shardSet.hasSnapshots());
     const lastFrame = last === null || last === "damaged" ? 0 : (last.lastFrame ?? 0);
     const settings = { sync, segmentBytes, mustExist, lastFrame };

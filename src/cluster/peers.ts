@@ -12,15 +12,8 @@ import type { ForwardedOperation } from "../replica/forwarding/outstanding.ts";
 import { isOfClient } from "../replica/forwarding/writer-identities.ts";
 import { type Message, MessageType } from "../raft/types.ts";
 import { ForwardOutcome } from "../transport/generated/messages.ts";
-import type {
-  CallOrigin,
-  CallReply,
-  CallRequest,
-  MemberMessage,
-  PeerHandler,
-} from "../transport/handler.ts";
+import type { MemberMessage } from "../transport/handler.ts";
 import type { Forward, ForwardReply, RaftMessage } from "../transport/peer-message.ts";
-import type { PeerTransport } from "../transport/peer-transport.ts";
 import { ChannelRelay } from "./channel-relay.ts";
 import { CommandId } from "../commands/ids.ts";
 import type { KvorumNode } from "./node.ts";
@@ -51,28 +44,22 @@ const TOO_MANY_REPLIES =
   "try again later, or write at the node that leads";
 
 /** Routes messages between the transport and the shards that they are for. */
-export class Peers implements PeerHandler {
+export class Peers {
   readonly channels: ChannelRelay;
   readonly #node: KvorumNode;
-  readonly #isUp = (id: number): boolean => this.#transport?.isUp(id) ?? false;
-  readonly #carriesMuch = (id: number): boolean => this.#transport?.isUp(id, "bulk") ?? false;
-  #transport: PeerTransport | null = null;
+  readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
+  readonly #carriesMuch = (id: number): boolean => this.#node.transport?.isUp(id, "bulk") ?? false;
 
   constructor(node: KvorumNode) {
     this.#node = node;
     const network = {
-      send: (to: number, message: MemberMessage) => this.#transport?.send(to, message) ?? false,
+      send: (to: number, message: MemberMessage) => this.#node.send(to, message),
       isUp: this.#isUp,
       carriesMessages: this.#carriesMuch,
-      versionOf: (id: number) => this.#transport?.versionOf(id) ?? 0,
+      versionOf: (id: number) => this.#node.versionOf(id),
       soon: (run: () => void) => node.environment.scheduler.soon(run),
     };
     this.channels = new ChannelRelay(network, node.countsFrom);
-  }
-
-  /** Gives the peers their transport, once it is made. */
-  attach(transport: PeerTransport): void {
-    this.#transport = transport;
   }
 
   // ---- to peers
@@ -82,7 +69,7 @@ export class Peers implements PeerHandler {
     const isAppend = message.type === MessageType.append;
     const raft = this.#node.shards.get(shard)?.replica.raft;
     if (isAppend && raft?.awaitsRoom(to) === true) return;
-    if (this.#transport?.sendRaft(to, shard, message, isAppend) === true) return;
+    if (this.#node.transport?.sendRaft(to, shard, message, isAppend) === true) return;
     if (!this.#isUp(to) || !this.#carriesMuch(to)) raft?.reportUnreachable(to);
     else if (isAppend) raft?.reportNoRoom(message);
   }
@@ -101,34 +88,34 @@ export class Peers implements PeerHandler {
       epoch: operation.epoch,
       operation: operation.bytes,
     };
-    return this.#transport?.send(to, forward) ?? false;
+    return this.#node.send(to, forward);
   }
 
   /** Whether a node puts long replies together from parts; one that is away may. */
   takesParts(id: number): boolean {
-    const version = this.#transport?.versionOf(id) ?? 0;
+    const version = this.#node.versionOf(id);
     return version === 0 || version >= PARTS_VERSION;
   }
 
   /** The leader of a shard has operations of these sessions of another node, for a while now. */
   tellHeld(shard: number, to: number, sessions: readonly number[]): void {
     if (!this.#knowsParts(to)) return;
-    this.#transport?.send(to, { kind: "forwardsHeld", shard, sessions });
+    this.#node.send(to, { kind: "forwardsHeld", shard, sessions });
   }
 
   /** Nobody waits any more for reads that another node leads. */
   tellLeft(shard: number, to: number, requests: readonly number[]): void {
     if (!this.#knowsParts(to)) return;
-    this.#transport?.send(to, { kind: "forwardsLeft", shard, requests });
+    this.#node.send(to, { kind: "forwardsLeft", shard, requests });
   }
 
   #knowsParts(id: number): boolean {
-    return (this.#transport?.versionOf(id) ?? 0) >= PARTS_VERSION;
+    return this.#node.versionOf(id) >= PARTS_VERSION;
   }
 
   /** Whether a node is known to tell refusals apart from replies. */
   knowsOutcomes(id: number): boolean {
-    return (this.#transport?.versionOf(id) ?? 0) >= OUTCOMES_VERSION;
+    return this.#node.versionOf(id) >= OUTCOMES_VERSION;
   }
 
   /** False: not now. */
@@ -136,7 +123,7 @@ export class Peers implements PeerHandler {
     if (answer.kind === "part") {
       const { at, length, data } = answer;
       if (!this.#knowsParts(to)) return false;
-      return this.#transport?.send(to, { kind: "forwardPart", request, at, length, data }) ?? false;
+      return this.#node.send(to, { kind: "forwardPart", request, at, length, data });
     }
     const isText = answer.kind === "refused" && !this.knowsOutcomes(to);
     const reply: ForwardReply = {
@@ -146,12 +133,12 @@ export class Peers implements PeerHandler {
       leader,
       reply: bytesOf(answer),
     };
-    return this.#transport?.send(to, reply) ?? false;
+    return this.#node.send(to, reply);
   }
 
   // ---- from peers
 
-  onRaft(_from: number, shard: number, message: RaftMessage): void {
+  onRaft(shard: number, message: RaftMessage): void {
     // Raft repeats what was for a shard that is not here yet.
     const replica = this.#node.shards.get(shard)?.replica;
     if (replica === undefined) return;
@@ -258,11 +245,7 @@ export class Peers implements PeerHandler {
     return growsMemory(operation) ? refusal : router.writeRefusal(false);
   }
 
-  onCall(origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void): void {
-    this.#node.onCall(origin, request, reply);
-  }
-
-  onPeerUp(id: number, _incarnation: number): void {
+  onPeerUp(id: number): void {
     failpoints.reached?.("peer.up");
     for (const shard of this.#node.shards.values()) shard.onPeerUp(id);
     this.#node.farShards.askAgain(id);

@@ -82,12 +82,7 @@ export class ShardSet {
     const { environment, identity, options } = this.#node;
     const first = { id: FIRST_SHARD, voters: identity.firstVoters };
     await this.#make(first, recovery.shards.get(FIRST_SHARD));
-    this.#logKeeper = new LogKeeper({
-      environment,
-      history: this.#node.wal.history,
-      shards: this.byId,
-      dataBytes: () => this.dataBytesBeside(null),
-    });
+    this.#logKeeper = new LogKeeper(this.#node);
     const others = [...recovery.shards.keys()].filter((id) => id !== FIRST_SHARD);
     if (others.length === 0) return;
     const born = await loadShards(environment.disk, options.directory);

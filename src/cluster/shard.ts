@@ -115,7 +115,7 @@ export class Shard implements ShardEntrance {
     this.id = id;
     const { environment, replicas, options } = node;
     const { clock, scheduler } = environment;
-    this.forwarder = node.forwarderOf(id);
+    this.forwarder = node.farShards.forwarderOf(id);
     this.receiver = new ForwardReceiver(
       {
         answer: (to, ask, what) => node.peers.sendAnswer(to, ask, what, this.replica.raft.leader),
@@ -131,37 +131,13 @@ export class Shard implements ShardEntrance {
       replicas.identities.takeForCopy("expirer", id),
     );
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
-    const others = {
-      dataBytes: () => node.dataBytesBeside(this),
-      hasVictims: () => node.shardSet.hasVictimsBeside(this),
-    };
-    const cacheBytes = options.engine === "disk" ? options.cacheBytes : 0;
-    this.memory = new Memory(
-      this.replica,
-      replicas,
-      node.heartbeats,
-      others,
-      environment,
-      cacheBytes,
-    );
+    this.memory = new Memory(node, this);
     const { memory } = this;
     this.lags = new MemberLags(this.replica, clock, () => memory.dataBytes);
     const log = this.#snapshotLog();
     const valuesBytesMin = options.snapshotLogBytes / 2;
     this.snapshots = new Snapshots(this.replica, store, log, clock, file, values, valuesBytesMin);
-    const upkeep = {
-      ...environment,
-      foundBytes: bytesOf(initial.entries),
-      memory,
-      savesElsewhere: () => node.isSaving,
-      isReceiving: () => this.transfers.isReceiving,
-      isExpiring: () => this.expirer.isBehind,
-      isLogFull: () => node.isLogFull,
-      hasRoomToSave: () => node.hasRoomToSave,
-      shards: () => node.shards.size,
-      wantTurn: () => replicas.wantTurn(this.replica),
-    };
-    this.upkeep = new Upkeep(upkeep, this.replica, this.snapshots, options.snapshotLogBytes);
+    this.upkeep = new Upkeep(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
     this.#valueUpkeep = values === null ? null : new ShardValues(values, this, environment);
   }

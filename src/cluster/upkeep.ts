@@ -1,15 +1,15 @@
 // Work in the background of a replica: has keys evicted, gives back dead memory, and saves
 // snapshots so that the log can end.
 import { limits } from "../base/limits/limits.ts";
-import type { LogMessage } from "../base/log-messages.ts";
 import { collectDropped } from "../base/dropped-memory.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
-import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Replica } from "../replica/replica.ts";
 import { SnapshotPace } from "../replica/snapshots/snapshot-pace.ts";
 import type { SnapshotFile } from "../replica/snapshots/snapshot-store.ts";
 import type { Snapshots } from "../replica/snapshots/snapshots.ts";
+import type { KvorumNode } from "./node.ts";
+import type { Shard } from "./shard.ts";
 
 /** Work of the keyspace's cleaner in one turn, milliseconds. */
 const CLEAN_MS = 1;
@@ -34,50 +34,12 @@ const CHANGES_BYTES_MIN = 8 * 1024 * 1024;
 /** A shard's share of the log before a snapshot is due, at least. */
 const SHARE_BYTES_MIN = 16 * 1024 * 1024;
 
-/** What evicts keys while memory is short. */
-export interface UpkeepMemory {
-  tick(): void;
-  /** Something was applied. */
-  look(): void;
-}
-
-/** What upkeep works with. */
-export interface UpkeepEnvironment {
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly memory: UpkeepMemory;
-  /** Another shard of the node saves a snapshot: the disk is for one at a time. */
-  readonly savesElsewhere: () => boolean;
-  /** Another node's state is on its way here, to take the place of this one. */
-  readonly isReceiving: () => boolean;
-  /** Many keys have expired, and are being removed. */
-  readonly isExpiring: () => boolean;
-  /** The disk has no room for more log: it gets some when all shards have saved what they have. */
-  readonly isLogFull: () => boolean;
-  /**
-   * False: the log is full, and the disk has no room for the snapshots of all shards. Those of a
-   * part would not shorten the log, but take the room in which it could go on.
-   */
-  readonly hasRoomToSave: () => boolean;
-  /** Shards at this node: their logs share the disk. */
-  readonly shards: () => number;
-  /** The shard is not idle any more. */
-  readonly wantTurn: () => void;
-  /** Of entries that were found in the log at the start: they count as if they came now. */
-  readonly foundBytes: number;
-  readonly report: (
-    level: "info" | "error",
-    message: LogMessage,
-    facts: Readonly<Record<string, string | number>>,
-  ) => void;
-}
-
 /** The upkeep of one replica. */
 export class Upkeep {
-  readonly #environment: UpkeepEnvironment;
+  readonly #node: KvorumNode;
+  readonly #shard: Shard;
   readonly #replica: Replica;
   readonly #snapshots: Snapshots;
-  readonly #snapshotLogBytes: number;
   /** Nothing is to be done until more is applied. */
   isIdle = false;
   #cleaning = false;
@@ -93,33 +55,25 @@ export class Upkeep {
   /** When a tick last found no crowd of expired keys. */
   #noExpiryMs = 0;
 
-  /**
-   * @param snapshotLogBytes Bytes of entries after the last snapshots of all shards that make new
-   *   ones worth their work.
-   */
-  constructor(
-    environment: UpkeepEnvironment,
-    replica: Replica,
-    snapshots: Snapshots,
-    snapshotLogBytes: number,
-  ) {
-    this.#environment = environment;
-    this.#replica = replica;
-    this.#snapshots = snapshots;
-    this.#snapshotLogBytes = snapshotLogBytes;
-    this.#logBytesAtSnapshot = -environment.foundBytes;
+  /** @param foundBytes Of entries found in the log at the start: they count as if they came now. */
+  constructor(node: KvorumNode, shard: Shard, foundBytes: number) {
+    this.#node = node;
+    this.#shard = shard;
+    this.#replica = shard.replica;
+    this.#snapshots = shard.snapshots;
+    this.#logBytesAtSnapshot = -foundBytes;
   }
 
-  /** So long a log makes a snapshot due. */
+  /** So long a log makes a snapshot due: the logs of all shards share the disk. */
   get #dueBytes(): number {
-    const bytes = this.#snapshotLogBytes;
-    return Math.max(bytes / this.#environment.shards(), Math.min(bytes, SHARE_BYTES_MIN));
+    const bytes = this.#node.options.snapshotLogBytes;
+    return Math.max(bytes / this.#node.shards.size, Math.min(bytes, SHARE_BYTES_MIN));
   }
 
   /** Entries were applied: there may be something to do. */
   afterApply(): void {
     this.isIdle = false;
-    this.#environment.memory.look();
+    this.#shard.memory.cache?.look();
     this.#wantCleaning();
     const bytes = this.#replica.persister.appendedBytes - this.#logBytesAtSnapshot;
     if (bytes <= this.#dueBytes && !this.#wanted) return;
@@ -153,10 +107,10 @@ export class Upkeep {
 
   /** Time has passed: a shard that has nothing else to do makes the next start quick. */
   tick(): void {
-    this.#environment.memory.tick();
+    this.#shard.memory.tick();
     if (this.#waits) this.saveInBackground();
-    const nowMs = this.#environment.clock.monotonicMs();
-    if (!this.#environment.isExpiring()) this.#noExpiryMs = nowMs;
+    const nowMs = this.#node.environment.clock.monotonicMs();
+    if (!this.#shard.expirer.isBehind) this.#noExpiryMs = nowMs;
     if (nowMs - this.#lookedMs < QUIET_MS) return;
     const { appendedBytes } = this.#replica.persister;
     const isQuiet = appendedBytes - this.#lookedBytes < QUIET_BYTES;
@@ -166,7 +120,8 @@ export class Upkeep {
     this.#replica.applier.keyspace.isQuiet = isQuiet;
     this.#wantCleaning();
     if (!isQuiet) return;
-    if (this.#environment.isLogFull() && this.unsavedBytes > 0) {
+    // A full log gets room when all shards have saved what they have.
+    if (this.#node.isLogFull && this.unsavedBytes > 0) {
       this.saveInBackground();
       return;
     }
@@ -177,8 +132,8 @@ export class Upkeep {
   }
 
   get #yieldsToExpiry(): boolean {
-    const { clock, isExpiring, isLogFull } = this.#environment;
-    return isExpiring() && !isLogFull() && clock.monotonicMs() - this.#noExpiryMs < EXPIRY_FIRST_MS;
+    if (!this.#shard.expirer.isBehind || this.#node.isLogFull) return false;
+    return this.#node.environment.clock.monotonicMs() - this.#noExpiryMs < EXPIRY_FIRST_MS;
   }
 
   /** The process has one memory: the shard that is never idle cares for it. */
@@ -201,7 +156,7 @@ export class Upkeep {
   #newPace(): SnapshotPace {
     const { persister } = this.#replica;
     return new SnapshotPace({
-      clock: this.#environment.clock,
+      clock: this.#node.environment.clock,
       logBytes: () => persister.appendedBytes,
       dueBytes: Math.max(this.#dueBytes, this.#stateBytes / limits.stateBytesPerLogByte),
       expectedBytes: this.#snapshots.view(0).lastBytes || this.#stateBytes,
@@ -210,16 +165,18 @@ export class Upkeep {
 
   /** Saves a snapshot, unless a save runs, and says how that went. */
   saveInBackground(): void {
-    const { clock, hasRoomToSave, isReceiving, report, savesElsewhere } = this.#environment;
-    if (this.#snapshots.saving || isReceiving() || !hasRoomToSave()) return;
+    const { clock, report } = this.#node.environment;
+    if (this.#snapshots.saving || this.#shard.transfers.isReceiving) return;
+    if (!this.#node.hasRoomToSave) return;
     // A node that starts has entries to apply: it should serve first.
     const { raft } = this.#replica;
     this.#wanted = raft.commitIndex - raft.appliedIndex > CATCHING_UP_ENTRIES || raft.leader === 0;
     if (this.#wanted) return;
-    this.#waits = savesElsewhere() || this.#yieldsToExpiry;
+    // The disk is for one shard at a time.
+    this.#waits = this.#node.isSaving || this.#yieldsToExpiry;
     if (this.#waits) {
       this.isIdle = false;
-      this.#environment.wantTurn();
+      this.#node.wantTurn(this.#replica);
       return;
     }
     const startedMs = clock.monotonicMs();
@@ -238,7 +195,7 @@ export class Upkeep {
     const { keyspace } = this.#replica.applier;
     if (this.#cleaning || !keyspace.needsCleaning || this.#yieldsToExpiry) return;
     this.#cleaning = true;
-    this.#environment.scheduler.soon(() => {
+    this.#node.environment.scheduler.soon(() => {
       this.#cleaning = false;
       if (keyspace.cleanStep(CLEAN_MS)) this.#wantCleaning();
     });

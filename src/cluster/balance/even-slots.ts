@@ -31,7 +31,7 @@ export function evenSlots(
   shards: readonly number[],
   weights: Float64Array,
 ): Uint32Array {
-  const parts = partsOf(owners, shards, weights);
+  const parts = workOf(owners, shards, weights);
   const mean = parts.reduce((sum, { work }) => sum + work, 0) / parts.length;
   // Each round fills a shard or empties one, as far as pieces allow.
   for (let rounds = parts.length * 4; rounds > 0; rounds--) {
@@ -57,7 +57,12 @@ export function evenSlots(
   return result;
 }
 
-function partsOf(owners: Uint32Array, shards: readonly number[], weights: Float64Array): Part[] {
+/** The slots and the work of each shard. */
+export function workOf(
+  owners: Uint32Array,
+  shards: readonly number[],
+  weights: Float64Array,
+): Part[] {
   const parts = new Map(
     shards.map((id): [number, Part] => [id, { id, slots: [], work: 0, isStuck: false }]),
   );
@@ -68,15 +73,6 @@ function partsOf(owners: Uint32Array, shards: readonly number[], weights: Float6
     part.work += weights[slot]!;
   }
   return [...parts.values()];
-}
-
-/** The work of each shard. */
-export function workOf(
-  owners: Uint32Array,
-  shards: readonly number[],
-  weights: Float64Array,
-): readonly { readonly id: number; readonly work: number }[] {
-  return partsOf(owners, shards, weights);
 }
 
 /**

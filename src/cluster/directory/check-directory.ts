@@ -161,7 +161,7 @@ class Check {
 
   /** Returns the frame that the log has reached, as far as that is known. */
   async #checkLastRun(): Promise<number> {
-    const last = await readLastRun({ disk: this.#disk }, { directory: this.#directory });
+    const last = await readLastRun(this.#disk, this.#directory);
     if (last !== "damaged") return last?.lastFrame ?? 0;
     const effect = "the node starts, and does not vote alone before it has caught up";
     this.#add("RUN_CORRUPT", `${this.#directory}/${RUN_FILE} is damaged: ${effect}`);

@@ -103,7 +103,7 @@ describe("trust", () => {
       };
       const options = { ...defaultNodeOptions, directory: "/data", ...given };
       await this.world.settle(makeDirectories(disk, "/data"));
-      const last = await this.world.settle(readLastRun(environment, options));
+      const last = await this.world.settle(readLastRun(environment.disk, options.directory));
       return this.world.settle(Trust.open(environment, options, last, report));
     }
 

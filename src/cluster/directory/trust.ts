@@ -66,10 +66,7 @@ export function mayTrust(
 }
 
 /** What the last run of a node noted; null when it never ran. */
-export async function readLastRun(
-  { disk }: Pick<NodeEnvironment, "disk">,
-  { directory }: Pick<NodeOptions, "directory">,
-): Promise<Run | null | "damaged"> {
+export async function readLastRun(disk: Disk, directory: string): Promise<Run | null | "damaged"> {
   const bytes = await readWhole(disk, directory, RUN_FILE);
   return bytes === null ? null : decodeRun(bytes);
 }
@@ -136,7 +133,7 @@ export class Trust {
     const run = { bootId: sync === "always" ? "" : bootId, sync, trusted };
     const known = last === null || last === "damaged" ? null : last;
     const noted = { ...known, ...run };
-    if (known === null || !isSame(known, run)) await save(disk, directory, noted);
+    if (known === null || checksumOf(known) !== checksumOf(run)) await save(disk, directory, noted);
     return new Trust(environment, directory, noted);
   }
 
@@ -220,10 +217,6 @@ function sayDoubt({ report }: NodeEnvironment, accepted: boolean): void {
     : "its vote counts only beside those of all other voters until it has caught up";
   const reason = "--fsync everysec or no";
   report("warn", "this node may have lost writes that it acknowledged", { reason, effect });
-}
-
-function isSame(left: Run, right: Run): boolean {
-  return checksumOf(left) === checksumOf(right);
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   EMPTY_BOOK,
   type Member,
   memberOf,
+  samePlace,
   decodeBook,
   encodeBook,
 } from "./membership-types.ts";
@@ -101,10 +102,6 @@ export class AddressList {
   }
 }
 
-function samePlace(left: Member, right: Member): boolean {
-  return left.host === right.host && left.peerPort === right.peerPort;
-}
-
 /** Files of the first release have no checksum. */
 const FIRST_RELEASE = '{"format":';
 
@@ -122,12 +119,10 @@ export function decodeCopy(bytes: Uint8Array): AddressBook {
   const isGood =
     checksum === null ? text.startsWith(FIRST_RELEASE) : Number(checksum[1]) === crc32OfText(text);
   const book = isGood ? decodeBook(text) : null;
-  if (book === null || (checksum === null && !isWhole(book))) throw damaged();
+  if (book === null || (checksum === null && !isWhole(book))) {
+    throw new Error("the copy of the address book is damaged, and will be made again");
+  }
   return book;
-}
-
-function damaged(): Error {
-  return new Error("the copy of the address book is damaged, and will be made again");
 }
 
 function isWhole({ version, lastId, members }: AddressBook): boolean {

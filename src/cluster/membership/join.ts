@@ -131,12 +131,8 @@ async function askOne(
     return reply.kind === "joinReply" ? reply : "a strange answer";
   } catch (error) {
     if (!(error instanceof DbError) || error.code === "PEER_CLOSED") throw error;
-    return explain(error);
+    return REFUSALS.get(String(error.facts["refusal"])) ?? error.message;
   }
-}
-
-function explain(error: DbError): string {
-  return REFUSALS.get(String(error.facts["refusal"])) ?? error.message;
 }
 
 /** What the leader's answer makes of this node. */

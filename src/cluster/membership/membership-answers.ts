@@ -17,13 +17,19 @@ export function joinReply(
   outcome: JoinReply["outcome"],
   detail: string,
 ): JoinReply {
+  const { clusterId } = node.identity;
+  return { ...emptyJoinReply(outcome, detail), clusterId, members: [wireMember(self)] };
+}
+
+/** The same of a node that is no member itself. */
+export function emptyJoinReply(outcome: JoinReply["outcome"], detail: string): JoinReply {
   return {
     kind: "joinReply",
     outcome,
-    clusterId: node.identity.clusterId,
+    clusterId: "",
     nodeId: 0,
     redirect: undefined,
-    members: [wireMember(self)],
+    members: [],
     detail,
     hashSeed: [],
     firstVoters: [],

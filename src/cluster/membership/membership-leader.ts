@@ -17,26 +17,16 @@ import {
   type Member,
   memberOf,
   sameAddress,
+  samePlace,
   withMember,
   withoutMember,
 } from "./membership-types.ts";
 import type { KvorumNode } from "../node.ts";
 import { removalRefusal } from "./refusals.ts";
+import type { Membership } from "./membership.ts";
 
 /** A question to join that was not decided after so long is answered "later". */
 const JOIN_MS_MAX = 4_000;
-
-/** The membership around these duties. */
-export interface LeaderOwner {
-  /** This node's own entry, as it should be. */
-  readonly self: Member;
-  /** The book as of the last applied entry. */
-  readonly applied: AddressBook;
-  /** A member that is silent for so long gives its vote to another, milliseconds. */
-  readonly downAfterMs: number;
-  /** Null, or why this cluster takes no new nodes now, with what to do. */
-  newcomersRefused(): string | null;
-}
 
 /** A node that waits for its entry in the book. */
 interface Applicant {
@@ -48,12 +38,12 @@ interface Applicant {
 /** The duties of one node in its times as leader. */
 export class LeaderDuties {
   readonly #node: KvorumNode;
-  readonly #owner: LeaderOwner;
+  readonly #owner: Membership;
   readonly #applicants: Applicant[] = [];
   /** Since when each member was last heard from; only of this leadership. */
   readonly #heardMs = new Map<number, number>();
 
-  constructor(node: KvorumNode, owner: LeaderOwner) {
+  constructor(node: KvorumNode, owner: Membership) {
     this.#node = node;
     this.#owner = owner;
   }
@@ -223,7 +213,7 @@ export class LeaderDuties {
     const replaced = quiet.filter((id) => {
       const old = members.find((member) => member.id === id);
       return (
-        old !== undefined && members.some((member) => member.id > id && isSamePlace(member, old))
+        old !== undefined && members.some((member) => member.id > id && samePlace(member, old))
       );
     });
     const lags = this.#node.system.lags.list();
@@ -253,8 +243,4 @@ function isAt(member: Member, request: JoinRequest): boolean {
 
 function isPlaceOf(member: Member, { address }: JoinRequest): boolean {
   return member.host === address?.host && member.peerPort === address.peerPort;
-}
-
-function isSamePlace(left: Member, right: Member): boolean {
-  return left.host === right.host && left.peerPort === right.peerPort;
 }

@@ -76,11 +76,15 @@ export function withoutMember(book: AddressBook, id: number): AddressBook {
   return { version: book.version + 1, lastId: book.lastId, members };
 }
 
+/** Whether peers reach both at the same host and port. */
+export function samePlace(left: MemberAddress, right: MemberAddress): boolean {
+  return left.host === right.host && left.peerPort === right.peerPort;
+}
+
 /** Whether both say the same. */
 export function sameAddress(left: MemberAddress, right: MemberAddress): boolean {
   return (
-    left.host === right.host &&
-    left.peerPort === right.peerPort &&
+    samePlace(left, right) &&
     left.clientPort === right.clientPort &&
     left.clusterPort === right.clusterPort &&
     left.httpPort === right.httpPort &&

@@ -13,7 +13,7 @@ import type { AddressList } from "./address-list.ts";
 import { bootstrapReply } from "./bootstrap.ts";
 import { askToJoin, Backoff, joinRequest, toWire } from "./join.ts";
 import { faultOf, joinReply, statusReply, wireMember } from "./membership-answers.ts";
-import { LeaderDuties, type LeaderOwner } from "./membership-leader.ts";
+import { LeaderDuties } from "./membership-leader.ts";
 import {
   type AddressBook,
   decodeBook,
@@ -24,7 +24,7 @@ import {
   sameAddress,
 } from "./membership-types.ts";
 import type { KvorumNode } from "../node.ts";
-import { type ActOwner, OperatorActs, refused } from "./operator-acts.ts";
+import { OperatorActs, refused } from "./operator-acts.ts";
 import { LeaderSpread } from "../placement/leader-spread.ts";
 import { siteIn } from "../placement/sites.ts";
 import { Removal } from "./removal.ts";
@@ -56,9 +56,9 @@ export interface MembershipOptions {
 }
 
 /** Membership as seen and served by one node. */
-export class Membership implements LeaderOwner, ActOwner {
+export class Membership {
   readonly acts: OperatorActs;
-  /** Set by who knows the cluster's users: a new node gets all data. */
+  /** Null, or why no new node is taken, which would get all data; set by who knows the users. */
   newcomersRefused: () => string | null = () => null;
   readonly removal: Removal;
   readonly #node: KvorumNode;

@@ -4,8 +4,9 @@ import { Act, ActOutcome } from "../../transport/generated/messages.ts";
 import type { ActReply, ActRequest } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { LeaderDuties } from "./membership-leader.ts";
-import { type AddressBook, type Member, memberOf } from "./membership-types.ts";
+import { memberOf } from "./membership-types.ts";
 import type { KvorumNode } from "../node.ts";
+import type { Membership } from "./membership.ts";
 
 /** An act that takes longer is reported as uncertain. */
 const ACT_MS_MAX = 5_000;
@@ -20,17 +21,6 @@ const ASK_AGAIN_MS = 50;
 
 const NOT_BUSY = "NOTBUSY No scripts in execution right now.";
 
-/** The membership around these acts. */
-export interface ActOwner {
-  /** The book as of the last applied entry. */
-  readonly applied: AddressBook;
-  /** Where a node is, as far as known. */
-  find(id: number): Member | undefined;
-  handOver(limitMs: number, to: number): Promise<boolean>;
-  /** False when it did not become true in time. */
-  until(isTrue: () => boolean, limitMs: number): Promise<boolean>;
-}
-
 /**
  * Acts on members and leadership. Failures are thrown as `DbError` with the text of a reply:
  * `REFUSED` when nothing was done, `UNCERTAIN` when that is not known.
@@ -39,9 +29,9 @@ export class OperatorActs {
   readonly #node: KvorumNode;
   readonly #transport: PeerTransport;
   readonly #duties: LeaderDuties;
-  readonly #owner: ActOwner;
+  readonly #owner: Membership;
 
-  constructor(node: KvorumNode, transport: PeerTransport, duties: LeaderDuties, owner: ActOwner) {
+  constructor(node: KvorumNode, transport: PeerTransport, duties: LeaderDuties, owner: Membership) {
     this.#node = node;
     this.#transport = transport;
     this.#duties = duties;

@@ -45,7 +45,7 @@ export class FarShards {
       this.numbers,
       (batch) => {
         this.byId.get(id)?.onMoved(batch.epoch);
-        this.#node.giveBack(batch);
+        this.#node.router.takeBack(batch);
       },
     );
     this.#forwarders.set(id, made);
@@ -117,7 +117,7 @@ export class FarShards {
     this.byId.get(id)?.flush();
     this.byId.delete(id);
     this.#forwarders.delete(id);
-    for (const batch of forwarder.comeBack()) this.#node.giveBack(batch);
+    for (const batch of forwarder.comeBack()) this.#node.router.takeBack(batch);
   }
 
   /** Whether the leader of a shard has said that this node has no part in it any more. */
@@ -146,7 +146,7 @@ export class FarShards {
       far.flush();
       this.byId.delete(id);
       if (replica.serving)
-        for (const batch of this.forwarderOf(id).comeBack()) this.#node.giveBack(batch);
+        for (const batch of this.forwarderOf(id).comeBack()) this.#node.router.takeBack(batch);
       this.#node.onNews();
     }
   }

@@ -105,7 +105,7 @@ export class KeyRelay {
     });
     this.#events.get(shard)?.hear(events, { index: news.index, count: news.count });
     this.#events.get(shard)?.takeOver(false);
-    this.#node.onKeyNews();
+    this.#node.system.replica.onAnswered();
   }
 
   /** What comes next says what is missing, or that all is in doubt. */

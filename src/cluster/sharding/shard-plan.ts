@@ -144,7 +144,8 @@ export function spreadPlan(plan: ShardPlan, count: number, voters: readonly numb
   }
   handOut(owners, homeless, room);
   const spread = withOwners(grown, owners);
-  return { ...spread, shards: spread.shards.map((shard) => withEnd(shard, !room.has(shard.id))) };
+  const shards = spread.shards.map((shard) => ({ ...shard, leaves: !room.has(shard.id) }));
+  return { ...spread, shards };
 }
 
 /**
@@ -168,7 +169,7 @@ export function withoutShard(plan: ShardPlan, id: number): ShardPlan | null {
   }
   handOut(owners, homeless, room);
   const rest = withOwners(plan, owners);
-  const marked = rest.shards.map((shard) => (shard.id === id ? withEnd(shard, true) : shard));
+  const marked = rest.shards.map((shard) => (shard.id === id ? { ...shard, leaves: true } : shard));
   return { ...rest, shards: marked };
 }
 
@@ -220,10 +221,6 @@ export function rangesOf(owners: Uint32Array, id: number): SlotRange[] {
     ranges.push([first, end - 1]);
   }
   return ranges;
-}
-
-function withEnd(shard: PlannedShard, leaves: boolean): PlannedShard {
-  return { ...shard, leaves };
 }
 
 function shareOf(place: number, count: number): number {

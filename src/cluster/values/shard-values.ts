@@ -13,29 +13,11 @@ export class ShardValues {
   readonly #rewriting: ValueRewriting;
   readonly #repair: StateRepair;
 
-  constructor(
-    files: ValueFiles,
-    { replica, transfers, upkeep }: Shard,
-    { clock, report, scheduler }: NodeEnvironment,
-  ) {
+  constructor(files: ValueFiles, shard: Shard, environment: NodeEnvironment) {
+    const { replica } = shard;
     this.#files = files;
-    this.#rewriting = new ValueRewriting({
-      values: files,
-      keyspace: () => replica.applier.keyspace,
-      clock,
-      scheduler,
-      saveSnapshot: () => upkeep.saveInBackground(),
-      onFailed: (error) => {
-        report("error", "files of values cannot be written anew", { error: String(error) });
-      },
-    });
-    this.#repair = new StateRepair({
-      replica,
-      clock,
-      report,
-      isReceiving: () => transfers.isReceiving,
-      ask: (leader) => transfers.ask(leader),
-    });
+    this.#rewriting = new ValueRewriting(files, shard, environment);
+    this.#repair = new StateRepair(shard, environment);
     replica.persister.onEntries = (entries) => {
       const { keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, entries);
