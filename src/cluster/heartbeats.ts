@@ -76,20 +76,14 @@ export interface FullMemory {
   readonly maxMemoryBytes: number;
 }
 
-interface Heard {
+interface Heard extends Omit<HeartbeatFacts, "wallMs" | "isBusy"> {
   readonly atMs: number;
   /** The peer's clock less ours. */
   readonly offsetMs: number;
-  readonly memoryPressurePermille: number;
-  readonly maxMemoryBytes: number;
-  readonly isLogFull: boolean;
   /** Bytes used here at which the peer, which has the same data, is at its limit. */
   readonly limitBytes: number;
   /** What was here then of each shard, where the peer has other data. */
   readonly parts: ReadonlyMap<number, number> | null;
-  readonly lags: readonly MemberLag[];
-  readonly isEnding: boolean;
-  readonly usage: NodeUsage | undefined;
 }
 
 /** Heartbeats of one node. */
@@ -170,7 +164,7 @@ export class Heartbeats {
 
   /** What goes on at a peer; undefined: it has not told that of late. */
   usageOf(id: number): NodeUsage | undefined {
-    return this.#hears(id) ? this.#heard.get(id)?.usage : undefined;
+    return this.#lastOf(id)?.usage;
   }
 
   /**
@@ -195,8 +189,7 @@ export class Heartbeats {
   /** What members lack, by the word of their leader, which may be this node. */
   lagsFrom(leader: number): readonly MemberLag[] {
     if (leader === this.#owner.nodeId) return this.#owner.lags();
-    const heard = this.#heard.get(leader);
-    return heard !== undefined && this.#isFresh(heard.atMs) ? heard.lags : [];
+    return this.#lastOf(leader)?.lags ?? [];
   }
 
   /**
@@ -284,7 +277,7 @@ export class Heartbeats {
     this.#sentMs = nowMs;
     this.hasFullLogs = [...this.#heard.keys()].some((id) => this.isLogFull(id));
     const lags = owner.lags();
-    const lagsOfOnline = lags.filter(({ nodeId }) => this.#hears(nodeId));
+    const lagsOfOnline = lags.filter(({ nodeId }) => this.#lastOf(nodeId) !== undefined);
     for (const { nodeId, bytes } of this.#lagWatch.late(nowMs, lagsOfOnline)) {
       owner.warn("a node does not catch up with what is written", { nodeId, bytes });
     }
@@ -317,9 +310,10 @@ export class Heartbeats {
     });
   }
 
-  #hears(node: number): boolean {
-    const heard = this.#heard.get(node);
-    return heard !== undefined && this.#isFresh(heard.atMs);
+  /** What a peer has said of late. */
+  #lastOf(id: number): Heard | undefined {
+    const heard = this.#heard.get(id);
+    return heard !== undefined && this.#isFresh(heard.atMs) ? heard : undefined;
   }
 
   #fresh(): Heard[] {

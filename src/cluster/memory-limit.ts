@@ -82,10 +82,7 @@ export class Memory {
       allBytes: () => this.dataBytes + this.#otherBytes,
       limitBytes: () => this.#cacheLimitBytes,
       scheduler,
-      onFailed: (error: unknown) => {
-        report("error", "values cannot leave memory", { error: String(error) });
-      },
-      onWell: () => report("info", "values leave memory again", {}),
+      report,
     };
     this.cache = cacheBytes === 0 ? null : new ValueCache(cache);
     const sessionId = identities.takeForCopy("evictor", replica.options.shard);

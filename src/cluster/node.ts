@@ -158,7 +158,7 @@ export class KvorumNode {
       onLogFailed: (error) => endFor(error, environment, this.replicas, this.#trust),
       onSnapshotWanted: (shard) => this.shards.get(shard)?.upkeep.saveInBackground(),
       installSnapshot: (replica, mark) => this.#shardOf(replica).install(mark),
-      sendSnapshot: (replica, request) => this.#shardOf(replica).transfers.start(request),
+      sendSnapshot: (replica, request) => this.#shardOf(replica).transfers.sender.start(request),
       bulkWriting: () => this.isSaving,
       onTick: () => this.#tick(),
       isIdle: (replica) => this.#isIdle(this.#shardOf(replica)),

@@ -173,7 +173,7 @@ export class Peers {
         this.#node.shards.get(message.shard)?.receiver.onLeft(from, message.requests);
         break;
       case "snapshotChunk":
-        this.#node.shards.get(message.shard)?.transfers.onChunk(from, message);
+        this.#node.shards.get(message.shard)?.transfers.receiver.onChunk(from, message);
         break;
       case "snapshotStatus":
         this.#node.shards.get(message.shard)?.transfers.onStatus(from, message);

@@ -91,9 +91,7 @@ export class ShardMembers {
     facts: MembershipFacts,
   ): readonly ConfStep[] {
     const next = nextCopyStep(facts, wanted);
-    if (next === null) {
-      return nextSteps(facts);
-    }
+    if (next === null) return nextSteps(facts);
     if (next.kind === "steps") return next.steps;
     const progress = facts.progress.filter(({ id }) => wanted.includes(id));
     this.#handOver(shard, { ...facts, progress });
@@ -103,7 +101,7 @@ export class ShardMembers {
   #stepsTo(members: ReadonlySet<number>, facts: MembershipFacts): readonly ConfStep[] {
     const present = membersOf(facts.conf);
     for (const id of members) if (!present.has(id)) return [{ action: "addLearner", id }];
-    for (const id of membersOf(facts.conf)) {
+    for (const id of present) {
       if (members.has(id)) continue;
       const plan = planRemoval(facts, id);
       if (plan.kind === "steps") return plan.steps;

@@ -186,7 +186,7 @@ export class Shard implements ShardEntrance {
 
   onPeerUp(id: number): void {
     this.receiver.sendUnsent(id);
-    this.transfers.onPeerUp(id);
+    this.transfers.sender.onPeerUp(id);
     this.askAgain(id);
   }
 
@@ -204,12 +204,12 @@ export class Shard implements ShardEntrance {
   onWritable(id: number): void {
     this.receiver.sendUnsent(id);
     this.forwarder.onRoom(id);
-    this.transfers.onWritable(id);
+    this.transfers.sender.onWritable(id);
   }
 
   /** The loaded state of a snapshot that the core has accepted takes the present one's place. */
   install(mark: SnapshotMark): Applier {
-    const applier = this.transfers.install(mark);
+    const applier = this.transfers.receiver.install(mark);
     invariant(applier !== null, "the core installs only what was loaded");
     const before = this.replica.applier;
     applier.counts = before.counts;
@@ -232,14 +232,14 @@ export class Shard implements ShardEntrance {
 
   /** Nothing is read or written any more. */
   async close(): Promise<void> {
-    this.transfers.close();
+    this.transfers.sender.close();
     this.memory.cache?.close();
     await this.#valueUpkeep?.close();
   }
 
   /** The same, and what only the value log has is gone. */
   async clearValues(): Promise<void> {
-    this.transfers.close();
+    this.transfers.sender.close();
     this.memory.cache?.close();
     await this.#valueUpkeep?.clear();
   }

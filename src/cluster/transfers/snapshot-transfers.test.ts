@@ -78,7 +78,7 @@ class Sender {
 
 test("to a node of an earlier release a transfer ends with the term that began it", () => {
   const sender = new Sender(6);
-  sender.transfers.start({ to: 2, indexMin: 5 });
+  sender.transfers.sender.start({ to: 2, indexMin: 5 });
   sender.taken(4);
   expect(sender.sequences).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
   sender.raft.term = 4;
@@ -92,7 +92,7 @@ test("to a node of an earlier release a transfer ends with the term that began i
 describe("a transfer goes on", () => {
   test("when another node leads", () => {
     const sender = new Sender();
-    sender.transfers.start({ to: 2, indexMin: 5 });
+    sender.transfers.sender.start({ to: 2, indexMin: 5 });
     sender.raft.term = 4;
     sender.raft.role = Role.follower;
     sender.transfers.tick();
@@ -103,31 +103,31 @@ describe("a transfer goes on", () => {
 
   test("when this node leads again, and its log goes on from that state", () => {
     const sender = new Sender();
-    sender.transfers.start({ to: 2, indexMin: 5 });
+    sender.transfers.sender.start({ to: 2, indexMin: 5 });
     sender.raft.term = 5;
-    sender.transfers.start({ to: 2, indexMin: 10 });
+    sender.transfers.sender.start({ to: 2, indexMin: 10 });
     expect(sender.released).toBe(0);
     expect(sender.chunks).toHaveLength(4);
     sender.raft.term = 7;
-    sender.transfers.start({ to: 2, indexMin: 11 });
+    sender.transfers.sender.start({ to: 2, indexMin: 11 });
     expect(sender.released).toBe(1);
     expect(sender.chunks[4]).toMatchObject({ sequence: 0, term: 7, indexMin: 11 });
   });
 
   test("when its connection was lost, with what has no answer yet", () => {
     const sender = new Sender();
-    sender.transfers.start({ to: 2, indexMin: 5 });
+    sender.transfers.sender.start({ to: 2, indexMin: 5 });
     sender.taken(2);
     expect(sender.sequences).toEqual([0, 1, 2, 3, 4, 5]);
     sender.transfers.onPeerDown(2);
-    sender.transfers.onPeerUp(2);
+    sender.transfers.sender.onPeerUp(2);
     expect(sender.sequences.slice(6)).toEqual([2, 3, 4, 5]);
     expect(sender.chunks[6]).toBe(sender.chunks[2]);
   });
 
   test("while the receiver says that it has work", () => {
     const sender = new Sender();
-    sender.transfers.start({ to: 2, indexMin: 5 });
+    sender.transfers.sender.start({ to: 2, indexMin: 5 });
     for (; sender.nowMs < 10 * limits.transferStallMsMax; sender.nowMs += 1_000) {
       sender.taken(0, { isWorking: true });
       sender.transfers.tick();
@@ -190,7 +190,14 @@ class Receiver {
     const data = Buffer.concat([magicOf(1), encodeEnd(0)]);
     const stream = ++this.#stream;
     const chunk = { kind: "snapshotChunk", shard: 1, stream, sequence: 0, term: 3 } as const;
-    this.transfers.onChunk(2, { ...chunk, last: true, mark, totalBytes: 0, indexMin: 0, data });
+    this.transfers.receiver.onChunk(2, {
+      ...chunk,
+      last: true,
+      mark,
+      totalBytes: 0,
+      indexMin: 0,
+      data,
+    });
     for (let turn = 0; turn < 10; turn++) await Promise.resolve();
     await pause();
   }
@@ -202,7 +209,7 @@ test("a snapshot that is refused does not take the place of one that waits", asy
   await receiver.take(accepted);
   await receiver.take({ index: 10, term: 2 } as SnapshotMark);
   expect(receiver.appliers).toHaveLength(2);
-  expect(receiver.transfers.install(accepted)).toBe(receiver.appliers[0]);
+  expect(receiver.transfers.receiver.install(accepted)).toBe(receiver.appliers[0]);
 });
 
 describe("a loaded state is released once when it is not installed", () => {
@@ -221,7 +228,7 @@ describe("a loaded state is released once when it is not installed", () => {
     await receiver.take(older);
     await receiver.take(newer);
     expect(receiver.released).toEqual([0]);
-    expect(receiver.transfers.install(newer)).toBe(receiver.appliers[1]);
+    expect(receiver.transfers.receiver.install(newer)).toBe(receiver.appliers[1]);
     expect(receiver.released).toEqual([0]);
   });
 
@@ -245,7 +252,7 @@ describe("a loaded state is released once when it is not installed", () => {
     await pause();
     expect(receiver.appliers).toHaveLength(2);
     expect(receiver.released).toEqual([0]);
-    expect(receiver.transfers.install(newer)).toBe(receiver.appliers[1]);
+    expect(receiver.transfers.receiver.install(newer)).toBe(receiver.appliers[1]);
   });
 });
 
@@ -261,7 +268,7 @@ test("a copy that refuses snapshots keeps no value files for them", async () => 
   const bytesBefore = values!.diskBytes;
   for (let time = 0; time < 8; time++) {
     // It has all of that already.
-    transfers.start({ to: 2, indexMin: 0 });
+    transfers.sender.start({ to: 2, indexMin: 0 });
     await cluster.until("it was sent in vain", () => transfers.isIdle);
   }
   expect(values!.diskBytes).toBeGreaterThan(bytesBefore * 8);

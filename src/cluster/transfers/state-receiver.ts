@@ -1,51 +1,23 @@
 // The state of one shard that comes to this node: stored, checked, loaded, and installed when the
 // core agrees. Who leads meanwhile does not matter: what is committed is right for all.
-import type { LogMessage } from "../../base/log-messages.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
-import type { Clock } from "../../platform/clock.ts";
 import { MessageType, Role, type SnapshotMark } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
-import type { Replica } from "../../replica/replica.ts";
 import { SectionParser } from "../../replica/snapshots/snapshot-file.ts";
-import type {
-  SnapshotFile,
-  SnapshotStore,
-  SnapshotWriter,
-} from "../../replica/snapshots/snapshot-store.ts";
+import type { SnapshotFile, SnapshotWriter } from "../../replica/snapshots/snapshot-store.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshots.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
-import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
+import type { SnapshotChunk } from "../../transport/peer-message.ts";
 import { emptyStatus } from "./state-sender.ts";
 import { type TransferView, TransferSpeed } from "./transfer-view.ts";
+import type { TransfersOwner } from "./snapshot-transfers.ts";
 
 /** Who has work with what came says so, at least so often. */
 const TELL_MS = 1_000;
 /** The leader says each second that this node waits for its turn. */
 const WAITING_MS = 5_000;
-
-/** What receiving needs of its node. */
-export interface ReceiverOwner {
-  readonly replica: Replica;
-  readonly store: SnapshotStore;
-  readonly clock: Clock;
-  readonly nodeId: number;
-  readonly newApplier: () => Applier;
-  /** A state of {@link newApplier} is not installed after all: nothing is kept for it any more. */
-  readonly release: (applier: Applier) => void;
-  /** Memory that a loaded state may take: more of it goes to the value log. */
-  readonly cacheBytes?: number;
-  readonly send: (to: number, message: SnapshotChunk | SnapshotStatus) => boolean;
-  /** Takes a snapshot that was received into the log's marks. */
-  readonly adopt: (file: SnapshotFile) => Promise<void>;
-  readonly wantTurn: () => void;
-  readonly report: (
-    level: "info" | "warn",
-    message: LogMessage,
-    facts: Record<string, string | number>,
-  ) => void;
-}
 
 /** A state that is loaded from its file. */
 interface Loaded {
@@ -84,7 +56,7 @@ interface Receiving {
 }
 
 export class StateReceiver {
-  readonly #owner: ReceiverOwner;
+  readonly #owner: TransfersOwner;
   #receiving: Receiving | null = null;
   /** A state that is loaded, and of which the core does not know: nobody leads. */
   #ready: Loaded | null = null;
@@ -93,7 +65,7 @@ export class StateReceiver {
   /** Who has said last that this node's turn comes later, and when. */
   #waits = { from: 0, atMs: Number.NEGATIVE_INFINITY };
 
-  constructor(owner: ReceiverOwner) {
+  constructor(owner: TransfersOwner) {
     this.#owner = owner;
   }
 

@@ -1,21 +1,17 @@
 // The states of one shard that this node sends: to followers that need what its log no longer has.
 // One that was begun goes on when another node leads: what is committed is right for all.
-import type { LogMessage } from "../../base/log-messages.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
-import type { Clock } from "../../platform/clock.ts";
 import { Role, type SnapshotRequest, type Term } from "../../raft/types.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
-import type { SnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
-import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
+import type { SnapshotStatus } from "../../transport/peer-message.ts";
 import { hasCaughtUp } from "../membership/membership-rules.ts";
 import { OutgoingState } from "./outgoing-state.ts";
-import type { TransferTurns, TurnTaker } from "./transfer-turns.ts";
+import type { TurnTaker } from "./transfer-turns.ts";
 import type { TransferView } from "./transfer-view.ts";
+import type { TransfersOwner } from "./snapshot-transfers.ts";
 
 /** The protocol from which on nodes take pieces again, and wait for their turn. */
 const LASTING_VERSION = 7;
@@ -24,31 +20,6 @@ const TELL_MS = 1_000;
 
 /** Pieces are made and sent for so long at a time: then clients have their turn. */
 const PIECES_MS = 4;
-
-/** What sending needs of its node. */
-export interface SenderOwner {
-  readonly replica: Replica;
-  readonly clock: Clock;
-  readonly nodeId: number;
-  /** Shared by all shards. */
-  readonly turns: TransferTurns;
-  /** Where the numbers of this run's streams begin: no other run's may pass for them. */
-  readonly countsFrom: number;
-  readonly store: SnapshotStore;
-  /** A stream of the present state. */
-  readonly stream: () => SnapshotStream;
-  /** Bytes of that, more or less. */
-  readonly stateBytes: () => number;
-  /** The protocol of a peer; 0: there is no connection to it. */
-  readonly versionOf: (id: number) => number;
-  readonly send: (to: number, message: SnapshotChunk | SnapshotStatus) => boolean;
-  readonly wantTurn: () => void;
-  readonly report: (
-    level: "info" | "warn",
-    message: LogMessage,
-    facts: Record<string, string | number>,
-  ) => void;
-}
 
 /** A follower that needs a state. */
 interface Follower extends TurnTaker {
@@ -80,12 +51,12 @@ interface Past {
 }
 
 export class StateSender {
-  readonly #owner: SenderOwner;
+  readonly #owner: TransfersOwner;
   readonly #followers = new Map<number, Follower>();
   readonly #past = new Map<number, Past>();
   #nextId: number;
 
-  constructor(owner: SenderOwner) {
+  constructor(owner: TransfersOwner) {
     this.#owner = owner;
     this.#nextId = owner.countsFrom + 1;
   }

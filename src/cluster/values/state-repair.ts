@@ -68,6 +68,6 @@ export class StateRepair {
     const nowMs = this.#environment.clock.monotonicMs();
     if (nowMs - this.#askedMs < ASK_AGAIN_MS) return;
     this.#askedMs = nowMs;
-    transfers.ask(leader);
+    transfers.receiver.ask(leader);
   }
 }

@@ -2,6 +2,7 @@
 // they are in the value log alone, until somebody reads them.
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { nextTurn, type Scheduler } from "../../platform/clock.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
 /** Below the limit by this part before it rests: else each write would wake it. */
 const SLACK_PART = 1 / 64;
@@ -21,9 +22,7 @@ export interface ValueCacheHost {
   readonly allBytes: () => number;
   readonly limitBytes: () => number;
   readonly scheduler: Scheduler;
-  /** The disk takes no values: they stay in memory meanwhile. */
-  readonly onFailed: (error: unknown) => void;
-  readonly onWell: () => void;
+  readonly report: NodeEnvironment["report"];
 }
 
 export class ValueCache {
@@ -78,8 +77,9 @@ export class ValueCache {
     const hasFailed = error !== null && !this.#isClosed;
     if (hasFailed === this.#hasFailed) return;
     this.#hasFailed = hasFailed;
-    if (hasFailed) this.#host.onFailed(error);
-    else if (!this.#isClosed) this.#host.onWell();
+    const { report } = this.#host;
+    if (hasFailed) report("error", "values cannot leave memory", { error: String(error) });
+    else if (!this.#isClosed) report("info", "values leave memory again", {});
   }
 
   close(): void {

@@ -13,8 +13,7 @@ import { roomForPieces, type SnapshotStream } from "./snapshot-stream.ts";
 const READ_BYTES = 1024 * 1024;
 /** Between looks whether a snapshot may go on. */
 const REST_MS = 1;
-/** Snapshots kept beside the newest: none is needed, one helps a human after an accident. */
-const OLDER_KEPT = 0;
+
 const NAME = /^(\d{16})-(\d{16})\.snap$/;
 
 /** A snapshot file that is complete. */
@@ -176,7 +175,7 @@ export class SnapshotStore {
 
   /** Removes snapshots older than the one at `index`. */
   async prune(index: number): Promise<void> {
-    const older = (await this.list()).filter((file) => file.index < index).slice(OLDER_KEPT);
+    const older = (await this.list()).filter((file) => file.index < index);
     await this.#remove(older);
     failpoints.reached?.("snapshot.old.pruned");
   }

@@ -121,8 +121,8 @@ export class Snapshots {
   /** Of the one that runs, if it has time. */
   #pace: SnapshotPace | null = null;
   #newest: SnapshotFile | null;
-  /** The newest of which the log has been told. */
   #isClosed = false;
+  /** The newest of which the log has been told. */
   #markedIndex: number;
   /** Ends when the one before has its place; never fails. */
   #placed: Promise<void> = Promise.resolve();
@@ -156,7 +156,8 @@ export class Snapshots {
 
   /** A snapshot costs what has changed since the last one, not the whole state. */
   get writesChanges(): boolean {
-    return this.#values !== null && this.#hasMuch;
+    if (this.#values === null) return false;
+    return this.#replica.applier.keyspace.stats().liveBytes >= this.#valuesBytesMin;
   }
 
   get saving(): boolean {
@@ -166,14 +167,6 @@ export class Snapshots {
   /** Index of the newest durable snapshot, 0 when there is none. */
   get index(): number {
     return this.#newest?.index ?? 0;
-  }
-
-  get newest(): SnapshotFile | null {
-    return this.#newest;
-  }
-
-  get store(): SnapshotStore {
-    return this.#store;
   }
 
   /** For people: what was saved when. `sinceMs`: Unix ms that stands for "never saved". */
@@ -190,7 +183,7 @@ export class Snapshots {
   }
 
   /** What a snapshot taken now would say of itself. */
-  metaNow(): SnapshotMeta {
+  #metaNow(): SnapshotMeta {
     const { applier, raft, options } = this.#replica;
     return {
       shard: options.shard,
@@ -205,7 +198,7 @@ export class Snapshots {
 
   /** A stream of the state as it is now; between entries only. */
   stream(isLocal = false, writesLeaves = false): SnapshotStream {
-    return new SnapshotStream(this.#replica.applier, this.metaNow(), isLocal, writesLeaves);
+    return new SnapshotStream(this.#replica.applier, this.#metaNow(), isLocal, writesLeaves);
   }
 
   /** Saves the state as it is now, unless a save runs: then resolves with that one. */
@@ -257,10 +250,6 @@ export class Snapshots {
       this.#lastOk = false;
       throw error;
     }
-  }
-
-  get #hasMuch(): boolean {
-    return this.#replica.applier.keyspace.stats().liveBytes >= this.#valuesBytesMin;
   }
 
   /** The log begins behind this snapshot from now on. */
