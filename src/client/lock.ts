@@ -207,20 +207,15 @@ function keyOf(name: string): string {
   return `lock:{${name}}`;
 }
 
-/** One call that waits. */
-interface Waiter {
-  /** Its turn has come, or its time is over. */
-  wake: () => void;
-}
-
 /** By database and name; those who wait, first come first served. */
-const queues = new WeakMap<Link, Map<string, Waiter[]>>();
+const queues = new WeakMap<Link, Map<string, LockTurn[]>>();
 
 /** A call's place among those of one program that wait for a lock: the first looks, for all. */
 class LockTurn {
   readonly #link: Link;
   readonly #name: string;
-  readonly #waiter: Waiter = { wake: () => {} };
+  /** Its turn has come, or its time is over. */
+  wake = (): void => {};
 
   constructor(link: Link, name: string) {
     this.#link = link;
@@ -228,11 +223,11 @@ class LockTurn {
     let ofLink = queues.get(link);
     if (ofLink === undefined) queues.set(link, (ofLink = new Map()));
     const queue = ofLink.get(name);
-    if (queue === undefined) ofLink.set(name, [this.#waiter]);
-    else queue.push(this.#waiter);
+    if (queue === undefined) ofLink.set(name, [this]);
+    else queue.push(this);
   }
 
-  get #queue(): Waiter[] {
+  get #queue(): LockTurn[] {
     return queues.get(this.#link)!.get(this.#name)!;
   }
 
@@ -242,11 +237,11 @@ class LockTurn {
    */
   async wait(lookMs: number, leftMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (signal?.aborted === true) return;
-    const waitMs = this.#queue[0] === this.#waiter ? Math.min(lookMs, leftMs) : leftMs;
+    const waitMs = this.#queue[0] === this ? Math.min(lookMs, leftMs) : leftMs;
     const turn = new Promise<void>((resolve) => {
-      this.#waiter.wake = resolve;
+      this.wake = resolve;
     });
-    const { wake } = this.#waiter;
+    const { wake } = this;
     const end = this.#link.scheduler.after(waitMs, wake);
     signal?.addEventListener("abort", wake, { once: true });
     try {
@@ -260,7 +255,7 @@ class LockTurn {
   /** Has the lock, or gives up: the next one is the first then. */
   leave(): void {
     const queue = this.#queue;
-    queue.splice(queue.indexOf(this.#waiter), 1);
+    queue.splice(queue.indexOf(this), 1);
     if (queue.length === 0) queues.get(this.#link)!.delete(this.#name);
     else queue[0]!.wake();
   }

@@ -42,6 +42,9 @@ export class RemoteLink implements Link {
   readonly scheduler: Scheduler = nodeScheduler;
   readonly clock: Clock = nodeClock;
   readonly random: Random = nodeRandom;
+  /** Sockets do that, too, but not between two of them. */
+  readonly keepAlive: Link["keepAlive"] = keepAlive;
+  readonly pause: Link["pause"] = pause;
   readonly #target: Target;
   readonly #options: ConnectOptions;
   readonly #idle = new IdleSessions<Wire>(
@@ -154,15 +157,6 @@ export class RemoteLink implements Link {
 
   listen(names: ChannelNames, take: (message: Message) => void): Promise<Listening> {
     return this.#retry(Repeat.read, () => this.#listening.listen(names, take));
-  }
-
-  /** Sockets do that, too, but not between two of them. */
-  keepAlive<T>(waiting: Promise<T>): Promise<T> {
-    return keepAlive(waiting);
-  }
-
-  pause(ms: number): Promise<void> {
-    return pause(ms);
   }
 
   async close(): Promise<void> {

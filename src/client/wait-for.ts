@@ -36,7 +36,9 @@ export async function waitFor(
       return await waitOnce(link, command, signal, asBytes);
     } catch (error) {
       signal?.throwIfAborted();
-      const isUntaken = isNotNow(error) || isUnblocked(error);
+      // The node has sent its waiting clients away.
+      const isUnblocked = error instanceof DbError && error.code === "UNBLOCKED";
+      const isUntaken = isNotNow(error) || isUnblocked;
       const isRepeated = isUntaken || (repeat === Repeat.read && isLost(error));
       if (!isRepeated || leftMs <= 0) throw error;
     }
@@ -67,9 +69,4 @@ async function waitOnce(
   }
   session.release();
   return valueOrThrow(replies[0]!);
-}
-
-/** The node has sent its waiting clients away. */
-function isUnblocked(error: unknown): boolean {
-  return error instanceof DbError && error.code === "UNBLOCKED";
 }

@@ -63,6 +63,8 @@ const REFUSALS: readonly (RefusalReason | null)[] = [
   "present",
 ];
 
+const PRINTABLE = /^[!-~]*$/;
+
 const VERSION_AT = 8;
 const VERSION_MIN_AT = 10;
 const ROLE_AT = 12;
@@ -133,14 +135,14 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
   const incarnation = getUint53(view, INCARNATION_AT);
   if (!role || !kind) return null;
   if (nodeId > Number.MAX_SAFE_INTEGER || incarnation > Number.MAX_SAFE_INTEGER) return null;
-  const idBytes = bytes.subarray(HELLO_HEADER_BYTES);
-  if (!isPrintable(idBytes)) return null;
+  const clusterId = String.fromCharCode(...bytes.subarray(HELLO_HEADER_BYTES));
+  if (!PRINTABLE.test(clusterId)) return null;
   return {
     version: view.getUint16(VERSION_AT, true),
     versionMin: view.getUint16(VERSION_MIN_AT, true),
     role,
     kind,
-    clusterId: String.fromCharCode(...idBytes),
+    clusterId,
     nodeId,
     incarnation,
     nonce: bytes.slice(NONCE_AT, HELLO_HEADER_BYTES),
@@ -152,12 +154,7 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
  * characters.
  */
 export function isClusterId(id: string): boolean {
-  if (id.length > CLUSTER_ID_BYTES_MAX) return false;
-  for (let at = 0; at < id.length; at++) {
-    const code = id.charCodeAt(at);
-    if (code < 0x21 || code > 0x7e) return false;
-  }
-  return true;
+  return id.length <= CLUSTER_ID_BYTES_MAX && PRINTABLE.test(id);
 }
 
 /** The record that carries a message authentication code. */
@@ -186,9 +183,4 @@ export function encodeRefusal(reason: RefusalReason): Uint8Array {
 /** Reads a refusal; a code this release does not know is "malformed". */
 export function decodeRefusal(bytes: Uint8Array): RefusalReason {
   return REFUSALS[bytes[1]!] ?? "malformed";
-}
-
-function isPrintable(bytes: Uint8Array): boolean {
-  for (const byte of bytes) if (byte < 0x21 || byte > 0x7e) return false;
-  return true;
 }

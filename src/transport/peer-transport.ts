@@ -64,9 +64,7 @@ interface Peer {
 export class PeerTransport {
   readonly #limits: TransportLimits;
   readonly #network: Network;
-  readonly #scheduler: Scheduler;
   readonly #handler: PeerHandler;
-  readonly #reporter: EventReporter;
   readonly #env: ConnectionEnv;
   readonly #dispatcher: MessageDispatcher;
   readonly #acceptor: Acceptor;
@@ -101,15 +99,13 @@ export class PeerTransport {
   constructor(env: TransportEnv, options: TransportOptions, handler: PeerHandler) {
     this.#limits = { ...transportLimits, ...options.limits };
     this.#network = env.network;
-    this.#scheduler = env.scheduler;
     this.#handler = handler;
     this.#identity = checkedIdentity(options);
-    this.#reporter = new EventReporter(env.report, this.#limits.reportBurst);
     this.#env = {
       scheduler: env.scheduler,
       random: env.random,
       authenticator: env.authenticator,
-      reporter: this.#reporter,
+      reporter: new EventReporter(env.report, this.#limits.reportBurst),
       limits: this.#limits,
       identity: () => this.#identity,
       muteEnd: env.network.muteEnd,
@@ -270,7 +266,7 @@ export class PeerTransport {
       if (connection.state !== "open") continue;
       connection.outbox.flush();
       // The socket may have taken everything at once: then no drain follows.
-      if (connection.wantsRoom) this.#scheduler.soon(this.#tellRoom);
+      if (connection.wantsRoom) this.#env.scheduler.soon(this.#tellRoom);
     }
     flushing.length = 0;
     failpoints.reached?.("transport.flush.after");
@@ -344,7 +340,7 @@ export class PeerTransport {
     this.#dirty.push(connection);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
-    this.#scheduler.soon(this.#flushSoon);
+    this.#env.scheduler.soon(this.#flushSoon);
   }
 
   #maybeTellRoom(dialer: Dialer): void {
@@ -376,8 +372,8 @@ export class PeerTransport {
   }
 
   #tickLater(): void {
-    this.#tickTimer = this.#scheduler.after(this.#limits.tickMs, () => {
-      this.#reporter.tick();
+    this.#tickTimer = this.#env.scheduler.after(this.#limits.tickMs, () => {
+      this.#env.reporter.tick();
       for (const peer of this.#peers.values()) {
         peer.control.tick();
         peer.bulk.tick();

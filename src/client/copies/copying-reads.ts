@@ -30,11 +30,6 @@ export interface CachedReads {
   getBytes(key: Key): Promise<Buffer | null>;
 }
 
-/** A read on its way. What it brings is no copy when the key changes meanwhile. */
-interface Reading {
-  readonly value: Promise<Buffer | null>;
-}
-
 const MAX_AGE_MS = 10_000;
 /** A node that answers nothing for so long counts as gone. */
 const SILENCE_MS = 2_000;
@@ -48,7 +43,8 @@ export class CopyingReads implements CachedReads {
   readonly #target: Target;
   readonly #options: ConnectOptions;
   readonly #copies: Copies;
-  readonly #readings = new Map<string, Reading>();
+  /** Reads on their way. What one brings is no copy when its key changes meanwhile. */
+  readonly #readings = new Map<string, Promise<Buffer | null>>();
   #connection: RespClient | null = null;
   #connecting: Promise<void> | null = null;
   #againMs = 0;
@@ -120,11 +116,11 @@ export class CopyingReads implements CachedReads {
     if (connection === null) this.#connectSoon(nowMs);
     if (name === null || connection === null) return this.#readLatest(key);
     const known = this.#readings.get(name);
-    if (known !== undefined) return known.value;
-    const reading = { value: this.#readBy(connection, name) };
+    if (known !== undefined) return known;
+    const reading = this.#readBy(connection, name);
     this.#readings.set(name, reading);
     try {
-      const value = await reading.value;
+      const value = await reading;
       if (this.#readings.get(name) === reading) this.#copies.keep(name, value, nowMs);
       return value;
     } finally {

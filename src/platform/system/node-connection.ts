@@ -111,8 +111,7 @@ export class NodeConnection implements Connection {
       socket.off("error", finish);
       if (error !== null) {
         // The socket may report once more while it closes; the caller has heard already.
-        socket.on("error", () => socket.destroy());
-        socket.destroy();
+        this.discard();
       } else {
         this.remote = addressOf(socket.remoteAddress, socket.remotePort);
         this.local = addressOf(socket.localAddress, socket.localPort);

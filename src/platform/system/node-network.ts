@@ -99,7 +99,7 @@ export class NodeNetwork implements Network {
       server.listen(options, () => {
         server.off("error", reject);
         server.on("error", this.#onAcceptError);
-        resolve(new NodeListener(server));
+        resolve(listenerOf(server));
       });
     });
   }
@@ -167,22 +167,16 @@ export function provedName(socket: net.Socket): string {
   return typeof name === "string" ? name : "";
 }
 
-class NodeListener implements Listener {
-  readonly port: number;
-  readonly #server: net.Server;
+function listenerOf(server: net.Server): Listener {
+  const address = server.address();
+  const port = typeof address === "object" && address !== null ? address.port : 0;
 
-  constructor(server: net.Server) {
-    const address = server.address();
-    this.port = typeof address === "object" && address !== null ? address.port : 0;
-    this.#server = server;
-  }
-
-  close(): Promise<void> {
-    // The 'close' event waits for sockets whose handles were moved away, so it is not waited for:
-    // the port is free as soon as `close` returns.
-    return new Promise((resolve) => {
-      this.#server.close();
+  // The 'close' event waits for sockets whose handles were moved away, so it is not waited for:
+  // the port is free as soon as `close` returns.
+  const close = (): Promise<void> =>
+    new Promise((resolve) => {
+      server.close();
       setImmediate(resolve);
     });
-  }
+  return { port, close };
 }

@@ -2,11 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { SecureContextOptions, TLSSocket } from "node:tls";
-
-/** What this side shows. */
-interface Credentials {
-  readonly options: SecureContextOptions;
-}
+import type { Credentials } from "./tls-credentials.ts";
 
 /** What OpenSSL adds to an error beside a line that names its source files. */
 interface TlsError extends Error {
