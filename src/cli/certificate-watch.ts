@@ -12,7 +12,8 @@ const NOTICE_MS = 14 * DAY_MS;
 export class CertificateWatch {
   readonly #credentials: readonly (readonly ["clients" | "nodes", TlsCredentials])[];
   readonly #report: Report;
-  #ends: readonly CertificateView[] = [];
+  /** As they were when they were last looked at. */
+  ends: readonly CertificateView[] = [];
   #toldMs = Number.NEGATIVE_INFINITY;
 
   constructor(clients: TlsCredentials, nodes: TlsCredentials | null, report: Report) {
@@ -23,14 +24,9 @@ export class CertificateWatch {
     this.#report = report;
   }
 
-  /** As they were when they were last looked at. */
-  get ends(): readonly CertificateView[] {
-    return this.#ends;
-  }
-
   /** To be called now and then: files may be replaced. Tells of those that end soon once a day. */
   look(nowMs: number): void {
-    this.#ends = this.#credentials.flatMap(([use, { options, files }]) => {
+    this.ends = this.#credentials.flatMap(([use, { options, files }]) => {
       const own = certificatesIn(options.cert as Buffer)[0]!;
       const view = { use, part: "certificate", file: files.certificate } as const;
       const authorities = certificatesIn(options.ca as Buffer | undefined);
@@ -42,7 +38,7 @@ export class CertificateWatch {
         ...(authorities.length === 0 ? [] : [{ ...signer, endsAtMs: lastMs }]),
       ];
     });
-    const late = this.#ends.filter(({ endsAtMs }) => endsAtMs - nowMs < NOTICE_MS);
+    const late = this.ends.filter(({ endsAtMs }) => endsAtMs - nowMs < NOTICE_MS);
     if (late.length === 0 || nowMs - this.#toldMs < DAY_MS) return;
     this.#toldMs = nowMs;
     // Clients and nodes are often shown the same.

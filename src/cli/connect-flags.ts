@@ -5,7 +5,7 @@ import { DbError } from "../base/errors.ts";
 import type { ClientTls } from "../platform/system/client-socket.ts";
 import { type ClientAddress, RespClient } from "../client/resp-client.ts";
 import { infoFieldsOf } from "./replies.ts";
-import { HTTP_PORT_OFFSET, neighbourPort } from "./settings/setting.ts";
+import { HTTP_PORT_OFFSET, neighbourPort } from "../embedded/node-config.ts";
 
 /** What commander makes of the flags. */
 export interface ConnectFlags {

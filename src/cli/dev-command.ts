@@ -12,7 +12,7 @@ import type { LogMessage } from "../base/log-messages.ts";
 import { IDENTITY_FILE } from "../cluster/directory/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { readRunning } from "./cluster/cluster-status.ts";
-import { HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "./settings/setting.ts";
+import { HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "../embedded/node-config.ts";
 import { takeSignals } from "./signals.ts";
 import { withAddress } from "./connect-flags.ts";
 
@@ -63,14 +63,12 @@ const JOINED: LogMessage = "joined the cluster";
 class DevCluster {
   readonly #options: DevOptions;
   readonly #directory: string;
-  readonly #isTemporary: boolean;
   readonly #nodes: DevNode[] = [];
   #stopping = false;
   #end: (code: number) => void = () => {};
 
   constructor(options: DevOptions) {
     this.#options = options;
-    this.#isTemporary = options.data === undefined;
     this.#directory =
       options.data === undefined
         ? mkdtempSync(join(tmpdir(), "kvorum-dev-"))
@@ -88,7 +86,7 @@ class DevCluster {
       .then(() => this.#whenReady())
       .then((isReady) => this.#sayReady(isReady));
     const code = await Promise.race([ended, ready.then(() => ended)]);
-    if (this.#isTemporary) rmSync(this.#directory, { recursive: true, force: true });
+    if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
     return code;
   }
 
@@ -219,9 +217,10 @@ class DevCluster {
     if (!isReady) return;
     const inOrder = this.#nodes.toSorted((left, right) => left.port - right.port);
     const ports = inOrder.map(({ port, child }) => `127.0.0.1:${port} (pid ${child.pid})`);
-    const kept = this.#isTemporary
-      ? "data is thrown away at the end"
-      : `data in ${this.#directory}`;
+    const kept =
+      this.#options.data === undefined
+        ? "data is thrown away at the end"
+        : `data in ${this.#directory}`;
     process.stdout.write(`kvorum dev ready: ${ports.join(", ")}; ${kept}\n`);
     const httpPort = neighbourPort(this.#options.port, HTTP_PORT_OFFSET);
     process.stdout.write(`dashboard: http://127.0.0.1:${httpPort}/\n`);

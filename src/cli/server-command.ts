@@ -5,7 +5,7 @@ import { runServer } from "./run-server.ts";
 import { resolveServerConfig } from "./settings/server-config.ts";
 import { sourcesByParameter } from "./settings/settings-report.ts";
 import { addServerFlags, gatherSettings, plainValues } from "./settings/setting-sources.ts";
-import { runWorkers, workerOrder } from "./workers/run-workers.ts";
+import { workerOrder, Workers } from "./workers/run-workers.ts";
 import { workerConfigs } from "./workers/worker-configs.ts";
 
 const EXAMPLES = `
@@ -49,7 +49,7 @@ export function addServerCommand(program: Command): void {
       const sources = sourcesByParameter(values);
       const configs = workerConfigs(resolveServerConfig(plainValues(values), configFile));
       if (configs.length === 1) await runServer(configs[0]!, sources);
-      else process.exit(await runWorkers(configs, sources));
+      else process.exit(await new Workers(configs, sources).run());
     });
   addServerFlags(command);
 }

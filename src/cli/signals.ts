@@ -43,14 +43,15 @@ export function takeSignals(end: () => void): () => void {
 export class Stop {
   /** Resolves with whether to save a snapshot first. */
   readonly wanted: Promise<boolean>;
-  #resolve: (save: boolean) => void = () => {};
+  /** Resolves `wanted`. */
+  want: (save: boolean) => void = () => {};
   #begun = false;
   #signals = 0;
 
   /** @param withStdin Also when standard input ends: then whoever started this process is gone. */
   constructor(withStdin: boolean) {
     this.wanted = new Promise((resolvePromise) => {
-      this.#resolve = resolvePromise;
+      this.want = resolvePromise;
     });
     const ask = takeSignals(() => this.#onSignal());
     if (withStdin) process.stdin.resume().on("close", ask);
@@ -61,10 +62,6 @@ export class Stop {
    */
   begin(): void {
     this.#begun = true;
-  }
-
-  want(save: boolean): void {
-    this.#resolve(save);
   }
 
   #onSignal(): void {

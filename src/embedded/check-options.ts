@@ -1,13 +1,12 @@
 // Options from programs without types: a typing error must not open a database that syncs nothing.
 import { DbError } from "../base/errors.ts";
 import { readMemory } from "../server/config/values.ts";
+import { PORT_MAX } from "./node-config.ts";
 import type { ListenOptions, OpenOptions } from "./open.ts";
 
 /** What a value must be; null when it is. */
 type Check = (value: unknown) => string | null;
 type Checks<T> = Readonly<Record<keyof T, Check>>;
-
-const PORT_MAX = 65_535;
 
 const listenChecks: Checks<ListenOptions> = {
   port: wholeNumber(PORT_MAX),

@@ -57,3 +57,15 @@ export interface NodeConfig {
   /** Threads that have the sockets; 0: the main one has them. */
   readonly ioThreads: number;
 }
+
+export const PORT_MAX = 65_535;
+/** How far the port for peers is from the main one, where nobody says. */
+export const PEER_PORT_OFFSET = 10_000;
+/** The same for HTTP. */
+export const HTTP_PORT_OFFSET = 2_000;
+
+/** A port that follows from the main one: so much above it, or below it where there is no room. */
+export function neighbourPort(port: number, offset: number): number {
+  if (port === 0) return 0;
+  return port + offset <= PORT_MAX ? port + offset : port - offset;
+}

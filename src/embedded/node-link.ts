@@ -33,6 +33,7 @@ export class NodeLink implements Link, ReplyTarget {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
   readonly random: Random;
+  readonly keepAlive: Link["keepAlive"] = keepAlive;
   readonly protocol = 2;
   readonly isUnordered = true;
   readonly sessionId: number;
@@ -229,10 +230,6 @@ export class NodeLink implements Link, ReplyTarget {
       throw this.#ended ?? (isRefusal ? errorFrom(error.message) : error);
     }
     return { ended, close: () => client.close() };
-  }
-
-  keepAlive<T>(waiting: Promise<T>): Promise<T> {
-    return keepAlive(waiting);
   }
 
   pause(ms: number): Promise<void> {

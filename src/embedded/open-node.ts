@@ -14,7 +14,7 @@ import type { RespServer } from "../server/core/resp-server.ts";
 import { memoryMaxOf, requireOptions } from "./check-options.ts";
 import { type EmbeddedDatabase, NodeDatabase } from "./embedded-database.ts";
 import { type Machine, machineOf, openCluster, openServer, withPort } from "./node-assembly.ts";
-import type { NodeConfig } from "./node-config.ts";
+import { neighbourPort, type NodeConfig, PEER_PORT_OFFSET, PORT_MAX } from "./node-config.ts";
 import { NodeLink } from "./node-link.ts";
 import type { OpenOptions } from "./open.ts";
 import { usualCacheBytes } from "./process-meter.ts";
@@ -22,8 +22,6 @@ import { VirtualTime } from "./virtual-time.ts";
 
 /** Name of a database without files. */
 const IN_MEMORY = ":memory:";
-const PORT_MAX = 65_535;
-const PEER_PORT_OFFSET = 10_000;
 /** Files of databases in memory are memory, so they are cut early. */
 const MEMORY_FILES = { segmentBytes: 4 * 1024 * 1024, snapshotLogBytes: 32 * 1024 * 1024 };
 /** How long a leader that ends waits for another to take over, and for its clients. */
@@ -128,7 +126,7 @@ function configOf(data: string, options: OpenOptions): NodeConfig {
   return {
     port: listen === undefined ? PORT_MAX : port,
     bind: listen === undefined ? [] : [host],
-    peerPort: listen?.peerPort ?? neighbourOf(port),
+    peerPort: listen?.peerPort ?? neighbourPort(port, PEER_PORT_OFFSET),
     clusterPort: 0,
     announcesCluster: false,
     clientsUseTls: false,
@@ -160,9 +158,4 @@ function configOf(data: string, options: OpenOptions): NodeConfig {
     configFile: "",
     ioThreads: 0,
   };
-}
-
-function neighbourOf(port: number): number {
-  if (port === 0) return 0;
-  return port + PEER_PORT_OFFSET <= PORT_MAX ? port + PEER_PORT_OFFSET : port - PEER_PORT_OFFSET;
 }

@@ -12,10 +12,6 @@ Examples:
 The exit code is 1 when the node cannot be asked, and when the cluster has no
 leader or refuses writes.`;
 
-interface StatusFlags extends ConnectFlags {
-  readonly json: boolean;
-}
-
 /** Adds the subcommand. */
 export function addStatusCommand(program: Command): void {
   addConnectFlags(program.command("status"))
@@ -23,7 +19,7 @@ export function addStatusCommand(program: Command): void {
     .description("Asks a node for the others, and each of them how it is.")
     .option("--json", "as JSON", false)
     .addHelpText("after", EXAMPLES)
-    .action(async (flags: StatusFlags) => {
+    .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const status = await askCluster(addressOf(flags));
       process.stdout.write(`${flags.json ? statusJson(status) : statusText(status)}\n`);
       process.exitCode = isServing(status) ? 0 : 1;

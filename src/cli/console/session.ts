@@ -18,7 +18,6 @@ export class CliSession {
   #database: number;
   #protocol: number;
   #inTransaction = false;
-  #everConnected = false;
   /** AUTH that was typed and accepted. */
   #login: readonly (string | Uint8Array)[] | null = null;
 
@@ -43,7 +42,6 @@ export class CliSession {
     this.#inTransaction = false;
     const client = await RespClient.connect(this.options, 0);
     this.#client = client;
-    this.#everConnected = true;
     if (this.#login !== null) await client.call(...this.#login);
     if (this.#protocol === 3) await this.#require(client, "HELLO", "3");
     if (this.#database !== 0) await this.#require(client, "SELECT", String(this.#database));
@@ -59,7 +57,7 @@ export class CliSession {
   }
 
   get everConnected(): boolean {
-    return this.#everConnected;
+    return this.#client !== null;
   }
 
   close(): void {
@@ -76,15 +74,13 @@ export class CliSession {
   /** Remembers what commands change, for the prompt and for the next connection. */
   #note(words: readonly Uint8Array[], reply: ReplyValue): void {
     const [name, first] = words.map((word) => Buffer.from(word).toString("latin1"));
-    const queued = this.#inTransaction && textOf(reply) === "QUEUED";
-    if (queued) return;
+    if (this.#inTransaction && textOf(reply) === "QUEUED") return;
     switch ((name ?? "").toLowerCase()) {
       case "select":
         this.#database = Number(first);
         break;
       case "hello":
-        this.#protocol = first === "3" ? 3 : this.#protocol;
-        if (first === "2") this.#protocol = 2;
+        if (first === "2" || first === "3") this.#protocol = Number(first);
         break;
       case "auth":
         this.#login = words;

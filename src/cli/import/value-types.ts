@@ -78,9 +78,7 @@ const sortedSets: ValueType = {
   },
 };
 
-/** Field, value and, where the field expires, Unix ms as text. */
-type Field = Element;
-
+/** An element is field, value and, where the field expires, Unix ms as text. */
 const hashes: ValueType = {
   count: "HLEN",
   isIndexed: false,
@@ -122,7 +120,7 @@ const hashes: ValueType = {
 };
 
 /** Unix ms for each field, -1 for those that stay; empty where fields cannot expire. */
-async function timesOf(link: Link, key: Buffer, fields: readonly Field[]): Promise<number[]> {
+async function timesOf(link: Link, key: Buffer, fields: readonly Element[]): Promise<number[]> {
   const names = fields.map(([field]) => field!);
   const count = String(names.length);
   const reply = await link.askIfThere("HPEXPIRETIME", key, "FIELDS", count, ...names);

@@ -17,7 +17,7 @@ export type Visit = (key: Buffer, bytes: number) => Promise<void>;
 
 /** Visits every key of `link`'s database that is there all the time; a few may come twice. */
 export async function walk(context: ImportContext, link: Link, visit: Visit): Promise<void> {
-  const pool = new WeightedPool(ROOM_BYTES);
+  const pool = new WeightedPool();
   try {
     let cursor = "0";
     do {
@@ -52,15 +52,9 @@ function sizesOf(context: ImportContext, link: Link, keys: readonly Buffer[]): P
 
 /** Tasks side by side, as many as their weights allow: many small ones, or few large ones. */
 class WeightedPool {
-  readonly #room: number;
   #taken = 0;
   #wake: (() => void) | null = null;
   #failure: { readonly error: unknown } | null = null;
-
-  /** @param room Sum of the weights of what may run at a time. */
-  constructor(room: number) {
-    this.#room = room;
-  }
 
   /**
    * Waits for room and starts a task; one that is heavier than all room runs alone.
@@ -68,8 +62,8 @@ class WeightedPool {
    * @throws The error of a task that failed before.
    */
   async start(weight: number, task: () => Promise<void>): Promise<void> {
-    const taken = Math.min(weight, this.#room);
-    await this.#until(this.#room - taken);
+    const taken = Math.min(weight, ROOM_BYTES);
+    await this.#until(ROOM_BYTES - taken);
     this.#taken += taken;
     void this.#run(taken, task);
   }

@@ -5,19 +5,11 @@ import { parse, TomlError } from "smol-toml";
 import { type GivenValue, guess, type Setting, type SettingValue, badConfig } from "./setting.ts";
 
 /**
- * Reads a configuration file.
+ * Reads the text of a configuration file that is called `path`.
  *
  * @returns Values by setting name.
  * @throws DbError `BAD_CONFIG` that names file, line and what would be right.
  */
-export function readConfigFile(
-  path: string,
-  settings: readonly Setting[],
-): Map<string, GivenValue> {
-  return parseConfig(readText(path), path, settings);
-}
-
-/** As {@link readConfigFile}, for the text of a file that is called `path`. */
 export function parseConfig(
   text: string,
   path: string,
@@ -36,7 +28,8 @@ export function parseConfig(
   return values;
 }
 
-function readText(path: string): string {
+/** @throws DbError `BAD_CONFIG` when the file cannot be read. */
+export function readText(path: string): string {
   try {
     return textFrom(readFileSync(path));
   } catch (error) {
@@ -64,7 +57,7 @@ function parseToml(text: string, path: string): Record<string, unknown> {
     // It looks like a space, and came in by copying from a page or a document.
     const hint = line.includes("\u00A0")
       ? "a no-break space stands in this line; type a normal one"
-      : firstLine(error.message);
+      : error.message.split("\n", 1)[0]!.replace("Invalid TOML document: ", "");
     throw badConfig(`${path}:${error.line}:${error.column}: this is not TOML`, hint);
   }
 }
@@ -120,8 +113,4 @@ function hintFor(key: string, settings: readonly Setting[]): string {
   const near = guess(key, settings);
   if (near !== "") return `did you mean "${near}"?`;
   return "`kvorum server --help` lists the settings; keys are the flags without dashes";
-}
-
-function firstLine(message: string): string {
-  return message.split("\n", 1)[0]!.replace("Invalid TOML document: ", "");
 }

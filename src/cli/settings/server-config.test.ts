@@ -1,7 +1,8 @@
 // Settings together: ports that follow from others, addresses, what may be open to other machines.
 import { afterEach, describe, expect, test } from "vitest";
 import { complete, help } from "../console/completion.ts";
-import { neighbourPort, type SettingValue } from "./setting.ts";
+import { neighbourPort } from "../../embedded/node-config.ts";
+import type { SettingValue } from "./setting.ts";
 import { parseAddress, resolveServerConfig } from "./server-config.ts";
 
 function resolve(values: Record<string, SettingValue>): ReturnType<typeof resolveServerConfig> {

@@ -5,7 +5,6 @@ import { networkInterfaces } from "node:os";
 import { resolve } from "node:path";
 import { DbError } from "../../base/errors.ts";
 import type { Engine } from "../../cluster/node-environment.ts";
-import type { NodeConfig } from "../../embedded/node-config.ts";
 import { usualCacheBytes } from "../../embedded/process-meter.ts";
 import type { EvictionPolicy } from "../../replica/removals/eviction-policy.ts";
 import { isLoopback } from "../../server/loopback.ts";
@@ -14,13 +13,13 @@ import type { PeerAddress } from "../../transport/dialer.ts";
 import type { WalSync } from "../../wal/wal-types.ts";
 import { ioThreadsMax, usualIoThreads } from "./io-threads.ts";
 import {
-  badConfig,
   HTTP_PORT_OFFSET,
   neighbourPort,
   PEER_PORT_OFFSET,
   PORT_MAX,
-  type SettingValue,
-} from "./setting.ts";
+  type NodeConfig,
+} from "../../embedded/node-config.ts";
+import { badConfig, type SettingValue } from "./setting.ts";
 import { describeTls, resolveTls, type TlsConfig } from "./tls-config.ts";
 import type { LogMessage } from "../../base/log-messages.ts";
 import { serverSettings } from "./settings.ts";

@@ -69,8 +69,8 @@ export function plainValues(given: GivenSettings["values"]): Map<string, Setting
 
 /** The parser of the file's language is loaded only for this. */
 async function fileValues(path: string): Promise<Map<string, GivenValue>> {
-  const { readConfigFile } = await import("./config-file.ts");
-  return readConfigFile(path, serverSettings);
+  const { parseConfig, readText } = await import("./config-file.ts");
+  return parseConfig(readText(path), path, serverSettings);
 }
 
 function environmentValues(

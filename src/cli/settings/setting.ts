@@ -147,15 +147,3 @@ export function choice(...allowed: readonly string[]): (text: string) => string 
 export function badConfig(message: string, hint: string = ""): DbError {
   return new DbError("BAD_CONFIG", hint === "" ? message : `${message}: ${hint}`);
 }
-
-export const PORT_MAX = 65_535;
-/** How far the port for peers is from the main one, where nobody says. */
-export const PEER_PORT_OFFSET = 10_000;
-/** The same for HTTP. */
-export const HTTP_PORT_OFFSET = 2_000;
-
-/** A port that follows from the main one: so much above it, or below it where there is no room. */
-export function neighbourPort(port: number, offset: number): number {
-  if (port === 0) return 0;
-  return port + offset <= PORT_MAX ? port + offset : port - offset;
-}

@@ -1,5 +1,6 @@
 // `kvorum config print`: each setting with its value, who gave it, and how it can be changed.
-import { type GivenValue, HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "./setting.ts";
+import { HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "../../embedded/node-config.ts";
+import type { GivenValue } from "./setting.ts";
 import { serverSettings } from "./settings.ts";
 import { textTable } from "../text-table.ts";
 

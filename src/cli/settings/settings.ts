@@ -17,15 +17,16 @@ import {
 /** Beyond it their ports would run into each other's. */
 const WORKERS_MAX = 64;
 
+const PORT = { value: "port", group: "Network", parse: parsePort } as const;
+const SECURITY_FILE = { value: "file", group: "Security", parse: parseText } as const;
+
 /** Settings in the order of the help text. */
 export const serverSettings: readonly Setting[] = [
   {
     name: "port",
-    value: "port",
     text: "port for Redis clients",
-    group: "Network",
     standard: "6379",
-    parse: parsePort,
+    ...PORT,
   },
   {
     name: "bind",
@@ -37,40 +38,30 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "peer-port",
-    value: "port",
     text: "port for other nodes (default: PORT + 10000, or PORT - 10000 above 65535)",
-    group: "Network",
-    parse: parsePort,
+    ...PORT,
   },
   {
     name: "http-port",
-    value: "port",
     text: "port for HTTP (default: PORT + 2000, or PORT - 2000 above 65535)",
-    group: "Network",
-    parse: parsePort,
+    ...PORT,
   },
   {
     name: "http",
-    value: "yes|no",
     text: "serve HTTP: the API, the dashboard, metrics and health",
     group: "Network",
-    standard: "yes",
-    parse: choice("yes", "no"),
+    ...yesOrNo("yes"),
   },
   {
     name: "metrics-open",
-    value: "yes|no",
     text: "serve /metrics without a login; it holds no keys and no values",
     group: "Network",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
   },
   {
     name: "cluster-port",
-    value: "port",
     text: "second port for Redis Cluster clients: there the wrong node always answers MOVED",
-    group: "Network",
-    parse: parsePort,
+    ...PORT,
   },
   {
     name: "redirect",
@@ -121,11 +112,9 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "accept-loss",
-    value: "yes|no",
     text: "vote though a crash under --fsync everysec|no may have cost acknowledged writes",
     group: "Data",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
   },
   {
     name: "maxmemory",
@@ -179,11 +168,9 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "replica",
-    value: "yes|no",
     text: "follow and never vote: a spare copy, for reads that may be a little old (READONLY)",
     group: "Cluster",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
   },
   {
     name: "zone",
@@ -209,10 +196,8 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "cluster-secret-file",
-    value: "file",
     text: "file that holds the secret: better than a flag that others can see",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "requirepass",
@@ -225,32 +210,24 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "tls-cert-file",
-    value: "file",
     text: "certificate of this node (PEM): clients, HTTP and other nodes then speak TLS",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "tls-key-file",
-    value: "file",
     text: "its private key (PEM)",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "tls-ca-cert-file",
-    value: "file",
     text: "who signs the certificates of other nodes, and of clients (PEM)",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "tls-auth-clients",
-    value: "yes|no",
     text: "clients must show a certificate, too",
     group: "Security",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
   },
   {
     name: "tls-auth-clients-user",
@@ -262,24 +239,18 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "tls-peer-cert-file",
-    value: "file",
     text: "another certificate to show to other nodes (default: the same)",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "tls-peer-key-file",
-    value: "file",
     text: "its private key",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "tls-peer-ca-cert-file",
-    value: "file",
     text: "who signs those of other nodes (default: as for clients)",
-    group: "Security",
-    parse: parseText,
+    ...SECURITY_FILE,
   },
   {
     name: "maxclients",
@@ -331,20 +302,16 @@ export const serverSettings: readonly Setting[] = [
   },
   {
     name: "stop-with-stdin",
-    value: "yes|no",
     text: "stop in good order when standard input ends: for a process that started this one",
     group: "Limits and logs",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
     hidden: true,
   },
   {
     name: "debug-commands",
-    value: "yes|no",
     text: "allow commands that stop or slow the node, for tests",
     group: "Limits and logs",
-    standard: "no",
-    parse: choice("yes", "no"),
+    ...yesOrNo("no"),
     hidden: true,
   },
   ...parameters.flatMap(({ name, summary, atStart }) => {
@@ -355,6 +322,10 @@ export const serverSettings: readonly Setting[] = [
     return [{ ...setting, group: "Tuning" as const }];
   }),
 ];
+
+function yesOrNo(standard: "yes" | "no"): Pick<Setting, "value" | "standard" | "parse"> {
+  return { value: "yes|no", standard, parse: choice("yes", "no") };
+}
 
 function parseIoThreads(text: string): number {
   if (/^\d{1,2}$/.test(text) && Number(text) <= IO_THREADS_MAX) return Number(text);

@@ -35,14 +35,6 @@ interface Place {
   pauseMs: number;
 }
 
-/** Starts one process for each configuration; resolves with the exit status when all have ended. */
-export function runWorkers(
-  configs: readonly ServerConfig[],
-  sources: WorkerOrder["sources"],
-): Promise<number> {
-  return new Workers(configs, sources).run();
-}
-
 /** In a worker: asks what it shall do. What came before it asks would be lost. */
 export function workerOrder(): Promise<WorkerOrder> {
   return new Promise((resolve) => {
@@ -51,7 +43,8 @@ export function workerOrder(): Promise<WorkerOrder> {
   });
 }
 
-class Workers {
+/** One process for each configuration. */
+export class Workers {
   readonly #places: readonly Place[];
   readonly #logger: NodeLog;
   readonly #config: ServerConfig;
@@ -74,6 +67,7 @@ class Workers {
     }));
   }
 
+  /** Starts them; resolves with the exit status when all have ended. */
   run(): Promise<number> {
     if (this.#config.secret.length === 0) this.#logger.warn({}, "the workers have no secret");
     // Maps and bytes go as they are.
