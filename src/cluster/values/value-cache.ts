@@ -60,7 +60,7 @@ export class ValueCache {
       else this.#isRunning = false;
     };
     const fail = (error: unknown): void => {
-      this.#say(error);
+      this.#say(String(error));
       this.#rest(REST_MS);
     };
     this.#run().then(end, fail);
@@ -73,12 +73,12 @@ export class ValueCache {
   }
 
   /** Once for each trouble, and for its end. */
-  #say(error: unknown): void {
+  #say(error: string | null): void {
     const hasFailed = error !== null && !this.#isClosed;
     if (hasFailed === this.#hasFailed) return;
     this.#hasFailed = hasFailed;
     const { report } = this.#host;
-    if (hasFailed) report("error", "values cannot leave memory", { error: String(error) });
+    if (hasFailed) report("error", "values cannot leave memory", { error });
     else if (!this.#isClosed) report("info", "values leave memory again", {});
   }
 
