@@ -91,6 +91,6 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     limits: { repliesOfSessionMax: 4 },
   },
   moveNotKept: byTrial("fallen taker", 1, "each slot has one owner"),
-  forgottenIsNew: byTrial("full tables", 2, ONCE),
+  forgottenIsNew: byTrial("full tables", 3, ONCE),
   anyTimeTaken: byTrial("wrong clock", 4, "a wrong clock stays in its shards"),
 };

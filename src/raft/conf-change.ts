@@ -96,8 +96,7 @@ function combine(
   const votersChanged = changedCount(conf.voters, voters);
   const learnersChanged = changedCount(conf.learners, learners);
   if (votersChanged + learnersChanged === 0) return "the change changes nothing";
-  const isSmall = votersChanged <= 1 || plantedBugs.jointChangeSkipped;
-  if (isSmall && voters.has(leader) && !explicitLeave) {
+  if (isSimpleChange(votersChanged) && voters.has(leader) && !explicitLeave) {
     return {
       voters: sorted(voters),
       votersOutgoing: [],
@@ -120,7 +119,13 @@ export function quorumsOverlap(before: ConfState, after: ConfState): boolean {
   const differences = (voters: readonly NodeId[]): number =>
     changedCount(before.voters, new Set(voters));
   if (isJoint(after)) return !isJoint(before) && differences(after.votersOutgoing) === 0;
-  return differences(after.voters) <= (isJoint(before) ? 0 : 1);
+  const votersChanged = differences(after.voters);
+  return isJoint(before) ? votersChanged === 0 : isSimpleChange(votersChanged);
+}
+
+/** Whether so many voters may come or go without a joint change. */
+function isSimpleChange(votersChanged: number): boolean {
+  return votersChanged <= 1 || plantedBugs.jointChangeSkipped;
 }
 
 /** How many ids are in exactly one of the two. */

@@ -18,7 +18,6 @@ import {
   Role,
 } from "./types.ts";
 import { invariant } from "../base/invariant.ts";
-import { plantedBugs } from "../base/planted-bugs.ts";
 
 const NO_CONTEXT = new Uint8Array(0);
 
@@ -51,7 +50,7 @@ function appendConf(raft: RaftState, conf: ConfState, context: Uint8Array): numb
   invariant(raft.isLeader, "only a leader changes members");
   invariant(raft.confIndexes.length === 0, "members change one step at a time");
   invariant(
-    quorumsOverlap(raft.members.conf, conf) || plantedBugs.jointChangeSkipped,
+    quorumsOverlap(raft.members.conf, conf),
     "every quorum after a change shares a voter with every quorum before it",
   );
   const entry = raft.newEntry(EntryType.config, encodeConf(conf, context));
