@@ -36,6 +36,8 @@ const DRAWS_MAX = 4;
 const COUNTS: ReadonlySet<number> = new Set([CommandId.countKeys, CommandId.dbsize]);
 /** Looks at all shards, where transactions over shards go on all the time. */
 const STILL_LOOKS_MAX = 3;
+/** Fewer where the keys can be locked instead: each look waits in line behind transactions. */
+const LOOKS_BEFORE_LOCK = 2;
 /** There was always one under way: keys have to be locked. */
 export const BUSY: Uint8Array = Buffer.from("+BUSY\r\n");
 
@@ -92,10 +94,8 @@ export class AllKeys {
       const isKnown = !after.some(isError);
       const later = isKnown ? after.map(countOf) : [];
       if (isKnown && later.every((each, at) => isUndisturbed(counts[at]!, each))) return reply;
-      if (looks === STILL_LOOKS_MAX) {
-        if (sumOf(counts) <= limits.lockedKeysMax) return BUSY;
-        return isKnown && areSettled(counts, later) ? reply : null;
-      }
+      if (looks >= LOOKS_BEFORE_LOCK && sumOf(counts) <= limits.lockedKeysMax) return BUSY;
+      if (looks === STILL_LOOKS_MAX) return isKnown && areSettled(counts, later) ? reply : null;
       before = after;
     }
   }
