@@ -74,7 +74,7 @@ export class Peers {
     else if (isAppend) raft?.reportNoRoom(message);
   }
 
-  sendForward(shard: number, to: number, operation: ForwardedOperation): boolean {
+  sendForward(shard: number, to: number, term: number, operation: ForwardedOperation): boolean {
     const forward: Forward = {
       kind: "forward",
       request: operation.request,
@@ -86,6 +86,7 @@ export class Peers {
       database: 0,
       hops: operation.isWrite ? 0 : FORWARD_READ,
       epoch: operation.epoch,
+      term,
       operation: operation.bytes,
     };
     return this.#node.send(to, forward);
@@ -217,7 +218,7 @@ export class Peers {
   #onForward(from: number, forward: Forward): void {
     const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
-    const { request, session, acknowledged, protocol, epoch } = forward;
+    const { request, session, acknowledged, protocol, epoch, term } = forward;
     const isWrite = (forward.hops & FORWARD_READ) === 0;
     const operation = {
       request,
@@ -226,6 +227,7 @@ export class Peers {
       protocol,
       isWrite,
       epoch,
+      term,
       bytes: forward.operation,
     };
     const mayAsk = isWrite && shard.replica.applier.sessions.isFull && isOfClient(session);
@@ -266,7 +268,6 @@ export class Peers {
   onPeerDialled(id: number): void {
     failpoints.reached?.("peer.dialled");
     if (plantedBugs.lostAnswerAwaited) return;
-    for (const shard of this.#node.shards.values()) shard.askAgain(id);
     this.#node.farShards.askAgain(id);
   }
 

@@ -187,12 +187,6 @@ export class Shard implements ShardEntrance {
   onPeerUp(id: number): void {
     this.receiver.sendUnsent(id);
     this.transfers.sender.onPeerUp(id);
-    this.askAgain(id);
-  }
-
-  /** Requests to this node, or its answers, may be lost with a connection. */
-  askAgain(id: number): void {
-    if (id === this.replica.raft.leader) this.forwarder.sendAll(id);
   }
 
   onPeerDown(id: number): void {

@@ -300,7 +300,7 @@ export class Replica {
       if (this.#serving) this.#propose();
     } else if (this.#canForward()) {
       const batch = this.operations.takeOpen();
-      this.#forwarder.forward(batch, this.raft.leader);
+      this.#forwarder.forward(batch, this.raft.leader, this.raft.term);
       this.operations.recycle(batch);
     }
   }
@@ -454,7 +454,8 @@ export class Replica {
     this.slots.onRoleChanged();
     this.#serving = false;
     this.#awaitsTime = false;
-    if (!this.isLeader && this.raft.leader !== 0) this.#forwarder.sendAll(this.raft.leader);
+    const { leader, term } = this.raft;
+    if (!this.isLeader && leader !== 0) this.#forwarder.sendAll(leader, term);
     this.#reads.onRoleChanged();
     this.#host.onLeadership(this);
     this.#host.wantTurn(this);

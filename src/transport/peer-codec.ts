@@ -132,6 +132,7 @@ function writeForward(message: Forward, writer: PbfWriter): void {
   if (message.database !== 0) writer.writeVarintField(7, message.database);
   if (message.hops !== 0) writer.writeVarintField(8, message.hops);
   if (message.epoch !== 0) writer.writeVarintField(9, message.epoch);
+  if (message.term !== 0) writer.writeVarintField(10, message.term);
   writer.writeBytesField(15, message.operation);
 }
 
@@ -145,6 +146,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
   let database = 0;
   let hops = 0;
   let epoch = 0;
+  let term = 0;
   let operation = NO_BYTES;
   for (let field = reader.field(end); field !== 0; field = reader.field(end)) {
     if (field === 1) request = reader.safe();
@@ -156,6 +158,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
     else if (field === 7) database = reader.safe();
     else if (field === 8) hops = reader.safe();
     else if (field === 9) epoch = reader.safe();
+    else if (field === 10) term = reader.safe();
     else if (field === 15) operation = reader.view(end);
   }
   return {
@@ -169,6 +172,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
     database,
     hops,
     epoch,
+    term,
     operation,
   };
 }

@@ -84,6 +84,8 @@ export interface Forward {
   readonly hops: number;
   /** Of the shard when it was chosen; 0 in clusters that were never divided. */
   readonly epoch: number;
+  /** In which the receiver leads, as far as the sender knows; 0 from earlier releases. */
+  readonly term: number;
   readonly operation: Uint8Array;
 }
 

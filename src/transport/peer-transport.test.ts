@@ -77,6 +77,7 @@ describe.each<{ network: string; make: () => Harness }>([
       database: 15,
       hops: 1,
       epoch: 0,
+      term: 7,
       operation: new Uint8Array(100_000).fill(1),
     };
     const heartbeat = {

@@ -47,6 +47,11 @@ export class FarShard implements ShardEntrance {
     return this.#news?.leader ?? 0;
   }
 
+  /** In which {@link leader} has said so. */
+  get term(): number {
+    return this.#news?.term ?? 0;
+  }
+
   /** As {@link leader}; 0, too, when that node is not heard any more. */
   leaderAt(nowMs: number): number {
     return nowMs - (this.#news?.atMs ?? nowMs) > SILENT_MS_MAX ? 0 : this.leader;
@@ -117,16 +122,16 @@ export class FarShard implements ShardEntrance {
     if (this.#open.count === 0) return;
     const batch = this.#open;
     this.#open = new Batch();
-    this.#forwarder.forward(batch, this.leader);
+    this.#forwarder.forward(batch, this.leader, this.term);
   }
 
   /** The leader, or a new one, has told more than was known. */
   hear(news: HeardNews): void {
     this.flush();
-    const isNewLeader = news.leader !== this.leader || news.term !== this.#news?.term;
+    const isNewLeader = news.leader !== this.leader || news.term !== this.term;
     if (news.ownership.epoch > this.ownership.epoch) this.#isOutdated = false;
     this.#news = news;
-    if (isNewLeader) this.#forwarder.sendAll(news.leader);
+    if (isNewLeader) this.#forwarder.sendAll(news.leader, news.term);
   }
 
   /** An operation came back that was sent at this epoch. */

@@ -36,7 +36,7 @@ export class FarShards {
     const { environment, peers } = this.#node;
     const made = new Forwarder(
       {
-        forward: (to, operation) => peers.sendForward(id, to, operation),
+        forward: (to, term, operation) => peers.sendForward(id, to, term, operation),
         leave: (to, requests) => peers.tellLeft(id, to, requests),
         tellsUndeclaredInText: (node) => !peers.takesParts(node),
         refusesInText: (node) => !peers.knowsOutcomes(node),
@@ -72,7 +72,7 @@ export class FarShards {
     const changes = known?.ownership;
     const far = this.#farOf(id);
     far.hear(news);
-    if (shard !== undefined) this.#empty(shard.replica, news.leader);
+    if (shard !== undefined) this.#empty(shard.replica, far);
     if (changes === undefined || !isSame(changes, news.ownership)) this.#node.onNews();
   }
 
@@ -91,9 +91,7 @@ export class FarShards {
 
   /** Requests to this node, or its answers, may be lost with a connection. */
   askAgain(id: number): void {
-    for (const far of this.byId.values()) {
-      if (far.leader === id) this.forwarderOf(far.id).sendAll(id);
-    }
+    for (const forwarder of this.#forwarders.values()) forwarder.askAgain(id);
   }
 
   onWritable(id: number): void {
@@ -133,7 +131,7 @@ export class FarShards {
   /** A copy is dropped: what waits there goes to the leader. */
   take({ id, replica }: Shard): void {
     const far = this.#farOf(id);
-    this.#empty(replica, far.leader);
+    this.#empty(replica, far);
   }
 
   /** A copy that leads, or knows who does, needs no stand-in. */
@@ -188,11 +186,11 @@ export class FarShards {
   }
 
   /** What waits at a copy goes to the leader, in its order. */
-  #empty({ operations, options }: Replica, leader: number): void {
+  #empty({ operations, options }: Replica, { leader, term }: FarShard): void {
     const forwarder = this.forwarderOf(options.shard);
     const reads = operations.takeReads();
-    if (reads !== null) forwarder.forward(reads, leader);
-    while (operations.open.count > 0) forwarder.forward(operations.takeOpen(), leader);
+    if (reads !== null) forwarder.forward(reads, leader, term);
+    while (operations.open.count > 0) forwarder.forward(operations.takeOpen(), leader, term);
   }
 }
 

@@ -18,6 +18,7 @@ const PLUS = 0x2b;
 function replica(isLeader = true): Replica {
   const answers = {
     isLeader,
+    raft: { term: 5 },
     operations: { epoch: 0 },
     submitEncoded(
       _epoch: number,
@@ -75,6 +76,7 @@ class Nodes {
       protocol: 2,
       isWrite: true,
       epoch: 0,
+      term: 5,
       bytes: new Uint8Array(1),
       ...given,
     };
@@ -84,6 +86,16 @@ class Nodes {
 
 const isUp = (): boolean => true;
 const isAway = (): boolean => false;
+
+test("a node that leads again takes nothing that was sent for its earlier term", () => {
+  const nodes = new Nodes();
+  nodes.room = 9;
+  nodes.ask(7, 1, { term: 3 }, false);
+  nodes.ask(7, 2, { term: 3 });
+  nodes.ask(7, 1, { term: 5 });
+  nodes.ask(8, 1, { term: 0 });
+  expect(nodes.sent).toEqual(["7:1 notLeader", "7:2 notLeader", "7:1 done", "8:1 done"]);
+});
 
 describe("an answer", () => {
   test("waits for room, and those behind it wait too", () => {
@@ -141,7 +153,14 @@ test("a write that names keys of another shard is refused before the log", () =>
     return buffer.part();
   };
   for (const [place, key] of ["a", "b"].entries()) {
-    const operation = { session: 1, acknowledged: 0, protocol: 2, isWrite: true, epoch: 0 };
+    const operation = {
+      session: 1,
+      acknowledged: 0,
+      protocol: 2,
+      isWrite: true,
+      epoch: 0,
+      term: 5,
+    };
     nodes.receiver.onOperation(leader, 7, { ...operation, request: place, bytes: set(key) }, null);
   }
   expect([ownership.has(far), ownership.has(near)]).toEqual([false, true]);

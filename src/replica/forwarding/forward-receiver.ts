@@ -35,6 +35,8 @@ export interface ArrivedOperation {
   readonly protocol: number;
   readonly isWrite: boolean;
   readonly epoch: number;
+  /** In which the sender has heard that this node leads; 0: it is of a release that does not say. */
+  readonly term: number;
   readonly bytes: Uint8Array;
 }
 
@@ -147,10 +149,10 @@ export class ForwardReceiver {
     operation: ArrivedOperation,
     refusal: string | null,
   ): void {
-    const { request, isWrite, epoch, bytes } = operation;
+    const { request, isWrite, epoch, term, bytes } = operation;
     // A leader that does not serve yet keeps it: refused, it could be passed by what comes after
-    // it.
-    if (!replica.isLeader) {
+    // it. What was sent for an earlier term could pass what this node has refused in between.
+    if (!replica.isLeader || (term !== 0 && term < replica.raft.term)) {
       this.#send(from, request, { kind: "notLeader" });
       return;
     }

@@ -61,6 +61,7 @@ class TestTarget implements ReplyTarget {
 
 describe("Forwarder", () => {
   let nowMs: number;
+  let term: number;
   let isUp: boolean;
   /** What was sent: node, session and sequence. */
   let sent: string[];
@@ -73,6 +74,7 @@ describe("Forwarder", () => {
 
   beforeEach(() => {
     nowMs = 100;
+    term = 1;
     isUp = true;
     sent = [];
     left = [];
@@ -81,6 +83,7 @@ describe("Forwarder", () => {
     targets = new Map();
     const send = (
       to: number,
+      _term: number,
       operation: { session: number; sequence: number; request: number },
     ) => {
       if (!isUp) return false;
@@ -123,7 +126,7 @@ describe("Forwarder", () => {
       args.lengths.fill(bytes.length, 0, 2);
       batch.add(name.endsWith("r") ? LOCAL : LOGGED, 1, 0, args, target(session!), sequence!);
     }
-    forwarder.forward(batch, leader);
+    forwarder.forward(batch, leader, term);
   }
 
   function answer(from: number, name: string, what: ForwardAnswer): void {
@@ -156,9 +159,37 @@ describe("Forwarder", () => {
     expect(newlySent()).toEqual(["3:1.2", "3:1.3"]);
   });
 
+  test("the same node in a later term is a new leader", () => {
+    forward(2, "1.0");
+    answer(2, "1.0", DONE);
+    forward(2, "1.1");
+    newlySent();
+    term++;
+    forward(2, "1.2");
+    expect(newlySent()).toEqual(["2:1.1"]);
+  });
+
+  test("nothing passes what a connection may have lost", () => {
+    forward(2, "1.0");
+    answer(2, "1.0", DONE);
+    forward(2, "1.1");
+    newlySent();
+    forwarder.askAgain(3);
+    expect(newlySent()).toEqual([]);
+    forwarder.askAgain(2);
+    forward(2, "1.2");
+    expect(newlySent()).toEqual(["2:1.1"]);
+  });
+
+  test("news of an earlier leader change nothing", () => {
+    forwarder.sendAll(3, 2);
+    forward(2, "1.0");
+    expect(newlySent()).toEqual(["3:1.0"]);
+  });
+
   test("a late answer of the last leader counts, but says nothing about the new one", () => {
     forward(2, "1.0", "1.1", "1.2");
-    forwarder.sendAll(3);
+    forwarder.sendAll(3, ++term);
     newlySent();
     answer(2, "1.0", DONE);
     expect(target(1).replies).toEqual(["0+OK"]);
@@ -171,14 +202,14 @@ describe("Forwarder", () => {
     test("says so of a write that nobody else has had", () => {
       forward(2, "1.0");
       answer(2, "1.0", NOT_LEADER);
-      forwarder.sendAll(3);
+      forwarder.sendAll(3, ++term);
       answer(3, "1.0", FULL);
       expect(target(1).replies).toEqual(["0-MISCONF disk full"]);
     });
 
     test("says nothing of what an earlier leader did with the write", () => {
       forward(2, "1.0");
-      forwarder.sendAll(3);
+      forwarder.sendAll(3, ++term);
       answer(3, "1.0", FULL);
       expect(target(1).replies).toEqual(["0-UNCERTAIN"]);
     });
@@ -186,14 +217,14 @@ describe("Forwarder", () => {
     test.each([false, true])("speaks for others only by refusalForAllSendings: %s", (isPlanted) => {
       if (isPlanted) plant("refusalForAllSendings");
       forward(2, "1.0");
-      forwarder.sendAll(3);
+      forwarder.sendAll(3, ++term);
       answer(3, "1.0", { kind: "refused", error: "MISCONF disk full" });
       expect(target(1).replies).toEqual([isPlanted ? "0-MISCONF" : "0-UNCERTAIN"]);
     });
 
     test("says nothing of a write that came back while this node led", () => {
       forward(2, "1.0");
-      for (const batch of forwarder.comeBack()) forwarder.forward(batch, 3);
+      for (const batch of forwarder.comeBack()) forwarder.forward(batch, 3, ++term);
       answer(3, "1.0", FULL);
       expect(target(1).replies).toEqual(["0-UNCERTAIN"]);
     });
@@ -211,7 +242,7 @@ describe("Forwarder", () => {
     newlySent();
     // The node has stood still, and hears of a new leader before its next tick.
     nowMs += limits.resendMsMax + 1;
-    forwarder.sendAll(3);
+    forwarder.sendAll(3, ++term);
     expect(newlySent()).toEqual(isPlanted ? ["3:1.0"] : []);
   });
 
@@ -220,7 +251,7 @@ describe("Forwarder", () => {
     target(1).left = true;
     nowMs += 1_500;
     newlySent();
-    forwarder.sendAll(3);
+    forwarder.sendAll(3, ++term);
     expect(newlySent()).toEqual(["3:2.0"]);
     forwarder.tick(nowMs);
     expect(target(1).replies).toEqual(["0-UNCERTAIN", "1-CLUSTERDOWN"]);
@@ -261,7 +292,7 @@ describe("Forwarder", () => {
     isUp = false;
     forward(2, "1.0", "1.1");
     isUp = true;
-    forwarder.sendAll(2);
+    forwarder.sendAll(2, ++term);
     expect(newlySent()).toEqual(["2:1.0"]);
     answer(2, "1.0", DONE);
     expect(newlySent()).toEqual(["2:1.1"]);
@@ -332,7 +363,7 @@ describe("Forwarder", () => {
     answer(2, "1.0", part(0, 7, "+12"));
     answer(2, "1.0", part(3, 7, "34"));
     expect(forwarder.bytesInFlight).toBeGreaterThan(forwarder.pendingBytes + 256 * 1024);
-    forwarder.sendAll(2);
+    forwarder.sendAll(2, ++term);
     // On its way since before that.
     answer(2, "1.0", part(5, 7, "\r\n"));
     expect(target(1).replies).toEqual([]);

@@ -26,8 +26,8 @@ const REPLY_BYTES_FIRST = 256 * 1024;
  * The operations of this node's clients that wait for an answer of another node.
  *
  * The operations of one session run in their order: the connection keeps it, a leader takes what
- * comes, and after a change or a refusal one operation of each session goes ahead to find out
- * whether the node takes them now.
+ * comes for its term, and after a change or a refusal one operation of each session goes ahead to
+ * find out whether the node takes them now.
  */
 export class Forwarder {
   readonly #leaders: Leaders;
@@ -42,6 +42,8 @@ export class Forwarder {
   /** Of a reply, on the average of the last ones. */
   #replyBytes = REPLY_BYTES_FIRST;
   #leader = 0;
+  /** The latest in which a leader is known. */
+  #term = 0;
   /** The leader has answered since it was told: it takes operations. */
   #confirmed = false;
   /** Something will not be sent again: the next tick gives it up. */
@@ -100,9 +102,9 @@ export class Forwarder {
   }
 
   /** Takes the operations of a batch and sends them to the leader. */
-  forward(batch: Batch, leader: number): void {
+  forward(batch: Batch, leader: number, term: number): void {
     // What came earlier goes there first.
-    if (leader !== this.#leader) this.sendAll(leader);
+    if (leader !== this.#leader || term !== this.#term) this.sendAll(leader, term);
     const nowMs = this.#now();
     const scratch = this.#scratch;
     const operations: Outstanding[] = [];
@@ -238,12 +240,18 @@ export class Forwarder {
     }
   }
 
-  /**
-   * Another node leads, or the connection to it is new: everything unanswered goes there, in order.
-   */
-  sendAll(leader: number): void {
+  /** Requests to this node, or its answers, may be lost with a connection. */
+  askAgain(id: number): void {
+    if (id === this.#leader) this.sendAll(id, this.#term);
+  }
+
+  /** A node has begun to lead: everything unanswered goes there, in order. */
+  sendAll(leader: number, term: number): void {
+    // A copy and the stand-in beside it hear of leaders at different times.
+    if (term < this.#term) return;
     failpoints.reached?.("forward.sentAgain");
     this.#leader = leader;
+    this.#term = term;
     this.#confirmed = false;
     for (const operation of this.#outstanding.values()) {
       this.#wait(operation);
@@ -366,7 +374,8 @@ export class Forwarder {
       this.#isAnyLeft = true;
       return false;
     }
-    if (this.#leader === 0 || !this.#leaders.forward(this.#leader, operation)) return false;
+    if (this.#leader === 0) return false;
+    if (!this.#leaders.forward(this.#leader, this.#term, operation)) return false;
     operation.sends++;
     operation.waiting = false;
     operation.waits.waiting--;

@@ -37,8 +37,8 @@ export type ForwardAnswer =
 
 /** The way to leaders. */
 export interface Leaders {
-  /** Sends one operation to a node; false when it was certainly not sent. */
-  forward(to: number, operation: ForwardedOperation): boolean;
+  /** Sends one operation to who leads in a term; false when it was certainly not sent. */
+  forward(to: number, term: number, operation: ForwardedOperation): boolean;
   /** Whether a node is of a release that tells in a text which keys a script needs as well. */
   tellsUndeclaredInText(node: number): boolean;
   /** The same for refusals, which look like replies there. */

@@ -375,6 +375,7 @@ export interface Forward {
   readonly database: number;
   readonly hops: number;
   readonly epoch: number;
+  readonly term: number;
   readonly operation: Uint8Array | undefined;
 }
 
@@ -390,6 +391,7 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     database: 0,
     hops: 0,
     epoch: 0,
+    term: 0,
     operation: undefined,
   };
   let field: number;
@@ -403,6 +405,7 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     else if (field === 7) obj.database = pbf.readVarint();
     else if (field === 8) obj.hops = pbf.readVarint();
     else if (field === 9) obj.epoch = pbf.readVarint();
+    else if (field === 10) obj.term = pbf.readVarint();
     else if (field === 15) obj.operation = pbf.readBytes();
   }
   return obj;
@@ -419,6 +422,7 @@ export function writeForward(obj: Forward, pbf: PbfWriter): void {
   if (obj.database) pbf.writeVarintField(7, obj.database);
   if (obj.hops) pbf.writeVarintField(8, obj.hops);
   if (obj.epoch) pbf.writeVarintField(9, obj.epoch);
+  if (obj.term) pbf.writeVarintField(10, obj.term);
   if (obj.operation != null) pbf.writeBytesField(15, obj.operation);
 }
 

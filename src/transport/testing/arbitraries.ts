@@ -139,6 +139,7 @@ export const messagesByKind: {
     database: fc.nat(15),
     hops: fc.nat(9),
     epoch: fc.maxSafeNat(),
+    term: fc.maxSafeNat(),
     operation: bytes,
   }),
   forwardReply: fc.record({
