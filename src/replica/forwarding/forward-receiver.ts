@@ -35,7 +35,7 @@ export interface ArrivedOperation {
   readonly protocol: number;
   readonly isWrite: boolean;
   readonly epoch: number;
-  /** In which the sender has heard that this node leads; 0: it is of a release that does not say. */
+  /** In which the sender has heard that this node leads; 0 from earlier releases. */
   readonly term: number;
   readonly bytes: Uint8Array;
 }
