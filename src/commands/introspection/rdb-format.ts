@@ -2,6 +2,7 @@
 // their elements are packed. Modules are not read.
 import { RecordType } from "../../keyspace/keyspace.ts";
 import { Semantics } from "../semantics.ts";
+import { RDB_CHECKSUM_BYTES } from "./rdb-file-format.ts";
 
 /** Version that DUMP writes where it can: the newest that Redis 7.0 reads, too. */
 export const RDB_VERSION_WRITTEN = 10;
@@ -14,7 +15,7 @@ const RDB_VERSION_MAX = 14;
 /** That of Valkey 9, which counts by itself, and gives types from 22 on to forms of its own. */
 export const RDB_VERSION_VALKEY = 80;
 /** Behind the value: two bytes of version, eight of checksum. */
-export const FOOTER_BYTES = 10;
+export const FOOTER_BYTES: number = 2 + RDB_CHECKSUM_BYTES;
 
 /**
  * Elements of a value at most: what is made of them takes the time of them all, while packed and
