@@ -32,23 +32,31 @@ test("an empty tree is tidy", () => {
   expect(findingsOf({})).toEqual([]);
 });
 
-describe("the server's core", () => {
+describe("a feature of the server", () => {
   const feature = { "src/server/features/a/feature.ts": "export type A = 1;\n" };
   const passOn = (path: string): string =>
     `import type { A } from "${path}";\nexport type B = A;\n`;
 
-  test("imports no feature, not even a type", () => {
-    const core = { "src/server/core/b.ts": passOn("../features/a/feature.ts") };
-    expect(findingsOf({ ...feature, ...core })).toEqual([
-      expect.stringMatching(/^src\/server\/core\/b\.ts:2: the core reaches a feature/),
+  test.each([
+    { from: "src/server/core/b.ts", path: "../features/a/feature.ts" },
+    { from: "src/server/features/ab/b.ts", path: "../a/feature.ts" },
+    { from: "src/http/b.ts", path: "../server/features/a/feature.ts" },
+  ])("is not imported by $from, not even a type", ({ from, path }) => {
+    expect(findingsOf({ ...feature, [from]: passOn(path) })).toEqual([
+      expect.stringContaining(`${from}:2: imports from src/server/features/a/,`),
     ]);
   });
 
-  test("nor a file that imports one, which others may", () => {
-    const between = { ...feature, "src/server/c.ts": passOn("./features/a/feature.ts") };
-    expect(findingsOf(between)).toEqual([]);
-    expect(findingsOf({ ...between, "src/server/core/b.ts": passOn("../c.ts") })).toEqual([
-      expect.stringContaining("src/server/c.ts -> src/server/features/a/feature.ts"),
+  test("is imported by its own files, by tests, and by the list, which the core is not to", () => {
+    const files = {
+      ...feature,
+      "src/server/features/a/b.ts": passOn("./feature.ts"),
+      "src/http/b.test.ts": passOn("../server/features/a/feature.ts"),
+      "src/server/server.ts": passOn("./features/a/feature.ts"),
+    };
+    expect(findingsOf(files)).toEqual([]);
+    expect(findingsOf({ ...files, "src/server/core/b.ts": passOn("../server.ts") })).toEqual([
+      expect.stringContaining("src/server/core/b.ts:2: the core imports the features"),
     ]);
   });
 });

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkBans } from "./tidy/bans.ts";
 import { checkDocumentation } from "./tidy/documentation.ts";
-import { checkCore } from "./tidy/features.ts";
+import { checkFeatures } from "./tidy/features.ts";
 import { checkGraph } from "./tidy/graph.ts";
 import { checkIdentifiers } from "./tidy/identifiers.ts";
 import { checkLayers } from "./tidy/layers.ts";
@@ -59,7 +59,7 @@ export function check({ files, sources, ratchet }: Tree): Finding[] {
   return [
     ...sources.flatMap(checkSyntax),
     ...checkLayers(sources),
-    ...checkCore(sources),
+    ...checkFeatures(sources),
     ...checkGraph(sources),
     ...checkBans(sources),
     ...checkDocumentation(sources),

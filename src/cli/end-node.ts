@@ -4,7 +4,6 @@ import type { HttpServer } from "../http/http-server.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { drain } from "../server/drain.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import { Tracer } from "../server/features/tracing/tracer.ts";
 import type { NodeLog } from "./node-log.ts";
 
 /** How long a leader that ends waits for another to take over, milliseconds. */
@@ -46,7 +45,7 @@ export async function endNode(node: RunningNode, save: boolean, delayMs: number)
   if (!handedOver) logger.info({}, "nobody took over leadership");
   await web?.close(DRAIN_MS);
   await drain(server, DRAIN_MS);
-  await Promise.race([server.get(Tracer).exporter?.flush(), pause(TRACES_MS)]);
+  await Promise.race([server.tracing?.exporter?.flush(), pause(TRACES_MS)]);
   await server.close();
   await cluster.close();
   logger.info({}, "stopped");

@@ -1,16 +1,19 @@
 // Makes a server send traces to a collector of OpenTelemetry.
+import { DbError } from "../base/errors.ts";
 import { SpanExporter } from "../observe/span-exporter.ts";
 import type { Report } from "../embedded/node-assembly.ts";
 import { postJson } from "../platform/system/node-post.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import { Tracer } from "../server/features/tracing/tracer.ts";
 import type { ServerConfig } from "./settings/server-config.ts";
 
 /** Begins to trace, where an endpoint is set. */
 export function openTracer(server: RespServer, config: ServerConfig, report: Report): void {
   const { traceEndpoint, traceSample } = config;
   if (traceEndpoint === "") return;
+  if (server.tracing === null) {
+    throw new DbError("BAD_CONFIG", "this server has no tracing: leave out --trace-endpoint");
+  }
   const { nodeId, name, version } = server.node.identity;
   const exporter = new SpanExporter(
     {
@@ -33,5 +36,5 @@ export function openTracer(server: RespServer, config: ServerConfig, report: Rep
       "kvorum.node": nodeId,
     },
   );
-  server.get(Tracer).start(exporter, nodeRandom, traceSample);
+  server.tracing.start(exporter, nodeRandom, traceSample);
 }

@@ -3,7 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import type { ChannelNames } from "../server/features/channels/local-listener.ts";
+import type { ChannelNames } from "../server/local-listener.ts";
 import type { Message } from "./message.ts";
 import type { Value, Word } from "./values.ts";
 

@@ -9,7 +9,7 @@ import { holdProcess, keepAlive, letProcessGo } from "../platform/system/process
 import { speaksTls } from "../platform/system/tls-probe.ts";
 import type { Random } from "../platform/random.ts";
 import type { ConnectOptions, Target } from "./connect.ts";
-import type { ChannelNames } from "../server/features/channels/local-listener.ts";
+import type { ChannelNames } from "../server/local-listener.ts";
 import {
   type Command,
   isNotNow,

@@ -1,7 +1,7 @@
 // Scripts as functions of a program: sent by the SHA-1 of their source, and whole to a node that
 // does not know it.
 import { DbError } from "../base/errors.ts";
-import { digestOf } from "../server/features/scripts/script-store.ts";
+import { sha1Hex } from "../scripts/sha1.ts";
 import { type Command, type Link, Repeat } from "./link.ts";
 import type { Reply, Value, Word } from "./values.ts";
 
@@ -48,7 +48,7 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
 ): Script<Keys, Args, Result> {
   const { keys = ["keys"], args = ["args"], readOnly = false } = options;
   const decode = options.reply ?? ((reply: Reply): Result => reply as Result);
-  const digest = digestOf(Buffer.from(source));
+  const digest = sha1Hex(Buffer.from(source));
   const suffix = readOnly ? "_RO" : "";
   // Without types a call may lack its input: then the error says what it is called without.
   const wordsOf = (input: Input = {}): Command => {

@@ -18,7 +18,7 @@ import { longArgument } from "../resp/parser.ts";
 import type { Reply } from "../resp/reply.ts";
 import type { Backend } from "../server/core/backend.ts";
 import type { CommandEntry } from "../server/core/command-entry.ts";
-import { type ChannelNames, listenTo } from "../server/features/channels/local-listener.ts";
+import { type ChannelNames, listenTo } from "../server/local-listener.ts";
 import { LocalClient, OWNER } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { OpenCalls } from "./open-calls.ts";

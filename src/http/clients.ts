@@ -2,7 +2,7 @@
 // session, others of their own.
 import { limits } from "../base/limits/limits.ts";
 import type { Timer } from "../platform/clock.ts";
-import { AccessControl } from "../server/features/users/access-control.ts";
+import { argsOf } from "../resp/argument-words.ts";
 import { LocalClient, type LocalClientOptions } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { type Freshness, LATEST } from "../server/core/session-state.ts";
@@ -59,10 +59,10 @@ export class Clients {
 
   /** What a user would be told instead of the reply to a command; null: he may run it. */
   refusalOf(user: User, words: readonly (string | Uint8Array)[]): string | null {
-    const access = this.#server.get(AccessControl);
-    const account = user === null ? access.defaultUser : access.find(user);
+    const { users } = this.#server;
+    const account = user === null ? users.defaultUser : users.find(user);
     // Who is unknown hears of it from his session.
-    return account === undefined ? null : access.mayRun(account, words);
+    return account === undefined ? null : users.refusalFor(account, argsOf(words));
   }
 
   /** A session that may not SELECT would stay in database 0, and so would its commands. */

@@ -4,8 +4,7 @@ import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { z } from "zod";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
-import type { ServerReport } from "../server/core/resp-server.ts";
-import { AccessControl } from "../server/features/users/access-control.ts";
+import type { ServerReport } from "../server/core/server-options.ts";
 import { Clients, type User } from "./clients.ts";
 import { apiHeaders, guard } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
@@ -116,7 +115,7 @@ export class HttpServer {
     });
     app.addHook("onRequest", (request, reply, done) => {
       reply.headers(apiHeaders);
-      guard(request.method, request.headers, this.#context.server.get(AccessControl).isOpen);
+      guard(request.method, request.headers, this.#context.server.users.isOpen);
       done();
     });
     app.setErrorHandler((error, _request, reply) => this.#fail(error, reply));

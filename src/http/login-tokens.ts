@@ -12,7 +12,6 @@ import {
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import { AccessControl } from "../server/features/users/access-control.ts";
 
 /** A token ends so long after the login. */
 const TOKEN_MS = 12 * 60 * 60 * 1000;
@@ -118,16 +117,15 @@ export class LoginTokens {
     if (key === null || Number.isNaN(untilMs)) return null;
     const bytes = Buffer.from(signature, "base64url");
     if (!verify(null, this.#signed(user, untilMs), key, bytes)) return null;
-    const mark = this.#server.get(AccessControl).find(user)?.loginMark;
+    const mark = this.#server.users.find(user)?.loginMark;
     const proof = { user, mark, untilMs, signature: signature.slice(0, SIGNATURE_START) };
     return this.holds(proof) ? proof : null;
   }
 
   /** Whether a proof is still one. */
   holds({ user, mark, untilMs, signature }: Proof): boolean {
-    const { clock } = this.#server;
-    const access = this.#server.get(AccessControl);
-    const account = access.find(user);
+    const { clock, users } = this.#server;
+    const account = users.find(user);
     if (account?.isOn !== true || account.loginMark !== mark) return false;
     if (signature === "") return true;
     return clock.wallMs() < untilMs && !this.#isEnded(user, untilMs, signature);
@@ -168,7 +166,7 @@ export class LoginTokens {
 
   /** Another password, or another user of that name, gives another text. */
   #signed(user: string, untilMs: number): Buffer {
-    const mark = this.#server.get(AccessControl).find(user)?.loginMark;
+    const mark = this.#server.users.find(user)?.loginMark;
     return Buffer.from(JSON.stringify([user, untilMs, mark]));
   }
 

@@ -4,13 +4,13 @@ import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { FastifyRequest } from "fastify";
-import { AccessControl, USERS_UNKNOWN } from "../server/features/users/access-control.ts";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import { USERS_UNKNOWN } from "../server/core/system-data.ts";
+import { TOO_MANY_LOGINS } from "../server/core/users.ts";
 import type { User } from "./clients.ts";
 import { LoginTokens, type Proof } from "./login-tokens.ts";
 import { accepted, Problem, isRefusal } from "./problem.ts";
-import { TOO_MANY_LOGINS } from "../server/features/users/auth.ts";
 
 /** The user whom the certificate of a connection names; empty: none. */
 export type ProvedName = (socket: Socket) => string;
@@ -70,7 +70,7 @@ export class Logins {
   /** The same where nobody is not enough. @throws Problem */
   requiredUserOf(request: Pick<FastifyRequest, "headers" | "socket">): User | Promise<User> {
     const user = this.userOf(request);
-    if (user === null && !this.#server.get(AccessControl).isOpen) {
+    if (user === null && !this.#server.users.isOpen) {
       throw new Problem("NOAUTH", "log in: Authorization: Basic or Bearer, or POST /v1/login");
     }
     return user;
@@ -79,7 +79,7 @@ export class Logins {
   #byCertificate(socket: Socket): User {
     if (this.#provedName === null) return null;
     const name = userNamed(this.#provedName(socket));
-    return this.#server.get(AccessControl).find(name)?.isOn === true ? name : null;
+    return this.#server.users.find(name)?.isOn === true ? name : null;
   }
 
   #readToken(token: string): Proof | null {
@@ -132,7 +132,7 @@ export class Logins {
     if (colon < 0) throw new Problem("NOAUTH", "Basic wants base64 of USER:PASSWORD");
     const user = userNamed(text.slice(0, colon) || "default");
     // Before: it may change while the password is checked.
-    const mark = this.#server.get(AccessControl).find(user)?.loginMark;
+    const mark = this.#server.users.find(user)?.loginMark;
     await this.#check(user, text.slice(colon + 1), remote);
     return { user, mark, untilMs: Infinity, signature: "" };
   }

@@ -1,7 +1,7 @@
 // GET /v1/channels/{channel}: messages as server-sent events, as long as their reader may hear them
 // and takes them.
 import type { LocalClient } from "../server/local-client.ts";
-import { type ChannelNames, listenTo } from "../server/features/channels/local-listener.ts";
+import { type ChannelNames, listenTo } from "../server/local-listener.ts";
 import { jsonBytes } from "./json-values.ts";
 import { remoteOf } from "./logins.ts";
 import { Problem } from "./problem.ts";

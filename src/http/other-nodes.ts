@@ -2,7 +2,7 @@
 // checks the rights itself, and nodes of earlier releases answer as well.
 import { z } from "zod";
 import { limits } from "../base/limits/limits.ts";
-import { USERS_UNKNOWN } from "../server/features/users/access-control.ts";
+import { USERS_UNKNOWN } from "../server/core/system-data.ts";
 import { type NodeAnswer, type NodeRequest, requestNode } from "./node-request.ts";
 import { Problem } from "./problem.ts";
 import type { Call } from "./route.ts";

@@ -1,7 +1,6 @@
 // Commands of HTTP's clients: into a shared session where that is safe, into one of their own
 // otherwise.
 import type { ReplyValue } from "../resp/reply-reader.ts";
-import { Tracer } from "../server/features/tracing/tracer.ts";
 import type { LocalClient } from "../server/local-client.ts";
 import { type Freshness, LATEST } from "../server/core/session-state.ts";
 import { remoteOf } from "./logins.ts";
@@ -91,7 +90,8 @@ export async function inOwnSession<T>(
 export function callTraced(call: Call, client: LocalClient, words: Words): Promise<ReplyValue> {
   requireFits(call, words);
   const { traceparent } = call.request.headers;
-  if (call.context.server.get(Tracer).exporter === null || typeof traceparent !== "string") {
+  const exporter = call.context.server.tracing?.exporter ?? null;
+  if (exporter === null || typeof traceparent !== "string") {
     return client.send(words);
   }
   // A `traceparent` that is none is no reason to refuse the request.

@@ -1,7 +1,6 @@
 // The end of a server's work: nothing new is taken, what is under way is answered.
 import type { RespServer } from "./core/resp-server.ts";
 import type { Session } from "./core/session.ts";
-import { AccessControl } from "./features/users/access-control.ts";
 
 /** How our library names itself. */
 const LIBRARY_NAME = "kvorum";
@@ -22,7 +21,7 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
   for (const session of sessions.values()) {
     // Our library goes on elsewhere; other clients would take the refusal for the command's. What
     // they send from now on is not read, and their connections end.
-    if (isOurLibrary(session)) server.get(AccessControl).sendAway(session);
+    if (isOurLibrary(session)) server.users.sendAway(session);
     else session.holds.hold();
   }
   server.unblockAll();

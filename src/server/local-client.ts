@@ -4,7 +4,6 @@ import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
-import { AccessControl } from "./features/users/access-control.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
@@ -171,8 +170,8 @@ export class LocalClient {
     session.state.failed = this.#failed;
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
-    const access = server.get(AccessControl);
-    const user = who.user === OWNER ? access.owner : access.find(who.user);
+    const { users } = server;
+    const user = who.user === OWNER ? users.owner : users.find(who.user);
     if (user?.isOn === true) session.logIn(user);
     else {
       this.close();

@@ -3,8 +3,8 @@
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { dataCommands } from "../commands/table.ts";
 import { ClusterView, type ViewOptions } from "./cluster-view.ts";
-import { RespServer, type ServerEnvironment } from "./core/resp-server.ts";
-import type { RespServerOptions } from "./core/server-options.ts";
+import { RespServer } from "./core/resp-server.ts";
+import type { RespServerOptions, ServerEnvironment } from "./core/server-options.ts";
 import { features } from "./server.ts";
 
 /** What the machine gives to the server of a node. */

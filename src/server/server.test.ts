@@ -1,9 +1,49 @@
-// The list of features: what each adds finds its place, and those that are off are not entered.
+// The list of features: what each adds finds its place, none is needed, and those that are off
+// are not entered.
+import { readdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
+import type { Feature } from "./core/feature.ts";
+import { LocalClient, OWNER } from "./local-client.ts";
 import { serverMetrics } from "./metrics/metrics.ts";
 import { features, ownCommands, parameters } from "./server.ts";
 import { ServerTester } from "./testing/server-tester.ts";
+
+/** The list without the feature of a folder. */
+async function without(folder: string): Promise<Feature[]> {
+  const exported = Object.values((await import(`./features/${folder}/feature.ts`)) as object);
+  return features.filter((feature) => !exported.includes(feature));
+}
+
+test.each(readdirSync(new URL("features", import.meta.url)))(
+  "a server without %s serves",
+  async (folder) => {
+    const listed = await without(folder);
+    expect(listed).toHaveLength(features.length - 1);
+    const tester = await ServerTester.start({}, listed);
+    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    const client = tester.connect();
+    expect(await tester.replyOf(client, "SET greeting hello")).toBe("+OK");
+    tester.advance(1000);
+    expect(await tester.replyOf(client, "GET greeting")).toBe("$5 hello");
+    expect(client.ask("INFO everything")).toContain("connected_clients:1");
+  },
+);
+
+test("without users everybody is the default user", async () => {
+  const tester = await ServerTester.start({}, await without("users"));
+  const client = tester.connect();
+  expect(client.ask("RESET")).toBe("+RESET");
+  expect(client.ask("CLIENT INFO")).toContain(" user=default ");
+  expect(client.ask("HELLO 3 AUTH ada secret")).toBe("-ERR this server has no logins");
+  expect(new LocalClient(tester.server, { remote: "", user: OWNER }).open).toBe(true);
+  expect(() => new LocalClient(tester.server, { remote: "", user: "ada" })).toThrow("no such user");
+});
+
+test("without users a password is refused, not ignored", async () => {
+  const started = ServerTester.start({ password: "secret" }, await without("users"));
+  await expect(started).rejects.toMatchObject({ code: "BAD_CONFIG" });
+});
 
 test("each row that a feature adds others behind is there", async () => {
   const info = (await ServerTester.start()).connect().ask("INFO everything");

@@ -1,35 +1,24 @@
-// The server's core knows no feature: it imports none, neither itself nor through other files.
+// Deleting a folder deletes a feature: nothing imports from it but the server's list and tests.
 import { findingAt, importsOf, isProduct, type Finding, type Source } from "./source.ts";
 
-const SERVER = "src/server/";
-const CORE = `${SERVER}core/`;
-const FEATURES = `${SERVER}features/`;
+const LIST = "src/server/server.ts";
+const CORE = "src/server/core/";
+const FEATURE = /^src\/server\/features\/[^/]+\//;
 
-/** Checks every import of the core, those of types too. */
-export function checkCore(sources: readonly Source[]): Finding[] {
-  const server = sources.filter(({ path }) => path.startsWith(SERVER) && isProduct(path));
-  const byPath = new Map(server.map((source) => [source.path, source]));
-
-  /** The files from this one to a feature; null: it leads to none, but perhaps by the core. */
-  const wayFrom = (path: string | null, seen: Set<string>): string[] | null => {
-    if (path === null || path.startsWith(CORE) || seen.has(path)) return null;
-    if (path.startsWith(FEATURES)) return [path];
-    seen.add(path);
-    const source = byPath.get(path);
-    for (const { target } of source === undefined ? [] : importsOf(source)) {
-      const way = wayFrom(target, seen);
-      if (way !== null) return [path, ...way];
-    }
-    return null;
-  };
-
-  const core = server.filter(({ path }) => path.startsWith(CORE));
-  return core.flatMap((source) =>
+/** Checks every import of the product, those of types too. */
+export function checkFeatures(sources: readonly Source[]): Finding[] {
+  const product = sources.filter(({ path }) => isProduct(path) && path !== LIST);
+  return product.flatMap((source) =>
     importsOf(source).flatMap(({ target, offset }) => {
-      const way = wayFrom(target, new Set());
-      if (way === null) return [];
-      const message = `the core reaches a feature (${way.join(" -> ")}); give it a hook`;
-      return [findingAt(source, offset, message)];
+      const message = target === null ? null : complaintAbout(source.path, target);
+      return message === null ? [] : [findingAt(source, offset, message)];
     }),
   );
+}
+
+function complaintAbout(from: string, to: string): string | null {
+  if (to === LIST && from.startsWith(CORE)) return "the core imports the features; give it a hook";
+  const folder = FEATURE.exec(to)?.[0];
+  if (folder === undefined || from.startsWith(folder)) return null;
+  return `imports from ${folder}, which may be deleted; use a hook or an interface of ${CORE}`;
 }

@@ -5,7 +5,7 @@ import { DbError } from "../../base/errors.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { type RespClient, textOf } from "../../client/resp-client.ts";
-import { isWorthShowing } from "../../server/features/users/user.ts";
+import { isWorthShowing } from "../../server/core/users.ts";
 import { textTable } from "../text-table.ts";
 import { ask, itemsOf } from "../replies.ts";
 

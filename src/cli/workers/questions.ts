@@ -2,10 +2,15 @@
 // them, on the channels that it has to its children anyway. The lines of MONITOR go the same way.
 import { limits } from "../../base/limits/limits.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import { Monitors } from "../../server/features/monitor/monitors.ts";
-import { ClientPause, type Pause, pauseOf } from "../../server/features/pause/feature.ts";
 import type { RespServer } from "../../server/core/resp-server.ts";
-import { type Answered, answerWorker, type WorkerQuestion } from "../../server/core/workers.ts";
+import {
+  type Answered,
+  answerWorker,
+  type Pause,
+  pauseOf,
+  type WorkerNews,
+  type WorkerQuestion,
+} from "../../server/core/workers.ts";
 import { MonitorRelay, UnsentLines } from "./monitor-relay.ts";
 
 /** What a worker sends. */
@@ -21,10 +26,7 @@ export type FromWorker =
 export type ToWorker =
   | { readonly kind: "asked"; readonly id: number; readonly question: WorkerQuestion }
   | { readonly kind: "answered"; readonly id: number; readonly answered: Answered }
-  | { readonly kind: "joined"; readonly pause: Pause | null }
-  | { readonly kind: "watched"; readonly isOn: boolean }
-  | { readonly kind: "shown"; readonly lines: Uint8Array }
-  | { readonly kind: "lost" };
+  | WorkerNews;
 
 /** One process of a worker. */
 export interface WorkerLink {
@@ -45,35 +47,30 @@ interface Round {
  * from before its start hold here, too.
  */
 export function joinWorkers(server: RespServer): Promise<void> {
-  const monitors = server.get(Monitors);
   const open = new Map<number, (answered: Answered) => void>();
   const unsent = new UnsentLines();
   let lastId = 0;
   // It fails when the process above has gone, and this one ends with it.
   const send = (message: FromWorker, onSent = (): void => {}): void =>
     void process.send!(message, onSent);
+  const tell = (news: WorkerNews): void => {
+    for (const part of server.parts) part.onWorkerNews?.(news);
+  };
   server.workers = {
     ask(question, onAnswered) {
       open.set(++lastId, onAnswered);
       send({ kind: "asks", id: lastId, question });
     },
-  };
-  monitors.relay = {
     watch: (isOn) => send({ kind: "watches", isOn }),
     show(lines) {
       if (!unsent.isFull) return send({ kind: "shows", lines }, unsent.add(lines));
-      monitors.setWatchedElsewhere(false);
+      tell({ kind: "watched", isOn: false });
       send({ kind: "loses" });
     },
   };
   return new Promise((resolve) => {
     process.on("message", (message: ToWorker) => {
       switch (message.kind) {
-        case "joined": {
-          const { pause } = message;
-          if (pause !== null) server.get(ClientPause).begin(pause.writesOnly, pause.timeoutMs);
-          return resolve();
-        }
         case "asked": {
           const answer = answerWorker(server, message.question);
           return send({ kind: "answers", id: message.id, answer });
@@ -81,12 +78,11 @@ export function joinWorkers(server: RespServer): Promise<void> {
         case "answered":
           open.get(message.id)!(message.answered);
           return void open.delete(message.id);
-        case "watched":
-          return monitors.setWatchedElsewhere(message.isOn);
-        case "shown":
-          return monitors.showOfWorker(message.lines);
-        case "lost":
-          return monitors.closeThoseOfAllWorkers();
+        case "joined":
+          tell(message);
+          return resolve();
+        default:
+          return tell(message);
       }
     });
     send({ kind: "serves" });

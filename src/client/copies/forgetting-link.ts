@@ -1,7 +1,7 @@
 // A link whose program sees its own writes, though it reads from copies: these go with each write.
 import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
-import type { ChannelNames } from "../../server/features/channels/local-listener.ts";
+import type { ChannelNames } from "../../server/local-listener.ts";
 import { type Command, type Link, type LinkSession, type Listening, Repeat } from "../link.ts";
 import type { Message } from "../message.ts";
 import type { Value } from "../values.ts";

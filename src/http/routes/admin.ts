@@ -1,8 +1,7 @@
 // What operators look at and set: each endpoint is a command of RESP, with the rights to it.
 import { z } from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { AccessControl } from "../../server/features/users/access-control.ts";
-import { isWorthShowing } from "../../server/features/users/user.ts";
+import { isWorthShowing } from "../../server/core/users.ts";
 import { itemsOf, jsonOf, textOf, wordOf, wordSchema } from "../json-values.ts";
 import { userNamed } from "../logins.ts";
 import { accepted, Problem } from "../problem.ts";
@@ -198,7 +197,7 @@ const putUser = route({
   example: `-X PUT -d '{"rules": ["on", ">secret", "~cart:*", "+@read"]}' $URL/v1/users/ada`,
   run: async (call) => {
     const name = pathParameter(call.request);
-    const isNew = call.context.server.get(AccessControl).find(userNamed(name)) === undefined;
+    const isNew = call.context.server.users.find(userNamed(name)) === undefined;
     await ask(call, "ACL", "SETUSER", name, ...call.body.rules);
     if (isNew) call.reply.code(201);
   },

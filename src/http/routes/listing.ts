@@ -1,7 +1,7 @@
 // /v1/keys: the keys there are, a page at a time.
 import { z } from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { KEY_REFUSED } from "../../server/features/users/refusal.ts";
+import { KEY_REFUSED } from "../../server/core/users.ts";
 import { bytesSchema, itemsOf, textOf, jsonBytes } from "../json-values.ts";
 import { type Route, route } from "../route.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";

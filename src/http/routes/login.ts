@@ -1,7 +1,6 @@
 // Logins for browsers and tools.
 import { z } from "zod";
-import { AccessControl } from "../../server/features/users/access-control.ts";
-import { DEFAULT_USER } from "../../server/features/users/user.ts";
+import { DEFAULT_USER } from "../../server/core/users.ts";
 import { remoteOf, shownName } from "../logins.ts";
 import { route, type Route } from "../route.ts";
 
@@ -21,7 +20,7 @@ const whoAmI = route({
   example: "$URL/v1/login",
   run: async ({ context, request }) => {
     const found = await context.logins.userOf(request);
-    const isPasswordless = context.server.get(AccessControl).isOpen;
+    const isPasswordless = context.server.users.isOpen;
     return {
       user: found === null ? (isPasswordless ? DEFAULT_USER : null) : shownName(found),
       mustLogIn: found === null && !isPasswordless,

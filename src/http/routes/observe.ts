@@ -1,7 +1,6 @@
 // What monitoring asks: metrics, and the keys that are used most.
 import { z } from "zod";
 import { METRICS_CONTENT_TYPE } from "../../observe/metrics-text.ts";
-import { HotKeys } from "../../server/features/hot-keys/hot-keys.ts";
 import { serverMetricsText } from "../../server/metrics/metrics.ts";
 import { jsonBytes } from "../json-values.ts";
 import { type HotKey, hotKeySchema } from "../merged-figures.ts";
@@ -46,9 +45,9 @@ export const hotKeysSchema: z.ZodType<NodeHotKeys> = z.object({
 
 /** Those of this node. @throws Problem */
 export async function hotKeysHere(call: Call, count: number): Promise<NodeHotKeys> {
-  // The command's own rules say who may know.
+  // The command's own rules say who may know; where nothing counts, there is no such command.
   accepted(await runCommand(call, 0, ["HOTKEYS", "GET", String(count)]));
-  const { keys, ...rest } = call.context.server.get(HotKeys).top(count);
+  const { keys, ...rest } = call.context.server.keyCounts!.top(count);
   const named = keys.map(({ database, key, accesses, perSecond }) => {
     return { database, key: jsonBytes(Buffer.from(key, "latin1")), accesses, perSecond };
   });

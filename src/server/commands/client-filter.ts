@@ -5,7 +5,6 @@ import type { Args } from "../../resp/args.ts";
 import { refusalOfWorker } from "../core/sessions.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { AccessControl } from "../features/users/access-control.ts";
 import { echoed, word } from "./family.ts";
 
 /** Says whether a client is meant. */
@@ -102,8 +101,7 @@ function oneKillFilter(
   if (args.is(at, "ADDR")) return (session) => session.connection.remote === value;
   if (args.is(at, "LADDR")) return (session) => session.connection.local === value;
   if (args.is(at, "USER")) {
-    if (server.get(AccessControl).find(value) === undefined)
-      return `ERR No such user '${echoed(args, at + 1)}'`;
+    if (server.users.find(value) === undefined) return `ERR No such user '${echoed(args, at + 1)}'`;
     return (session) => session.state.authenticated && session.state.user.name === value;
   }
   if (args.is(at, "MAXAGE")) return ageFilter(server, args, at + 1);

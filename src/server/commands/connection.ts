@@ -10,7 +10,6 @@ import type { SessionCommand } from "../core/command-entry.ts";
 import { isMaster } from "../core/redirection.ts";
 import { NOT_KNOWN_YET } from "../core/system-data.ts";
 import type { Session } from "../core/session.ts";
-import { logIn } from "../features/users/auth.ts";
 import { clientNameError } from "./client.ts";
 import { echoed, family, writeMap } from "./family.ts";
 
@@ -102,7 +101,7 @@ function hello(session: Session, args: Args, reply: Reply): void {
     if (protocol !== 0) session.setProtocol(protocol);
     writeHello(session, late);
   };
-  if (userAt > 0) logIn(session, args, userAt, reply, welcome);
+  if (userAt > 0) session.server.users.logIn(session, args, userAt, reply, welcome);
   else if (session.state.authenticated) welcome(reply);
   else reply.error(HELLO_NEEDS_LOGIN);
 }

@@ -1,6 +1,6 @@
 // KV.SHARD: what it tells, what it asks of the node, and what it refuses.
 import { beforeEach, expect, test } from "vitest";
-import { AccessControl } from "../features/users/access-control.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 import { User } from "../features/users/user.ts";
 import { FakeSharding } from "../testing/fake-sharding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
@@ -90,7 +90,7 @@ test("an ordinary user sees shards, and changes none", () => {
   const user = new User("app", server.commands);
   for (const rule of ["on", "+@all", "-@dangerous"]) user.apply(rule);
   const refusals = ["LIST", "PLAN", "ADD"].map((word) =>
-    server.get(AccessControl).mayRun(user, ["KV.SHARD", word]),
+    server.users.refusalFor(user, argsOf(["KV.SHARD", word])),
   );
   expect(refusals).toEqual([null, null, expect.stringContaining("NOPERM")]);
 });

@@ -10,7 +10,7 @@ import type { NodeView } from "../node-view.ts";
 import type { CommandEntry, SessionCommand } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
-import type { WorkerTask } from "./workers.ts";
+import type { WorkerNews, WorkerTask } from "./workers.ts";
 
 /**
  * Rows to be shown among those of others, by the name of the row that they follow. Several features
@@ -69,6 +69,7 @@ export interface Part {
   onRightsChanged?(session: Session): void;
   /** Some names of what all nodes share have other values. */
   onSystemData?(names: ReadonlySet<string>): void;
+  onWorkerNews?(news: WorkerNews): void;
   /** A second has passed, with these as its longest stalls. */
   onSecond?(stalls: ReturnType<NodeView["takeStalls"]>): void;
   /** A command took long: for this part or for another one, see `RespServer.watchSlow`. */

@@ -1,14 +1,12 @@
 // The RESP port: accepts clients, holds what all sessions share, and calls the hooks of features.
+import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
-import type { LogMessage } from "../../base/log-messages.ts";
 import { Microseconds } from "../../base/microseconds.ts";
-import type { ChannelRelay } from "../../cluster/channel-relay.ts";
 import { CommandTable } from "../../commands/table.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
-import type { Connection, ConnectionHandler, Listener, Network } from "../../platform/network.ts";
+import type { Connection, ConnectionHandler, Listener } from "../../platform/network.ts";
 import type { Random } from "../../platform/random.ts";
-import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import { Args } from "../../resp/args.ts";
 import { CommandParser, defaultLimits } from "../../resp/parser.ts";
 import type { RespWriter } from "../../resp/writer.ts";
@@ -24,12 +22,14 @@ import { ReadAhead } from "./reads.ts";
 import { RepeatedCommands } from "./repeated-commands.ts";
 import { ASKED_EVERY } from "./reply-order.ts";
 import { ServerCron } from "./cron.ts";
-import type { RespServerOptions } from "./server-options.ts";
+import type { RespServerOptions, ServerEnvironment, ServerReport } from "./server-options.ts";
 import { Session } from "./session.ts";
 import { SystemData } from "./system-data.ts";
 import { TurnReplies } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteRefusal } from "./admission.ts";
+import type { KeyCounts, Publisher, Tracing } from "./services.ts";
+import { NO_USERS, type Users } from "./users.ts";
 
 /** Longer operations count at once towards the bytes that may be open. */
 const PENDING_ASKED_BYTES = 16 * 1024;
@@ -38,27 +38,6 @@ const UNSAMPLED_MAX = 2 ** 29;
 
 /** A connection beyond the limit: it is told so and closed, and not listened to. */
 const REFUSED: ConnectionHandler = { onData() {}, onDrain() {}, onClose() {} };
-
-/** What the server reports to the node's log. */
-export type ServerReport = (
-  level: "info" | "warn",
-  message: LogMessage,
-  facts: Readonly<Record<string, string | number>>,
-) => void;
-
-/** What a server works with. */
-export interface ServerEnvironment {
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly network: Network;
-  readonly random: Random;
-  readonly backend: Backend;
-  readonly node: NodeView;
-  readonly report: ServerReport;
-  readonly channels: ChannelRelay;
-  /** For what the server's sessions and the server itself write. */
-  readonly identities: WriterIdentities;
-}
 
 /** The sessions of one node and what they share: parser, arguments, reply buffer, command table. */
 export class RespServer {
@@ -112,6 +91,13 @@ export class RespServer {
   holdsWrites = false;
   /** Null: this node has its port for itself. */
   workers: OtherWorkers | null = null;
+  /** What features do for others: a part puts itself here when it is made. */
+  users: Users = NO_USERS;
+  publisher: Publisher | null = null;
+  tracing: Tracing | null = null;
+  keyCounts: KeyCounts | null = null;
+  /** Has the clients that wait for data. */
+  waiting: Part | null = null;
   readonly environment: ServerEnvironment;
   readonly features: readonly Feature[];
   readonly parameters: readonly Parameter[];
@@ -171,6 +157,10 @@ export class RespServer {
       const part = new Made(this);
       this.parts.push(part);
       this.#partsByClass.set(Made, part);
+    }
+    // Who has set a password must not get a server that lets everybody in.
+    if (this.users === NO_USERS && options.password !== "") {
+      throw new DbError("BAD_CONFIG", "this server has no logins: start it without a password");
     }
   }
 
@@ -253,6 +243,7 @@ export class RespServer {
     session.state.onClusterPort = forClusters;
     session.state.createdMs = session.state.lastInteractionMs = this.clock.monotonicMs();
     this.sessions.enter(session, isShared);
+    this.users.enter(session);
     for (const part of this.parts) part.onAccepted?.(session);
     return session;
   }

@@ -1,8 +1,38 @@
-// Limits of the RESP port, with safe defaults; what of them can change is in config/.
+// What a server is made with: its environment, and the limits of its port with safe defaults. What
+// of them can change is in config/.
+import type { LogMessage } from "../../base/log-messages.ts";
+import type { ChannelRelay } from "../../cluster/channel-relay.ts";
+import type { Clock, Scheduler } from "../../platform/clock.ts";
+import type { Network } from "../../platform/network.ts";
+import type { Random } from "../../platform/random.ts";
+import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import { defaultLimits, type RequestLimits } from "../../resp/parser.ts";
+import type { NodeView } from "../node-view.ts";
+import type { Backend } from "./backend.ts";
 import type { ClientIds } from "./sessions.ts";
 
 const MIB = 1024 * 1024;
+
+/** What the server reports to the node's log. */
+export type ServerReport = (
+  level: "info" | "warn",
+  message: LogMessage,
+  facts: Readonly<Record<string, string | number>>,
+) => void;
+
+/** What a server works with. */
+export interface ServerEnvironment {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly network: Network;
+  readonly random: Random;
+  readonly backend: Backend;
+  readonly node: NodeView;
+  readonly report: ServerReport;
+  readonly channels: ChannelRelay;
+  /** For what the server's sessions and the server itself write. */
+  readonly identities: WriterIdentities;
+}
 
 /** What may wait for a client that listens. */
 export interface SubscriberBuffer {

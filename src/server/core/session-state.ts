@@ -6,6 +6,7 @@ import { isOfOtherKeys, visitSlots } from "../../commands/log/operation-keys.ts"
 import { isScripted } from "../../commands/log/script.ts";
 import type { Args } from "../../resp/args.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { EVERYBODY, type SessionUser } from "./users.ts";
 
 /**
  * How fresh reads are. `linearizable`: the latest data, by the leader's lease. `quorum`: the same,
@@ -24,19 +25,12 @@ export interface Freshness {
 /** What holds unless somebody asks for something else. */
 export const LATEST: Freshness = { consistency: "linearizable", ageMsMax: Infinity };
 
-/** Whose rights a session has, as far as the core needs to know. */
-export interface SessionUser {
-  readonly name: string;
-  /** He may do everything: no feature is asked to `refuse` his commands. */
-  readonly isUnlimited: boolean;
-}
-
 /** State that commands read and set. */
 export class SessionState {
   database = 0;
   authenticated = false;
   /** Whose rights its commands have, once it is authenticated. */
-  user: SessionUser = { name: "default", isUnlimited: false };
+  user: SessionUser = EVERYBODY;
   /** Nothing of its commands needs to be checked or noted. */
   isUnlimited = false;
   /** It is the program's in which the node runs: the limits of clients are not for its input. */

@@ -15,9 +15,10 @@ import { awaitValues, isLong, readContextOf, readNow, submitLong } from "./reads
 import { InputHolds, SessionInput } from "./input.ts";
 import { ReplyOrder } from "./reply-order.ts";
 import { SessionOutput } from "./output.ts";
-import { LATEST, SessionState, type SessionUser } from "./session-state.ts";
+import { LATEST, SessionState } from "./session-state.ts";
 import { type Failure, refused } from "../../replica/outcome.ts";
 import { reportBegun, reportCommand } from "./audit.ts";
+import type { SessionUser } from "./users.ts";
 
 /** A client session; also the target of the replies of its own operations. */
 export class Session implements ConnectionHandler, ReplyTarget {

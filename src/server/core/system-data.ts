@@ -10,6 +10,8 @@ import { errorOf, type Failure } from "../../replica/outcome.ts";
 /** Why a node does not know what all nodes share: without a majority the end of a log is open. */
 export const NOT_KNOWN_YET =
   "this node does not know its users yet: it reads its log, or waits for a majority of the nodes";
+/** The same as an error reply. */
+export const USERS_UNKNOWN: string = `CLUSTERDOWN ${NOT_KNOWN_YET}`;
 
 /** How often a change is tried again that others came before. */
 const ATTEMPTS_MAX = 16;
@@ -90,7 +92,7 @@ export class SystemData extends RawReplyTarget {
   #requireKnown(): void {
     this.refresh();
     if (this.isKnown) return;
-    throw new DbError("REFUSED", `CLUSTERDOWN ${NOT_KNOWN_YET}`);
+    throw new DbError("REFUSED", USERS_UNKNOWN);
   }
 
   /** Looks whether something has changed: one comparison when nothing has. */

@@ -11,7 +11,7 @@ import {
 } from "../../commands/log/transaction.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
-import type { SessionUser } from "./session-state.ts";
+import type { SessionUser } from "./users.ts";
 import type { Session } from "./session.ts";
 
 const LIST_BYTES_FIRST = 128;

@@ -1,6 +1,7 @@
 // With `--workers` several nodes share one port, and are one server to its clients: what they ask
 // each other for that. How a question gets to the others is not known here.
 import { invariant } from "../../base/invariant.ts";
+import { integerArgument } from "../../commands/arguments.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { Reply } from "../../resp/reply.ts";
@@ -41,6 +42,32 @@ export interface Answered<Answer = unknown> {
 export interface OtherWorkers {
   /** Calls back once, and never before it has returned. */
   ask(question: WorkerQuestion, onAnswered: (answered: Answered) => void): void;
+  /**
+   * Whether this worker wants the others' lines of MONITOR. They hear of it before any question
+   * that is asked afterwards.
+   */
+  watch(isOn: boolean): void;
+  /** Hands lines to the workers that want them. */
+  show(lines: Uint8Array): void;
+}
+
+/** What a worker is told unasked: a pause from before its start, and what concerns monitors. */
+export type WorkerNews =
+  | { readonly kind: "joined"; readonly pause: Pause | null }
+  | { readonly kind: "watched"; readonly isOn: boolean }
+  | { readonly kind: "shown"; readonly lines: Uint8Array }
+  | { readonly kind: "lost" };
+
+/** What is held, and for how long from now on. */
+export interface Pause {
+  readonly writesOnly: boolean;
+  readonly timeoutMs: number;
+}
+
+/** What the words of a CLIENT PAUSE ask for. */
+export function pauseOf(args: Args): Pause {
+  const writesOnly = args.count === 4 && args.is(3, "WRITE");
+  return { writesOnly, timeoutMs: integerArgument(args, 2) };
 }
 
 /**

@@ -1,7 +1,6 @@
 // Puts together the reports that leave a node: the cluster, this node's status, this node at work,
 // and the figures of all nodes as one.
 import type { NodeUsage } from "../../transport/generated/messages.ts";
-import { Waiting } from "../features/waiting/waiting.ts";
 import type { NodeView, KeyspaceView } from "../node-view.ts";
 import {
   type ClusterReport,
@@ -108,7 +107,7 @@ export function stateReport(server: RespServer): StateReport {
     uptimeSeconds: Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000),
     keys: keyCount(keyspace),
     clients: server.sessions.counted,
-    waitingClients: server.get(Waiting).blockedCount,
+    waitingClients: server.waiting?.blockedCount ?? 0,
     commandsPerSecond: rates.commandsPerSecond,
     inputBytesPerSecond: rates.inputBytesPerSecond,
     outputBytesPerSecond: rates.outputBytesPerSecond,
@@ -154,7 +153,7 @@ export function usageOf(server: RespServer): NodeUsage {
     inputBytesPerSecond,
     outputBytesPerSecond,
     clients: sessions.counted,
-    waitingClients: server.get(Waiting).blockedCount,
+    waitingClients: server.waiting?.blockedCount ?? 0,
     hits,
     misses,
     residentBytes: node.process().rssBytes,

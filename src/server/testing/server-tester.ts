@@ -5,6 +5,7 @@ import { ChannelRelay } from "../../cluster/channel-relay.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
 import { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
+import type { Feature } from "../core/feature.ts";
 import { RespServer } from "../core/resp-server.ts";
 import { defaultServerOptions, type RespServerOptions } from "../core/server-options.ts";
 import { features } from "../server.ts";
@@ -91,7 +92,7 @@ export class ServerTester {
   readonly reports: string[] = [];
   readonly server: RespServer;
 
-  private constructor(options: Partial<RespServerOptions>) {
+  private constructor(options: Partial<RespServerOptions>, listed: readonly Feature[]) {
     const process = this.world.host("server").start();
     this.options = { ...defaultServerOptions, ...options };
     this.server = new RespServer(
@@ -110,13 +111,16 @@ export class ServerTester {
       },
       this.options,
       [...dataCommands, ...fakeDataCommands],
-      features,
+      listed,
     );
   }
 
   /** A server that listens. */
-  static async start(options: Partial<RespServerOptions> = {}): Promise<ServerTester> {
-    const tester = new ServerTester(options);
+  static async start(
+    options: Partial<RespServerOptions> = {},
+    listed: readonly Feature[] = features,
+  ): Promise<ServerTester> {
+    const tester = new ServerTester(options, listed);
     await tester.server.listen("127.0.0.1", 6379);
     return tester;
   }

@@ -5,10 +5,9 @@ import { channelMatches, type ChannelRelay, ChannelScope } from "../../../cluste
 import { RespWriter } from "../../../resp/writer.ts";
 import { textOf } from "../../commands/family.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
-import { refusedChannel } from "../users/refusal.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
-import { userOf } from "../users/user.ts";
+import type { Publisher } from "../../core/services.ts";
 
 /** The clients that listen to one name. */
 interface Listeners {
@@ -26,7 +25,7 @@ const SHARDED_MESSAGE = Buffer.from("smessage");
 const PATTERN_MESSAGE = Buffer.from("pmessage");
 
 /** Channels, as the clients of one server use them. */
-export class Channels implements Part {
+export class Channels implements Part, Publisher {
   readonly links: ChannelRelay;
   readonly #server: RespServer;
   readonly #names: readonly [Names, Names, Names] = [new Map(), new Map(), new Map()];
@@ -37,6 +36,7 @@ export class Channels implements Part {
 
   constructor(server: RespServer) {
     this.#server = server;
+    server.publisher = this;
     this.links = server.environment.channels;
     this.links.onMessage = (scope, channel, data) => {
       this.#deliver(scope, textOf(channel), channel, data);
@@ -233,11 +233,11 @@ export class Channels implements Part {
 
   /** Cuts a client off that may not listen to one of these names. */
   checkRights(session: Session, scope: ChannelScope, names: Iterable<string>): void {
-    const user = userOf(session);
+    const { user } = session.state;
     // Who is sent to another node leaves by himself.
     if (user.isUnlimited || user.refusal !== null) return;
     for (const name of names) {
-      if (refusedChannel(user, name, scope === ChannelScope.pattern) === null) continue;
+      if (user.mayHear(name, scope === ChannelScope.pattern)) continue;
       session.closeFor("no right to its channels any more");
       return;
     }

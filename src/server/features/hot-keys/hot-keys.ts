@@ -8,6 +8,8 @@ import { argsFrom } from "../../../resp/argument-words.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { Part } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { HotKeysView, KeyCounts } from "../../core/services.ts";
 
 /** One command of so many is looked at while there are many. */
 const PACE_MAX = 2048;
@@ -18,24 +20,6 @@ const PERIOD_SECONDS = 60;
 /** Longer keys are not counted. */
 const KEY_BYTES_MAX = 1024;
 
-/** A key and how much it is used. */
-export interface HotKey {
-  readonly database: number;
-  /** One character per byte. */
-  readonly key: string;
-  /** Commands on it, as far as they are certain. */
-  readonly accesses: number;
-  readonly perSecond: number;
-}
-
-/** The most used keys, and all commands on keys in the same time. */
-export interface HotKeysView {
-  readonly keys: readonly HotKey[];
-  readonly accesses: number;
-  /** In how many seconds, the last ones. */
-  readonly seconds: number;
-}
-
 interface Looked {
   readonly session: Session;
   readonly slot: number;
@@ -44,7 +28,7 @@ interface Looked {
 }
 
 /** The always-on count of one server. */
-export class HotKeys implements Part {
+export class HotKeys implements Part, KeyCounts {
   #sketch = new TopSketch();
   #last = new TopSketch();
   #pace = 1;
@@ -54,6 +38,10 @@ export class HotKeys implements Part {
   #random = 1;
   /** The first one of two that are looked at. */
   #before: Looked | null = null;
+
+  constructor(server: RespServer) {
+    server.keyCounts = this;
+  }
 
   onSample(session: Session, line: Args): number {
     const { entry, args } = commandOf(session, line);

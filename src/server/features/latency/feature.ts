@@ -6,7 +6,6 @@ import { readInteger, UNBOUNDED } from "../../config/values.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Feature, Part } from "../../core/feature.ts";
 import type { NodeView } from "../../node-view.ts";
-import { SlowLog } from "../slow-log/feature.ts";
 import { latencyGraph } from "./latency-graph.ts";
 import {
   joinEvents,
@@ -118,7 +117,7 @@ function doctor(session: Session, _args: Args, reply: Reply): void {
 }
 
 function report(server: RespServer): string[] {
-  const [latency, slowLog] = [server.get(Latency), server.get(SlowLog)];
+  const latency = server.get(Latency);
   const { thresholdMs } = latency;
   const stall = server.node.process().eventLoopStallMsMax.toFixed(1);
   const lines = [`Longest stall of the event loop since start or CONFIG RESETSTAT: ${stall} ms.`];
@@ -131,7 +130,9 @@ function report(server: RespServer): string[] {
     lines.push(`Nothing took ${thresholdMs} ms or more since start or LATENCY RESET.`);
   }
   lines.push(...events.map(describeEvent));
-  const isSlowLogCoarse = slowLog.thresholdUsec < 0 || slowLog.thresholdUsec > thresholdMs * 1000;
+  const slowLog = server.parameters.find(({ name }) => name === "slowlog-log-slower-than");
+  const slowUsec = Number(slowLog?.get(server) ?? 0);
+  const isSlowLogCoarse = slowUsec < 0 || slowUsec > thresholdMs * 1000;
   if (events.some(({ name }) => name === "command") && isSlowLogCoarse) {
     lines.push(
       "The slow log leaves out some of these commands: " +

@@ -1,33 +1,19 @@
 // MONITOR: clients that are shown what the clients of this node run, or those of all workers.
 import { Args } from "../../../resp/args.ts";
-import { argsFrom } from "../../../resp/argument-words.ts";
+import { argsFrom, argsOf } from "../../../resp/argument-words.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { decodeQueued, type OpenTransaction } from "../../core/transaction-state.ts";
-import { AccessControl } from "../users/access-control.ts";
-import { userOf } from "../users/user.ts";
+import type { WorkerNews } from "../../core/workers.ts";
 
 /** Commands after which those that MULTI has queued have run, if it has ended. */
 const RUN_QUEUED: ReadonlySet<string> = new Set(["exec", "kv.once"]);
 
-/** The way of lines between the workers of a machine. */
-interface WorkerRelay {
-  /**
-   * Whether this worker wants the others' lines. They hear of it before any question that is asked
-   * afterwards.
-   */
-  watch(isOn: boolean): void;
-  /** Hands lines to the workers that want them. */
-  show(lines: Uint8Array): void;
-}
-
 /** The clients of one server that watch the others. */
 export class Monitors implements Part {
   readonly sessions: Set<Session> = new Set();
-  /** Null: this node has its port for itself. */
-  relay: WorkerRelay | null = null;
   /** Whose command runs. */
   #running: Session | null = null;
   /** Those of the sessions that watch all workers. */
@@ -54,7 +40,7 @@ export class Monitors implements Part {
   /** Adds one that watches the other workers, too; its lines begin with the returned function. */
   addForAllWorkers(session: Session): () => void {
     this.add(session);
-    if (this.#ofAll.size === 0) this.relay!.watch(true);
+    if (this.#ofAll.size === 0) this.#server.workers!.watch(true);
     this.#ofAll.add(session);
     this.#coming.add(session);
     return () => void this.#coming.delete(session);
@@ -69,11 +55,17 @@ export class Monitors implements Part {
     if (!this.sessions.delete(session)) return;
     this.#switch();
     this.#coming.delete(session);
-    if (this.#ofAll.delete(session) && this.#ofAll.size === 0) this.relay!.watch(false);
+    if (this.#ofAll.delete(session) && this.#ofAll.size === 0) this.#server.workers!.watch(false);
+  }
+
+  onWorkerNews(news: WorkerNews): void {
+    if (news.kind === "watched") this.#setWatchedElsewhere(news.isOn);
+    else if (news.kind === "shown") this.#showOfWorker(news.lines);
+    else if (news.kind === "lost") this.#closeThoseOfAllWorkers();
   }
 
   /** Whether another worker has monitors that want the lines of this one. */
-  setWatchedElsewhere(isWatched: boolean): void {
+  #setWatchedElsewhere(isWatched: boolean): void {
     this.#isWatchedElsewhere = isWatched;
     this.#switch();
   }
@@ -93,13 +85,13 @@ export class Monitors implements Part {
   }
 
   /** Lines of another worker have come, with their secrets hidden there. */
-  showOfWorker(lines: Uint8Array): void {
+  #showOfWorker(lines: Uint8Array): void {
     this.#push(this.#ofAll, Buffer.from(lines.buffer, lines.byteOffset, lines.length));
     this.#server.replies.wantFlush();
   }
 
   /** Lines of other workers were lost: who watches them is closed, and so knows of the gap. */
-  closeThoseOfAllWorkers(): void {
+  #closeThoseOfAllWorkers(): void {
     for (const session of [...this.#ofAll]) {
       session.closeFor("output of MONITOR piles up between workers");
     }
@@ -108,7 +100,7 @@ export class Monitors implements Part {
   /** A client's rights have changed: who may not watch any more is cut off. */
   onRightsChanged(session: Session): void {
     if (!session.state.isMonitor || session.state.isUnlimited) return;
-    if (this.#server.get(AccessControl).mayRun(userOf(session), ["MONITOR"]) === null) return;
+    if (this.#server.users.refusalFor(session.state.user, argsOf(["MONITOR"])) === null) return;
     session.closeFor("no right to MONITOR any more");
   }
 
@@ -161,7 +153,7 @@ export class Monitors implements Part {
   #passOn(): void {
     const lines = Buffer.concat(this.#outgoing);
     this.#outgoing = [];
-    this.relay!.show(lines);
+    this.#server.workers!.show(lines);
   }
 
   /** How many arguments, the name counted, are surely no secrets. */

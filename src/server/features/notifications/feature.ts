@@ -9,7 +9,6 @@ import { type KeyEvent, KeyEvents } from "../../../replica/notifications/key-eve
 import { shared, tunable } from "../../config/parameter.ts";
 import type { Feature, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { Channels } from "../channels/channels.ts";
 
 /** The events of one server, which come out of what its node applies. */
 class Notifications implements Part {
@@ -48,14 +47,14 @@ class Notifications implements Part {
   }
 
   #tell({ name, database, key, isOurs }: KeyEvent): void {
-    const channels = this.#server.get(Channels);
+    const { publisher } = this.#server;
     const { classes } = this.#events;
     if ((classes & BY_KEY) !== 0) {
       const channel = Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]);
-      channels.notify(channel, Buffer.from(name), isOurs);
+      publisher?.notify(channel, Buffer.from(name), isOurs);
     }
     if ((classes & BY_EVENT) !== 0) {
-      channels.notify(Buffer.from(`__keyevent@${database}__:${name}`), key, isOurs);
+      publisher?.notify(Buffer.from(`__keyevent@${database}__:${name}`), key, isOurs);
     }
   }
 }

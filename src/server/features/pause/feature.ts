@@ -1,5 +1,4 @@
 // CLIENT PAUSE: holds all sessions, or those that want to write, until a time or UNPAUSE.
-import { integerArgument } from "../../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Timer } from "../../../platform/clock.ts";
@@ -12,18 +11,14 @@ import type { Session } from "../../core/session.ts";
 import {
   askEveryWorker,
   meansAllWorkers,
+  pauseOf,
   seesOneServer,
+  type WorkerNews,
   type WorkerTask,
 } from "../../core/workers.ts";
 
 /** Longest delay that timers take. */
 const PAUSE_MS_MAX = 2 ** 31 - 1;
-
-/** What is held, and for how long from now on. */
-export interface Pause {
-  readonly writesOnly: boolean;
-  readonly timeoutMs: number;
-}
 
 /**
  * The pause of one server: none, writes or all. A second one makes it longer and stricter, never
@@ -94,6 +89,11 @@ export class ClientPause implements Part {
     if (this.#holdsAll) this.#hold(session);
   }
 
+  onWorkerNews(news: WorkerNews): void {
+    if (news.kind !== "joined" || news.pause === null) return;
+    this.begin(news.pause.writesOnly, news.pause.timeoutMs);
+  }
+
   onClosed(session: Session): void {
     this.#held.delete(session);
   }
@@ -111,12 +111,6 @@ function onlyReads(session: Session, { operation }: CommandEntry, args: Args): b
   if (operation === null) return false;
   const made = operation(session, args);
   return typeof made === "string" || made.onlyReads;
-}
-
-/** What the words of a CLIENT PAUSE ask for. */
-export function pauseOf(args: Args): Pause {
-  const writesOnly = args.count === 4 && args.is(3, "WRITE");
-  return { writesOnly, timeoutMs: integerArgument(args, 2) };
 }
 
 /** The worker that asks is given these two as well: all take them in the same order. */

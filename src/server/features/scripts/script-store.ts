@@ -1,10 +1,10 @@
 // Sources of scripts by their SHA-1: those loaded with SCRIPT LOAD, which all nodes have and keep,
 // and those that came with EVAL at this node lately.
-import { createHash } from "node:crypto";
 import { DbError } from "../../../base/errors.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { BySource } from "../../../scripts/by-source.ts";
+import { sha1Hex } from "../../../scripts/sha1.ts";
 import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 
@@ -17,11 +17,6 @@ export function tooManyScripts(): string {
 }
 /** Changed by each SCRIPT FLUSH: then every node forgets what came with EVAL. */
 const FLUSHES = "scripts-flushed";
-
-/** The SHA-1 of a source in hexadecimal digits. */
-export function digestOf(source: Uint8Array): string {
-  return createHash("sha1").update(source).digest("hex");
-}
 
 export class ScriptStore implements Part {
   readonly #server: RespServer;
@@ -69,7 +64,7 @@ export class ScriptStore implements Part {
       this.find(known);
       return;
     }
-    const sha = digestOf(source);
+    const sha = sha1Hex(source);
     this.#seen.set(sha, digests.set(source, sha));
     this.#newest = sha;
     for (const [oldest, its] of this.#seen) {
@@ -82,7 +77,7 @@ export class ScriptStore implements Part {
 
   /** Whether a source is kept at all nodes. @throws DbError when there is no room for it. */
   isLoaded(source: Uint8Array): boolean {
-    const sha = digestOf(source);
+    const sha = sha1Hex(source);
     if (this.#loaded.has(sha)) return true;
     const added = new Map([[sha, source.length]]);
     for (const each of this.#coming) {
@@ -95,7 +90,7 @@ export class ScriptStore implements Part {
 
   /** Keeps a source at all nodes; resolves with its SHA-1 when that is durable. */
   async load(source: Uint8Array): Promise<string> {
-    const sha = digestOf(source);
+    const sha = sha1Hex(source);
     if (this.isLoaded(source)) return sha;
     const coming = { sha, bytes: source.length };
     this.#coming.add(coming);

@@ -12,8 +12,6 @@ import type { Reply } from "../../../resp/reply.ts";
 import { debugInScript } from "../../commands/debug.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { Session } from "../../core/session.ts";
-import { Channels } from "../channels/channels.ts";
-import { AccessControl } from "../users/access-control.ts";
 
 /** Levels of `redis.log` from which on the node's log has a line. */
 const TOLD_FROM = 2;
@@ -43,17 +41,17 @@ export class ServerScripts implements ScriptServices {
   }
 
   missingRight(name: string, args: Args): MissingRight | null {
-    const access = this.#server.get(AccessControl);
-    const user = access.find(name);
-    return user?.isOn === true ? access.refuseInScript(user, args) : "command";
+    const { users } = this.#server;
+    const user = users.find(name);
+    return user?.isOn === true ? users.refuseInScript(user, args) : "command";
   }
 
   mayRun(name: string, args: Args): boolean | null {
-    const access = this.#server.get(AccessControl);
+    const { users } = this.#server;
     if (this.#server.findCommand(args) === undefined) return null;
     if (name === "") return true;
-    const user = access.find(name);
-    return user?.isOn === true && access.refusalFor(user, args) === null;
+    const user = users.find(name);
+    return user?.isOn === true && users.refusalFor(user, args) === null;
   }
 
   writeRefusal(growsMemory: boolean): string | null {
@@ -61,11 +59,11 @@ export class ServerScripts implements ScriptServices {
   }
 
   countListeners({ isSharded, channel }: ScriptMessage): number {
-    return this.#server.get(Channels).countListeners(scopeOf(isSharded), channel);
+    return this.#server.publisher?.countListeners(scopeOf(isSharded), channel) ?? 0;
   }
 
   publish({ isSharded, channel, data }: ScriptMessage): void {
-    this.#server.get(Channels).publish(scopeOf(isSharded), channel, data);
+    this.#server.publisher?.publish(scopeOf(isSharded), channel, data);
     this.#server.replies.wantFlush();
   }
 

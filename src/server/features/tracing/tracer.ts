@@ -16,6 +16,7 @@ import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
+import type { Tracing } from "../../core/services.ts";
 
 /** One request that is traced. */
 class TracedRequest implements BatchObserver {
@@ -54,7 +55,7 @@ class TracedRequest implements BatchObserver {
 }
 
 /** Chooses requests and follows them. */
-export class Tracer implements Part {
+export class Tracer implements Part, Tracing {
   /** Null: no requests are traced. */
   exporter: SpanExporter | null = null;
   /** By session: the span that its next command belongs to. */
@@ -72,9 +73,9 @@ export class Tracer implements Part {
   constructor(server: RespServer) {
     this.#server = server;
     this.#random = server.random;
+    server.tracing = this;
   }
 
-  /** @param share Of requests without a trace of their own, from 0 to 1. */
   start(exporter: SpanExporter, random: Random, share: number): void {
     this.exporter = exporter;
     this.#random = random;

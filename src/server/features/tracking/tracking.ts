@@ -1,21 +1,20 @@
 // Client-side caching: tells clients which copies of values they must not use any more.
 import type { Writer } from "../../../commands/command.ts";
 import type { ChangeListener } from "../../../replica/notifications/key-changes.ts";
+import { visitKeys } from "../../../commands/table.ts";
 import { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 import { textOf, writeTexts } from "../../commands/family.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
-import { KeyAccess } from "../users/selector.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
-import { type User, userOf } from "../users/user.ts";
 import { Broadcasts } from "./broadcasts.ts";
 import { TrackedClient, type TrackingOptions, type VoidKeys } from "./tracked-client.ts";
 import { TrackedKeys } from "./tracked-keys.ts";
 import { countedKeys } from "../../../commands/table.ts";
 import { decodeQueued, type OpenTransaction } from "../../core/transaction-state.ts";
-import { findTouchedKey } from "../users/touched-keys.ts";
+import type { SessionUser } from "../../core/users.ts";
 
 /** Where clients in RESP2 hear of what another connection has read. */
 const CHANNEL = "__redis__:invalidate";
@@ -156,7 +155,7 @@ export class Tracking implements ChangeListener, Part {
   /** Tells all that may be told now. */
   deliver(): void {
     this.broadcasts.take((client, keys) =>
-      this.#tell(client, readableBy(userOf(client.session), keys)),
+      this.#tell(client, readableBy(client.session.state.user, keys)),
     );
     if (this.#told.size === 0) return;
     for (const client of this.#told) {
@@ -220,14 +219,9 @@ export class Tracking implements ChangeListener, Part {
 }
 
 /** Those of some keys that a client may read: it hears of no others, whatever its prefixes are. */
-function readableBy(user: User, names: readonly string[]): readonly string[] {
+function readableBy(user: SessionUser, names: readonly string[]): readonly string[] {
   if (user.isUnlimited) return names;
-  return names.filter((name) => {
-    const bytes = Buffer.from(name, "latin1");
-    return user.selectors.some((selector) =>
-      selector.mayUse(KeyAccess.read, bytes, 0, bytes.length),
-    );
-  });
+  return names.filter((name) => user.mayRead(Buffer.from(name, "latin1")));
 }
 
 /** Where a script that is queued has the number of its keys: see `scriptCommand`. */
@@ -241,7 +235,7 @@ function reads({ description, operation }: CommandEntry): boolean {
 /** All keys of a command. */
 function keysOf({ description }: CommandEntry, args: Args): string[] {
   const keys: string[] = [];
-  findTouchedKey(description, args, (index) => keys.push(textOf(args.look(index))) > 0);
+  visitKeys(description.keys, args, (index) => keys.push(textOf(args.look(index))) > 0);
   return keys;
 }
 

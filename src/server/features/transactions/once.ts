@@ -26,7 +26,6 @@ import { reportBegun } from "../../core/audit.ts";
 import { CHECKED_TOKENS, MOVING_SLOTS } from "../../core/cluster-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
-import { userOf } from "../users/user.ts";
 import { markedIf } from "../../../commands/log/applied-commands.ts";
 
 const NOT_A_WRITE =
@@ -146,7 +145,7 @@ export function refuseToken(session: Session, token: Uint8Array): string | null 
 }
 
 function ownerOf(session: Session): Uint8Array {
-  return firstOfDigest(Buffer.from(userOf(session).life), OWNER_BYTES);
+  return firstOfDigest(Buffer.from(session.state.user.life), OWNER_BYTES);
 }
 
 function firstOfDigest(told: Uint8Array, bytes: number): Uint8Array {

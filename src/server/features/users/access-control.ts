@@ -1,25 +1,29 @@
 // The users of this server: those that all nodes share, and the default user of its own password.
 import { DbError } from "../../../base/errors.ts";
+import { invariant } from "../../../base/invariant.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { wrongArity } from "../../../commands/errors.ts";
-import { argsOf } from "../../../resp/argument-words.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { word } from "../../commands/family.ts";
 import { clientLine } from "../../commands/client-line.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Part } from "../../core/feature.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import { DEFAULT_USER, TOO_MANY_LOGINS, type Users, type Welcome } from "../../core/users.ts";
 import { entryIds } from "../../core/sessions.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { NOT_KNOWN_YET } from "../../core/system-data.ts";
+import { USERS_UNKNOWN } from "../../core/system-data.ts";
 import { isLoopback, MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import type { Session } from "../../core/session.ts";
 import { AccessLog, type Denial } from "./access-log.ts";
 import { LoginGuard } from "./login-guard.ts";
-import { DEFAULT_USER, randomHex, shownRule, User, userOf } from "./user.ts";
+import { randomHex, shownRule, User, userOf } from "./user.ts";
 import { type Refusal, refusalOf } from "./refusal.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 
 /** Names of users in the system's data begin so. */
 const PREFIX = "user:";
-export const USERS_UNKNOWN: string = `CLUSTERDOWN ${NOT_KNOWN_YET}`;
+const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
 const ALL_RIGHTS = ["~*", "&*", "+@all"];
 /**
  * All that anybody may do before the log is read: what clients say when they connect, and how the
@@ -42,10 +46,9 @@ const LIFE = "life:";
 const LIFE_BYTES = 8;
 
 /** Who may do what. Users are replaced when their rules change, never changed. */
-export class AccessControl implements Part {
+export class AccessControl implements Part, Users {
   readonly log: AccessLog;
   readonly logins: LoginGuard = new LoginGuard();
-  /** The program that this server runs in: it may do all, whatever users there are. */
   readonly owner: User;
   readonly #server: RespServer;
   readonly #users = new Map<string, User>();
@@ -62,6 +65,7 @@ export class AccessControl implements Part {
     this.owner = this.#withRules("this process", ["on", ...ALL_RIGHTS]);
     this.#password = server.options.password;
     this.#read(DEFAULT_USER);
+    server.users = this;
   }
 
   /** In the order of their names. */
@@ -73,7 +77,6 @@ export class AccessControl implements Part {
     return this.#users.get(DEFAULT_USER)!;
   }
 
-  /** Connections are the default user's without a login. */
   get isOpen(): boolean {
     const { isOn, needsNoPassword } = this.defaultUser;
     return isOn && needsNoPassword;
@@ -92,7 +95,7 @@ export class AccessControl implements Part {
   }
 
   /** Makes a session that of the user whom its certificate names, else of the default user. */
-  onAccepted({ connection, state }: Session): void {
+  enter({ connection, state }: Session): void {
     const { provedName = "" } = connection;
     const proved = this.find(Buffer.from(provedName).toString("latin1"));
     if (proved?.isOn === true) state.become(proved, true);
@@ -100,7 +103,44 @@ export class AccessControl implements Part {
   }
 
   onReset(session: Session): void {
-    this.onAccepted(session);
+    this.enter(session);
+  }
+
+  /** A wrong password is answered later and later. */
+  logIn(session: Session, args: Args, userAt: number, reply: Reply, welcome: Welcome): void {
+    const { systemData, clock, scheduler } = this.#server;
+    const name = userAt === 0 ? DEFAULT_USER : word(args, userAt);
+    if (!this.judges(name)) {
+      reply.error(USERS_UNKNOWN);
+      return;
+    }
+    const password = args.look(userAt + 1);
+    const user = this.#provenUser(name, password);
+    if (user === null) this.noteDenial(session, { reason: "auth", object: "AUTH", username: name });
+    const { remote } = session.connection;
+    const login = { remote, user: name, password, isRight: user !== null };
+    const verdict = this.logins.judged(login, clock.monotonicMs());
+    if (verdict === "refuse") {
+      reply.error(TOO_MANY_LOGINS);
+      session.ends = true;
+    } else if (user !== null) {
+      session.logIn(user);
+      welcome(reply);
+    } else {
+      invariant(verdict !== null, "a wrong password is answered late");
+      const answer = deferReply(session);
+      scheduler.after(verdict.delayMs, () => {
+        verdict.tell();
+        answer((late) => late.error(systemData.isKnown ? WRONG_PASSWORD : USERS_UNKNOWN));
+      });
+    }
+  }
+
+  #provenUser(name: string, password: Uint8Array): User | null {
+    const user = this.find(name);
+    // The password is hashed for unknown users too: the answer takes as long.
+    const accepts = (user ?? this.defaultUser).accepts(password);
+    return user !== undefined && accepts ? user : null;
   }
 
   resetStats(): void {
@@ -116,17 +156,6 @@ export class AccessControl implements Part {
     this.onSystemData(new Set());
   }
 
-  /**
-   * Whether a user may run a command line with its keys: null, or the error reply that he gets.
-   *
-   * @example
-   * access.mayRun(user, ["GET", "greeting"]); // "NOPERM No permissions to access a key"
-   */
-  mayRun(user: User, words: readonly (string | Uint8Array)[]): string | null {
-    return this.refusalFor(user, argsOf(words));
-  }
-
-  /** As {@link mayRun}, for arguments that are there already. */
   refusalFor(user: User, args: Args): string | null {
     const entry = this.#server.findCommand(args);
     if (entry === undefined) return `ERR Command '${args.text(0)}' not found`;
@@ -136,7 +165,6 @@ export class AccessControl implements Part {
     return user.isUnlimited ? null : (refusalOf(user, entry, args)?.error ?? null);
   }
 
-  /** What a user lacks for a command that a script calls, which is noted; null: he may run it. */
   refuseInScript(user: User, args: Args): Refusal["reason"] | null {
     if (this.refusalFor(user, args) === null) return null;
     const entry = this.#server.findCommand(args);
@@ -249,7 +277,7 @@ export class AccessControl implements Part {
   #enterAgain(session: Session): void {
     const user = userOf(session);
     const { authenticated } = session.state;
-    this.onAccepted(session);
+    this.enter(session);
     if (user.needsNoPassword || !authenticated || session.state.authenticated) return;
     if (user.loginMark === this.defaultUser.loginMark) session.logIn(this.defaultUser);
     else this.#expel(session);

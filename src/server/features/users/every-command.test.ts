@@ -4,6 +4,7 @@ import type { CommandDescription } from "../../../commands/command.ts";
 import { dataCommands } from "../../../commands/table.ts";
 import { ownCommands } from "../../server.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
+import { argsOf } from "../../../resp/argument-words.ts";
 import { AccessControl } from "./access-control.ts";
 import { User } from "./user.ts";
 
@@ -101,9 +102,9 @@ describe("a command alone decides", () => {
     const line = lineOf(command);
     const access = tester.server.get(AccessControl);
     const denied = `NOPERM User u has no permissions to run the '${name}' command`;
-    expect(access.mayRun(userWith("~*", "&*", `+${name}`), line)).toBe(null);
-    expect(access.mayRun(userWith("~*", "&*", "+@all", `-${name}`), line)).toBe(denied);
-    expect(access.mayRun(userWith("~*", "&*"), line)).toBe(denied);
+    expect(access.refusalFor(userWith("~*", "&*", `+${name}`), argsOf(line))).toBe(null);
+    expect(access.refusalFor(userWith("~*", "&*", "+@all", `-${name}`), argsOf(line))).toBe(denied);
+    expect(access.refusalFor(userWith("~*", "&*"), argsOf(line))).toBe(denied);
   });
 });
 
@@ -117,10 +118,12 @@ describe("each key is checked", () => {
     expect(keys.length).toBeGreaterThan(0);
     const access = tester.server.get(AccessControl);
     const patterns = keys.map((key) => `~${key}`);
-    expect(access.mayRun(userWith("+@all", ...patterns), line)).toBe(null);
+    expect(access.refusalFor(userWith("+@all", ...patterns), argsOf(line))).toBe(null);
     for (const key of keys) {
       const others = patterns.filter((pattern) => pattern !== `~${key}`);
-      expect(access.mayRun(userWith("+@all", ...others), line)).toContain("access a key");
+      expect(access.refusalFor(userWith("+@all", ...others), argsOf(line))).toContain(
+        "access a key",
+      );
     }
   });
 });
@@ -141,7 +144,7 @@ describe("what happens to a key must be allowed", () => {
       const allowed = Array.from(needs).every((letter) => given.includes(letter));
       const refusal = tester.server
         .get(AccessControl)
-        .mayRun(userWith("+@all", `%${given}~k`), line.split(" "));
+        .refusalFor(userWith("+@all", `%${given}~k`), argsOf(line.split(" ")));
       expect(refusal === null).toBe(allowed);
     }
   });
@@ -163,16 +166,18 @@ describe("what happens to a key must be allowed", () => {
     "MEMORY USAGE other",
   ])("%s reaches no other key", (line) => {
     const words = line.split(" ");
-    expect(tester.server.get(AccessControl).mayRun(userWith("+@all", "~mine"), words)).not.toBe(
-      null,
-    );
-    expect(tester.server.get(AccessControl).mayRun(userWith("+@all", "~*"), words)).toBe(null);
+    expect(
+      tester.server.get(AccessControl).refusalFor(userWith("+@all", "~mine"), argsOf(words)),
+    ).not.toBe(null);
+    expect(
+      tester.server.get(AccessControl).refusalFor(userWith("+@all", "~*"), argsOf(words)),
+    ).toBe(null);
   });
 
   test("selectors are good for themselves only", () => {
     const user = userWith("+get", "~a", "(+set ~b)");
     const may = (line: string): boolean =>
-      tester.server.get(AccessControl).mayRun(user, line.split(" ")) === null;
+      tester.server.get(AccessControl).refusalFor(user, argsOf(line.split(" "))) === null;
     expect(["GET a", "SET b 1", "GET b", "SET a 1"].map(may)).toEqual([true, true, false, false]);
   });
 });

@@ -13,7 +13,7 @@ import { MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import { AccessControl } from "./access-control.ts";
 import type { AccessLogEntry } from "./access-log.ts";
 import { authCommands } from "./auth.ts";
-import { DEFAULT_USER, randomHex, shownRule, type User, userOf } from "./user.ts";
+import { randomHex, shownRule, type User, userOf } from "./user.ts";
 import { refusalOf } from "./refusal.ts";
 import { commandsIn, type Selector } from "./selector.ts";
 import { argsFrom } from "../../../resp/argument-words.ts";
@@ -31,6 +31,7 @@ import {
   writeMap,
   writeTexts,
 } from "../../commands/family.ts";
+import { DEFAULT_USER } from "../../core/users.ts";
 
 const GENPASS_BITS = 256;
 const GENPASS_BITS_MAX = 4096;

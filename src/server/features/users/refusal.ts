@@ -1,12 +1,10 @@
 // Whether a user may run a command line, and why not.
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import { KEY_REFUSED } from "../../core/users.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
 import { derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { User } from "./user.ts";
-
-/** The error for a key that no selector allows. */
-export const KEY_REFUSED = "NOPERM No permissions to access a key";
 
 const CHANNEL_REFUSED = "NOPERM No permissions to access a channel";
 
@@ -19,12 +17,6 @@ export interface Refusal {
   readonly index: number;
   /** The error reply. */
   readonly error: string;
-}
-
-/** The refusal for a channel that a user may not hear; null: he may. */
-export function refusedChannel(user: User, channel: string, isPattern: boolean): string | null {
-  const mayHear = user.selectors.some((selector) => selector.mayHear(channel, isPattern));
-  return mayHear ? null : CHANNEL_REFUSED;
 }
 
 /** Null when one of the user's selectors allows all of it; else what was nearest to it. */

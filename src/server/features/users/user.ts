@@ -3,9 +3,9 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import { invariant } from "../../../base/invariant.ts";
 import type { CommandTable } from "../../../commands/table.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { SessionUser } from "../../core/session-state.ts";
+import { SANITIZES, type SessionUser } from "../../core/users.ts";
 import type { Session } from "../../core/session.ts";
-import { Selector } from "./selector.ts";
+import { KeyAccess, Selector } from "./selector.ts";
 import type { Random } from "../../../platform/random.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
@@ -13,17 +13,6 @@ const BAD_HASH =
   "The password hash must be exactly 64 characters and contain only lowercase hexadecimal " +
   "characters";
 const NO_SUCH_PASSWORD = "The password you are trying to remove from the user does not exist";
-
-/** Every user has this flag unless he was given its opposite; neither has an effect. */
-const SANITIZES = "sanitize-payload";
-
-/** Whether a rule of `ACL LIST` is for people: no proof of a password, nor what all users have. */
-export function isWorthShowing(rule: string): boolean {
-  return !rule.startsWith("#") && rule !== SANITIZES;
-}
-
-/** The user of connections that have not logged in as another. */
-export const DEFAULT_USER = "default";
 
 /** SHA-256 of a password of one character per byte, in hexadecimal digits. */
 export function hashPassword(password: string | Uint8Array): string {
@@ -47,7 +36,6 @@ export function userOf({ state: { user } }: Session): User {
 export class User implements SessionUser {
   readonly name: string;
   isOn = false;
-  /** What he is told instead of NOPERM: the node has not read its log yet, or ends. Else null. */
   refusal: string | null = null;
   /**
    * Drawn when he was made, and again when he was switched off: who is there again under the same
@@ -80,9 +68,16 @@ export class User implements SessionUser {
     return [...this.#passwords];
   }
 
-  /** He may do everything: nothing is checked for his commands. */
   get isUnlimited(): boolean {
     return this.#selectors.some((selector) => selector.isUnlimited);
+  }
+
+  mayRead(key: Uint8Array): boolean {
+    return this.#selectors.some((selector) => selector.mayUse(KeyAccess.read, key, 0, key.length));
+  }
+
+  mayHear(channel: string, isPattern: boolean): boolean {
+    return this.#selectors.some((selector) => selector.mayHear(channel, isPattern));
   }
 
   /** Whether he may log in with it; takes as long for a wrong one. */
@@ -95,7 +90,6 @@ export class User implements SessionUser {
     return this.isOn && matches;
   }
 
-  /** Logins hold while this is the same. */
   get loginMark(): string {
     const { life, isOn, needsNoPassword } = this;
     return JSON.stringify([life, isOn, needsNoPassword, this.passwords]);

@@ -42,6 +42,7 @@ export class Waiting implements Part {
   constructor(server: RespServer) {
     const { identities } = server.environment;
     this.#server = server;
+    server.waiting = this;
     const settle = (waiter: Waiter, reply: Uint8Array): void => this.#settle(waiter, reply);
     this.#attempts = [
       new Attempts(2, identities.take("waitingClientsResp2"), settle),

@@ -1,7 +1,7 @@
 // Listening to channels for what runs in the node's own process: programs and HTTP.
-import { DbError } from "../../../base/errors.ts";
-import type { ReplyValue } from "../../../resp/reply-reader.ts";
-import type { LocalClient } from "../../local-client.ts";
+import { DbError } from "../base/errors.ts";
+import type { ReplyValue } from "../resp/reply-reader.ts";
+import type { LocalClient } from "./local-client.ts";
 
 /** What somebody listens to, each once. */
 export interface ChannelNames<Name = string> {

@@ -1,0 +1,45 @@
+// What one feature does for the others, for HTTP or for the command line. Each is a field of the
+// server, which is null where the feature is not there.
+import type { ChannelScope } from "../../cluster/channel-relay.ts";
+import type { SpanExporter } from "../../observe/span-exporter.ts";
+import type { Random } from "../../platform/random.ts";
+
+/** Brings messages to those who listen. */
+export interface Publisher {
+  /** Returns how many it has reached. */
+  publish(scope: ChannelScope, channel: Uint8Array, data: Uint8Array): number;
+  /** Tells of something that happened to a key. @param isOurs No other node knows of it. */
+  notify(channel: Uint8Array, data: Uint8Array, isOurs: boolean): void;
+  countListeners(scope: ChannelScope, channel: Uint8Array): number;
+}
+
+/** Follows requests for OpenTelemetry. */
+export interface Tracing {
+  /** Null until it is started. */
+  readonly exporter: SpanExporter | null;
+  /** @param share Of requests without a trace of their own, from 0 to 1. */
+  start(exporter: SpanExporter, random: Random, share: number): void;
+}
+
+/** Counts the uses of keys. */
+export interface KeyCounts {
+  top(length: number): HotKeysView;
+}
+
+/** A key and how much it is used. */
+interface HotKey {
+  readonly database: number;
+  /** One character per byte. */
+  readonly key: string;
+  /** Commands on it, as far as they are certain. */
+  readonly accesses: number;
+  readonly perSecond: number;
+}
+
+/** The most used keys, and all commands on keys in the same time. */
+export interface HotKeysView {
+  readonly keys: readonly HotKey[];
+  readonly accesses: number;
+  /** In how many seconds, the last ones. */
+  readonly seconds: number;
+}
