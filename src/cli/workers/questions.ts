@@ -81,7 +81,9 @@ export function joinWorkers(server: RespServer): Promise<void> {
         case "joined":
           tell(message);
           return resolve();
-        default:
+        case "watched":
+        case "shown":
+        case "lost":
           return tell(message);
       }
     });
