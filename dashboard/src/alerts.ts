@@ -1,6 +1,7 @@
 // What an operator should know, in plain words, from the state of the cluster.
 import { lagText, many, size } from "./format.ts";
 import type { StateReport } from "../../src/server/report/types.ts";
+import { errorCodeOf } from "../../src/resp/error-replies.ts";
 
 /** One thing that is wrong, or could be better. */
 export interface Alert {
@@ -97,9 +98,10 @@ function nodeAlerts({ cluster: { nodes } }: StateReport): Alert[] {
 function machineAlerts({ snapshot, memory, loopBusyRatio, writeRefusal }: StateReport): Alert[] {
   const alerts: Alert[] = [];
   if (writeRefusal !== null) {
-    const [title, cure] = writeRefusal.startsWith("OOM")
-      ? ["Memory is full: writes are refused", "Delete keys or raise maxmemory"]
-      : ["The disk is full: writes are refused", "Make room on the disk"];
+    const [title, cure] =
+      errorCodeOf(writeRefusal) === "OOM"
+        ? ["Memory is full: writes are refused", "Delete keys or raise maxmemory"]
+        : ["The disk is full: writes are refused", "Make room on the disk"];
     const advice = `Reads go on. ${cure}, then writes resume by themselves. ${writeRefusal}`;
     alerts.push({ level: "bad", title, advice });
   }

@@ -82,11 +82,11 @@ export async function identify(): Promise<void> {
   identity.value = await ask<Identity>("GET", "/v1/login");
 }
 
-/** Which right is missing, from `User ann has no permissions to run the 'client|list' command`. */
-function missingRight(text: string): string {
-  const [, user, right] =
-    /^User (.+) has no permissions to run the '(.+)' command$/.exec(text) ?? [];
-  if (right === undefined) return `You have no right to do this: ${text}`;
+/** Which right is missing, and how it is given. */
+function missingRight({ message, facts: { user, right } }: ApiError): string {
+  if (typeof user !== "string" || typeof right !== "string") {
+    return `You have no right to do this: ${message}`;
+  }
   const name = right.replace("|", " ").toUpperCase();
   return `The right to ${name} is missing. An administrator gives it: ACL SETUSER ${user} +${right}`;
 }
@@ -96,6 +96,6 @@ export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = error instanceof ApiError ? error.code : "";
   if (code === "CHANGED") return "Somebody else changed this key meanwhile: nothing was saved.";
-  if (code === "NOPERM") return missingRight(error.message);
+  if (error instanceof ApiError && code === "NOPERM") return missingRight(error);
   return error.message.charAt(0).toUpperCase() + error.message.slice(1);
 }

@@ -8,13 +8,13 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import type { LogMessage } from "../base/log-messages.ts";
 import { IDENTITY_FILE } from "../cluster/directory/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { readRunning } from "./cluster/cluster-status.ts";
 import { HTTP_PORT_OFFSET, neighbourPort, PEER_PORT_OFFSET } from "../embedded/node-config.ts";
 import { takeSignals } from "./signals.ts";
 import { withAddress } from "./connect-flags.ts";
+import type { StartNews } from "./start-news.ts";
 
 const EXAMPLES = `
 Examples:
@@ -53,11 +53,6 @@ interface DevNode {
   /** It has said that it serves, HTTP included. */
   saidReady: boolean;
 }
-
-/** The line with which `kvorum server` says that all its ports answer. */
-const READY = /^kvorum \S+ ready on /;
-/** Its log says this earlier, when it has come to a cluster. */
-const JOINED: LogMessage = "joined the cluster";
 
 /** A cluster of child processes. */
 class DevCluster {
@@ -129,13 +124,17 @@ class DevCluster {
     // A group of its own: Ctrl-C reaches this process alone, which then ends its nodes in order.
     // Should it be killed, the end of their standard input tells them.
     const child = spawn(process.execPath, [MAIN, ...args], {
-      stdio: ["pipe", "pipe", "pipe"],
+      stdio: ["pipe", "pipe", "pipe", "ipc"],
       detached: true,
     });
     const state = { alive: true, hasId: false, saidReady: false };
     const node: DevNode = { port, folder, child, tail: [], ...state };
     this.#nodes.push(node);
     this.#follow(node);
+    child.on("message", ({ kind }: StartNews) => {
+      node.hasId = true;
+      node.saidReady ||= kind === "ready";
+    });
     child.on("exit", (code, signal) => this.#onExit(node, code, signal));
     return node;
   }
@@ -145,8 +144,6 @@ class DevCluster {
     for (const stream of [node.child.stdout!, node.child.stderr!]) {
       createInterface({ input: stream }).on("line", (line) => {
         if (this.#options.logs) process.stdout.write(`[${node.port}] ${line}\n`);
-        node.saidReady ||= READY.test(line);
-        node.hasId ||= node.saidReady || line.includes(JOINED);
         node.tail.push(line);
         if (node.tail.length > TAIL_LINES) node.tail.shift();
       });

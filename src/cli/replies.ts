@@ -2,6 +2,7 @@
 import { DbError } from "../base/errors.ts";
 import { type RespClient, textOf } from "../client/resp-client.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
+import { infoFieldsIn } from "../resp/info-fields.ts";
 
 /** Runs a command. @throws DbError `REFUSED` with the server's words. */
 export async function ask(client: RespClient, ...words: readonly string[]): Promise<ReplyValue> {
@@ -30,12 +31,7 @@ export function numberOf(reply: ReplyValue | undefined): number {
 
 /** The `name:value` lines of a reply to INFO. */
 export function infoFieldsOf(reply: ReplyValue): Map<string, string> {
-  const fields = new Map<string, string>();
-  for (const line of textOf(reply).split("\r\n")) {
-    const colon = line.indexOf(":");
-    if (colon > 0) fields.set(line.slice(0, colon), line.slice(colon + 1));
-  }
-  return fields;
+  return infoFieldsIn(textOf(reply));
 }
 
 /** Asks for some sections of INFO. @throws DbError `NO_STATUS`. */

@@ -2,10 +2,7 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
-import { clusterName } from "../cluster/names.ts";
-import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { machineOf, openCluster, openServer, type Report } from "../embedded/node-assembly.ts";
-import { release } from "../embedded/release.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
 import { spareDescriptors } from "../platform/system/descriptors.ts";
@@ -24,6 +21,7 @@ import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { Stop } from "./signals.ts";
 import { joinWorkers } from "./workers/questions.ts";
+import { sayReady, tellParent } from "./start-news.ts";
 
 /** Exit status when the node stopped because it could not go on safely. */
 const EXIT_FATAL = 70;
@@ -60,6 +58,7 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   const port = await listen(startupPort, given);
   const config = { ...given, port, httpPort: http?.port ?? 0 };
   const cluster = await openCluster(machine, config, networks.peers, report, onFatal);
+  tellParent({ kind: "member" });
   const server = openServer(machine, cluster, config, networks.clients, report, {
     shutdown: (save) => stop.want(save),
     certificates: networks.certificates,
@@ -138,14 +137,4 @@ async function listen(startupPort: StartupPort, config: ServerConfig): Promise<n
     if (config.clusterPort !== 0) await startupPort.listen(host, config.clusterPort, true);
   }
   return port;
-}
-
-function sayReady(cluster: ClusterNode, config: ServerConfig, port: number): void {
-  const { nodeId, clusterId } = cluster.node.identity;
-  const { peerPort } = cluster.membership.self;
-  const places = config.bind.map((host) => `${host}:${port}`).join(", ");
-  const http = config.servesHttp ? `HTTP on ${config.httpPort}` : "no HTTP";
-  const ports = `peers on ${peerPort}, ${http}`;
-  const who = `node ${nodeId} of cluster ${clusterName(clusterId).slice(0, 8)}, ${ports}`;
-  process.stdout.write(`kvorum ${release} ready on ${places} (${who})\n`);
 }

@@ -3,7 +3,7 @@ import { DbError } from "../base/errors.ts";
 import { AtomicBatches } from "./atomic-batches.ts";
 import { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import type { BatchOptions, Database, SetOptions } from "./database.ts";
-import { type Command, type Link, missingRight, Repeat } from "./link.ts";
+import { type Command, type Link, namingChannel, Repeat } from "./link.ts";
 import { type Lock, type LockOptions, takeLock } from "./lock.ts";
 import { scan, type ScanOptions } from "./scan.ts";
 import { type Script, scriptOf, type ScriptOptions } from "./script.ts";
@@ -184,7 +184,7 @@ export class LinkDatabase implements Database {
     try {
       return await this.#write<number>(["PUBLISH", channel, message]);
     } catch (error) {
-      throw error instanceof DbError ? missingRight(error, channel) : error;
+      throw error instanceof DbError ? namingChannel(error, channel) : error;
     }
   }
 

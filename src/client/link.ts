@@ -81,10 +81,8 @@ export interface Link {
   close(): Promise<void>;
 }
 
-const NO_CHANNEL = "No permissions to access a channel";
-
-/** The same error, naming the channel or pattern that the user has no right to. */
-export function missingRight(error: DbError, name: string): DbError {
-  if (error.message !== NO_CHANNEL) return error;
-  return new DbError(error.code, `${NO_CHANNEL}: ${JSON.stringify(name)}`, { channel: name });
+/** The same error; one for a missing right names the channel or pattern that it was about. */
+export function namingChannel(error: DbError, name: string): DbError {
+  if (error.code !== "NOPERM") return error;
+  return new DbError(error.code, `${error.message}: ${JSON.stringify(name)}`, { channel: name });
 }

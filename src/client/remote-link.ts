@@ -24,6 +24,7 @@ import type { Message } from "./message.ts";
 import { redirectionIn, SlotPlaces } from "./slot-places.ts";
 import { errorFrom, type Value } from "./values.ts";
 import { Broken, type Place, Wire } from "./wire.ts";
+import { isSplitOf, NODE_STOPS, TOO_MANY_CLIENTS } from "../resp/error-replies.ts";
 
 const RETRY_MS = 10_000;
 /** Pause before the first repetition; it doubles. */
@@ -33,8 +34,6 @@ const PAUSE_MS_MAX = 500;
 const NEAR_MS = 2_000;
 /** A node whose disk was full is asked again after so long. */
 const FULL_MS = 5_000;
-/** What a node says that stops; see `AccessControl.sendAway`. */
-const STOPPING = "this node stops: ask another one";
 /** Errors that are given before a token is looked at: they say nothing of an earlier attempt. */
 const BEFORE_TOKENS: ReadonlySet<string> = new Set(["MISCONF", "NOAUTH", "NOPERM", "OOM"]);
 
@@ -246,7 +245,7 @@ export class RemoteLink implements Link {
       this.#places.follow(redirection);
       // Each node is the right one for its own keys.
       if (this.#places.isDivided) return;
-    } else if (reply.message !== STOPPING) return;
+    } else if (!isSplitOf(reply, NODE_STOPS)) return;
     else if (this.#shared !== null) this.#turn++;
     this.#idle.clear();
     void this.#retire(this.#shared);
@@ -340,7 +339,8 @@ export class RemoteLink implements Link {
 
 function mayRepeat(error: unknown, repeat: Repeat): boolean {
   if (error instanceof Broken) {
-    if (error.refusal !== null) return isNotNow(error.refusal) || isFull(error.refusal);
+    if (error.refusal !== null)
+      return isNotNow(error.refusal) || isSplitOf(error.refusal, TOO_MANY_CLIENTS);
     return repeat !== Repeat.ifNotRun || !error.wasSent;
   }
   return isNotNow(error) || (repeat !== Repeat.ifNotRun && isLost(error));
@@ -356,11 +356,6 @@ function reasonOf({ cause, refusal }: Broken): string {
   const code = codeOf(cause);
   if (typeof code === "string") return code;
   return cause instanceof Error ? cause.message : String(cause);
-}
-
-/** The node has as many clients as it takes. */
-function isFull({ message }: DbError): boolean {
-  return message.startsWith("max number of clients");
 }
 
 /** Whether what was sent may have run, and nobody said so. */

@@ -10,6 +10,7 @@ import {
 import { speaksTls } from "../platform/system/tls-probe.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
+import { errorCodeOf } from "../resp/error-replies.ts";
 
 /** Where a server is, and how to log in. */
 export interface ClientAddress {
@@ -85,7 +86,7 @@ export class RespClient {
     const reply = await client.call("AUTH", ...login);
     if (reply.kind !== "error") return client;
     client.close();
-    throw new DbError("LOGIN_FAILED", reply.text);
+    throw new DbError("LOGIN_FAILED", reply.text, { replyCode: errorCodeOf(reply.text) });
   }
 
   get open(): boolean {

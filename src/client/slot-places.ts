@@ -8,6 +8,7 @@ import type { Command } from "./link.ts";
 import type { keyOf } from "./command-keys.ts";
 import { isBytes, type Value, type Word } from "./values.ts";
 import type { Place, Wire } from "./wire.ts";
+import { infoFieldsIn } from "../resp/info-fields.ts";
 
 /** How often is asked whether the cluster is divided, and how; only while calls are made. */
 const LOOK_MS = 10_000;
@@ -141,7 +142,7 @@ export class SlotPlaces {
       const [info] = await main.send([["CLUSTER", "INFO"]], false);
       this.#isRefused = info instanceof DbError && info.code === "NOPERM";
       if (typeof info !== "string") return;
-      if (/^cluster_size:[01]\r?$/m.test(info)) this.#forget();
+      if (Number(infoFieldsIn(info).get("cluster_size")) <= 1) this.#forget();
       else this.#places = await this.#readPlaces();
     } catch {
       // The connection broke: those who need it find out themselves.

@@ -2,6 +2,7 @@
 // one behind a socket.
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
+import { splitError } from "../resp/error-replies.ts";
 
 /** A word of a command; text is sent as UTF-8. */
 export type Word = string | number | Uint8Array;
@@ -30,11 +31,10 @@ export function isBytes(word: unknown): word is Uint8Array {
 }
 
 const BYTES = "[object Uint8Array]";
-const ERROR = /^([A-Z][A-Z0-9_]*)(?: ([^]+))?$/;
 
 /** The error of a reply: its first word is the code, and the rest says what it is. */
 export function errorFrom(text: string, cause?: unknown): DbError {
-  const [, code = "ERR", message = text] = ERROR.exec(text) ?? [];
+  const { code, message } = splitError(text);
   return new DbError(code, message, {}, cause);
 }
 

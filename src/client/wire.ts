@@ -7,16 +7,14 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { Timer } from "../platform/clock.ts";
 import type { ConnectOptions, Target } from "./connect.ts";
 import type { ChannelNames } from "../server/local-listener.ts";
-import { type Command, missingRight } from "./link.ts";
+import { type Command, namingChannel } from "./link.ts";
 import { type Message, ReceivedMessage } from "./message.ts";
 import { badWord, errorFrom, integerFrom, isBytes, type Value, type Word } from "./values.ts";
 
 const GOODBYE_MS = 100;
-/** How ioredis says that it did not send a command. */
-const NOT_SENT = /^Stream isn't writeable/;
 
 /** A node that lets nobody in, or not yet. */
-const OUTSIDE = /^(NOAUTH|CLUSTERDOWN|LOADING)/;
+const OUTSIDE: ReadonlySet<string> = new Set(["NOAUTH", "CLUSTERDOWN", "LOADING"]);
 
 /** Where a node is. */
 export interface Place {
@@ -83,7 +81,8 @@ export class Wire {
    */
   async send(commands: readonly Command[], asBytes: boolean): Promise<Value[]> {
     const lines = commands.map((command) => command.map(argumentOf));
-    if (!this.isUsable) throw new Broken(null, false);
+    // The socket knows of its end a moment before ioredis does.
+    if (!this.isUsable || !this.#redis.stream.writable) throw new Broken(null, false);
     this.#open++;
     if (this.#watch === null) this.#watchOn();
     try {
@@ -104,7 +103,7 @@ export class Wire {
       return convert(reply, asBytes);
     } catch (error) {
       if (isReply(error)) return errorFrom(error.message);
-      throw new Broken(error, !(error instanceof Error && NOT_SENT.test(error.message)));
+      throw new Broken(error, true);
     }
   }
 
@@ -128,7 +127,7 @@ export class Wire {
         await asked;
       } catch (error) {
         if (!isReply(error)) throw new Broken(error, false);
-        throw missingRight(errorFrom(error.message), name);
+        throw namingChannel(errorFrom(error.message), name);
       }
     };
     // Each by itself: an error does not say which of several names it is about.
@@ -227,7 +226,7 @@ async function connected(
     await redis.connect();
     // By this name a server that stops knows the library; users without the right to it go on.
     await redis.client("SETINFO", "LIB-NAME", "kvorum").catch((error: unknown) => {
-      if (!isReply(error) || OUTSIDE.test(error.message)) throw error;
+      if (!isReply(error) || OUTSIDE.has(errorFrom(error.message).code)) throw error;
     });
     // Not by the option of ioredis, which goes on in database 0 when this one is refused.
     if (database !== 0) await redis.select(database);

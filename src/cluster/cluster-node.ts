@@ -356,7 +356,7 @@ class Opening implements PeerHandler {
     const isMember = this.#node !== null;
     if (this.#node?.starting?.has(event.nodeId) === true) return;
     if (this.#joins.explains(event, isMember)) return;
-    const { kind, ...facts } = event;
+    const { kind, refusal: _saidByReason, ...facts } = event;
     const isWorry = kind !== "unreachable" && isMember;
     this.#environment.report(isWorry ? "warn" : "info", `peers: ${kind}`, facts);
   }

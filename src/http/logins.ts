@@ -7,10 +7,9 @@ import type { FastifyRequest } from "fastify";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { USERS_UNKNOWN } from "../server/core/system-data.ts";
-import { TOO_MANY_LOGINS } from "../server/core/users.ts";
 import type { User } from "./clients.ts";
 import { LoginTokens, type Proof } from "./login-tokens.ts";
-import { accepted, Problem, isRefusal } from "./problem.ts";
+import { accepted, Problem } from "./problem.ts";
 
 /** The user whom the certificate of a connection names; empty: none. */
 export type ProvedName = (socket: Socket) => string;
@@ -141,11 +140,7 @@ export class Logins {
   async #check(user: string, password: string, remote: string): Promise<void> {
     const client = new LocalClient(this.#server, { remote, user: null });
     try {
-      const reply = await client.call("AUTH", Buffer.from(user, "latin1"), password);
-      if (isRefusal(reply, TOO_MANY_LOGINS)) {
-        throw new Problem("TOO_MANY", Problem.ofReply(TOO_MANY_LOGINS).message);
-      }
-      accepted(reply);
+      accepted(await client.call("AUTH", Buffer.from(user, "latin1"), password));
     } finally {
       client.close();
     }

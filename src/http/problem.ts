@@ -2,6 +2,8 @@
 import { STATUS_CODES } from "node:http";
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
+import { splitError } from "../resp/error-replies.ts";
+import { causeOf } from "../server/local-client.ts";
 
 /** Status by code; a code that is not listed is the client's mistake. */
 const STATUSES: ReadonlyMap<string, number> = new Map([
@@ -53,11 +55,9 @@ export class Problem extends Error {
   }
 
   /** From the text of an error reply, `WRONGTYPE Operation against ...`. */
-  static ofReply(text: string): Problem {
-    const space = text.indexOf(" ");
-    const code = space < 0 ? text : text.slice(0, space);
-    if (!/^[A-Z][A-Z0-9_]*$/.test(code)) return new Problem("ERR", text);
-    return new Problem(code, text.slice(space + 1));
+  static ofReply(text: string, facts?: Problem["facts"]): Problem {
+    const { code, message } = splitError(text);
+    return new Problem(code, message, facts);
   }
 
   /** From the error of a script that has run: no gateway must take it for one to try again. */
@@ -89,11 +89,10 @@ export class Problem extends Error {
 
 /** The reply, unless it is an error. @throws Problem */
 export function accepted(reply: ReplyValue): ReplyValue {
-  if (reply.kind === "error") throw Problem.ofReply(reply.text);
-  return reply;
-}
-
-/** Whether a reply is this one of the server's constant errors. */
-export function isRefusal(reply: ReplyValue, error: string): boolean {
-  return reply.kind === "error" && reply.text === error;
+  if (reply.kind !== "error") return reply;
+  const cause = causeOf(reply);
+  if (cause?.kind === "tooManyLogins")
+    throw new Problem("TOO_MANY", splitError(reply.text).message);
+  const facts = cause?.kind === "commandRefused" ? { user: cause.user, right: cause.command } : {};
+  throw Problem.ofReply(reply.text, facts);
 }

@@ -27,7 +27,8 @@ holds for writes of keys, whatever \`If-Match\` says of them since, for \`POST /
 for \`POST /v1/transaction\`.
 
 **Failures** are \`application/problem+json\` with the \`code\` that RESP has for them. 503 was
-certainly not executed: try again. 504 may have been.`;
+certainly not executed: try again. 504 may have been. A 403 for a command names its \`user\` and the
+missing \`right\`.`;
 
 const LIMITS = `Limits: 64 MiB a body, 64 KiB of headers, 60 seconds to send a request, JSON 32
 levels deep; compressed bodies are refused.`;

@@ -4,6 +4,7 @@ import { limits } from "../base/limits/limits.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
 import type { Reply } from "./reply.ts";
+import { errorCodeOf } from "./error-replies.ts";
 
 const CR = 0x0d;
 const LF = 0x0a;
@@ -29,7 +30,6 @@ const BULK_FRAME_BYTES_MAX = HEADER_BYTES_MAX + 2;
 
 /** Codes of errors that are counted one by one; any further ones are counted together. */
 const ERROR_CODES_MAX = 128;
-const ERROR_CODE_BYTES_MAX = 32;
 /** Ends a line, or is no single byte. */
 const UNFIT_FOR_LINE = /[\r\n\u0100-\uffff]/g;
 
@@ -230,8 +230,7 @@ export class RespWriter implements Reply {
 
   #countError(text: string): void {
     this.errors++;
-    const space = text.indexOf(" ");
-    let code = text.slice(0, Math.min(space < 0 ? text.length : space, ERROR_CODE_BYTES_MAX));
+    let code = errorCodeOf(text);
     this.errorCode = code;
     const counts = this.errorsByCode;
     if (counts.size >= ERROR_CODES_MAX && !counts.has(code)) code = "OTHER";

@@ -7,7 +7,7 @@ import type { Connection, ConnectionHandler } from "../platform/network.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
-import { type Freshness, LATEST, SessionState } from "./core/session-state.ts";
+import { type ErrorCause, type Freshness, LATEST, SessionState } from "./core/session-state.ts";
 
 /** Bytes handed to the session at a time, as a socket would. */
 const READ_BYTES_MAX = 256 * 1024;
@@ -97,14 +97,14 @@ class LocalConnection implements Connection {
   }
 }
 
-const ownErrors = new WeakSet<ReplyValue>();
+const causes = new WeakMap<ReplyValue, ErrorCause>();
 
 /**
- * Whether a local client's reply is an error that its command has written. The node's own failures
- * may have the same words: a script can say anything.
+ * What is behind a local client's error. Undefined: its command has written it and says no more.
+ * The node's own failures may have the same words: a script can say anything.
  */
-export function isOwnError(reply: ReplyValue): boolean {
-  return ownErrors.has(reply);
+export function causeOf(reply: ReplyValue): ErrorCause | undefined {
+  return causes.get(reply);
 }
 
 interface Waiter {
@@ -142,7 +142,7 @@ export class LocalClient {
   readonly #state: SessionState;
   /** Sequence of the next reply. */
   #answered = 0;
-  readonly #failed = new Set<number>();
+  readonly #causes = new Map<number, ErrorCause>();
   /** Gets what the server sends unasked. */
   onPush: (message: ReplyValue) => void = () => {};
   /** How much of what it got waits for somebody else to read it: the limits of clients hold. */
@@ -167,7 +167,7 @@ export class LocalClient {
     this.#connection.handler = session;
     this.#state = session.state;
     session.state.freshness = who.freshness ?? LATEST;
-    session.state.failed = this.#failed;
+    session.state.causes = this.#causes;
     session.state.isOwn = who.isOwn === true;
     if (who.user === null) return;
     const { users } = server;
@@ -258,8 +258,9 @@ export class LocalClient {
     this.#reader.push(bytes);
     for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
       if (reply.kind !== "push") {
-        const hasFailed = this.#failed.delete(this.#answered++);
-        if (reply.kind === "error" && !hasFailed) ownErrors.add(reply);
+        const cause = this.#causes.get(this.#answered);
+        this.#causes.delete(this.#answered++);
+        if (reply.kind === "error" && cause !== undefined) causes.set(reply, cause);
         this.#waiters.shift()?.resolve(reply);
       } else {
         if (isConfirmation(reply.items[0])) this.#confirm(reply);

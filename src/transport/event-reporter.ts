@@ -1,5 +1,5 @@
 // Tells the outside what went wrong with peers, without letting a flood of it through.
-import type { LinkKind } from "./handshake-format.ts";
+import type { LinkKind, RefusalReason } from "./handshake-format.ts";
 import type { NodeId } from "./peer-message.ts";
 
 /**
@@ -32,6 +32,8 @@ export interface TransportEvent {
   readonly link: LinkKind | null;
   /** In plain words. */
   readonly reason: string;
+  /** Why a handshake has failed. */
+  readonly refusal?: RefusalReason;
   /** Events of this kind that were left out before this one. */
   readonly suppressed: number;
 }

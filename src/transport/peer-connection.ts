@@ -295,7 +295,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
     this.refusal = reason;
     const fault = HANDSHAKE_FAULTS[reason];
     const text = detail === undefined ? fault : `${fault}: ${detail}`;
-    this.#report(refusedByPeer ? "refusedByPeer" : "refused", text);
+    this.#report(refusedByPeer ? "refusedByPeer" : "refused", text, { refusal: reason });
     // The acceptor's refusal, if there is one, is on its way: `end` lets it out.
     if (this.role === "acceptor" && this.#handshake.state === "refused") this.#connection.end();
     else this.#connection.destroy();
@@ -314,7 +314,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
     return this.link === "call" ? this.#ticks > callTicksMax : this.#silentTicks >= silentTicksMax;
   }
 
-  #report(kind: TransportEventKind, reason: string): void {
+  #report(kind: TransportEventKind, reason: string, facts: { refusal?: RefusalReason } = {}): void {
     const claimed = this.#handshake.peer;
     this.#env.reporter.report({
       kind,
@@ -323,6 +323,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
       nodeId: claimed?.nodeId ?? this.#expectedNodeId,
       link: this.role === "dialer" ? this.link : (claimed?.kind ?? null),
       reason,
+      ...facts,
     });
   }
 
@@ -337,7 +338,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
 }
 
 /** What each refusal means, in the words of events. */
-export const HANDSHAKE_FAULTS: Readonly<Record<RefusalReason, string>> = {
+const HANDSHAKE_FAULTS: Readonly<Record<RefusalReason, string>> = {
   version: "protocol versions do not meet",
   cluster: "another cluster",
   secret: "another cluster secret",

@@ -54,7 +54,7 @@ async function lookAt(
     const isRestSame = (await type.isRestSame?.(source, target, key)) ?? true;
     if (!isRestSame) return "other groups of the stream";
   } catch (error) {
-    if (error instanceof Refusal && error.reply.startsWith("WRONGTYPE")) return "another type";
+    if (error instanceof Refusal && error.replyCode === "WRONGTYPE") return "another type";
     throw error;
   }
   if (!isSameExpiry(left, right)) return "expires at another time";

@@ -35,7 +35,16 @@ export interface ImportContext {
   readonly onPage: (key: Buffer, page: Page) => void;
 }
 
-const PASSING = /\b(CLUSTERDOWN|TRYAGAIN|LOADING|UNCERTAIN|MISCONF|OOM|BUSY|MASTERDOWN) /;
+const PASSING: ReadonlySet<unknown> = new Set([
+  "CLUSTERDOWN",
+  "TRYAGAIN",
+  "LOADING",
+  "UNCERTAIN",
+  "MISCONF",
+  "OOM",
+  "BUSY",
+  "MASTERDOWN",
+]);
 const LOST: ReadonlySet<string> = new Set(["DISCONNECTED", "CONNECT_FAILED"]);
 const FIRST_DELAY_MS = 100;
 const DELAY_MS_MAX = 5_000;
@@ -64,7 +73,7 @@ export async function patiently<T>(context: ImportContext, step: () => Promise<T
 
 /** Whether waiting may help against an error. */
 export function isPassing(error: DbError): boolean {
-  return LOST.has(error.code) || PASSING.test(error.message);
+  return LOST.has(error.code) || PASSING.has(error.facts["replyCode"]);
 }
 
 /** Runs `use` with connections to one database. */

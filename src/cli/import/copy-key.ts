@@ -91,9 +91,9 @@ async function copyWhole(
     return { kind: "copied" };
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
-    if (error.reply.startsWith("BUSYKEY")) return { kind: "kept" };
+    if (error.replyCode === "BUSYKEY") return { kind: "kept" };
     // A form of a newer release.
-    if (/payload version|Bad data format/.test(error.reply)) return null;
+    if (error.lacksFormat) return null;
     throw error;
   }
 }

@@ -5,22 +5,32 @@ import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { itemsOf, numberOf } from "../replies.ts";
+import { errorCodeOf } from "../../resp/error-replies.ts";
 
 /** A word of a command. */
 export type Word = string | Uint8Array;
 
 /** A server that is silent for so long counts as gone. */
 const ANSWER_MS_MAX = 30_000;
-const MISSING_COMMAND = /^(ERR unknown (sub)?command|NOPERM|ERR syntax error)/i;
+// Redis has one code for these and for all else that is wrong, so only its words tell.
+const MISSING_COMMAND = /^ERR (unknown (sub)?command|syntax error)/i;
+const UNKNOWN_PAYLOAD = /^ERR .*(payload version|Bad data format)/;
 
 /** An error that a server answered with. */
 export class Refusal extends DbError {
-  /** The reply: `OOM command not allowed ...`. */
-  readonly reply: string;
+  /** The first word of the reply: `OOM`. */
+  readonly replyCode: string;
+  /** The server does not have the command, or not for this user. */
+  readonly lacksCommand: boolean;
+  /** RESTORE does not know the form of the value. */
+  readonly lacksFormat: boolean;
 
   constructor(name: string, reply: string) {
-    super("REFUSED", `${name} says: ${reply}`);
-    this.reply = reply;
+    const replyCode = errorCodeOf(reply);
+    super("REFUSED", `${name} says: ${reply}`, { replyCode });
+    this.replyCode = replyCode;
+    this.lacksCommand = this.replyCode === "NOPERM" || MISSING_COMMAND.test(reply);
+    this.lacksFormat = UNKNOWN_PAYLOAD.test(reply);
   }
 }
 
@@ -67,7 +77,7 @@ export class Link {
     try {
       return await this.ask(...words);
     } catch (error) {
-      if (!(error instanceof Refusal) || !MISSING_COMMAND.test(error.reply)) throw error;
+      if (!(error instanceof Refusal) || !error.lacksCommand) throw error;
       this.#missing.add(name);
       return null;
     }

@@ -1,12 +1,12 @@
 // The process above the workers of `--workers N`: starts them, starts them again when they die, and
 // ends them together. Clients come to one port, which it shares out by connection.
 import cluster, { type Worker } from "node:cluster";
-import { createInterface } from "node:readline";
 import { release } from "../../embedded/release.ts";
 import { type NodeLog, openLog } from "../node-log.ts";
 import type { ServerConfig } from "../settings/server-config.ts";
 import { takeSignals } from "../signals.ts";
 import { type FromWorker, QuestionRelay, type WorkerLink } from "./questions.ts";
+import { type StartNews, tellParent } from "../start-news.ts";
 
 /** What a worker is told first. */
 export interface WorkerOrder {
@@ -15,7 +15,6 @@ export interface WorkerOrder {
   readonly sources: ReadonlyMap<string, string>;
 }
 
-const READY = /^kvorum \S+ ready on .*\(node (\d+) of cluster (\w+)/;
 /** Pauses before a worker is started again. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
@@ -88,16 +87,14 @@ export class Workers {
     const send = (message: object, onSent = (): void => {}): void =>
       void worker.send(message, onSent);
     const link: WorkerLink = { number: place.number, send };
-    worker.on("message", (message: FromWorker | "order") => {
+    worker.on("message", (message: FromWorker | StartNews | "order") => {
       if (message === "order") send(place.order);
-      else if (place.worker === worker) this.#relay.take(link, message);
+      else if (place.worker !== worker || message.kind === "member") return;
+      else if (message.kind === "ready") this.#onReady(place, message.nodeId, message.cluster);
+      else this.#relay.take(link, message);
     });
     worker.process.stderr!.pipe(process.stderr, { end: false });
-    createInterface({ input: worker.process.stdout! }).on("line", (line) => {
-      const found = READY.exec(line);
-      if (found === null) process.stdout.write(`${line}\n`);
-      else this.#onReady(place, Number(found[1]), found[2]!);
-    });
+    worker.process.stdout!.pipe(process.stdout, { end: false });
     worker.on("exit", (code, signal) => {
       this.#relay.leave(link);
       this.#onExit(place, code, signal);
@@ -113,6 +110,7 @@ export class Workers {
       return;
     }
     this.#hasSaidReady = true;
+    tellParent({ kind: "ready", nodeId, cluster: clusterId });
     const { bind, port, httpPort, servesHttp } = this.#config;
     const places = bind.map((host) => `${host}:${port}`).join(", ");
     const http = servesHttp ? `HTTP on ${httpPort}` : "no HTTP";

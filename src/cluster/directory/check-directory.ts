@@ -271,10 +271,7 @@ class Check {
 
   #note(error: unknown, place: string): void {
     if (!(error instanceof DbError)) throw error;
-    const { offset } = error.facts;
-    const isSaid = offset === undefined || error.message.includes(`offset ${offset}`);
-    const where = isSaid ? "" : ` at offset ${offset}`;
-    this.#add(error.code, `${place}${error.message}${where}`);
+    this.#add(error.code, `${place}${error.message}`);
   }
 
   #add(code: string, message: string): void {

@@ -1,12 +1,12 @@
 // "Another cluster" is worth a warning when it lasts, not when a member joins or starts anew.
 import { expect, test } from "vitest";
 import type { TransportEvent } from "../../transport/event-reporter.ts";
-import { HANDSHAKE_FAULTS } from "../../transport/peer-connection.ts";
 import { JoinsUnderWay } from "./joins-under-way.ts";
 
 const REFUSED: TransportEvent = {
   kind: "refusedByPeer",
-  reason: HANDSHAKE_FAULTS.cluster,
+  reason: "another cluster",
+  refusal: "cluster",
   remote: "10.0.0.2:16379",
   nodeId: 2,
   direction: "out",

@@ -2,7 +2,6 @@
 // members now. They are no news for an operator.
 import type { Clock } from "../../platform/clock.ts";
 import type { TransportEvent } from "../../transport/event-reporter.ts";
-import { HANDSHAKE_FAULTS } from "../../transport/peer-connection.ts";
 
 /** A node that joins learns within this time that it is a member. */
 const JOIN_MS_MAX = 10_000;
@@ -23,8 +22,8 @@ export class JoinsUnderWay {
   }
 
   /** Whether a join may be all there is to an event. */
-  explains({ kind, reason, remote }: TransportEvent, isMember: boolean): boolean {
-    if (reason !== HANDSHAKE_FAULTS.cluster) return false;
+  explains({ kind, refusal, remote }: TransportEvent, isMember: boolean): boolean {
+    if (refusal !== "cluster") return false;
     if (!isMember) return true;
     if (kind !== "refusedByPeer") return false;
     const nowMs = this.#clock.monotonicMs();

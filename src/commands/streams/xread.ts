@@ -7,12 +7,12 @@ import { ReplyReader } from "../../resp/reply-reader.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, MomentInquiry } from "../command.ts";
 import { defineCommand } from "../define.ts";
-import { NO_SUCH_KEY } from "../errors.ts";
 import { idArgument, idText } from "./id-text.ts";
 import { xinfoStreamCommand } from "./info-commands.ts";
 import { beginStream, beginStreams, noReply, ReadOptions, replyEntries } from "./read-options.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, Stream } from "./stream.ts";
+import { errorCodeIn } from "../../resp/error-replies.ts";
 
 export const xreadCommand: DataCommand = defineCommand("stream", {
   name: "xread",
@@ -190,7 +190,8 @@ function learn(args: Args, reply: Uint8Array): Args | null {
   const facts = reader.next()!;
   let last = "0-0";
   if (facts.kind === "error") {
-    if (!facts.text.startsWith(NO_SUCH_KEY) && !facts.text.startsWith("WRONGTYPE")) return null;
+    // The two of XINFO itself: no key, or another type. Earlier leaders send refusals as replies.
+    if (!["ERR", "WRONGTYPE"].includes(errorCodeIn(reply))) return null;
   } else if ("items" in facts) {
     const at = facts.items.findIndex((each) => "bytes" in each && LAST_ID.equals(each.bytes));
     const found = facts.items[at + 1]!;

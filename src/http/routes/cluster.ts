@@ -4,10 +4,10 @@ import { clusterReport, stateReport } from "../../server/report/state-report.ts"
 import { clusterSchema, stateSchema } from "../report-schemas.ts";
 import { joinCommand, peerTlsOf } from "../../server/join-command.ts";
 import { FIGURES, SCOPES } from "../recorder.ts";
-import { accepted, Problem, isRefusal } from "../problem.ts";
+import { accepted, Problem } from "../problem.ts";
 import { pathParameter, route, type Route } from "../route.ts";
 import { runCommand } from "../run-command.ts";
-import { SNAPSHOT_RUNNING } from "../../server/commands/persistence.ts";
+import { causeOf } from "../../server/local-client.ts";
 
 /** Who may run this may see how the cluster is. */
 export const WATCH: readonly string[] = ["CLUSTER", "INFO"];
@@ -217,7 +217,7 @@ const snapshot = route({
     }
     // As the command it is checked and logged.
     const reply = await runCommand(call, 0, ["SAVE"]);
-    if (isRefusal(reply, SNAPSHOT_RUNNING)) await node.snapshot();
+    if (causeOf(reply)?.kind === "snapshotRunning") await node.snapshot();
     else accepted(reply);
     return { done: true, isPossible: true, effect: `${node.snapshots().lastBytes} bytes written` };
   },

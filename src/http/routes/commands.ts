@@ -9,7 +9,7 @@ import { kindOf, runCommand, type Words } from "../run-command.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { changed, versionIn } from "./entity-tags.ts";
 import { databaseSchema, type KeyRecord, onceOf, runIf, tokenOf } from "./key-request.ts";
-import { isOwnError } from "../../server/local-client.ts";
+import { causeOf } from "../../server/local-client.ts";
 
 const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"]);
 
@@ -39,7 +39,8 @@ const command = route({
     const reply = await runCommand(call, db, withToken(call, words), consistency);
     if (kindOf(call, words) === "read") call.context.unsent.noteRead(call.request);
     const isScript = SCRIPTS.has(words[0]!.toString().toLowerCase());
-    if (isScript && reply.kind === "error" && isOwnError(reply)) throw Problem.ofScript(reply.text);
+    if (isScript && reply.kind === "error" && causeOf(reply) === undefined)
+      throw Problem.ofScript(reply.text);
     return jsonReply(accepted(reply));
   },
 });

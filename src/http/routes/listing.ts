@@ -1,12 +1,11 @@
 // /v1/keys: the keys there are, a page at a time.
 import { z } from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { KEY_REFUSED } from "../../server/core/users.ts";
+import { causeOf } from "../../server/local-client.ts";
 import { bytesSchema, itemsOf, textOf, jsonBytes } from "../json-values.ts";
 import { type Route, route } from "../route.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { databaseSchema } from "./key-request.ts";
-import { isRefusal } from "../problem.ts";
 
 /** Steps of SCAN for one page: a rare pattern ends with an empty page and a cursor. */
 const STEPS_MAX = 64;
@@ -69,7 +68,7 @@ export const listKeys: Route = route({
     );
     const rows = names.flatMap((name, at) => {
       const kind = facts[2 * at]!;
-      if (isRefusal(kind, KEY_REFUSED)) return [];
+      if (causeOf(kind)?.kind === "keyRefused") return [];
       const ttlMs = Number(textOf(facts[2 * at + 1]));
       const key = jsonBytes(name);
       return [{ key, type: textOf(kind), ttl: ttlMs < 0 ? null : ttlMs / 1000 }];

@@ -33,6 +33,8 @@ const PROBLEM: Json = {
     status: { type: "integer" },
     code: { type: "string", examples: problemStatuses.map(([code]) => code) },
     detail: { type: "string" },
+    user: { type: "string", description: "With `right`: who lacks it" },
+    right: { type: "string", description: "With NOPERM: the command, as ACL SETUSER names it" },
   },
   required: ["title", "status", "code", "detail"],
 };

@@ -7,8 +7,7 @@ import { deferReply } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
 import { family } from "./family.ts";
 
-/** HTTP knows it by this constant, and waits for that snapshot instead. */
-export const SNAPSHOT_RUNNING = "ERR Background save already in progress";
+const SNAPSHOT_RUNNING = "ERR Background save already in progress";
 
 /** The error reply for a snapshot that failed. Acknowledged writes are in the log all the same. */
 function snapshotError(cause: unknown): string {
@@ -19,6 +18,7 @@ function snapshotError(cause: unknown): string {
 function save(session: Session, _args: Args, reply: Reply): void {
   const { node } = session.server;
   if (node.snapshots().running) {
+    session.state.causes?.set(session.order.last, { kind: "snapshotRunning" });
     reply.error(SNAPSHOT_RUNNING);
     return;
   }

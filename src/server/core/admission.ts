@@ -5,6 +5,7 @@ import type { CommandEntry } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
 import type { Session } from "./session.ts";
 import type { Backend } from "./backend.ts";
+import type { Judged } from "./feature.ts";
 
 /** All that is left to a client that listens in RESP2, where a message looks like a reply. */
 const LISTENER_COMMANDS: ReadonlySet<string> = new Set([
@@ -32,7 +33,7 @@ export function admit(session: Session, args: Args): CommandEntry | null | undef
     return reject(session, entry, server.removal);
   }
   if (!state.isUnlimited) {
-    const refusal = missingRight(session, entry, args);
+    const refusal = missingRight(session, entry, args, "comes");
     if (refusal !== null) return reject(session, entry, refusal, state.authenticated);
     if (state.observer !== null) state.observer(entry, args);
   }
@@ -53,16 +54,12 @@ function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean 
   return true;
 }
 
-/**
- * The error for a command that this client may not run; null: it may.
- *
- * @param isQueued The command comes out of a transaction.
- */
+/** The error for a command that this client may not run; null: it may. */
 export function missingRight(
   session: Session,
   entry: CommandEntry,
   args: Args,
-  isQueued = false,
+  when: Judged = "later",
 ): string | null {
   const { server, state } = session;
   if (state.isUnlimited) return null;
@@ -72,7 +69,7 @@ export function missingRight(
     return `ERR Can't execute '${entry.name}': only ${allowed} are allowed in this context`;
   }
   for (const refuse of server.judges) {
-    const refusal = refuse(session, entry, args, isQueued);
+    const refusal = refuse(session, entry, args, when);
     if (refusal !== null) return refusal;
   }
   return null;

@@ -34,14 +34,12 @@ export interface Feature {
   /**
    * The error for a command that the session's user may not run; null: he may. Not asked for users
    * who may do everything.
-   *
-   * @param isQueued The command comes out of a transaction.
    */
   readonly refuse?: (
     session: Session,
     entry: CommandEntry,
     args: Args,
-    isQueued: boolean,
+    when: Judged,
   ) => string | null;
   /**
    * Runs a command whose entry `isSpecial` in a way of its own.
@@ -134,3 +132,9 @@ export function parametersOf(features: readonly Feature[]): Parameter[] {
   const all = features.flatMap(({ parameters = [] }) => parameters);
   return all.toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
+
+/**
+ * When a command is judged: as it comes, before it has its sequence; as it comes out of a
+ * transaction; or later, while it or another one runs.
+ */
+export type Judged = "comes" | "queued" | "later";

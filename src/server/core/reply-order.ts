@@ -1,14 +1,12 @@
 // The order of one session's replies: each has a sequence, and one that is ready early waits its
 // turn.
 import type { RespWriter } from "../../resp/writer.ts";
+import { errorCodeIn } from "../../resp/error-replies.ts";
 
 /** A power of two: for each operation it would cost a percent. */
 export const ASKED_EVERY = 32;
 /** Stands for no sequence. */
 const NONE = -1;
-/** With a minus a reply begins that is an error. */
-const ERROR = 0x2d;
-const ERROR_CODE_BYTES_MAX = 32;
 
 /** Sequences given out and answered, and replies that are parked. */
 export class ReplyOrder {
@@ -131,10 +129,4 @@ export class ReplyOrder {
     }
     if (parked.size === 0) this.#parked = null;
   }
-}
-
-/** `WRONGTYPE` of `-WRONGTYPE Operation ...`; empty for any other reply. */
-function errorCodeIn(reply: Buffer): string {
-  if (reply[0] !== ERROR) return "";
-  return /^[^ \r]*/.exec(reply.toString("latin1", 1, 1 + ERROR_CODE_BYTES_MAX))![0];
 }

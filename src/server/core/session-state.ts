@@ -35,8 +35,8 @@ export class SessionState {
   isUnlimited = false;
   /** It is the program's in which the node runs: the limits of clients are not for its input. */
   isOwn = false;
-  /** Of a client in this process: sequences that have a failure in the place of their reply. */
-  failed: Set<number> | null = null;
+  /** Of a client in this process: what is behind errors, by the sequences of their replies. */
+  causes: Map<number, ErrorCause> | null = null;
   /** Modes of the protocol in which a client is sent what it did not ask for. */
   isSubscribed = false;
   isMonitor = false;
@@ -164,3 +164,9 @@ export class RedirectedReads {
     return true;
   }
 }
+
+/** What the code of an error does not tell; a client in this process gets it beside the reply. */
+export type ErrorCause =
+  /** `failure`: the node has put it in the place of the command's reply. */
+  | { readonly kind: "failure" | "tooManyLogins" | "snapshotRunning" | "keyRefused" }
+  | { readonly kind: "commandRefused"; readonly user: string; readonly command: string };

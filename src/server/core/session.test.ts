@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { encodeCommand, ServerTester, type TestClient } from "../testing/server-tester.ts";
+import { TOO_MANY_CLIENTS } from "../../resp/error-replies.ts";
 
 const MIB = 1024 * 1024;
 
@@ -521,7 +522,7 @@ describe("flow control", () => {
     expect(clients.at(-1)!.ask("PING")).toBe("+PONG");
     expect([...tester.server.sessions.values()].every((s) => s.queryBufferBytes === 0)).toBe(true);
     const extra = tester.connect();
-    expect(extra.replies()).toBe("-ERR max number of clients reached");
+    expect(extra.replies()).toBe(`-${TOO_MANY_CLIENTS}`);
     for (const client of clients.slice(0, 10)) client.connection.hangUp();
     expect(tester.connect().ask("PING")).toBe("+PONG");
   });

@@ -330,7 +330,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   failReply(sequence: number, { error }: Failure): void {
-    this.state.failed?.add(sequence);
+    const { causes } = this.state;
+    if (causes?.has(sequence) === false) causes.set(sequence, { kind: "failure" });
     this.openReply(sequence).error(error);
     this.closeReply(sequence);
   }

@@ -7,10 +7,6 @@ import type { Session } from "./session.ts";
 
 /** The user of connections that have not logged in as another. */
 export const DEFAULT_USER = "default";
-/** The error for a key that a user may not use. */
-export const KEY_REFUSED = "NOPERM No permissions to access a key";
-/** Has no code of its own: HTTP knows it by this constant. */
-export const TOO_MANY_LOGINS = "ERR too many failed logins from this address, try again later";
 /** Every user has this flag unless he was given its opposite; neither has an effect. */
 export const SANITIZES = "sanitize-payload";
 

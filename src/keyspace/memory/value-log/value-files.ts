@@ -357,7 +357,12 @@ function checked(entry: Buffer, read: number, file: DiskFile, offset: number): B
 function damaged({ path }: DiskFile, offset: number, length: number, cause: unknown): DbError {
   const text = cause === undefined ? "is damaged" : "cannot be read";
   const facts = { file: path, offset, length };
-  return new DbError("VALUE_CORRUPT", `a value in ${path} ${text}`, facts, cause);
+  return new DbError(
+    "VALUE_CORRUPT",
+    `a value in ${path} ${text} at offset ${offset}`,
+    facts,
+    cause,
+  );
 }
 
 async function create(disk: Disk, directory: string, number: number): Promise<LogFile> {

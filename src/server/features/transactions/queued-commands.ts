@@ -96,6 +96,6 @@ function lostRight(
   // What a script may do is looked up when it runs.
   if (user === state.user || state.isUnlimited || entry.operation !== null) return null;
   decodeQueued(operations, at, entry.name, args);
-  const refusal = missingRight(session, entry, args, true);
+  const refusal = missingRight(session, entry, args, "queued");
   return refusal === null ? null : `${RIGHTS_CHANGED} ${refusal.replace(/^[A-Z]+ /, "")}`;
 }

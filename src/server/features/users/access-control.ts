@@ -9,7 +9,7 @@ import { clientLine } from "../../commands/client-line.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Part } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
-import { DEFAULT_USER, TOO_MANY_LOGINS, type Users, type Welcome } from "../../core/users.ts";
+import { DEFAULT_USER, type Users, type Welcome } from "../../core/users.ts";
 import { entryIds } from "../../core/sessions.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { USERS_UNKNOWN } from "../../core/system-data.ts";
@@ -20,9 +20,11 @@ import { LoginGuard } from "./login-guard.ts";
 import { randomHex, shownRule, User, userOf } from "./user.ts";
 import { type Refusal, refusalOf } from "./refusal.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
+import { NODE_STOPS } from "../../../resp/error-replies.ts";
 
 /** Names of users in the system's data begin so. */
 const PREFIX = "user:";
+const TOO_MANY_LOGINS = "ERR too many failed logins from this address, try again later";
 const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
 const ALL_RIGHTS = ["~*", "&*", "+@all"];
 /**
@@ -121,6 +123,7 @@ export class AccessControl implements Part, Users {
     const login = { remote, user: name, password, isRight: user !== null };
     const verdict = this.logins.judged(login, clock.monotonicMs());
     if (verdict === "refuse") {
+      session.state.causes?.set(session.order.last, { kind: "tooManyLogins" });
       reply.error(TOO_MANY_LOGINS);
       session.ends = true;
     } else if (user !== null) {
@@ -190,7 +193,7 @@ export class AccessControl implements Part, Users {
   /** The node ends: from now on a session is told to ask another one. */
   sendAway({ state }: Session): void {
     const user = this.#withRules(state.user.name, []);
-    user.refusal = "CLUSTERDOWN this node stops: ask another one";
+    user.refusal = NODE_STOPS;
     state.become(user, state.authenticated);
   }
 

@@ -8,7 +8,7 @@ import type { Reply } from "../../../resp/reply.ts";
 import { live, ofAllWorkers, tunable } from "../../config/parameter.ts";
 import { readInteger } from "../../config/values.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { Feature } from "../../core/feature.ts";
+import type { Feature, Judged } from "../../core/feature.ts";
 import { MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import { AccessControl } from "./access-control.ts";
 import type { AccessLogEntry } from "./access-log.ts";
@@ -366,20 +366,21 @@ const logLength = tunable({
 });
 
 /** Notes what it refuses for ACL LOG. */
-function refuse(
-  session: Session,
-  entry: CommandEntry,
-  args: Args,
-  isQueued: boolean,
-): string | null {
+function refuse(session: Session, entry: CommandEntry, args: Args, when: Judged): string | null {
   const user = userOf(session);
   const refusal = refusalOf(user, entry, args);
   if (refusal === null) return null;
   if (user.refusal !== null) return user.refusal;
   const { reason, object, error } = refusal;
-  const isInMulti = isQueued || session.state.transaction !== null;
+  const isInMulti = when === "queued" || session.state.transaction !== null;
   const denial = { reason, object, username: user.name };
   session.server.get(AccessControl).noteDenial(session, denial, isInMulti);
+  if (when !== "comes") return error;
+  const { state, order } = session;
+  if (reason === "key") state.causes?.set(order.issued, { kind: "keyRefused" });
+  else if (reason === "command") {
+    state.causes?.set(order.issued, { kind: "commandRefused", user: user.name, command: object });
+  }
   return error;
 }
 

@@ -1,11 +1,11 @@
 // Whether a user may run a command line, and why not.
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { KEY_REFUSED } from "../../core/users.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
 import { derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { User } from "./user.ts";
 
+const KEY_REFUSED = "NOPERM No permissions to access a key";
 const CHANNEL_REFUSED = "NOPERM No permissions to access a channel";
 
 /** What a user lacks. */

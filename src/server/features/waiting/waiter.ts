@@ -29,6 +29,8 @@ export class Waiter {
   attempt = -1;
   /** What is on its way asks what its arguments stand for. */
   isAsking = false;
+  /** The last attempt has a failure in the place of its reply. */
+  hasFailed = false;
   /** There was nothing for it: from then on others may rely on it that it waits. */
   hasLooked = false;
   /** It was woken: what is there now came while it waited. */
@@ -91,6 +93,8 @@ export class Attempts extends RawReplyTarget {
   }
 
   failReply(sequence: number, { error }: Failure): void {
+    const waiter = this.#open.get(sequence);
+    if (waiter !== undefined) waiter.hasFailed = true;
     this.openReply(sequence).error(error);
     this.closeReply(sequence);
   }

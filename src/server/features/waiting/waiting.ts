@@ -11,8 +11,8 @@ import { deferReply } from "../../core/late-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { Attempts, Waiter } from "./waiter.ts";
+import { errorCodeIn } from "../../../resp/error-replies.ts";
 
-const WRONG_TYPE_START = Buffer.from("-WRONGTYPE ");
 /** The byte with which errors begin: `-`. */
 const ERROR_TYPE = 0x2d;
 /** Longest delay that timers take. */
@@ -231,6 +231,7 @@ export class Waiting implements Part {
     const { command, database, args } = waiter;
     const isWrite = command.flags.includes("write");
     waiter.again = false;
+    waiter.hasFailed = false;
     waiter.attempt = attempts.begin(waiter);
     const question = waiter.form.inquiry?.next(args) ?? null;
     waiter.isAsking = question !== null;
@@ -277,7 +278,7 @@ export class Waiting implements Part {
   /** It is known what an argument stands for: goes on, unless the waiting is over. */
   #learn(waiter: Waiter, reply: Uint8Array): void {
     const { entry, verdict } = waiter;
-    const args = waiter.form.inquiry!.learn(waiter.args, reply);
+    const args = waiter.hasFailed ? null : waiter.form.inquiry!.learn(waiter.args, reply);
     if (verdict !== null) this.#finish(waiter, verdict);
     else if (waiter.inputEnded) waiter.session.destroy();
     else if (args === null) this.#finish(waiter, (to) => pass(entry, reply, to));
@@ -371,7 +372,7 @@ function fail(entry: CommandEntry, error: string, to: Reply): void {
 }
 
 function isWrongType(reply: Uint8Array): boolean {
-  return Buffer.from(reply.subarray(0, WRONG_TYPE_START.length)).equals(WRONG_TYPE_START);
+  return errorCodeIn(reply) === "WRONGTYPE";
 }
 
 /** What Redis replies to all that waited in vain. */
