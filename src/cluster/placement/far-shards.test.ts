@@ -163,3 +163,27 @@ test("the plan as text keeps who has copies", () => {
   expect(JSON.parse(encodePlan(plan))).toEqual(plan);
   expect(PLAN_NAME).toBe("shards");
 });
+
+test("a voter that has left keeps its copy until the others know that it has", async () => {
+  const cluster = await divided(9);
+  await place(cluster, { 2: [1, 2, 3], 3: [1, 2, 3] });
+  const copyAt = (machine: number) => cluster.machine(machine).node?.node.shards.get(2)?.replica;
+  const leader = MACHINES.find((machine) => copyAt(machine)?.serving === true)!;
+  const { raft } = copyAt(leader)!;
+  const leaving = raft.conf.voters.find((id) => id !== raft.id)!;
+  const nodes = [1, 2, 3, 4].filter((id) => id !== leaving);
+  await change(cluster, (plan) => placedAt(plan, { 2: nodes }));
+  await cluster.until("the joint change", () => raft.conf.votersOutgoing.length > 0);
+  const jointIndex = raft.appliedIndex;
+  await cluster.until("its end is committed", () => raft.commitIndex > jointIndex);
+  // The leader alone knows that, and tells the one that has left before it is lost.
+  cluster.messageFaults.rates = { drop: 1 };
+  await cluster.world.advance(400);
+  expect(raft.conf).toMatchObject({ voters: nodes, votersOutgoing: [] });
+  cluster.kill(leader);
+  cluster.messageFaults.rates = null;
+  const others = MACHINES.filter((machine) => machine !== leader);
+  await cluster.until("another leader", () => others.some((at) => copyAt(at)?.serving === true));
+  const left = others.find((machine) => nodeOf(cluster, machine) === leaving)!;
+  await cluster.until("the copy goes", () => copyAt(left) === undefined);
+});

@@ -38,6 +38,8 @@ export class ShardNewsTeller {
   readonly #node: KvorumNode;
   /** By shard: what was told last, and when. */
   readonly #told = new Map<number, { readonly state: string; readonly atMs: number }>();
+  /** By shard: who has had a vote since its members were last known to be settled. */
+  readonly #voted = new Map<number, Set<number>>();
 
   constructor(node: KvorumNode) {
     this.#node = node;
@@ -52,11 +54,15 @@ export class ShardNewsTeller {
 
   /** Something has changed, perhaps. */
   look(shard: Shard): void {
-    if (shard.id === FIRST_SHARD || !shard.replica.serving) return;
+    if (shard.id === FIRST_SHARD) return;
+    const needed = this.#stillNeeded(shard);
+    if (!shard.replica.serving) return;
     const { system, environment } = this.#node;
     const { raft, applier } = shard.replica;
     const { voters } = raft.conf;
-    const others = [...membersOf(system.replica.raft.conf)].filter((id) => !voters.includes(id));
+    const others = [...membersOf(system.replica.raft.conf)].filter(
+      (id) => !voters.includes(id) && !needed.includes(id),
+    );
     if (others.length === 0) return;
     const { ownership } = applier.keyspace;
     const { term, conf } = raft;
@@ -67,6 +73,21 @@ export class ShardNewsTeller {
     if (told?.state === state && nowMs - told.atMs < AGAIN_MS) return;
     this.#told.set(shard.id, { state, atMs: nowMs });
     this.#tell(shard, others);
+  }
+
+  /**
+   * Voters that have left, and must not hear so yet: they would drop their copies. Should this
+   * leader fail before the others know of the change, these need their votes for the next one.
+   */
+  #stillNeeded({ id, replica: { raft } }: Shard): readonly number[] {
+    const { conf } = raft;
+    const voted = this.#voted.get(id) ?? new Set();
+    this.#voted.set(id, voted);
+    if (raft.confSettled()) voted.clear();
+    for (const voter of conf.voters) voted.add(voter);
+    if (voted.size === conf.voters.length) return [];
+    const members = membersOf(conf);
+    return [...voted].filter((voter) => !members.has(voter));
   }
 
   /** A node is there again: what it was told may be lost. */
