@@ -201,7 +201,10 @@ function followerFields(session: Session): InfoField[] {
     ["master_host", leader?.host ?? ""],
     ["master_port", leader === undefined ? 0 : portFor(session, leader)],
     ["master_link_status", leader?.isOnline === true ? "up" : "down"],
-    ["master_last_io_seconds_ago", leader ? Math.floor(leader.silentMs / 1000) : -1],
+    [
+      "master_last_io_seconds_ago",
+      leader?.isOnline === true ? Math.floor(leader.silentMs / 1000) : -1,
+    ],
     ...syncFields(node),
     ["slave_read_repl_offset", commitIndex],
     ["slave_repl_offset", appliedIndex],

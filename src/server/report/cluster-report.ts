@@ -129,7 +129,8 @@ export class ClusterReporter {
         isLogFull: node.heartbeats.isLogFull(id),
         announcedPort: announcedPortOf(member),
         isLeader: raft.leader === id,
-        silentMs: isOnline ? 0 : -1,
+        // A connection that is new is word enough, until the first heartbeat comes.
+        silentMs: isSelf ? 0 : Math.max(node.heartbeats.silentMs(id), isOnline ? 0 : -1),
         linkedAtMs: this.#noteLink(id, isOnline && !isSelf),
       };
     });

@@ -1,0 +1,22 @@
+// What a node of a whole cluster reports of the others.
+import { expect, test } from "vitest";
+import { HEARTBEAT_MS } from "../../cluster/heartbeats.ts";
+import { SimCluster } from "../../cluster/testing/sim-cluster.ts";
+import { ClusterReporter } from "./cluster-report.ts";
+
+test("the silence of a node that stands still is counted, as INFO's lag", async () => {
+  const cluster = new SimCluster(1);
+  await cluster.form(3, 3);
+  const leader = cluster.leader();
+  const silent = cluster.machine((leader % 3) + 1);
+  const reporter = new ClusterReporter(cluster.machine(leader).node!, "cluster");
+  const { nodeId } = silent.node!.node.identity;
+  await cluster.world.advance(2 * HEARTBEAT_MS);
+  cluster.world.host(silent.name).suspend();
+  await cluster.world.advance(4_000);
+  for (const { id, isOnline, silentMs } of reporter.nodes()) {
+    expect(isOnline).toBe(true);
+    if (id === nodeId) expect(silentMs).toBeGreaterThanOrEqual(3_900);
+    else expect(silentMs).toBeLessThan(1.2 * HEARTBEAT_MS);
+  }
+});
