@@ -167,6 +167,24 @@ test("an ending node is not ready, and still answers", async () => {
   expect(await ask()).toBe(503);
 });
 
+test("a snapshot that is asked for while one runs waits for it", async () => {
+  const http = await start();
+  const { node } = http.tester;
+  node.snapshotNow = { ...node.snapshotNow, running: true };
+  const answer = http.ask("/v1/cluster/snapshot", { method: "POST" });
+  await expect.poll(() => node.openSnapshots.length).toBe(1);
+  node.openSnapshots[0]!.resolve();
+  expect(await (await answer).json()).toMatchObject({ done: true });
+});
+
+test("a refusal names the right that is missing", async () => {
+  const http = await start();
+  const { tester } = http;
+  await tester.replyOf(tester.connect(), "ACL SETUSER default -slowlog");
+  const problem: unknown = await (await http.ask("/v1/slowlog")).json();
+  expect(problem).toMatchObject({ code: "NOPERM", user: "default", right: "slowlog|get" });
+});
+
 test("a login is 429 while too many wrong ones of its address wait for their answers", async () => {
   changeLimits({ loginGuessesMax: 1 });
   const http = await start({ password: "right" });

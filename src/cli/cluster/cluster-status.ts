@@ -3,10 +3,15 @@
 import { DbError } from "../../base/errors.ts";
 import { type ClientAddress, type RespClient, textOf } from "../../client/resp-client.ts";
 import { nodeName } from "../../cluster/names.ts";
-import { STATUS_SECTIONS, statusOfInfo } from "../../server/report/earlier-releases.ts";
-import type { StatusReport } from "../../server/report/types.ts";
+import {
+  type PeerPlace,
+  peersOfNodes,
+  STATUS_SECTIONS,
+  statusOfInfo,
+} from "../../server/report/earlier-releases.ts";
+import type { ClusterReport, StatusReport } from "../../server/report/types.ts";
 import { withAddress } from "../connect-flags.ts";
-import { fieldsOf, itemsOf, numberOf, readInfo } from "../replies.ts";
+import { ask, fieldsOf, infoFieldsOf, itemsOf, numberOf, readInfo } from "../replies.ts";
 import { durationText } from "./transfer-words.ts";
 
 /** What a node that cannot be asked may take of the time. */
@@ -144,6 +149,13 @@ export async function readPlaces(client: RespClient): Promise<Place[]> {
     places.set(name, placeOf({ host: textOf(node.get("endpoint")), port }, name));
   }
   return [...places.values()];
+}
+
+/** Where the nodes reach each other. @throws DbError `REFUSED`. */
+export async function readPeers(client: RespClient): Promise<readonly PeerPlace[]> {
+  const report = infoFieldsOf(await ask(client, "INFO", "cluster-report")).get("report");
+  if (report !== undefined) return (JSON.parse(report) as ClusterReport).nodes;
+  return peersOfNodes(textOf(await ask(client, "CLUSTER", "NODES")));
 }
 
 function placeOf({ host, port }: Pick<Place, "host" | "port">, name: string): Place {

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { joinCommand } from "../../server/join-command.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
-import { askCluster, idByName, readPlaces, readRunning } from "./cluster-status.ts";
+import { askCluster, idByName, readPeers, readPlaces, readRunning } from "./cluster-status.ts";
 import {
   addConnectFlags,
   addressOf,
@@ -17,9 +17,7 @@ import {
 import { callApi } from "../http-client.ts";
 import { drain, type DrainFlags } from "./node-drain.ts";
 import { Progress } from "../progress.ts";
-import { textOf } from "../../client/resp-client.ts";
 import { statusJson, statusText } from "./status-text.ts";
-import { ask } from "../replies.ts";
 
 const LOOK_MS = 250;
 const NODE_ARGUMENT = "its number or HOST:PORT in kvorum node list";
@@ -123,16 +121,10 @@ async function act(
 type AddFlags = ConnectFlags & { readonly wait: boolean; readonly json: boolean };
 
 async function add(flags: AddFlags): Promise<void> {
-  const [lines, { peerTls }] = await withClient(flags, async (client) => {
-    const nodes = textOf(await ask(client, "CLUSTER", "NODES"));
-    return [nodes.trimEnd().split("\n"), await readRunning(client)] as const;
+  const [places, { peerTls }] = await withClient(flags, async (client) => {
+    return [await readPeers(client), await readRunning(client)] as const;
   });
-  // Only this reply has the ports for peers, in Redis's form `NAME HOST:PORT@PEERPORT ...`.
-  const peers = lines.flatMap((line) => {
-    const [address = "", peerPort] = line.split(" ")[1]?.split("@") ?? [];
-    const host = address.slice(0, address.lastIndexOf(":"));
-    return host === "" ? [] : [`${host}:${peerPort}`];
-  });
+  const peers = places.flatMap(({ host, peerPort }) => (host === "" ? [] : `${host}:${peerPort}`));
   // Older nodes do not say it: most often they show each other what clients see.
   const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
   const command = joinCommand(peers, tls);

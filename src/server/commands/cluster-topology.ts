@@ -20,7 +20,7 @@ function slotsOf({ shards }: Master): ShardDetail["slots"] {
 /**
  * The address to tell this client: where it reached us, for a node that listens on all addresses.
  */
-function hostFor(session: Session, member: NodeDetail): string {
+export function hostFor(session: Session, member: Pick<NodeDetail, "host" | "isSelf">): string {
   if (member.host !== "" || !member.isSelf) return member.host;
   const { local } = session.connection;
   return local.slice(0, Math.max(0, local.lastIndexOf(":"))).replace(/^\[|\]$/g, "");

@@ -10,7 +10,10 @@ import { clusterSections, dataSections } from "./data-sections.ts";
 import { counting, type InfoField, type InfoSection } from "./section.ts";
 import { cpuSections, serverSections } from "./server-sections.ts";
 import { addUp } from "./worker-sums.ts";
-import { statusReport } from "../report/state-report.ts";
+import { clusterReport, statusReport } from "../report/state-report.ts";
+import { argsOf } from "../../resp/argument-words.ts";
+import { missingRight } from "../core/admission.ts";
+import { hostFor } from "../commands/cluster-topology.ts";
 
 function commandFields(server: RespServer): InfoField[] {
   const fields: InfoField[] = [];
@@ -84,7 +87,11 @@ export function info(session: Session, args: Args, reply: Reply): void {
   const { isKnown } = server.systemData;
   // No section like others, and no part of ALL: tools that split INFO's lines expect no JSON.
   if (isKnown && args.count === 2 && args.is(1, "REPORT")) {
-    reply.verbatim("txt", `# Report\r\nreport:${JSON.stringify(statusReport(server))}\r\n`);
+    reply.verbatim("txt", reportText(statusReport(server)));
+    return;
+  }
+  if (isKnown && args.count === 2 && args.is(1, "CLUSTER-REPORT")) {
+    writeClusterReport(session, reply);
     return;
   }
   const told = wantedSections(args).filter(({ name }) => isKnown || FIRST_SECTIONS.has(name));
@@ -138,4 +145,21 @@ function textOf(
     return `# ${section.title}\r\n${lines.join("")}`;
   });
   return texts.join("\r\n");
+}
+
+function reportText(report: object): string {
+  return `# Report\r\nreport:${JSON.stringify(report)}\r\n`;
+}
+
+/** It has addresses, and so takes the right to the command that tells them. */
+function writeClusterReport(session: Session, reply: Reply): void {
+  const { server } = session;
+  const asked = argsOf(["CLUSTER", "NODES"]);
+  const refusal = missingRight(session, server.findCommand(asked)!, asked);
+  if (refusal !== null) return reply.error(refusal);
+  const report = clusterReport(server.node);
+  const nodes = report.nodes.map((node) =>
+    Object.assign({}, node, { host: hostFor(session, node) }),
+  );
+  reply.verbatim("txt", reportText({ ...report, nodes }));
 }

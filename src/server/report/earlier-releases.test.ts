@@ -9,8 +9,17 @@ import { LocalClient } from "../local-client.ts";
 import { serverMetricsText } from "../metrics/metrics.ts";
 import { fakeMember, fakeValues } from "../testing/fake-node.ts";
 import { ServerTester } from "../testing/server-tester.ts";
-import { bucketsOfMetrics, STATUS_SECTIONS, statusOfInfo } from "./earlier-releases.ts";
+import {
+  bucketsOfMetrics,
+  peersOfNodes,
+  STATUS_SECTIONS,
+  statusOfInfo,
+} from "./earlier-releases.ts";
 import { stageBuckets } from "./state-report.ts";
+import type { ClusterReport } from "./types.ts";
+import type { ReplyValue } from "../../resp/reply-reader.ts";
+import { textOf } from "../../client/resp-client.ts";
+import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 
 async function infoOf(tester: ServerTester, ...sections: string[]): Promise<Map<string, string>> {
   const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
@@ -37,6 +46,27 @@ test("INFO's lines say what INFO report says", async () => {
   expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
   expect(statusOfInfo(await infoOf(tester, ...STATUS_SECTIONS))).toEqual(report);
   expect((await infoOf(tester, "everything")).has("report")).toBe(false);
+});
+
+test("INFO cluster-report has the peers of CLUSTER NODES, and takes the right to it", async () => {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.node.memberList = [fakeMember(1), fakeMember(2, { host: "fd00::2", peerPort: 9 })];
+  const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
+  const ask = (line: string): Promise<ReplyValue> => {
+    const reply = client.send(line.split(" "));
+    tester.advance(1);
+    return reply;
+  };
+  const { nodes } = JSON.parse(
+    infoFieldsOf(await ask("INFO cluster-report")).get("report")!,
+  ) as ClusterReport;
+  expect(nodes[1]).toMatchObject({ host: "fd00::2", peerPort: 9 });
+  expect(nodes).toMatchObject(peersOfNodes(textOf(await ask("CLUSTER NODES"))));
+  const ann = tester.connect();
+  expect(await tester.replyOf(ann, "ACL SETUSER ann on nopass +info")).toBe("+OK");
+  ann.ask("AUTH ann any");
+  expect(ann.ask("INFO cluster-report")).toMatch(/^-NOPERM .*'cluster\|nodes'/);
 });
 
 test("the metrics of stages have the buckets of the report", async () => {

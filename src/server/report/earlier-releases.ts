@@ -4,6 +4,7 @@
 import type {
   Bucket,
   CommandCounts,
+  NodeReport,
   PeerTls,
   StageBuckets,
   StatusReport,
@@ -93,6 +94,20 @@ function transferOf({ facts, number }: Line): TransferReport {
     leftMs: number("left_ms"),
     attempt: number("attempt"),
   };
+}
+
+/** Where other nodes reach a node. */
+export type PeerPlace = Pick<NodeReport, "host" | "peerPort">;
+
+/** From the lines of CLUSTER NODES, `NAME HOST:PORT@PEERPORT ...`. */
+export function peersOfNodes(text: string): PeerPlace[] {
+  return text
+    .trimEnd()
+    .split("\n")
+    .map((line) => {
+      const [address = "", peerPort] = line.split(" ")[1]?.split("@") ?? [];
+      return { host: address.slice(0, address.lastIndexOf(":")), peerPort: Number(peerPort) };
+    });
 }
 
 /** From the section `commandstats` of INFO, which has no histograms. */
