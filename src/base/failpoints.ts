@@ -236,6 +236,11 @@ export const FAILPOINTS = [
   "install.adopted",
   "install.failed",
 
+  // A backup reads at a node.
+  "backup.cut.chosen",
+  "backup.base.held",
+  "backup.entries.read",
+
   // The end in good order.
   "close.handOver.begun",
   "close.handOver.done",

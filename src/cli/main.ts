@@ -14,6 +14,8 @@ Examples:
 /** By name; what the others need is not loaded when one of them is asked for. */
 const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["server", async () => (await import("./server-command.ts")).addServerCommand],
+  ["backup", async () => (await import("./backup/backup-command.ts")).addBackupCommand],
+  ["restore", async () => (await import("./backup/restore-command.ts")).addRestoreCommand],
   ["check", async () => (await import("./check-command.ts")).addCheckCommand],
   ["convert", async () => (await import("./convert-command.ts")).addConvertCommand],
   ["dev", async () => (await import("./dev-command.ts")).addDevCommand],

@@ -11,9 +11,8 @@ import { tell } from "./act.ts";
 const LOOK_MS = 100;
 
 const EXAMPLES = `
-Nodes write snapshots by themselves as their log grows. One more is of use
-before a backup: copy the directory that is printed (docs/operating.md). The
-node serves meanwhile.
+Nodes write snapshots by themselves as their log grows. One more makes the next
+start quick. The node serves meanwhile. For backups there is kvorum backup.
 
 Examples:
   kvorum snapshot -p 7000

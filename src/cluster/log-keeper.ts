@@ -1,5 +1,5 @@
-// Tells the log how much of it to keep for members that are behind: for who is away as much as is
-// quicker than a whole state, for who is catching up whatever the disk has room for.
+// Tells the log how much of it to keep for members and backups that are behind: for who is away as
+// much as is quicker than a whole state, for who is catching up whatever the disk has room for.
 import { limits } from "../base/limits/limits.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import type { Raft } from "../raft/raft-core.ts";
@@ -8,11 +8,20 @@ import type { KvorumNode } from "./node.ts";
 /** Pause between looks at what is worth it, milliseconds. */
 const LOOK_MS = 1_000;
 
+/** What one backup still wants of the log. */
+interface BackupNeeds {
+  /** By shard, from which entry on. */
+  readonly from: Map<number, number>;
+  seenMs: number;
+}
+
 export class LogKeeper {
   readonly #node: KvorumNode;
   #lookedMs = Number.NEGATIVE_INFINITY;
-  /** When a member was last seen to catch up with what this node leads. */
+  /** When a member or a backup was last seen to catch up with this node. */
   #servedMs = Number.NEGATIVE_INFINITY;
+  /** By the names of backups. */
+  readonly #backups = new Map<string, BackupNeeds>();
 
   constructor(node: KvorumNode) {
     this.#node = node;
@@ -22,17 +31,43 @@ export class LogKeeper {
     };
   }
 
+  /** A backup will want the entries of a shard from an index on; 0: none. */
+  keepForBackup(name: string, shard: number, index: number): void {
+    const needs = this.#backups.get(name) ?? { from: new Map<number, number>(), seenMs: 0 };
+    this.#backups.set(name, needs);
+    if (index > 0) needs.from.set(shard, index);
+    else needs.from.delete(shard);
+    this.onBackupReads(name);
+    // At once: the next snapshot may be about to let the log go.
+    this.#lookedMs = Number.NEGATIVE_INFINITY;
+    this.tick();
+  }
+
+  /** A backup is there, and catching up. */
+  onBackupReads(name: string): void {
+    const needs = this.#backups.get(name);
+    if (needs === undefined || needs.from.size === 0) return;
+    needs.seenMs = this.#servedMs = this.#node.environment.clock.monotonicMs();
+  }
+
   /** With the node's tick. */
   tick(): void {
     const { environment, shards, shardSet, wal } = this.#node;
     const nowMs = environment.clock.monotonicMs();
     const looks = nowMs - this.#lookedMs >= LOOK_MS;
     for (const [shard, { replica }] of shards) {
-      wal.history.setNeeded(shard, replica.raft.neededIndex());
+      let index = replica.raft.neededIndex();
+      for (const { from } of this.#backups.values()) {
+        index = Math.min(index, from.get(shard) ?? index);
+      }
+      wal.history.setNeeded(shard, index);
       if (looks && isServing(replica.raft)) this.#servedMs = nowMs;
     }
     if (!looks) return;
     this.#lookedMs = nowMs;
+    for (const [name, { from, seenMs }] of this.#backups) {
+      if (from.size === 0 || nowMs - seenMs > limits.backupAwayMsMax) this.#backups.delete(name);
+    }
     const reservedBytes = shardSet.dataBytesBeside(null);
     const isCatchingUp = nowMs - this.#servedMs <= limits.catchUpPauseMsMax;
     const bytesMax = Math.max(

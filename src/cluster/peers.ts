@@ -87,6 +87,7 @@ export class Peers {
       hops: operation.isWrite ? 0 : FORWARD_READ,
       epoch: operation.epoch,
       term,
+      orderMs: this.#node.replicas.order.latestMs,
       operation: operation.bytes,
     };
     return this.#node.send(to, forward);
@@ -121,10 +122,11 @@ export class Peers {
 
   /** False: not now. */
   sendAnswer(to: number, request: number, answer: ForwardAnswer, leader: number): boolean {
+    const orderMs = this.#node.replicas.order.latestMs;
     if (answer.kind === "part") {
       const { at, length, data } = answer;
       if (!this.#knowsParts(to)) return false;
-      return this.#node.send(to, { kind: "forwardPart", request, at, length, data });
+      return this.#node.send(to, { kind: "forwardPart", request, at, length, orderMs, data });
     }
     const isText = answer.kind === "refused" && !this.knowsOutcomes(to);
     const reply: ForwardReply = {
@@ -132,6 +134,7 @@ export class Peers {
       request,
       outcome: isText ? ForwardOutcome.done : OUTCOMES[answer.kind],
       leader,
+      orderMs,
       reply: bytesOf(answer),
     };
     return this.#node.send(to, reply);
@@ -158,10 +161,10 @@ export class Peers {
         this.#onForward(from, message);
         break;
       case "forwardReply":
-        this.#onAnswer(from, message.request, answerOf(message));
+        this.#onAnswer(from, message, answerOf(message));
         break;
       case "forwardPart":
-        this.#onAnswer(from, message.request, {
+        this.#onAnswer(from, message, {
           ...message,
           kind: "part",
           data: message.data ?? NO_BYTES,
@@ -209,8 +212,13 @@ export class Peers {
   }
 
   /** Its number says which shard has asked. */
-  #onAnswer(from: number, request: number, answer: ForwardAnswer): void {
-    const { farShards, shards, system } = this.#node;
+  #onAnswer(
+    from: number,
+    { request, orderMs }: Pick<ForwardReply, "request" | "orderMs">,
+    answer: ForwardAnswer,
+  ): void {
+    const { farShards, replicas, shards, system } = this.#node;
+    replicas.order.hear(orderMs);
     const shard = farShards.onAnswer(from, request, answer);
     if (shard !== 0) (shards.get(shard) ?? system).replica.onAnswered();
   }
@@ -218,6 +226,7 @@ export class Peers {
   #onForward(from: number, forward: Forward): void {
     const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
+    this.#node.replicas.order.hear(forward.orderMs);
     const { request, session, acknowledged, protocol, epoch, term } = forward;
     const isWrite = (forward.hops & FORWARD_READ) === 0;
     const operation = {

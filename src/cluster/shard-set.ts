@@ -50,7 +50,8 @@ export class ShardSet {
   #scripts: ScriptServices = noServices;
   #making: Promise<void> | null = null;
   #isClosed = false;
-  #logKeeper: LogKeeper | null = null;
+  /** Known once the log is read. */
+  logKeeper!: LogKeeper;
 
   constructor(node: KvorumNode) {
     this.#node = node;
@@ -82,7 +83,7 @@ export class ShardSet {
     const { environment, identity, options } = this.#node;
     const first = { id: FIRST_SHARD, voters: identity.firstVoters };
     await this.#make(first, recovery.shards.get(FIRST_SHARD));
-    this.#logKeeper = new LogKeeper(this.#node);
+    this.logKeeper = new LogKeeper(this.#node);
     const others = [...recovery.shards.keys()].filter((id) => id !== FIRST_SHARD);
     if (others.length === 0) return;
     const born = await loadShards(environment.disk, options.directory);
@@ -108,7 +109,7 @@ export class ShardSet {
 
   /** With the node's tick. */
   tick(): void {
-    this.#logKeeper?.tick();
+    this.logKeeper.tick();
     this.settle();
   }
 

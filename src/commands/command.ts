@@ -66,6 +66,8 @@ export interface ScriptRecorder {
 export interface AppliedState {
   /** Shard time goes on from here, unless it is later already. */
   reachTime(timeMs: number): void;
+  /** Order time of the latest entry that has one, Unix ms; 0: none has. */
+  readonly orderMs: number;
   readonly sessions: RememberedReplies;
 }
 

@@ -287,4 +287,6 @@ export const CommandId = {
   transact: 231,
   askHome: 232,
   giveSlots: 233,
+  /** Where the log is, see `tell-order.ts`. */
+  tellOrder: 234,
 } as const;

@@ -35,15 +35,31 @@ export interface EmbeddedDatabase extends Database {
    * await db.get("code"); // null
    */
   advance(ms: number): Promise<void>;
+  /**
+   * Writes a copy into a directory that is new or empty, while the database serves. It has all that
+   * was answered before the call, and is a database of its own: `open` takes it at once.
+   *
+   * @example
+   * await db.backup("./copy-of-today");
+   * @throws DbError `NOT_EMPTY`, `NO_ROOM`: nothing is left of the copy then.
+   */
+  backup(directory: string): Promise<void>;
 }
 
 export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
+  readonly backup: (directory: string) => Promise<void>;
   readonly #node: NodeLink;
   readonly #time: VirtualTime | null;
 
-  constructor(node: NodeLink, port: number | null, time: VirtualTime | null) {
+  constructor(
+    node: NodeLink,
+    port: number | null,
+    time: VirtualTime | null,
+    backup: (directory: string) => Promise<void>,
+  ) {
     super(node);
+    this.backup = backup;
     this.#node = node;
     this.port = port;
     this.#time = time;

@@ -11,6 +11,7 @@ import { keepAlive } from "../platform/system/process-hold.ts";
 import { drain } from "../server/drain.ts";
 import { isLoopback } from "../server/loopback.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import { Backups } from "./backups.ts";
 import { memoryMaxOf, requireOptions } from "./check-options.ts";
 import { type EmbeddedDatabase, NodeDatabase } from "./embedded-database.ts";
 import { type Machine, machineOf, openCluster, openServer, withPort } from "./node-assembly.ts";
@@ -68,8 +69,9 @@ async function openOn(
     setLogLevel: () => {},
   });
   const sessionId = cluster.node.replicas.identities.take("embeddedProgram");
+  const backups = new Backups(cluster);
   const close = (): Promise<void> => {
-    const closed = closeNode(cluster, server);
+    const closed = backups.end().then(() => closeNode(cluster, server));
     return time?.goUntil(closed) ?? closed;
   };
   const made = new NodeLink(server, nodeRandom, sessionId, close);
@@ -84,7 +86,8 @@ async function openOn(
     await made.close();
     throw error;
   }
-  return new NodeDatabase(made, config.bind.length === 0 ? null : config.port, time);
+  const port = config.bind.length === 0 ? null : config.port;
+  return new NodeDatabase(made, port, time, (directory) => backups.write(directory));
 }
 
 /** A lone node serves after some turns of the loop; one with peers waits for leaders. */

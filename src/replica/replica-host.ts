@@ -6,6 +6,7 @@ import type { Threads } from "../platform/threads.ts";
 import type { FoundEntries, Message, SnapshotMark, SnapshotRequest } from "../raft/types.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
+import type { OrderClock } from "./order-clock.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 
@@ -58,6 +59,7 @@ export interface ReplicaHost {
   readonly workMax: number;
   /** What commands mean in new entries: the latest that all members know. */
   readonly semantics: number;
+  readonly order: OrderClock;
   /** This node has run before: it may have helped to hold a lease. */
   readonly restarted: boolean;
   /** Sends to a peer, or drops: Raft repeats. */

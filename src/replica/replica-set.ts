@@ -12,6 +12,7 @@ import type { Wal } from "../wal/wal.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import { DiskPace } from "../platform/disk-pace.ts";
+import { OrderClock } from "./order-clock.ts";
 import { workMaxOfEntries } from "./apply/entry-header.ts";
 import { LogView, LogTimes } from "./log/log-view.ts";
 import type { Replica } from "./replica.ts";
@@ -74,6 +75,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   readonly restarted: boolean;
   readonly identities: WriterIdentities;
   semantics: number = Semantics.first;
+  readonly order: OrderClock;
   #workMax = Infinity;
   readonly #environment: ReplicaSetEnvironment;
   readonly #replicas = new Map<number, Replica>();
@@ -104,6 +106,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   constructor(environment: ReplicaSetEnvironment) {
     this.#environment = environment;
     this.clock = environment.clock;
+    this.order = new OrderClock(environment.clock);
     this.random = environment.random;
     this.threads = environment.threads;
     this.incarnation = environment.incarnation;

@@ -362,6 +362,7 @@ export class Replica {
     const applier = this.#host.installSnapshot(this, mark);
     this.operations.failProposed((batch) => batch.index <= mark.index);
     this.applier = applier;
+    this.#host.order.hear(applier.orderMs);
     this.raft.applied(mark.index);
     this.slots.onApplied();
     this.#host.onApplied(this);
@@ -375,6 +376,7 @@ export class Replica {
       this.raft.applied(this.appliedIndex);
       if (!this.onApplyFailed(error)) throw error;
     }
+    this.#host.order.hear(this.applier.orderMs);
     this.slots.onApplied();
     this.#refused = false;
     trimLog(this.raft, this.#host.log, this.options.cachedLogBytes);

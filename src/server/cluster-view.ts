@@ -18,7 +18,7 @@ import { memberOf } from "../cluster/membership/membership-types.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../scripts/script-engine.ts";
-import { ANY_LENGTH, LIMITED_WORK, semanticsAt } from "./core/cluster-level.ts";
+import { ANY_LENGTH, LIMITED_WORK, ORDERED, semanticsAt } from "./core/cluster-level.ts";
 import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
 import { DataSums } from "./report/data-sums.ts";
 import { ClusterReporter, type Reports } from "./report/cluster-report.ts";
@@ -205,6 +205,7 @@ export class ClusterView {
     const { replicas, router } = this.#cluster.node;
     router.operationLimit.isRaised = this.#level >= ANY_LENGTH;
     replicas.workMax = isLimited ? commandWorkMax : Infinity;
+    replicas.order.isAllowed = this.#level >= ORDERED;
     replicas.semantics = semanticsAt(this.#level);
   }
 

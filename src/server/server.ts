@@ -10,6 +10,7 @@ import { nodeCommands } from "./commands/table.ts";
 import type { Parameter } from "./config/parameter.ts";
 import type { SessionCommand } from "./core/command-entry.ts";
 import { commandsOf, type Feature, parametersOf } from "./core/feature.ts";
+import { backupsFeature } from "./features/backups/feature.ts";
 import { channelsFeature } from "./features/channels/feature.ts";
 import { clientMemoryFeature } from "./features/client-memory/feature.ts";
 import { explainFeature } from "./features/explain/feature.ts";
@@ -50,6 +51,7 @@ export const features: readonly Feature[] = [
   explainFeature,
   tracingFeature,
   { commands: nodeCommands },
+  backupsFeature,
   transactionsFeature,
   { commands: [recordCommand] },
 ];

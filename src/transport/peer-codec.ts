@@ -133,6 +133,7 @@ function writeForward(message: Forward, writer: PbfWriter): void {
   if (message.hops !== 0) writer.writeVarintField(8, message.hops);
   if (message.epoch !== 0) writer.writeVarintField(9, message.epoch);
   if (message.term !== 0) writer.writeVarintField(10, message.term);
+  if (message.orderMs !== 0) writer.writeVarintField(11, message.orderMs);
   writer.writeBytesField(15, message.operation);
 }
 
@@ -147,6 +148,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
   let hops = 0;
   let epoch = 0;
   let term = 0;
+  let orderMs = 0;
   let operation = NO_BYTES;
   for (let field = reader.field(end); field !== 0; field = reader.field(end)) {
     if (field === 1) request = reader.safe();
@@ -159,6 +161,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
     else if (field === 8) hops = reader.safe();
     else if (field === 9) epoch = reader.safe();
     else if (field === 10) term = reader.safe();
+    else if (field === 11) orderMs = reader.safe();
     else if (field === 15) operation = reader.view(end);
   }
   return {
@@ -173,6 +176,7 @@ function readForward(reader: ProtoReader, end: number): Forward {
     hops,
     epoch,
     term,
+    orderMs,
     operation,
   };
 }
@@ -181,6 +185,7 @@ function writeForwardReply(message: ForwardReply, writer: PbfWriter): void {
   if (message.request !== 0) writer.writeVarintField(1, message.request);
   if (message.outcome !== 0) writer.writeVarintField(2, message.outcome);
   if (message.leader !== 0) writer.writeVarintField(3, message.leader);
+  if (message.orderMs !== 0) writer.writeVarintField(4, message.orderMs);
   writer.writeBytesField(15, message.reply);
 }
 
@@ -188,14 +193,16 @@ function readForwardReply(reader: ProtoReader, end: number): ForwardReply {
   let request = 0;
   let outcome = 0;
   let leader = 0;
+  let orderMs = 0;
   let reply = NO_BYTES;
   for (let field = reader.field(end); field !== 0; field = reader.field(end)) {
     if (field === 1) request = reader.safe();
     else if (field === 2) outcome = reader.safe();
     else if (field === 3) leader = reader.safe();
+    else if (field === 4) orderMs = reader.safe();
     else if (field === 15) reply = reader.view(end);
   }
-  return { kind: "forwardReply", request, outcome, leader, reply };
+  return { kind: "forwardReply", request, outcome, leader, orderMs, reply };
 }
 
 function writeSnapshotChunk(message: SnapshotChunk, writer: PbfWriter): void {

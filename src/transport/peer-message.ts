@@ -86,6 +86,8 @@ export interface Forward {
   readonly epoch: number;
   /** In which the receiver leads, as far as the sender knows; 0 from earlier releases. */
   readonly term: number;
+  /** The latest order time that the sender knows. */
+  readonly orderMs: number;
   readonly operation: Uint8Array;
 }
 
@@ -96,6 +98,8 @@ export interface ForwardReply {
   /** One of `ForwardOutcome` in generated/messages.ts; unknown ones mean "uncertain". */
   readonly outcome: number;
   readonly leader: NodeId;
+  /** The latest order time that the sender knows. */
+  readonly orderMs: number;
   readonly reply: Uint8Array;
 }
 

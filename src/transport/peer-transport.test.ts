@@ -78,6 +78,7 @@ describe.each<{ network: string; make: () => Harness }>([
       hops: 1,
       epoch: 0,
       term: 7,
+      orderMs: 1_766_491_387_250,
       operation: new Uint8Array(100_000).fill(1),
     };
     const heartbeat = {
@@ -97,7 +98,14 @@ describe.each<{ network: string; make: () => Harness }>([
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },
-      { kind: "forwardReply", request: 1, outcome: 0, leader: 1, reply: Uint8Array.of(43) },
+      {
+        kind: "forwardReply",
+        request: 1,
+        outcome: 0,
+        leader: 1,
+        orderMs: 0,
+        reply: Uint8Array.of(43),
+      },
       heartbeat,
       forward,
       chunk(1, 100),

@@ -22,6 +22,7 @@ const EDGES = /^src\/(platform\/system|server|http|cli|embedded|adapters)\//;
 /** Modules that give the same result in every run. */
 const ALLOWED: ReadonlyMap<string, string> = new Map([
   ["src/base/checksum.ts", "node:zlib"],
+  ["src/backup/stored-file.ts", "node:crypto"],
   ["src/scripts/sha1.ts", "node:crypto"],
 ]);
 
@@ -97,6 +98,10 @@ function checkGlobals(source: Source): Finding[] {
       found.push(findingAt(source, node.start, `\`Math.random\` breaks replay; ${RANDOM}`));
     }
     const name = globalName(node, ancestors);
+    const parent = ancestors.at(-1);
+    // A date that is made of a number asks no clock.
+    const given = parent?.type === "NewExpression" ? (parent["arguments"] as unknown[]) : [];
+    if (name === "Date" && given.length > 0) return;
     const instead = GLOBALS.get(name ?? "");
     if (instead === undefined || declared.has(name ?? "")) return;
     found.push(findingAt(source, node.start, `\`${name}\` breaks replay; ${instead}`));

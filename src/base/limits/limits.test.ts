@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import { type Limit, limitText, type LimitUnit } from "./limit.ts";
 import { changeLimits, type LimitName, limitList, limits } from "./limits.ts";
+import { backups } from "./backups.ts";
 import { betweenNodes } from "./between-nodes.ts";
 import { channels } from "./channels.ts";
 import { copies } from "./copies.ts";
@@ -26,6 +27,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Messages between nodes": betweenNodes,
   "Waits, and what is remembered": waits,
   "Copies at other nodes": copies,
+  Backups: backups,
   Channels: channels,
   HTTP: http,
   "Scripts and users": scripts,

@@ -1,5 +1,6 @@
 // All limits of the product that no setting changes, and their values.
 import { invariant } from "../invariant.ts";
+import { type BackupLimit, backups } from "./backups.ts";
 import { betweenNodes, type NodeLimit } from "./between-nodes.ts";
 import { type ChannelLimit, channels } from "./channels.ts";
 import { copies, type CopyLimit } from "./copies.ts";
@@ -18,6 +19,7 @@ export type LimitName =
   | NodeLimit
   | WaitLimit
   | CopyLimit
+  | BackupLimit
   | ChannelLimit
   | HttpLimit
   | ScriptLimit
@@ -30,6 +32,7 @@ export const limitList: Readonly<Record<LimitName, Limit>> = {
   ...betweenNodes,
   ...waits,
   ...copies,
+  ...backups,
   ...channels,
   ...http,
   ...scripts,

@@ -4,6 +4,9 @@ import { codeOf, DbError } from "../../base/errors.ts";
 import type { Disk, DiskLock } from "../../platform/disk.ts";
 import { makeDirectories, parentOf } from "../../platform/disk-file.ts";
 
+/** While this file is there, a restore has not come to its end. */
+export const UNFINISHED_FILE = "unfinished.restore";
+
 /** What the codes of the system mean for someone who named a folder. */
 const REASONS: ReadonlyMap<unknown, (folder: string) => string> = new Map([
   ["EACCES", notOurs],
@@ -23,7 +26,8 @@ function notOurs(folder: string): string {
 /**
  * Takes a directory, which is made when it is missing.
  *
- * @throws DbError `NOT_WRITABLE`; `EBUSY` when another process uses the directory.
+ * @throws DbError `NOT_WRITABLE`, `RESTORE_UNFINISHED`;
+ *   `EBUSY` when another process uses the directory.
  */
 export async function takeDirectory(disk: Disk, directory: string): Promise<DiskLock> {
   try {
@@ -32,6 +36,10 @@ export async function takeDirectory(disk: Disk, directory: string): Promise<Disk
     throw explained(error, directory, parentOf(pathOf(error) ?? directory));
   }
   try {
+    if ((await disk.list(directory)).includes(UNFINISHED_FILE)) {
+      const text = `a restore into ${directory} has not ended: wait, or empty it and begin anew`;
+      throw new DbError("RESTORE_UNFINISHED", text, { directory });
+    }
     return await disk.lock(directory);
   } catch (error) {
     throw explained(error, directory, directory);

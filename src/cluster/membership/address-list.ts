@@ -82,7 +82,8 @@ export class AddressList {
   peers(): Map<number, PeerAddress> {
     const peers = new Map<number, PeerAddress>();
     for (const { id, host, peerPort } of [...this.#book.members, ...this.#moved.values()]) {
-      peers.set(id, { host, port: peerPort });
+      // A restored node has no address until it has said where it is.
+      if (peerPort !== 0) peers.set(id, { host, port: peerPort });
     }
     return peers;
   }

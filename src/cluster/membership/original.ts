@@ -25,7 +25,7 @@ export async function requireNoOriginal(
 ): Promise<void> {
   const old = memberOf(book, nodeId);
   // The copy of a node that is alone calls nobody.
-  if (old === undefined || book.members.length === 1) return;
+  if (old === undefined || old.peerPort === 0 || book.members.length === 1) return;
   const { host, peerPort } = old;
   if (host === address.host && peerPort === address.peerPort) return;
   const reply = await transport

@@ -58,7 +58,8 @@ type Way = Extract<OwnWriter, "transactions" | "borrower" | "settler" | "allKeys
 
 function wayOf({ id, flags }: DataCommand): Way {
   const mayWait = id === CommandId.lendKeys || id === CommandId.lockSlots;
-  if (mayWait || id === CommandId.giveSlots || !flags.includes("write")) return "borrower";
+  const changesNothing = id === CommandId.tellOrder || !flags.includes("write");
+  if (mayWait || id === CommandId.giveSlots || changesNothing) return "borrower";
   const isEnd = isSlotStep(id) || id === CommandId.askHome || id === CommandId.endShard;
   return isEnd ? "settler" : "transactions";
 }

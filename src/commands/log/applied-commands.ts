@@ -15,6 +15,7 @@ import { slotCommands } from "./slots.ts";
 import { recallCommand } from "./recall.ts";
 import { readKeysCommand } from "./read-keys.ts";
 import { effectsCommand, rawReplyCommand } from "./steps.ts";
+import { tellOrderCommand } from "./tell-order.ts";
 import { execCommand } from "./transaction.ts";
 import { countKeysCommand } from "./count-keys.ts";
 import { watchVersionsCommand } from "./watch-versions.ts";
@@ -55,5 +56,6 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   recallCommand,
   endSessionsCommand,
   endShardCommand,
+  tellOrderCommand,
   ...leaderRequests,
 ]);

@@ -63,6 +63,11 @@ export class Applier {
     return this.#runner.timeMs;
   }
 
+  /** Order time of the latest applied entry that has one, Unix ms; 0: none has. */
+  get orderMs(): number {
+    return this.#runner.orderMs;
+  }
+
   /** Lets somebody see what commands do to keys, which does not depend on it. */
   observe(observer: CommandObserver | null): void {
     this.context.observer = this.reading.observer = observer;
@@ -94,7 +99,8 @@ export class Applier {
   }
 
   /** Takes over the place in the log of a snapshot that was loaded. */
-  restore(index: number, term: number, timeMs: number, ceilingMs: number): void {
+  restore(index: number, term: number, timeMs: number, ceilingMs: number, orderMs = 0): void {
+    this.#runner.orderMs = orderMs;
     this.appliedIndex = index;
     this.appliedTerm = term;
     this.#runner.timeMs = timeMs;

@@ -1,4 +1,4 @@
-// The first bytes of a normal log entry: shard time, ceiling, seeds, number of operations.
+// The first bytes of a normal log entry: its times, seeds, and number of operations.
 // Layout: docs/internals/entry-format.md.
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -6,8 +6,11 @@ import { Semantics } from "../../commands/semantics.ts";
 
 /** Bytes before the first operation. */
 export const ENTRY_HEADER_BYTES = 32;
-/** Layout of entries that this release writes. */
-export const ENTRY_FORMAT = 1;
+/** Layouts of headers: without an order time, and with one. */
+const PLAIN_FORMAT = 1;
+const ORDERED_FORMAT = 2;
+/** Beside an order time, the ceiling has 16 bits for its distance from shard time. */
+const CEILING_AHEAD_MS_MAX = 65_535;
 /** The latest meaning of commands that this release knows: see `commands/semantics.ts`. */
 const KNOWN_SEMANTICS: number = Semantics.oneTruth;
 /** The limit is written in units of so many elements. */
@@ -21,6 +24,8 @@ export interface EntryHeader {
   timeMs: number;
   /** The leader reads with no clock beyond this, Unix ms; 0 when the shard holds no expiry. */
   ceilingMs: number;
+  /** Its place among the entries of all shards, Unix ms; 0: it has none. See `OrderClock`. */
+  orderMs: number;
   seed1: number;
   seed2: number;
   /**
@@ -38,6 +43,7 @@ export function emptyHeader(): EntryHeader {
     operations: 0,
     timeMs: 0,
     ceilingMs: 0,
+    orderMs: 0,
     seed1: 0,
     seed2: 0,
     workMax: Infinity,
@@ -57,7 +63,8 @@ export function workMaxOfEntries(elements: number): number {
 
 /** Writes a header to the start of `view`. */
 export function writeEntryHeader(view: DataView, header: EntryHeader): void {
-  view.setUint8(0, ENTRY_FORMAT);
+  const { timeMs, ceilingMs, orderMs } = header;
+  view.setUint8(0, orderMs === 0 ? PLAIN_FORMAT : ORDERED_FORMAT);
   const isLimited = header.workMax !== Infinity;
   const units = header.workMax / WORK_UNIT_ELEMENTS;
   invariant(!isLimited || Number.isInteger(units), "the limit of work is one that entries hold");
@@ -65,8 +72,14 @@ export function writeEntryHeader(view: DataView, header: EntryHeader): void {
   view.setUint8(1, Math.max(header.semantics, least));
   view.setUint16(2, isLimited ? units : 0, true);
   view.setUint32(4, header.operations, true);
-  view.setFloat64(8, header.timeMs, true);
-  view.setFloat64(16, header.ceilingMs, true);
+  view.setFloat64(8, timeMs, true);
+  if (orderMs === 0) view.setFloat64(16, ceilingMs, true);
+  else {
+    invariant(ceilingMs >= timeMs, "a ceiling is not before the time of its entry");
+    view.setUint16(16, Math.min(ceilingMs - timeMs, CEILING_AHEAD_MS_MAX), true);
+    view.setUint32(18, orderMs >>> 0, true);
+    view.setUint16(22, orderMs / 2 ** 32, true);
+  }
   view.setUint32(24, header.seed1, true);
   view.setUint32(28, header.seed2, true);
 }
@@ -77,8 +90,9 @@ export function writeEntryHeader(view: DataView, header: EntryHeader): void {
  * @throws DbError `BAD_ENTRY` when it is too short or of a format this release does not know.
  */
 export function readEntryHeader(view: DataView, header: EntryHeader): void {
-  if (view.byteLength < ENTRY_HEADER_BYTES || view.getUint8(0) !== ENTRY_FORMAT) {
-    const format = view.byteLength > 0 ? view.getUint8(0) : -1;
+  const format = view.byteLength > 0 ? view.getUint8(0) : -1;
+  const isKnown = format === PLAIN_FORMAT || format === ORDERED_FORMAT;
+  if (view.byteLength < ENTRY_HEADER_BYTES || !isKnown) {
     throw new DbError("BAD_ENTRY", "log entry of unknown format", {
       format,
       bytes: view.byteLength,
@@ -95,7 +109,13 @@ export function readEntryHeader(view: DataView, header: EntryHeader): void {
   header.workMax = units === 0 ? Infinity : units * WORK_UNIT_ELEMENTS;
   header.operations = view.getUint32(4, true);
   header.timeMs = view.getFloat64(8, true);
-  header.ceilingMs = view.getFloat64(16, true);
+  if (format === PLAIN_FORMAT) {
+    header.ceilingMs = view.getFloat64(16, true);
+    header.orderMs = 0;
+  } else {
+    header.ceilingMs = header.timeMs + view.getUint16(16, true);
+    header.orderMs = view.getUint32(18, true) + view.getUint16(22, true) * 2 ** 32;
+  }
   header.seed1 = view.getUint32(24, true);
   header.seed2 = view.getUint32(28, true);
 }

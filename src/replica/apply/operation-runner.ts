@@ -36,6 +36,7 @@ export class OperationRunner implements AppliedState {
   sessions: SessionTable;
   /** Highest shard time so far, Unix ms. */
   timeMs = 0;
+  orderMs = 0;
   /** Of the operation that ran last. */
   readonly args: Args = new Args();
   /** Of the last one that had an origin. */
@@ -72,6 +73,7 @@ export class OperationRunner implements AppliedState {
     context.asker = null;
     context.keyspace.fieldsAsPut = header.semantics >= Semantics.fieldsAsPut;
     this.sessions.isCareful = header.semantics >= Semantics.oneTruth;
+    if (header.orderMs > this.orderMs) this.orderMs = header.orderMs;
     this.reachTime(header.timeMs);
   }
 

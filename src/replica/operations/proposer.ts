@@ -31,7 +31,7 @@ const HOLD_MS_MAX = 2;
 
 type ProposerHost = Pick<
   ReplicaHost,
-  "clock" | "random" | "threads" | "wantTurn" | "wantTurnIn" | "workMax" | "semantics"
+  "clock" | "random" | "threads" | "wantTurn" | "wantTurnIn" | "workMax" | "semantics" | "order"
 >;
 
 /** The proposals of one replica, in its times as leader. */
@@ -197,6 +197,7 @@ export class Proposer {
   #newHeader(): EntryHeader {
     const header = this.#header;
     this.#clock.stamp(header);
+    header.orderMs = this.#host.order.next();
     header.seed1 = this.#host.random.uint32();
     header.seed2 = this.#host.random.uint32();
     header.workMax = this.#host.workMax;

@@ -28,12 +28,15 @@ export interface SnapshotMeta {
   readonly term: number;
   readonly timeMs: number;
   readonly ceilingMs: number;
+  /** Absent: no entry so far had an order time. */
+  readonly orderMs?: number;
   readonly conf: ConfState;
   /** Addresses of members, as the cluster layer keeps them. */
   readonly members: string;
 }
 
-const MAGIC_BYTES: number = NAME.length + 1;
+/** Bytes before the first section. */
+export const MAGIC_BYTES: number = NAME.length + 1;
 
 /** First bytes of a snapshot with so many sections of sessions: name and format version. */
 export function magicOf(sessionSections: number): Uint8Array {
@@ -96,6 +99,7 @@ function isMeta(given: unknown): given is SnapshotMeta {
   return (
     numbers.every((each) => Number.isFinite(each)) &&
     Number.isSafeInteger(meta?.index) &&
+    Number.isSafeInteger(meta?.orderMs ?? 0) &&
     lists.every((ids) => Array.isArray(ids) && ids.every((id) => Number.isSafeInteger(id))) &&
     typeof conf?.autoLeave === "boolean" &&
     typeof meta?.members === "string"

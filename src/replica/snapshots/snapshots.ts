@@ -101,7 +101,7 @@ export class SnapshotInstaller implements SectionSink {
     const meta = this.#meta;
     if (meta === null) throw new DbError("SNAPSHOT_CORRUPT", "snapshot is damaged: it has no meta");
     this.#loader.finish();
-    this.#applier.restore(meta.index, meta.term, meta.timeMs, meta.ceilingMs);
+    this.#applier.restore(meta.index, meta.term, meta.timeMs, meta.ceilingMs, meta.orderMs);
     this.#applier.members = meta.members;
     failpoints.reached?.("snapshot.state.loaded");
     return meta;
@@ -164,6 +164,11 @@ export class Snapshots {
     return this.#running !== null;
   }
 
+  /** The newest durable snapshot: the log goes on behind it. */
+  get newest(): SnapshotFile | null {
+    return this.#newest;
+  }
+
   /** Index of the newest durable snapshot, 0 when there is none. */
   get index(): number {
     return this.#newest?.index ?? 0;
@@ -191,6 +196,7 @@ export class Snapshots {
       term: plantedBugs.snapshotWithoutTerm ? 0 : applier.appliedTerm,
       timeMs: applier.timeMs,
       ceilingMs: applier.ceilingMs,
+      ...(applier.orderMs > 0 && { orderMs: applier.orderMs }),
       conf: raft.conf,
       members: applier.members,
     };

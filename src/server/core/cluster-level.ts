@@ -33,6 +33,9 @@ export const ANY_LENGTH = 7;
 /** From this level on, logs alone say what became of shards and of operations over several. */
 export const ONE_TRUTH = 8;
 
+/** From this level on, entries have order times, by which backups find one moment of all shards. */
+export const ORDERED = 9;
+
 /** What commands mean in the entries of a level; limits of work have a setting of their own. */
 export function semanticsAt(level: number): number {
   if (level >= ONE_TRUTH) return Semantics.oneTruth;

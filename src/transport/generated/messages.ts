@@ -376,6 +376,7 @@ export interface Forward {
   readonly hops: number;
   readonly epoch: number;
   readonly term: number;
+  readonly orderMs: number;
   readonly operation: Uint8Array | undefined;
 }
 
@@ -392,6 +393,7 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     hops: 0,
     epoch: 0,
     term: 0,
+    orderMs: 0,
     operation: undefined,
   };
   let field: number;
@@ -406,6 +408,7 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     else if (field === 8) obj.hops = pbf.readVarint();
     else if (field === 9) obj.epoch = pbf.readVarint();
     else if (field === 10) obj.term = pbf.readVarint();
+    else if (field === 11) obj.orderMs = pbf.readVarint();
     else if (field === 15) obj.operation = pbf.readBytes();
   }
   return obj;
@@ -423,6 +426,7 @@ export function writeForward(obj: Forward, pbf: PbfWriter): void {
   if (obj.hops) pbf.writeVarintField(8, obj.hops);
   if (obj.epoch) pbf.writeVarintField(9, obj.epoch);
   if (obj.term) pbf.writeVarintField(10, obj.term);
+  if (obj.orderMs) pbf.writeVarintField(11, obj.orderMs);
   if (obj.operation != null) pbf.writeBytesField(15, obj.operation);
 }
 
@@ -431,6 +435,7 @@ export interface ForwardReply {
   readonly request: number;
   readonly outcome: number;
   readonly leader: number;
+  readonly orderMs: number;
   readonly reply: Uint8Array | undefined;
 }
 
@@ -440,6 +445,7 @@ export function readForwardReply(pbf: PbfReader, end?: number): ForwardReply {
     request: 0,
     outcome: 0,
     leader: 0,
+    orderMs: 0,
     reply: undefined,
   };
   let field: number;
@@ -447,6 +453,7 @@ export function readForwardReply(pbf: PbfReader, end?: number): ForwardReply {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.outcome = pbf.readVarint();
     else if (field === 3) obj.leader = pbf.readVarint();
+    else if (field === 4) obj.orderMs = pbf.readVarint();
     else if (field === 15) obj.reply = pbf.readBytes();
   }
   return obj;
@@ -457,6 +464,7 @@ export function writeForwardReply(obj: ForwardReply, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.outcome) pbf.writeVarintField(2, obj.outcome);
   if (obj.leader) pbf.writeVarintField(3, obj.leader);
+  if (obj.orderMs) pbf.writeVarintField(4, obj.orderMs);
   if (obj.reply != null) pbf.writeBytesField(15, obj.reply);
 }
 
@@ -465,6 +473,7 @@ export interface ForwardPart {
   readonly request: number;
   readonly at: number;
   readonly length: number;
+  readonly orderMs: number;
   readonly data: Uint8Array | undefined;
 }
 
@@ -474,6 +483,7 @@ export function readForwardPart(pbf: PbfReader, end?: number): ForwardPart {
     request: 0,
     at: 0,
     length: 0,
+    orderMs: 0,
     data: undefined,
   };
   let field: number;
@@ -481,6 +491,7 @@ export function readForwardPart(pbf: PbfReader, end?: number): ForwardPart {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.at = pbf.readVarint();
     else if (field === 3) obj.length = pbf.readVarint();
+    else if (field === 4) obj.orderMs = pbf.readVarint();
     else if (field === 15) obj.data = pbf.readBytes();
   }
   return obj;
@@ -491,6 +502,7 @@ export function writeForwardPart(obj: ForwardPart, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.at) pbf.writeVarintField(2, obj.at);
   if (obj.length) pbf.writeVarintField(3, obj.length);
+  if (obj.orderMs) pbf.writeVarintField(4, obj.orderMs);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
 }
 

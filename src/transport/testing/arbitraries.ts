@@ -140,6 +140,7 @@ export const messagesByKind: {
     hops: fc.nat(9),
     epoch: fc.maxSafeNat(),
     term: fc.maxSafeNat(),
+    orderMs: uint53,
     operation: bytes,
   }),
   forwardReply: fc.record({
@@ -147,6 +148,7 @@ export const messagesByKind: {
     request: uint53,
     outcome: fc.nat(3),
     leader: uint53,
+    orderMs: uint53,
     reply: bytes,
   }),
   forwardPart: fc.record({
@@ -154,6 +156,7 @@ export const messagesByKind: {
     request: uint53,
     at: uint53,
     length: uint53,
+    orderMs: uint53,
     data: bytes,
   }),
   forwardsHeld: fc.record({ kind: fc.constant("forwardsHeld"), shard: uint53, sessions: ids }),

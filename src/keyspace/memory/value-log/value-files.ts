@@ -37,6 +37,18 @@ interface LogFile {
   isDirty: boolean;
   /** Writes under way: nobody can refer to their entries yet. */
   writing: number;
+  /** Of places that were given out. */
+  unwrittenBytes: number;
+  /** Up to here it never changes any more. */
+  settledBytes: number;
+  /** Readers of the file as a whole, for whom it stays. */
+  holders: number;
+}
+
+/** Files that stay, whatever refers to them. */
+export interface HeldValueFiles {
+  readonly files: readonly Readonly<Pick<LogFile, "number" | "file" | "settledBytes">>[];
+  release(): void;
 }
 
 export class ValueFiles implements ValueLog {
@@ -87,7 +99,7 @@ export class ValueFiles implements ValueLog {
       const number = Number(NAME.exec(name)?.[1] ?? 0);
       if (number === 0) continue;
       const file = await disk.open(`${directory}/${name}`, { mode: "write" });
-      files.push({ number, file, bytes: await file.size(), isDirty: false, writing: 0 });
+      files.push(logFileOf(number, file, await file.size()));
     }
     const first = await create(disk, directory, numberAfter(files.at(-1)?.number ?? 0, clock));
     const all = [...files, first];
@@ -182,6 +194,8 @@ export class ValueFiles implements ValueLog {
       // Not before: a sync that ran meanwhile did not have to cover it.
       target.isDirty = true;
     }
+    target.unwrittenBytes -= entries.length;
+    if (target.unwrittenBytes === 0) target.settledBytes = target.bytes;
     failpoints.reached?.("values.written");
   }
 
@@ -194,6 +208,7 @@ export class ValueFiles implements ValueLog {
     const target = this.#current;
     const place = { file: target.number, offset: target.bytes, length };
     target.bytes += length;
+    target.unwrittenBytes += length;
     return place;
   }
 
@@ -265,11 +280,22 @@ export class ValueFiles implements ValueLog {
     }
   }
 
+  /** Keeps the files that are there now: they have all that the newest snapshot names. */
+  hold(): HeldValueFiles {
+    const held = [...this.#files.values()].filter(({ bytes }) => bytes > 0);
+    for (const each of held) each.holders++;
+    const files = held.map(({ number, file, settledBytes }) => ({ number, file, settledBytes }));
+    const release = (): void => {
+      for (const each of held.splice(0)) each.holders--;
+    };
+    return { files, release };
+  }
+
   /** Files that nobody refers to now. Once a state that is pinned now is durable, they may go. */
   unused(): number[] {
     const numbers: number[] = [];
-    for (const { number, writing } of this.#files.values()) {
-      const isClosed = number !== this.#current.number && writing === 0;
+    for (const { number, writing, holders } of this.#files.values()) {
+      const isClosed = number !== this.#current.number && writing + holders === 0;
       if (isClosed && this.#usedBytes(number) === 0) numbers.push(number);
     }
     return numbers;
@@ -302,7 +328,7 @@ export class ValueFiles implements ValueLog {
     for (const number of numbers) {
       const found = this.#files.get(number);
       // Its last entries may have found their records since.
-      if (found === undefined || this.#usedBytes(number) > 0) continue;
+      if (found === undefined || found.holders > 0 || this.#usedBytes(number) > 0) continue;
       this.#files.delete(number);
       for (const user of this.#users) user.forget(number);
       // Somebody may be reading a value that has another place since.
@@ -368,7 +394,12 @@ function damaged({ path }: DiskFile, offset: number, length: number, cause: unkn
 async function create(disk: Disk, directory: string, number: number): Promise<LogFile> {
   const file = await disk.open(`${directory}/${nameOf(number)}`, { mode: "create" });
   await file.truncate(0);
-  return { number, file, bytes: 0, isDirty: false, writing: 0 };
+  return logFileOf(number, file, 0);
+}
+
+function logFileOf(number: number, file: DiskFile, bytes: number): LogFile {
+  const idle = { isDirty: false, writing: 0, unwrittenBytes: 0, holders: 0 };
+  return { number, file, bytes, settledBytes: bytes, ...idle };
 }
 
 /** Name of a file in its directory. */

@@ -1,0 +1,130 @@
+// Copies a node that runs in this process into a directory that is a database of its own. It costs
+// a snapshot and files that are copied: no state is held twice.
+import { viewOf } from "../base/bytes.ts";
+import { DbError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { SNAPSHOT_FILE } from "../cluster/backups/backup-types.ts";
+import { placeOf, whenApplied } from "../cluster/backups/cut.ts";
+import { HeldBase } from "../cluster/backups/held-base.ts";
+import type { ClusterNode } from "../cluster/cluster-node.ts";
+import { newClusterId } from "../cluster/directory/identity.ts";
+import type { Shard } from "../cluster/shard.ts";
+import { nameOf } from "../keyspace/memory/value-log/value-files.ts";
+import { FIRST_SHARD } from "../keyspace/ownership.ts";
+import type { Disk } from "../platform/disk.ts";
+import { makeDirectories } from "../platform/disk-file.ts";
+import {
+  decodeMeta,
+  encodeMeta,
+  MAGIC_BYTES,
+  SECTION_HEADER_BYTES,
+  type SnapshotMeta,
+} from "../replica/snapshots/snapshot-file.ts";
+import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
+import type { WalEnvironment } from "../wal/wal-types.ts";
+import { fillFolder, metaFor, writeFile, writeNode } from "./new-node.ts";
+
+/**
+ * The copy has all that was answered before the call.
+ *
+ * @param target Where the directory is: the node's own files may be in memory.
+ * @throws DbError `NOT_EMPTY`, `NO_ROOM`; `NOT_LEADER` for a divided cluster that others lead.
+ */
+export function copyNode(
+  cluster: ClusterNode,
+  target: WalEnvironment,
+  directory: string,
+): Promise<void> {
+  const { identity, options, environment } = cluster.node;
+  const voters = [identity.nodeId];
+  return fillFolder(target.disk, directory, async () => {
+    const bases = await holdAll(cluster);
+    try {
+      const snapshots: SnapshotMeta[] = [];
+      for (const [shard, base] of bases) {
+        await copyValues(target.disk, base, `${directory}/values/shard-${shard}`);
+        const folder = `${directory}/snapshots/shard-${shard}`;
+        const store = new SnapshotStore(target.disk, target.scheduler, folder);
+        snapshots.push(await copySnapshot(base, store, voters));
+      }
+      const own = { ...identity, clusterId: newClusterId(environment.random), firstVoters: voters };
+      await writeNode(target, directory, { identity: own, engine: options.engine }, snapshots);
+    } finally {
+      for (const base of bases.values()) await base.release();
+    }
+  });
+}
+
+/** What one leader has applied of all shards at one instant has no effect without its cause. */
+async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBase>> {
+  const { node } = cluster;
+  if (!node.system.replica.serving) {
+    await whenApplied(cluster, FIRST_SHARD, (await placeOf(cluster, FIRST_SHARD)).index);
+  }
+  // One that runs has begun before this call.
+  while (node.isSaving) await Promise.all(savesOf(cluster));
+  const shards = node.shardSet.plan.shards.map(({ id }) => node.shards.get(id));
+  if (shards.length > 1 && !shards.every((shard) => shard?.replica.serving === true)) {
+    throw new DbError("NOT_LEADER", "other nodes lead shards of this database: use kvorum backup");
+  }
+  const hold = async (shard: Shard): Promise<[number, HeldBase]> => {
+    await shard.upkeep.save();
+    return [shard.id, await HeldBase.of(node.environment.disk, shard)];
+  };
+  const ends = await Promise.allSettled(shards.map((shard) => hold(shard!)));
+  const bases = new Map(ends.flatMap((end) => (end.status === "fulfilled" ? [end.value] : [])));
+  const failed = ends.find((end) => end.status === "rejected");
+  if (failed === undefined) return bases;
+  for (const base of bases.values()) await base.release();
+  throw failed.reason;
+}
+
+function savesOf({ node }: ClusterNode): Promise<unknown>[] {
+  const saving = [...node.shards.values()].filter(({ snapshots }) => snapshots.saving);
+  return saving.map(({ snapshots }) => snapshots.save());
+}
+
+async function copyValues(disk: Disk, base: HeldBase, directory: string): Promise<void> {
+  const { values } = base.files;
+  if (values === null) return;
+  await makeDirectories(disk, directory);
+  for (const { number, bytes } of values) {
+    await writeFile(disk, `${directory}/${nameOf(number)}`, piecesOf(base, number, 0, bytes));
+  }
+  await disk.syncDirectory(directory);
+}
+
+/** With another first section, which says who the members are. */
+async function copySnapshot(
+  base: HeldBase,
+  store: SnapshotStore,
+  voters: readonly number[],
+): Promise<SnapshotMeta> {
+  const metaAt = MAGIC_BYTES + SECTION_HEADER_BYTES;
+  const head = await base.read(SNAPSHOT_FILE, 0, metaAt);
+  const length = viewOf(head).getUint32(MAGIC_BYTES + 4, true);
+  const meta = metaFor(decodeMeta(await base.read(SNAPSHOT_FILE, metaAt, length)), voters);
+  await store.open();
+  const writer = await store.receive(meta.index, meta.term);
+  try {
+    await writer.write(Buffer.concat([head.subarray(0, MAGIC_BYTES), encodeMeta(meta)]));
+    const rest = piecesOf(base, SNAPSHOT_FILE, metaAt + length, base.files.snapshot!.bytes);
+    for await (const piece of rest) await writer.write(piece);
+    await writer.finish();
+  } catch (error) {
+    await writer.abandon();
+    throw error;
+  }
+  return meta;
+}
+
+async function* piecesOf(
+  base: HeldBase,
+  file: number,
+  from: number,
+  to: number,
+): AsyncGenerator<Uint8Array> {
+  for (let at = from; at < to; at += limits.backupPieceBytes) {
+    yield await base.read(file, at, Math.min(limits.backupPieceBytes, to - at));
+  }
+}

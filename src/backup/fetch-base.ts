@@ -1,0 +1,167 @@
+// Fetches the files of a base that a node holds, as far as the folder does not have them yet.
+import { crc32 } from "../base/checksum.ts";
+import { DbError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import { bytesText } from "../base/sizes.ts";
+import { type HeldFiles, type HeldValues, SNAPSHOT_FILE } from "../cluster/backups/backup-types.ts";
+import { decodeMeta, Section, SectionParser } from "../replica/snapshots/snapshot-file.ts";
+import { type BackupFolder, fileName } from "./folder.ts";
+import { type Base, bytesOf, type StoredFile, type StoredValues } from "./moment.ts";
+import { notNow, type SourceNode } from "./nodes.ts";
+import { StoredWriter } from "./stored-file.ts";
+
+/** So much of the beginning and of the end of a file of values tells it from others. */
+const PROBE_BYTES = 1024;
+
+/** What is fetched, from where, and for which moment. */
+export interface BaseOrder {
+  readonly folder: BackupFolder;
+  readonly number: number;
+  readonly shard: number;
+  readonly node: SourceNode;
+  readonly held: HeldFiles;
+  /** The shard's last base in the folder. */
+  readonly before: Base | null;
+  /** Told bytes that will be fetched, and bytes that have been. */
+  readonly onBytes: (coming: number, come: number) => void;
+}
+
+/** @throws DbError `NO_ROOM` before anything is fetched; what nodes throw. */
+export async function fetchBase(order: BaseOrder): Promise<Omit<Base, "fromMs">> {
+  const { node, held, before, folder, onBytes } = order;
+  const index = held.snapshot?.index ?? 0;
+  const known = new Map<number, StoredValues>();
+  for (const file of held.values ?? []) {
+    const same = await knownPart(order, file);
+    if (same !== null) known.set(file.number, same);
+  }
+  // One that has all values means the same, whoever has written it.
+  const isKnown = before?.index === index && before.values === null && held.values === null;
+  const comingBytes = (held.values ?? []).reduce(
+    (sum, { number, bytes }) => sum + bytes - bytesOf(known.get(number)?.parts ?? []),
+    isKnown ? 0 : (held.snapshot?.bytes ?? 0),
+  );
+  await requireRoom(folder, comingBytes);
+  onBytes(comingBytes, 0);
+  const { snapshot, orderMs } = isKnown ? before : await fetchSnapshot(order);
+  const values: StoredValues[] = [];
+  for (const file of held.values ?? []) {
+    values.push(await fetchValues(order, file, known.get(file.number) ?? null));
+  }
+  return { nodeId: node.id, index, orderMs, snapshot, values: held.values && values };
+}
+
+/** @throws DbError `NO_ROOM`. */
+export async function requireRoom(
+  { disk, directory }: Pick<BackupFolder, "disk" | "directory">,
+  bytes: number,
+): Promise<void> {
+  const freeBytes = await disk.freeBytes(directory);
+  if (bytes <= freeBytes) return;
+  const text = `${directory} needs room for ${bytesText(bytes)}, and has ${bytesText(freeBytes)}`;
+  throw new DbError("NO_ROOM", text, { directory, bytes, freeBytes });
+}
+
+/** Its checksums are looked at on the way: a node may not have read it since it wrote it. */
+async function fetchSnapshot(order: BaseOrder): Promise<Pick<Base, "snapshot" | "orderMs">> {
+  const { snapshot } = order.held;
+  if (snapshot === null) return { snapshot, orderMs: 0 };
+  let orderMs = 0;
+  const parser = new SectionParser({
+    onSection(kind, payload) {
+      if (kind === Section.meta) orderMs = decodeMeta(payload).orderMs ?? 0;
+    },
+  });
+  try {
+    const range = { file: SNAPSHOT_FILE, from: 0, to: snapshot.bytes };
+    const file = await fetch(order, `-${snapshot.index}.snap`, range, (piece) => parser.add(piece));
+    parser.finish();
+    return { snapshot: file, orderMs };
+  } catch (error) {
+    if (!(error instanceof DbError) || error.code !== "SNAPSHOT_CORRUPT") throw error;
+    throw notNow(`at node ${order.node.id} the ${error.message}`);
+  }
+}
+
+/** What the last base has of a file of values, if that is the same file. */
+async function knownPart(order: BaseOrder, file: HeldValues): Promise<StoredValues | null> {
+  const { before, node } = order;
+  const known = before?.values?.find(({ number }) => number === file.number);
+  if (known === undefined || before?.nodeId !== node.id) return null;
+  const bytes = bytesOf(known.parts);
+  if (bytes > Math.min(file.settledBytes, file.bytes)) return null;
+  return (await probeOf(order, file.number, bytes)) === known.probe ? known : null;
+}
+
+async function fetchValues(
+  order: BaseOrder,
+  { number, bytes, settledBytes }: HeldValues,
+  known: StoredValues | null,
+): Promise<StoredValues> {
+  const parts = [...(known?.parts ?? [])];
+  const [knownBytes, settled] = [bytesOf(parts), Math.min(settledBytes, bytes)];
+  const part = (from: number, to: number): Promise<StoredFile> =>
+    fetch(order, `-${number}-${from}.values`, { file: number, from, to });
+  if (settled > knownBytes) parts.push(await part(knownBytes, settled));
+  const tail = bytes > settled ? await part(settled, bytes) : null;
+  const isSame = known !== null && settled === knownBytes;
+  const probe = isSame ? known.probe : await probeOf(order, number, settled);
+  return { number, parts, probe, tail };
+}
+
+async function probeOf(order: BaseOrder, file: number, bytes: number): Promise<number> {
+  const length = Math.min(PROBE_BYTES, bytes);
+  let probe = 0;
+  for (const from of [0, bytes - length]) {
+    for await (const piece of piecesOf(order, { file, from, to: from + length })) {
+      probe = crc32(piece, 0, piece.length, probe);
+    }
+  }
+  return probe;
+}
+
+interface Range {
+  readonly file: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+async function fetch(
+  order: BaseOrder,
+  ending: string,
+  range: Range,
+  look: (piece: Uint8Array) => void = () => {},
+): Promise<StoredFile> {
+  const { folder, number, shard, onBytes } = order;
+  const writer = await StoredWriter.create(folder, fileName(number, shard, ending));
+  try {
+    for await (const piece of piecesOf(order, range)) {
+      look(piece);
+      await writer.write(piece);
+      onBytes(0, piece.length);
+    }
+    return await writer.sync();
+  } finally {
+    await writer.close();
+  }
+}
+
+/** While one piece is stored, the next is on its way. */
+async function* piecesOf(
+  { node, shard }: BaseOrder,
+  { file, from, to }: Range,
+): AsyncGenerator<Uint8Array> {
+  const read = (at: number): Promise<Buffer> | null => {
+    if (at >= to) return null;
+    const reading = node.read(shard, file, at, Math.min(limits.backupPieceBytes, to - at));
+    // It may fail before anybody waits for it.
+    void Promise.allSettled([reading]);
+    return reading;
+  };
+  for (let at = from, coming = read(at); coming !== null;) {
+    const piece = await coming;
+    at += piece.length;
+    coming = read(at);
+    yield piece;
+  }
+}

@@ -1,0 +1,264 @@
+// The folder of a backup: whose it is, and its moments, which share their files.
+import { crc32OfText } from "../base/checksum.ts";
+import { codeOf, DbError } from "../base/errors.ts";
+import { readWhole, replaceFile } from "../cluster/directory/small-file.ts";
+import { clusterName } from "../cluster/names.ts";
+import type { Disk, DiskLock } from "../platform/disk.ts";
+import { makeDirectories } from "../platform/disk-file.ts";
+import { filesOf, filesOfBase, type Moment, type StoredFile } from "./moment.ts";
+import { damaged, readSmall, type Seal, sealWhole, sha256Of, type Shelf } from "./stored-file.ts";
+import type { Recipe } from "./timeline.ts";
+
+/** Name of the file that says what a folder is. */
+export const LABEL_FILE = "kvorum-backup.json";
+const FORMAT = 1;
+const MOMENTS = "moments";
+const MOMENT_NAME = /^(\d{8,})\.json$/;
+const SHARD_FOLDER = /^shard-\d+$/;
+/** Files of shards begin with the number of the moment that has fetched them. */
+const FILE_NAME = /^(\d{8,})[-.]/;
+/** What file systems and locks put into a folder that is empty otherwise. */
+const NOT_CONTENTS = /^(lost\+found|\..*|LOCK.*|kvorum-backup\.json\.tmp)$/;
+
+/** What a folder says of itself, in the clear. */
+export interface Label {
+  readonly clusterId: string;
+  /** Drawn: by it nodes know this backup when it comes again. */
+  readonly name: string;
+  /** Null: it is not sealed. */
+  readonly keyCheck: string | null;
+}
+
+export class BackupFolder implements Shelf {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly seal: Seal | null;
+  readonly label: Label;
+  readonly #moments = new Map<number, Moment>();
+  /** Ascending. */
+  #numbers: number[] = [];
+  #lock: DiskLock | null = null;
+
+  private constructor({ disk, directory, seal }: Shelf, label: Label) {
+    this.disk = disk;
+    this.directory = directory;
+    this.seal = seal;
+    this.label = label;
+  }
+
+  /**
+   * Opens a folder to read it; a backup may go on writing there.
+   *
+   * @throws DbError `NO_BACKUP`, `BACKUP_DAMAGED`, `BACKUP_NEWER`, `BACKUP_KEY`.
+   */
+  static async open(shelf: Shelf): Promise<BackupFolder> {
+    const label = await readLabel(shelf);
+    if (label === null) {
+      throw new DbError("NO_BACKUP", `${shelf.directory} holds no backup: no ${LABEL_FILE} there`);
+    }
+    const folder = new BackupFolder(shelf, label);
+    await folder.#list();
+    return folder;
+  }
+
+  /**
+   * Takes a folder to write to it; one that is empty or missing becomes this cluster's.
+   *
+   * @throws as {@link open}; DbError `BACKUP_FOREIGN`, `NOT_EMPTY`, `BACKUP_BUSY`.
+   */
+  static async take(shelf: Shelf, clusterId: string, newName: string): Promise<BackupFolder> {
+    const { disk, directory, seal } = shelf;
+    // Nothing is written into a folder that is somebody else's, not even a lock.
+    await requireOwn(shelf, clusterId);
+    await makeDirectories(disk, directory);
+    const lock = await disk.lock(directory).catch((error: unknown) => {
+      if (codeOf(error) !== "EBUSY") throw error;
+      throw new DbError("BACKUP_BUSY", `another kvorum backup writes to ${directory}`);
+    });
+    try {
+      const known = await requireOwn(shelf, clusterId);
+      const label = known ?? { clusterId, name: newName, keyCheck: seal?.keyCheck ?? null };
+      if (known === null) await replaceFile(disk, directory, LABEL_FILE, encodeLabel(label));
+      await makeDirectories(disk, `${directory}/${MOMENTS}`);
+      const folder = new BackupFolder(shelf, label);
+      await folder.#list();
+      folder.#lock = lock;
+      return folder;
+    } catch (error) {
+      await lock.release();
+      throw error;
+    }
+  }
+
+  /** Of the moments that are there, ascending. */
+  get numbers(): readonly number[] {
+    return this.#numbers;
+  }
+
+  /** @throws DbError `BACKUP_DAMAGED`, also when it is missing. */
+  async moment(number: number): Promise<Moment> {
+    const known = this.#moments.get(number);
+    if (known !== undefined) return known;
+    const name = momentName(number);
+    const path = `${this.directory}/${name}`;
+    const bytes = await readSmall(this, name).catch((error: unknown) => {
+      throw codeOf(error) === "ENOENT" ? damaged(path, "is missing") : error;
+    });
+    const { sha256, clusterId, moment } = parsed(bytes) as Partial<MomentFile>;
+    const isWhole = moment !== undefined && sha256 === sha256Of(JSON.stringify(moment));
+    if (!isWhole) throw damaged(path, "is changed or cut");
+    if (clusterId !== this.label.clusterId) throw damaged(path, "is of another cluster");
+    if (moment.number !== number) throw damaged(path, "is the file of another moment");
+    this.#moments.set(number, moment);
+    return moment;
+  }
+
+  /** Whether the file of a moment is there, also after a {@link commit} that has failed. */
+  async has(number: number): Promise<boolean> {
+    if (!this.#numbers.includes(number)) await this.#list();
+    return this.#numbers.includes(number);
+  }
+
+  /** Whether the files that make a shard are there: nothing is built on what has been deleted. */
+  async hasAll({ shard, base, entries }: Recipe): Promise<boolean> {
+    const names = new Set(await this.disk.list(`${this.directory}/shard-${shard}`));
+    const isThere = ({ name }: StoredFile): boolean => names.has(name.slice(name.indexOf("/") + 1));
+    return filesOfBase(base).every(isThere) && entries.every(isThere);
+  }
+
+  /** Whether a file was fetched for a moment, and not for an earlier one. */
+  isOf(name: string, number: number): boolean {
+    return Number(FILE_NAME.exec(name.slice(name.indexOf("/") + 1))?.[1]) === number;
+  }
+
+  /** Makes a moment exist, or reach further. All its files are synced. */
+  async commit(moment: Moment): Promise<void> {
+    const { disk, directory, label } = this;
+    const isNew = moment.number !== this.#numbers.at(-1);
+    if (isNew) {
+      for (const { shard } of moment.shards)
+        await disk.syncDirectory(`${directory}/shard-${shard}`);
+    }
+    const sha256 = sha256Of(JSON.stringify(moment));
+    const file: MomentFile = { sha256, clusterId: label.clusterId, moment };
+    const name = momentName(moment.number);
+    const bytes = sealWhole(this, name, Buffer.from(`${JSON.stringify(file, null, 1)}\n`));
+    await replaceFile(disk, `${directory}/${MOMENTS}`, name.slice(MOMENTS.length + 1), bytes);
+    this.#moments.set(moment.number, moment);
+    if (isNew) this.#numbers.push(moment.number);
+  }
+
+  /** Removes the moments before one, the oldest first, and the files that only they name. */
+  async removeBefore(number: number): Promise<number> {
+    const gone = this.#numbers.filter((each) => each < number);
+    if (gone.length === 0) return 0;
+    this.#numbers = this.#numbers.slice(gone.length);
+    const named = new Set<string>();
+    for (const each of this.#numbers) {
+      for (const { name } of filesOf(await this.moment(each))) named.add(name);
+    }
+    for (const each of gone) {
+      await this.disk.remove(`${this.directory}/${momentName(each)}`);
+      this.#moments.delete(each);
+    }
+    await this.disk.syncDirectory(`${this.directory}/${MOMENTS}`);
+    await this.removeFiles((name, of) => of < number && !named.has(name));
+    return gone.length;
+  }
+
+  /** Removes files of shards, which are asked for by their name and their moment's number. */
+  async removeFiles(isUnused: (name: string, number: number) => boolean): Promise<void> {
+    const { disk, directory } = this;
+    for (const shard of (await disk.list(directory)).filter((name) => SHARD_FOLDER.test(name))) {
+      for (const name of await disk.list(`${directory}/${shard}`)) {
+        const number = FILE_NAME.exec(name)?.[1];
+        if (number === undefined || !isUnused(`${shard}/${name}`, Number(number))) continue;
+        await disk.remove(`${directory}/${shard}/${name}`);
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#lock?.release();
+  }
+
+  async #list(): Promise<void> {
+    const names = await this.disk.list(`${this.directory}/${MOMENTS}`);
+    const numbers = names.flatMap((name) => Number(MOMENT_NAME.exec(name)?.[1] ?? 0) || []);
+    this.#numbers = numbers.toSorted((left, right) => left - right);
+  }
+}
+
+interface MomentFile {
+  readonly sha256: string;
+  readonly clusterId: string;
+  readonly moment: Moment;
+}
+
+/** Name of a moment's file in the folder. */
+export function momentName(number: number): string {
+  return `${MOMENTS}/${padded(number)}.json`;
+}
+
+/** Name of a file that a moment fetches. @param rest Begins with `-` or `.`. */
+export function fileName(number: number, shard: number, rest: string): string {
+  return `shard-${shard}/${padded(number)}${rest}`;
+}
+
+function padded(number: number): string {
+  return String(number).padStart(8, "0");
+}
+
+/** What a file says; nothing when it is no JSON, which its reader then takes for damage. */
+function parsed(bytes: Uint8Array): object {
+  try {
+    return Object(JSON.parse(Buffer.from(bytes).toString())) as object;
+  } catch {
+    return {};
+  }
+}
+
+function encodeLabel(label: Label): Buffer {
+  const file = { format: FORMAT, checksum: crc32OfText(JSON.stringify(label)), label };
+  return Buffer.from(`${JSON.stringify(file, null, 2)}\n`);
+}
+
+async function readLabel({ disk, directory, seal }: Shelf): Promise<Label | null> {
+  const bytes = await readWhole(disk, directory, LABEL_FILE);
+  if (bytes === null) return null;
+  const file = parsed(bytes) as { format?: number; checksum?: number; label?: Label };
+  const { format = 0, checksum, label } = file;
+  if (format > FORMAT) {
+    const text = `${directory} has backups of a later release, in format ${format}`;
+    throw new DbError("BACKUP_NEWER", `${text}: use that release`);
+  }
+  if (label === undefined || checksum !== crc32OfText(JSON.stringify(label))) {
+    throw damaged(`${directory}/${LABEL_FILE}`, "is changed or cut");
+  }
+  if (label.keyCheck === (seal?.keyCheck ?? null)) return label;
+  const why =
+    label.keyCheck === null
+      ? "is not sealed: leave out --key-file, or take another folder for sealed backups"
+      : seal === null
+        ? "is sealed: give its key with --key-file"
+        : "is sealed with another key than that of --key-file";
+  throw new DbError("BACKUP_KEY", `${directory} ${why}`);
+}
+
+/** Null: it is nobody's yet. */
+async function requireOwn(shelf: Shelf, clusterId: string): Promise<Label | null> {
+  const { disk, directory } = shelf;
+  const label = await readLabel(shelf);
+  if (label === null && (await disk.list(directory)).some((name) => !NOT_CONTENTS.test(name))) {
+    throw new DbError(
+      "NOT_EMPTY",
+      `${directory} holds other things than backups: take a new folder`,
+    );
+  }
+  if (label === null || label.clusterId === clusterId) return label;
+  throw new DbError(
+    "BACKUP_FOREIGN",
+    `${directory} holds backups of cluster ${clusterName(label.clusterId)}, and this is cluster ` +
+      `${clusterName(clusterId)}: take another folder. A restored cluster is a new one, too`,
+  );
+}

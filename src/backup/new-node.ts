@@ -1,0 +1,152 @@
+// The data directory of a node of a new cluster, around snapshots that are there. Until its last
+// file is written, no server starts on it.
+import { codeOf, DbError } from "../base/errors.ts";
+import { type Identity, saveIdentity } from "../cluster/directory/identity.ts";
+import { Recovery } from "../cluster/directory/recovery.ts";
+import { replaceFile } from "../cluster/directory/small-file.ts";
+import { UNFINISHED_FILE } from "../cluster/directory/take-directory.ts";
+import { encodeBook } from "../cluster/membership/membership-types.ts";
+import type { Engine } from "../cluster/node-environment.ts";
+import { saveShards } from "../cluster/shard-list.ts";
+import { FIRST_SHARD } from "../keyspace/ownership.ts";
+import type { Disk } from "../platform/disk.ts";
+import { makeDirectories, syncFile, writeAll } from "../platform/disk-file.ts";
+import { readAhead } from "../platform/read-ahead.ts";
+import { EMPTY_CONF } from "../raft/conf-change.ts";
+import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
+import type { WalEnvironment } from "../wal/wal-types.ts";
+import { Wal } from "../wal/wal.ts";
+
+const COPY_BYTES = 1024 * 1024;
+/** The log has a few marks; a server makes files of its own size. */
+const SEGMENT_BYTES = 1024 * 1024;
+/** What file systems put into a folder that is empty otherwise. */
+const NOT_CONTENTS = "lost+found";
+
+/** What a snapshot of the new cluster says of it: these nodes vote, wherever they will be. */
+export function metaFor(meta: SnapshotMeta, voters: readonly number[]): SnapshotMeta {
+  const { orderMs: _orderMs, ...rest } = meta;
+  const nowhere = { peerPort: 0, clientPort: 0, clusterPort: 0, httpPort: 0, token: "" };
+  const members = voters.map((id) => ({ id, host: `restored-${id}`, ...nowhere }));
+  const book = encodeBook({ version: 1, lastId: Math.max(...voters), members });
+  return {
+    ...rest,
+    conf: { ...EMPTY_CONF, voters },
+    members: meta.shard === FIRST_SHARD ? book : "",
+  };
+}
+
+/**
+ * Fills a folder that is empty or missing. When that fails, it is empty again.
+ *
+ * @throws DbError `NOT_EMPTY`, `NO_ROOM`; what `fill` throws.
+ */
+export async function fillFolder<T>(
+  disk: Disk,
+  directory: string,
+  fill: () => Promise<T>,
+): Promise<T> {
+  if ((await disk.list(directory)).some((name) => name !== NOT_CONTENTS)) {
+    throw new DbError("NOT_EMPTY", `${directory} is not empty: take a new folder, or empty it`);
+  }
+  await beginNode(disk, directory);
+  try {
+    const made = await fill();
+    await endNode(disk, directory);
+    return made;
+  } catch (error) {
+    await emptyFolder(disk, directory);
+    if (codeOf(error) !== "ENOSPC" && codeOf(error) !== "EDQUOT") throw error;
+    throw new DbError("NO_ROOM", `${directory} is full`, { directory });
+  }
+}
+
+/** Makes a folder on which no server starts. */
+export async function beginNode(disk: Disk, directory: string): Promise<void> {
+  await makeDirectories(disk, directory);
+  await replaceFile(disk, directory, UNFINISHED_FILE, new Uint8Array(0));
+}
+
+/** Servers may start on it. */
+export async function endNode(disk: Disk, directory: string): Promise<void> {
+  await disk.remove(`${directory}/${UNFINISHED_FILE}`);
+  await disk.syncDirectory(directory);
+}
+
+/** Writes all that a node has besides its snapshots and values. */
+export async function writeNode(
+  environment: WalEnvironment,
+  directory: string,
+  { identity, engine }: { readonly identity: Identity; readonly engine: Engine },
+  snapshots: readonly SnapshotMeta[],
+): Promise<void> {
+  const { disk } = environment;
+  await saveIdentity(disk, directory, identity, engine);
+  const others = snapshots.filter(({ shard }) => shard !== FIRST_SHARD);
+  const born = others.map(({ shard, conf }) => ({ id: shard, voters: conf.voters }));
+  if (born.length > 0) await saveShards(disk, directory, born);
+  const options = { sync: "always", segmentBytes: SEGMENT_BYTES } as const;
+  const { wal } = await Wal.open(environment, `${directory}/log`, options, new Recovery());
+  const failures: unknown[] = [];
+  wal.start({
+    onDurable: () => {},
+    onSnapshotWanted: () => {},
+    onFull: () => failures.push(new DbError("NO_ROOM", `${directory} is full`, { directory })),
+    onFailed: (error) => failures.push(error),
+  });
+  for (const { shard, index, term } of snapshots) {
+    wal.appendSnapshotMark(shard, index, term);
+    wal.appendHardState(shard, term, 0, index);
+  }
+  await wal.close();
+  if (failures.length > 0) throw failures[0];
+}
+
+/** Copies the files of a folder into one that is made. */
+export async function copyFiles(disk: Disk, from: string, to: string): Promise<void> {
+  await makeDirectories(disk, to);
+  for (const name of await disk.list(from)) {
+    const source = await disk.open(`${from}/${name}`, { mode: "read" });
+    try {
+      const pieces = readAhead(source, 0, await source.size(), COPY_BYTES, true);
+      await writeFile(disk, `${to}/${name}`, pieces);
+    } finally {
+      await source.close();
+    }
+  }
+  await disk.syncDirectory(to);
+}
+
+/** Writes a new file, and syncs it. */
+export async function writeFile(
+  disk: Disk,
+  path: string,
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const file = await disk.open(path, { mode: "exclusive" });
+  try {
+    let position = 0;
+    for await (const piece of pieces) {
+      await writeAll(file, piece, position);
+      position += piece.length;
+    }
+    await syncFile(file);
+  } finally {
+    await file.close();
+  }
+}
+
+/** The note that keeps servers away goes last. */
+async function emptyFolder(disk: Disk, directory: string): Promise<void> {
+  const names = (await disk.list(directory)).filter((name) => name !== NOT_CONTENTS);
+  const isNote = (name: string): number => Number(name === UNFINISHED_FILE);
+  for (const name of names.toSorted((left, right) => isNote(left) - isNote(right))) {
+    const path = `${directory}/${name}`;
+    // Its files have endings, and its folders have none.
+    if (name.includes(".")) await disk.remove(path);
+    else {
+      await emptyFolder(disk, path);
+      await disk.removeDirectory(path);
+    }
+  }
+}

@@ -1,0 +1,207 @@
+// The nodes of a cluster as a backup talks to them: the one that it was told of, and those that
+// have copies.
+import { DbError } from "../base/errors.ts";
+import type { Cut, HeldFiles, NodeAddress, ShardEnd } from "../cluster/backups/backup-types.ts";
+import type { ReplyValue } from "../resp/reply-reader.ts";
+
+/** A connection to a node. Calls fail with a `DbError` when it is lost. */
+export interface NodeConnection {
+  call(...words: readonly string[]): Promise<ReplyValue>;
+  close(): void;
+}
+
+/** Connects and logs in; null: to the address that the user gave. Fails with a `DbError`. */
+export type Connect = (address: NodeAddress | null) => Promise<NodeConnection>;
+
+/** First words of error replies that another attempt, or another node, may not give. */
+const PASSING: ReadonlySet<string> = new Set(["TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY"]);
+
+/** The error for a node that does not help now. */
+export function notNow(why: string): DbError {
+  return new DbError("BACKUP_FAILED", why);
+}
+
+/** Whether to try again is of use. */
+export function mayPass(error: unknown): error is DbError {
+  return error instanceof DbError && error.code === "BACKUP_FAILED";
+}
+
+/** One node. Its methods throw {@link notNow}, or DbError `REFUSED` with the node's words. */
+export class SourceNode {
+  /** 0 until the backup has begun there. */
+  id = 0;
+  isOpen = true;
+  readonly #connection: NodeConnection;
+
+  constructor(connection: NodeConnection) {
+    this.#connection = connection;
+  }
+
+  async cut(): Promise<Cut> {
+    return (await this.#json("CUT")) as Cut;
+  }
+
+  async begin(name: string, clusterId: string): Promise<void> {
+    const node = (await this.#json("BEGIN", name)) as Pick<Cut, "clusterId" | "nodeId">;
+    if (node.clusterId !== clusterId) throw notNow("a node of another cluster has its address");
+    this.id = node.nodeId;
+  }
+
+  async hold(shard: number, isFresh: boolean): Promise<HeldFiles> {
+    return (await this.#json("HOLD", shard, ...(isFresh ? ["FRESH"] : []))) as HeldFiles;
+  }
+
+  /** At least one byte. */
+  async read(shard: number, file: number, offset: number, length: number): Promise<Buffer> {
+    const bytes = await this.#ask("READ", shard, file, offset, length);
+    if (bytes === null || bytes.length === 0) throw notNow(`a file of node ${this.id} is cut`);
+    return bytes;
+  }
+
+  async release(shard: number): Promise<void> {
+    await this.#ask("RELEASE", shard);
+  }
+
+  /** Frames; null: the first entry is gone. */
+  entries(shard: number, from: number, last: number): Promise<Buffer | null> {
+    return this.#ask("ENTRIES", shard, from, last);
+  }
+
+  async note(name: string, timeMs: number, where: string): Promise<void> {
+    await this.#ask("NOTE", name, timeMs, where);
+  }
+
+  async keep(shard: number, index: number): Promise<void> {
+    await this.#ask("KEEP", shard, index);
+  }
+
+  close(): void {
+    this.isOpen = false;
+    this.#connection.close();
+  }
+
+  async #json(...words: readonly (string | number)[]): Promise<unknown> {
+    return JSON.parse(String(await this.#ask(...words)));
+  }
+
+  async #ask(...words: readonly (string | number)[]): Promise<Buffer | null> {
+    const reply = await this.#connection
+      .call("KV.BACKUP", ...words.map(String))
+      .catch((error: unknown) => {
+        this.close();
+        throw lost(error);
+      });
+    if (reply.kind !== "error") return "bytes" in reply ? reply.bytes : null;
+    const [code = ""] = reply.text.split(" ", 1);
+    if (PASSING.has(code)) throw notNow(reply.text.slice(code.length + 1));
+    throw new DbError("REFUSED", reply.text);
+  }
+}
+
+/** Those of one cluster. */
+export class SourceNodes {
+  readonly #connect: Connect;
+  #given: SourceNode | null = null;
+  readonly #byId = new Map<number, SourceNode>();
+  #last: Cut | null = null;
+  /** By node: the number of its last failure. Who has failed is asked after the others. */
+  readonly #failed = new Map<number, number>();
+  #failures = 0;
+
+  constructor(connect: Connect) {
+    this.#connect = connect;
+  }
+
+  /** A cut by the node that the user gave, or else by any that is known. */
+  async cut(): Promise<Cut> {
+    let failure: DbError | null = null;
+    for (const address of [null, ...(this.#last?.addresses ?? [])]) {
+      try {
+        if (this.#given?.isOpen !== true) this.#given = await this.#open(address);
+        const cut = await this.#given.cut();
+        if (cut.clusterId !== (this.#last ?? cut).clusterId) {
+          throw notNow("a node of another cluster has its address");
+        }
+        return (this.#last = cut);
+      } catch (error) {
+        if (!mayPass(error)) throw error;
+        this.#given?.close();
+        failure ??= error;
+      }
+    }
+    throw failure!;
+  }
+
+  /**
+   * A node with a copy of a shard of the last cut, at which the backup has begun.
+   *
+   * @param wanted It comes first unless it has failed: the backup has files of it.
+   */
+  async withCopy({ shard, nodes }: ShardEnd, name: string, wanted: number): Promise<SourceNode> {
+    const rank = (id: number): number => this.#failed.get(id) ?? (id === wanted ? -1 : 0);
+    let failure = notNow(`no copy of shard ${shard} is known`);
+    for (const id of nodes.toSorted((left, right) => rank(left) - rank(right))) {
+      try {
+        return await this.#begunAt(id, name);
+      } catch (error) {
+        if (!mayPass(error)) throw error;
+        this.noteFailure(id);
+        failure = notNow(`no copy of shard ${shard} can be reached: ${error.message}`);
+      }
+    }
+    throw failure;
+  }
+
+  /** Tells the node that has made the last cut of a moment. */
+  report(name: string, timeMs: number, where: string): Promise<void> {
+    return this.#given!.note(name, timeMs, where);
+  }
+
+  noteFailure(id: number): void {
+    this.#failed.set(id, ++this.#failures);
+  }
+
+  /** What the nodes hold goes with the connections. */
+  close(): void {
+    this.#given?.close();
+    for (const node of this.#byId.values()) node.close();
+  }
+
+  async #begunAt(id: number, name: string): Promise<SourceNode> {
+    const known = this.#byId.get(id);
+    if (known?.isOpen === true) return known;
+    const { addresses, clusterId, nodeId } = this.#last!;
+    const own = addresses.find((address) => address.id === id);
+    // The user's way to a node may be the only one from here: a tunnel, a published port.
+    const ways = [...(id === nodeId ? [null] : []), ...(own === undefined ? [] : [own])];
+    let failure = notNow(`node ${id} has no address`);
+    for (const address of ways) {
+      let node: SourceNode | null = null;
+      try {
+        node = await this.#open(address);
+        await node.begin(name, clusterId);
+        if (node.id !== id) throw notNow(`node ${node.id} has the address of node ${id}`);
+        this.#byId.set(id, node);
+        return node;
+      } catch (error) {
+        node?.close();
+        if (!mayPass(error)) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  async #open(address: NodeAddress | null): Promise<SourceNode> {
+    try {
+      return new SourceNode(await this.#connect(address));
+    } catch (error) {
+      // A wrong address or password is the user's to mend; later it is a node that is down.
+      throw this.#last === null ? error : lost(error);
+    }
+  }
+}
+
+function lost(error: unknown): unknown {
+  return error instanceof Error && "code" in error ? notNow(error.message) : error;
+}

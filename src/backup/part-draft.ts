@@ -1,0 +1,163 @@
+// What a moment will have of one shard, while it is being fetched from one node.
+import { viewOf } from "../base/bytes.ts";
+import type { HeldFiles, ShardEnd } from "../cluster/backups/backup-types.ts";
+import { type Frame, FrameReader } from "../cluster/backups/entry-frames.ts";
+import { makeDirectories } from "../platform/disk-file.ts";
+import { EntryType } from "../raft/types.ts";
+import { emptyHeader, readEntryHeader } from "../replica/apply/entry-header.ts";
+import { type BaseOrder, fetchBase } from "./fetch-base.ts";
+import { type BackupFolder, fileName } from "./folder.ts";
+import type { Base, ShardPart } from "./moment.ts";
+import { notNow, type SourceNode } from "./nodes.ts";
+import { StoredWriter } from "./stored-file.ts";
+
+/** What the folder has of a shard. */
+export interface ShardPast {
+  /** Of the last moment. */
+  readonly part: ShardPart;
+  readonly base: Base;
+}
+
+/** Where a part goes. */
+export interface PartPlace extends Pick<BaseOrder, "folder" | "number" | "shard" | "onBytes"> {
+  /** Null: nothing that could go on. */
+  readonly past: ShardPast | null;
+}
+
+const header = emptyHeader();
+
+/** The order time of an entry; 0: it has operations, and none. Null: it has no operations. */
+export function orderOf({ type, data }: Frame): number | null {
+  if (type !== EntryType.normal) return null;
+  readEntryHeader(viewOf(data), header);
+  return header.orderMs;
+}
+
+export class PartDraft {
+  readonly node: SourceNode;
+  readonly #place: PartPlace;
+  readonly #folder: BackupFolder;
+  /** Null: the part needs no base. */
+  #held: HeldFiles | null = null;
+  #holds = 0;
+  #base: Omit<Base, "fromMs"> | null = null;
+  #isContinued: boolean;
+  #writer: StoredWriter | null = null;
+  /** Of the next entry. */
+  #index = 0;
+  #lastChecksum = 0;
+  /** Of the first entry behind the base that has an order time: all later ones have one, too. */
+  #orderedMs: number | null = null;
+  #isAllOrdered = true;
+
+  constructor(place: PartPlace, node: SourceNode) {
+    this.#place = place;
+    this.#folder = place.folder;
+    this.node = node;
+    this.#isContinued = place.past !== null;
+  }
+
+  /** Lets the node hold a base. Only a cut that is made afterwards is sure to lie behind it. */
+  async hold(): Promise<void> {
+    // The log behind an old snapshot may have been moved, and cannot be read back then.
+    this.#held = await this.node.hold(this.#place.shard, this.#holds++ > 0);
+    await this.close();
+  }
+
+  /** Fetches the entries up to the end of a cut. False: a base was needed, and is held now. */
+  async reach(end: ShardEnd): Promise<boolean> {
+    if (this.#writer === null) await this.#begin();
+    if (await this.read(end)) return true;
+    const wasContinued = this.#isContinued;
+    this.#isContinued = false;
+    await this.close();
+    if (wasContinued && this.#held !== null) return this.reach(end);
+    if (this.#holds > 1) throw notNow(`node ${this.node.id} does not keep its log`);
+    this.#base = null;
+    await this.hold();
+    return false;
+  }
+
+  /** Adds the entries up to the end of a cut. False: they are gone, or of another log. */
+  async read({ shard, index: last, orderMs }: ShardEnd): Promise<boolean> {
+    const known = this.#isContinued ? this.#place.past?.part : undefined;
+    if (last < Math.max(this.#index, known?.lastIndex ?? 0)) return false;
+    while (this.#index <= last) {
+      const bytes = await this.node.entries(shard, this.#index, last);
+      if (bytes === null) return false;
+      const reader = new FrameReader(`what node ${this.node.id} has sent`);
+      for (const frame of reader.add(bytes)) {
+        if (frame.index !== this.#index++) throw notNow(`node ${this.node.id} leaves entries out`);
+        if (frame.index === known?.lastIndex && frame.checksum !== known.lastChecksum) return false;
+        // A copy that was given a snapshot may still have entries that never held.
+        if (frame.index === last && orderOf(frame) !== orderMs) return false;
+        this.#note(frame);
+      }
+      reader.finish();
+      await this.#writer!.write(bytes);
+      this.#place.onBytes(bytes.length, bytes.length);
+    }
+    return true;
+  }
+
+  /** Tells the node whether more of its log will be wanted. */
+  keepLog(isWanted: boolean): Promise<void> {
+    return this.node.keep(this.#place.shard, isWanted ? this.#index - 1 : 0);
+  }
+
+  /** Fetches the base that is held, unless it is there. */
+  async fetchBase(): Promise<void> {
+    const held = this.#held;
+    if (held === null || this.#base !== null) return;
+    const { node } = this;
+    const before = this.#place.past?.base ?? null;
+    this.#base = await fetchBase({ ...this.#place, node, held, before });
+    await node.release(this.#place.shard);
+  }
+
+  /** The part as far as it is fetched, durable. */
+  async sync(): Promise<ShardPart> {
+    const base = this.#base;
+    const isEarlyEnough = base !== null && this.#isAllOrdered && (base.orderMs > 0 || !base.index);
+    const fromMs = isEarlyEnough ? base.orderMs : this.#orderedMs!;
+    return {
+      shard: this.#place.shard,
+      base: base && { ...base, fromMs },
+      isContinued: this.#isContinued,
+      entries: await this.#writer!.sync(),
+      lastIndex: this.#index - 1,
+      lastChecksum: this.#lastChecksum,
+      nodeId: this.node.id,
+    };
+  }
+
+  async close(): Promise<void> {
+    const writer = this.#writer;
+    this.#writer = null;
+    await writer?.close();
+  }
+
+  async #begin(): Promise<void> {
+    const { number, shard, past } = this.#place;
+    const behindBase = this.#held === null ? Infinity : this.#baseIndex + 1;
+    // With the last entry that is known, to see that it is the same.
+    this.#index = Math.min(behindBase, this.#isContinued ? past!.part.lastIndex : Infinity);
+    this.#orderedMs = null;
+    this.#isAllOrdered = true;
+    await this.node.keep(shard, this.#index);
+    await makeDirectories(this.#folder.disk, `${this.#folder.directory}/shard-${shard}`);
+    this.#writer = await StoredWriter.create(this.#folder, fileName(number, shard, ".entries"));
+  }
+
+  get #baseIndex(): number {
+    return this.#held?.snapshot?.index ?? 0;
+  }
+
+  #note(frame: Frame): void {
+    this.#lastChecksum = frame.checksum;
+    if (this.#orderedMs !== null || frame.index <= this.#baseIndex) return;
+    const orderMs = orderOf(frame);
+    if (orderMs === 0) this.#isAllOrdered = false;
+    else this.#orderedMs = orderMs;
+  }
+}

@@ -1,0 +1,140 @@
+// What makes the state of a past moment that of a new cluster. Open transactions and moves need
+// nothing: to them a cut is a power cut of all nodes, which they settle at the start.
+import { viewOf } from "../base/bytes.ts";
+import { limits } from "../base/limits/limits.ts";
+import { SLOT_COUNT } from "../base/slot.ts";
+import {
+  decodePlan,
+  encodePlan,
+  PLAN_NAME,
+  type ShardPlan,
+} from "../cluster/sharding/shard-plan.ts";
+import { BACKUP_PREFIX } from "../cluster/backups/backup-notes.ts";
+import { readSystemData, systemSetCommand } from "../commands/log/system.ts";
+import { DATABASE_COUNT, NO_EXPIRY, SYSTEM_DATABASE } from "../keyspace/keyspace.ts";
+import type { MemoryKeyspace } from "../keyspace/memory/memory-keyspace.ts";
+import { FIRST_SHARD } from "../keyspace/ownership.ts";
+import type { Applier } from "../replica/apply/applier.ts";
+import { argsOf } from "../resp/argument-words.ts";
+import { NullReply } from "../resp/reply.ts";
+import type { Replay } from "./replay.ts";
+
+/**
+ * Versions go on from one that follows from the time: no shard writes so many entries in each
+ * millisecond since then, and 48 bits last for five centuries.
+ */
+const VERSIONS_FROM_MS = 1_700_000_000_000;
+const VERSIONS_PER_MS = 16;
+/** Keys that are looked at before memory is. */
+const STEP_KEYS = 10_000;
+
+/** How a state is renewed. */
+export interface Renewal {
+  readonly nowMs: number;
+  readonly voters: readonly number[];
+  /** Keys and fields expire so much later. */
+  readonly laterMs: number;
+}
+
+/** Changes the state as one more entry would. */
+export async function renew(replay: Replay, { nowMs, voters, laterMs }: Renewal): Promise<void> {
+  const { applier } = replay;
+  const { keyspace } = applier;
+  const { ownership } = keyspace.store;
+  const index = applier.appliedIndex + 1;
+  // Whoever has a version from after the moment must never find it again, with another value.
+  const version = Math.floor(nowMs - VERSIONS_FROM_MS) * VERSIONS_PER_MS;
+  ownership.versionBase = Math.max(ownership.versionBase, version - index);
+  keyspace.writeIndex = index;
+  keyspace.writePosition = 0;
+  keyspace.nowMs = applier.timeMs;
+  if (ownership.shard === FIRST_SHARD) renewShared(applier, voters);
+  // Who repeats a payment after the accident must not pay twice.
+  await changeExpiries(replay, SYSTEM_DATABASE, () => nowMs + limits.restoredTokenMs);
+  const locks = laterMs > 0 ? [...ownership.locks] : [];
+  for (const lock of locks) ownership.unlock(lock);
+  for (let database = 0; laterMs > 0 && database < DATABASE_COUNT; database++) {
+    await changeExpiries(replay, database, (atMs) => atMs + laterMs);
+  }
+  for (const lock of locks) ownership.lock(lock);
+  keyspace.store.settle();
+  applier.skip(index, applier.appliedTerm);
+}
+
+/** The same shards and slots, at other nodes. */
+function planAt(plan: ShardPlan, voters: readonly number[]): ShardPlan {
+  const shards = plan.shards.map(({ nodes: _nodes, ...shard }) => ({ ...shard, voters }));
+  return { ...plan, shards, drained: [], lost: [] };
+}
+
+function renewShared({ keyspace, context }: Applier, voters: readonly number[]): void {
+  const set = (name: string, value: string): void =>
+    systemSetCommand.apply(context, argsOf(["", name, value]), new NullReply());
+  for (const [name, value] of readSystemData(keyspace)) {
+    if (name === PLAN_NAME) set(name, encodePlan(planAt(decodePlan(value), voters)));
+    // The new cluster has no backup yet.
+    else if (name.startsWith(BACKUP_PREFIX)) set(name, "");
+  }
+}
+
+async function changeExpiries(
+  replay: Replay,
+  database: number,
+  change: (atMs: number) => number,
+): Promise<void> {
+  const { keyspace } = replay.applier;
+  const { arena } = keyspace.store;
+  for (const from = { slot: 0, hash: 0 }; keyspace.holdsExpiries && from.slot < SLOT_COUNT;) {
+    const found: { key: Uint8Array; atMs: number; hasTimedFields: boolean }[] = [];
+    let seen = 0;
+    keyspace.walk(database, from, (ref) => {
+      const [atMs, hasTimedFields] = [keyspace.expireAtOf(ref), arena.hasTimedFields(ref)];
+      if (atMs !== NO_EXPIRY || hasTimedFields) {
+        const at = keyspace.keyOffsetOf(ref);
+        const key = Uint8Array.from(
+          keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref)),
+        );
+        found.push({ key, atMs, hasTimedFields });
+      }
+      return ++seen < STEP_KEYS;
+    });
+    for (const { key, atMs, hasTimedFields } of found) {
+      if (hasTimedFields) changeFields(keyspace, database, key, change);
+      if (atMs === NO_EXPIRY) continue;
+      keyspace.setExpiry(database, key, viewOf(key), 0, key.length, change(atMs));
+    }
+    await replay.cool();
+  }
+}
+
+function changeFields(
+  keyspace: MemoryKeyspace,
+  database: number,
+  key: Uint8Array,
+  change: (atMs: number) => number,
+): void {
+  const view = viewOf(key);
+  const hash = keyspace.hashes.get(0);
+  hash.open(database, key, view, 0, key.length, keyspace.find(database, view, 0, key.length));
+  const fields: { name: Uint8Array; value: Uint8Array; atMs: number }[] = [];
+  const copy = (at: number, length: number): Uint8Array =>
+    Uint8Array.from(hash.bytes.subarray(at, at + length));
+  for (let more = hash.first(); more; more = hash.next()) {
+    if (hash.expireAt === NO_EXPIRY || hash.isExpired) continue;
+    const name = copy(hash.fieldOffset, hash.fieldLength);
+    fields.push({ name, value: copy(hash.valueOffset, hash.valueLength), atMs: hash.expireAt });
+  }
+  for (const { name, value, atMs } of fields) {
+    hash.put(
+      name,
+      viewOf(name),
+      0,
+      name.length,
+      value,
+      viewOf(value),
+      0,
+      value.length,
+      change(atMs),
+    );
+  }
+}

@@ -1,0 +1,73 @@
+// Limits of backups.
+import { KIB, type Limit, MIB } from "./limit.ts";
+
+/** Their names. */
+export type BackupLimit =
+  | "backupPieceBytes"
+  | "backupLagMsMax"
+  | "backupAwayMsMax"
+  | "backupLogBytesMin"
+  | "backupBaseMsMax"
+  | "backupMomentMsMax"
+  | "backupNotesMax"
+  | "restoredTokenMs";
+
+const HOUR_MS = 3_600_000;
+
+/** What each of them says of itself. */
+export const backups: Record<BackupLimit, Limit> = {
+  backupPieceBytes: {
+    value: MIB,
+    unit: "bytes",
+    protects: "clients of a node that a backup reads from: it sends so much at a time",
+    beyond: "the backup asks again; one entry of the log may be longer",
+    drawn: [KIB, 16 * KIB],
+  },
+  backupLagMsMax: {
+    value: 5_000,
+    unit: "ms",
+    protects: "a backup from waiting for a copy that is behind",
+    beyond: "it reads from another copy",
+    drawn: [200, 1_000],
+  },
+  backupAwayMsMax: {
+    value: HOUR_MS,
+    unit: "ms",
+    protects: "the disk from log that is kept for a `kvorum backup --follow` that has ended",
+    beyond: "the log goes, and the backup has a gap; so it has beyond `awayLogBytesMin`",
+    drawn: [1_000, 10_000],
+  },
+  backupLogBytesMin: {
+    value: 256 * MIB,
+    unit: "bytes",
+    protects: "restoring from a long log: so much follows a base, or as much as its snapshot has",
+    beyond: "the backup takes a new base",
+    drawn: [KIB, 64 * KIB],
+  },
+  backupBaseMsMax: {
+    value: 24 * HOUR_MS,
+    unit: "ms",
+    protects: "`--keep`: old moments can go only with the base that they need",
+    beyond: "the backup takes a new base",
+    drawn: [2_000, 20_000],
+  },
+  backupMomentMsMax: {
+    value: 60_000,
+    unit: "ms",
+    protects: "`--after` from waiting for files that `--follow` goes on writing",
+    beyond: "they are complete, and the next ones begin",
+    drawn: [500, 5_000],
+  },
+  backupNotesMax: {
+    value: 8,
+    unit: "number",
+    protects: "what all nodes share: a cluster knows of so many folders with its backups",
+    beyond: "it forgets the one whose newest moment is the oldest",
+  },
+  restoredTokenMs: {
+    value: HOUR_MS,
+    unit: "ms",
+    protects: "memory: tokens of `KV.ONCE` in a backup are known for so long after a restore",
+    beyond: "a write with such a token runs again",
+  },
+};

@@ -1,0 +1,84 @@
+// Seals files of a backup with a key from a file: AES-256-GCM, with a key of its own for each file.
+// Layout: docs/internals/backups.md.
+import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import type { Seal } from "../../backup/stored-file.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
+
+const CIPHER = "aes-256-gcm";
+const MAGIC = Buffer.from("KVSEAL\x00\x01", "latin1");
+const KEY_BYTES = 32;
+const SALT_BYTES = 32;
+const TAG_BYTES = 16;
+const NONCE_BYTES = 12;
+const KEY_TEXT = /^[\da-f]{64}$/i;
+
+/** Writes a new key, for its owner alone. @throws DbError `BACKUP_KEY` when the file is there. */
+export function writeNewKey(path: string): void {
+  const text = `${randomBytes(KEY_BYTES).toString("hex")}\n`;
+  try {
+    writeFileSync(path, text, { flag: "wx", mode: 0o600, flush: true });
+  } catch (error) {
+    if (codeOf(error) !== "EEXIST") throw error;
+    throw new DbError("BACKUP_KEY", `${path} is there already: backups may need the key in it`);
+  }
+}
+
+/** The seal of the key in a file. @throws DbError `BACKUP_KEY`. */
+export function readSeal(path: string): Seal {
+  let text: string;
+  try {
+    // An editor may have added a byte order mark, and ends of lines.
+    text = readFileSync(path, "utf8").trim();
+  } catch (error) {
+    throw new DbError("BACKUP_KEY", `cannot read --key-file ${path}`, { file: path }, error);
+  }
+  if (KEY_TEXT.test(text)) return sealOf(Buffer.from(text, "hex"));
+  const advice = "kvorum backup --new-key FILE makes one";
+  throw new DbError("BACKUP_KEY", `${path} has no key of 64 hexadecimal digits: ${advice}`);
+}
+
+/** The seal of a key. */
+export function sealOf(key: Uint8Array): Seal {
+  const derived = (salt: Uint8Array, use: string): Buffer =>
+    Buffer.from(hkdfSync("sha256", key, salt, use, KEY_BYTES));
+  return {
+    keyCheck: derived(MAGIC, "key check").toString("hex", 0, 8),
+    begin(name) {
+      const head = Buffer.concat([MAGIC, randomBytes(SALT_BYTES)]);
+      const [own, nextNonce] = [derived(head, name), counting()];
+      const seal = (piece: Uint8Array): Uint8Array => {
+        const cipher = createCipheriv(CIPHER, own, nextNonce());
+        return Buffer.concat([cipher.update(piece), cipher.final(), cipher.getAuthTag()]);
+      };
+      return { head, seal };
+    },
+    open(name, head) {
+      const [own, nextNonce] = [derived(head, name), counting()];
+      return (piece) => (piece.length < TAG_BYTES ? null : unsealed(own, nextNonce(), piece));
+    },
+  };
+}
+
+/** Nonces are the numbers of pieces: none opens at another place. */
+function counting(): () => Buffer {
+  let count = 0;
+  return () => {
+    const nonce = Buffer.alloc(NONCE_BYTES);
+    nonce.writeUIntLE(count++, 0, 6);
+    return nonce;
+  };
+}
+
+function unsealed(key: Buffer, nonce: Buffer, piece: Uint8Array): Uint8Array | null {
+  const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
+  decipher.setAuthTag(piece.subarray(-TAG_BYTES));
+  const plain = decipher.update(piece.subarray(0, -TAG_BYTES));
+  try {
+    decipher.final();
+    return plain;
+  } catch {
+    // That is how it says that the tag does not fit.
+    return null;
+  }
+}

@@ -1,0 +1,42 @@
+// The folder of a backup on this machine, and the machine as backups and restores need it.
+import { resolve } from "node:path";
+import { type Command } from "commander";
+import { BackupFolder } from "../../backup/folder.ts";
+import type { RestoreHost } from "../../backup/restore.ts";
+import type { Shelf } from "../../backup/stored-file.ts";
+import { usualCacheBytes } from "../../embedded/process-meter.ts";
+import { nodeClock } from "../../platform/system/node-clock.ts";
+import { NodeDisk } from "../../platform/system/node-disk.ts";
+import { nodeRandom } from "../../platform/system/node-random.ts";
+import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
+import { readSeal } from "./key-seal.ts";
+
+/** What commander makes of the flags. */
+export interface FolderFlags {
+  readonly keyFile?: string;
+  readonly json: boolean;
+}
+
+/** Adds `--key-file` and `--json`. */
+export function addFolderFlags(command: Command): Command {
+  return command
+    .option("--key-file <file>", "the key with which the backup is sealed")
+    .option("--json", "as JSON", false);
+}
+
+/** Where the files of a backup are. @throws DbError `BACKUP_KEY`. */
+export function shelfOf(directory: string, { keyFile }: FolderFlags): Shelf {
+  const seal = keyFile === undefined ? null : readSeal(keyFile);
+  return { disk: new NodeDisk(), directory: resolve(directory), seal };
+}
+
+/** A backup, to be read. @throws as `BackupFolder.open`. */
+export function openFolder(directory: string, flags: FolderFlags): Promise<BackupFolder> {
+  return BackupFolder.open(shelfOf(directory, flags));
+}
+
+/** This machine, for making states out of a backup. */
+export function restoreHost(): RestoreHost {
+  const [clock, scheduler, random] = [nodeClock, nodeScheduler, nodeRandom];
+  return { disk: new NodeDisk(), clock, scheduler, random, cacheBytes: usualCacheBytes(1) };
+}

@@ -1,0 +1,158 @@
+// Takes a backup of a cluster that runs, once or on and on, and says how it goes.
+import { hostname } from "node:os";
+import { setTimeout as pause } from "node:timers/promises";
+import { Backup, type BackupHost } from "../../backup/backup.ts";
+import { bytesOf, filesOf, filesOfBase, type Moment } from "../../backup/moment.ts";
+import { mayPass } from "../../backup/nodes.ts";
+import { recipesFor } from "../../backup/restore.ts";
+import { keepSince, timeText } from "../../backup/timeline.ts";
+import { DbError } from "../../base/errors.ts";
+import { bytesText } from "../../base/sizes.ts";
+import { RespClient } from "../../client/resp-client.ts";
+import { keepAlive } from "../../platform/system/process-hold.ts";
+import { tell } from "../act.ts";
+import { addressOf, type ConnectFlags } from "../connect-flags.ts";
+import { Progress } from "../progress.ts";
+import { AfterCommand } from "./after-command.ts";
+import { type FolderFlags, restoreHost, shelfOf } from "./shelf.ts";
+
+/** Elections and restarts pass within this. */
+const PATIENCE_MS = 30_000;
+/** A node that saves a snapshot first says nothing meanwhile. */
+const SILENCE_MS_MAX = 120_000;
+const FOLLOW_MS = 1000;
+/** Old moments are looked for so often: all that stay are read for that. */
+const KEEP_EVERY_MS = 600_000;
+
+/** What commander makes of the flags. */
+export interface TakeFlags extends ConnectFlags, FolderFlags {
+  readonly follow: boolean;
+  /** Milliseconds. */
+  readonly keep?: number;
+  readonly after?: string;
+}
+
+/** One moment; with `--follow` more until the process is told to end. */
+export async function takeBackup(directory: string, flags: TakeFlags): Promise<void> {
+  const progress = new Progress();
+  const startedMs = performance.now();
+  const backup = await keepAlive(Backup.open(hostOf(flags, progress), shelfOf(directory, flags)));
+  const after = flags.after === undefined ? null : new AfterCommand(flags.after, backup.folder);
+  try {
+    const first = await keepAlive(backup.take());
+    progress.end();
+    await tellMoment(backup, first, (performance.now() - startedMs) / 1000, flags);
+    await tidyUp(backup, first, flags);
+    if (flags.follow) await follow(backup, first, flags, progress, after);
+  } catch (error) {
+    after?.stop();
+    throw error;
+  } finally {
+    progress.end();
+    await backup.close();
+  }
+  await after?.finish(backup.completeNumber);
+}
+
+function hostOf(flags: TakeFlags, progress: Progress): BackupHost {
+  const given = addressOf(flags);
+  return {
+    ...restoreHost(),
+    connect: (address) => RespClient.connect({ ...given, ...address }, SILENCE_MS_MAX),
+    follows: flags.follow,
+    patienceMs: PATIENCE_MS,
+    // Moments go only with their base.
+    ...(flags.keep !== undefined && { baseMsMax: flags.keep / 2 }),
+    onProgress: (bytes, all) =>
+      progress.show(`${bytesText(bytes)} of ${bytesText(all)}`, bytes / all),
+    onTrouble: ({ message }) => progress.show(`trying again: ${message}`, null),
+  };
+}
+
+async function tellMoment(
+  { folder }: Backup,
+  moment: Moment,
+  seconds: number,
+  flags: TakeFlags,
+): Promise<void> {
+  const { recipes } = await recipesFor(folder, null);
+  const needed = [...recipes.values()].flatMap(({ base, entries }) => [
+    ...filesOfBase(base),
+    ...entries,
+  ]);
+  const newBytes = bytesOf(filesOf(moment).filter(({ name }) => folder.isOf(name, moment.number)));
+  const [time, shards] = [timeText(moment.timeMs), moment.shards.length];
+  const sharedBytes = bytesOf(needed) - newBytes;
+  const text =
+    `${time}: ${shards} shard${shards === 1 ? "" : "s"}; ${bytesText(newBytes)} new, ` +
+    `${bytesText(sharedBytes)} there already, in ${seconds.toFixed(1)} s`;
+  const facts = { time, timeMs: moment.timeMs, shards, newBytes, sharedBytes, seconds };
+  tell(flags, facts, flags.follow ? `${text}\nfollowing: every second can be restored` : text);
+}
+
+/** Tells the cluster, and removes what `--keep` does not ask for. */
+async function tidyUp(backup: Backup, moment: Moment, { keep }: Partial<TakeFlags>): Promise<void> {
+  try {
+    await backup.report(moment, `${hostname()}:${backup.folder.directory}`);
+  } catch (error) {
+    if (!(error instanceof DbError)) throw error;
+    warn(`the backup is whole, but the cluster has not heard of it: ${error.message}`);
+  }
+  try {
+    if (keep !== undefined) await keepSince(backup.folder, Date.now() - keep);
+  } catch (error) {
+    if (!(error instanceof DbError) || error.code !== "BACKUP_DAMAGED") throw error;
+    warn(`nothing old is removed while a moment that shall stay is damaged: ${error.message}`);
+  }
+}
+
+async function follow(
+  backup: Backup,
+  first: Moment,
+  flags: TakeFlags,
+  progress: Progress,
+  after: AfterCommand | null,
+): Promise<void> {
+  const ended = new AbortController();
+  // The second signal ends the process: a moment that is cut off is none.
+  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
+  let [last, keptMs, isFailing] = [first, performance.now(), false];
+  for (let dueMs = performance.now() + FOLLOW_MS; !ended.signal.aborted;) {
+    after?.catchUp(backup.completeNumber);
+    progress.show(`up to ${timeText(last.timeMs)}`, null);
+    const { signal } = ended;
+    await Promise.allSettled([pause(Math.max(0, dueMs - performance.now()), null, { signal })]);
+    dueMs = performance.now() + FOLLOW_MS;
+    try {
+      const moment = await keepAlive(backup.take());
+      progress.end();
+      if (isFailing) warn(`going on, at ${timeText(moment.timeMs)}`);
+      isFailing = false;
+      if (moment.number !== last.number) {
+        warnOfGaps(last, moment);
+        const isDue = performance.now() - keptMs > Math.min(KEEP_EVERY_MS, (flags.keep ?? 0) / 4);
+        if (isDue) keptMs = performance.now();
+        await tidyUp(backup, moment, isDue ? flags : {});
+      }
+      last = moment;
+    } catch (error) {
+      if (!mayPass(error)) throw error;
+      progress.end();
+      warn(`nothing since ${timeText(last.timeMs)}, trying on: ${error.message}`);
+      isFailing = true;
+    }
+  }
+}
+
+function warnOfGaps(last: Moment, { shards }: Moment): void {
+  for (const { shard, isContinued, base } of shards) {
+    const isNew = last.shards.every((part) => part.shard !== shard);
+    if (isContinued || isNew || base === null || base.fromMs <= last.timeMs) continue;
+    const gap = `${timeText(last.timeMs)} and ${timeText(base.fromMs)}`;
+    warn(`the log of shard ${shard} was gone: nothing between ${gap} can be restored`);
+  }
+}
+
+function warn(text: string): void {
+  process.stderr.write(`kvorum: ${text}\n`);
+}

@@ -1,0 +1,58 @@
+// Times and spans as people type them.
+import { InvalidArgumentError } from "commander";
+
+const UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+};
+const SPAN = /^(\d+(?:\.\d+)?) ?([smhdw])$/;
+const DAY = /^(\d{4})-(\d\d)-(\d\d)(?:[T ](.+))?$/;
+const CLOCK = /^(\d\d?):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
+const TIME_FORMS =
+  "A time is 12:03:07, '2026-03-01 12:03:07.250', either with Z or +01:00 where it is not this " +
+  "machine's, '10m ago', yesterday, or Unix milliseconds.";
+
+/** `90s`, `14d`: milliseconds. */
+export function readSpan(text: string): number {
+  const [, count, unit] = SPAN.exec(text) ?? [];
+  if (unit !== undefined && Number(count) > 0) return Number(count) * UNIT_MS[unit]!;
+  throw new InvalidArgumentError("A span is a number with s, m, h, d or w: 14d.");
+}
+
+/** Unix milliseconds. A time of day without a date is the last one that there was. */
+export function readTime(given: string, nowMs: number = Date.now()): number {
+  const text = given.trim();
+  if (/^\d{13}$/.test(text)) return Number(text);
+  if (text.endsWith(" ago")) return Math.floor(nowMs - readSpan(text.slice(0, -" ago".length)));
+  const now = new Date(nowMs);
+  if (text === "yesterday") {
+    return new Date(now.getFullYear(), now.getMonth(), now.getDate() - 1).getTime();
+  }
+  const [, year, month, day, rest] = DAY.exec(text) ?? [];
+  const clock = CLOCK.exec(year === undefined ? text : (rest ?? "0:00"));
+  if (clock === null) throw new InvalidArgumentError(TIME_FORMS);
+  if (year !== undefined) return timeOf([Number(year), Number(month) - 1, Number(day)], clock);
+  // In another zone it may be tomorrow already.
+  const times = [1, 0, -1, -2].map((days) => {
+    const date = new Date(now.getFullYear(), now.getMonth(), now.getDate() + days);
+    return timeOf([date.getFullYear(), date.getMonth(), date.getDate()], clock);
+  });
+  return times.find((timeMs) => timeMs <= nowMs)!;
+}
+
+function timeOf(date: readonly [number, number, number], clock: RegExpExecArray): number {
+  const [, hours, minutes, seconds = "0", fraction = "", zone] = clock;
+  const [hour, minute, second] = [Number(hours), Number(minutes), Number(seconds)];
+  const parts = [...date, hour, minute, second, Number(fraction.padEnd(3, "0"))] as const;
+  const utc = new Date(Date.UTC(...parts));
+  const isDay = utc.getUTCMonth() === date[1] && utc.getUTCDate() === date[2];
+  if (!isDay || minute > 59 || second > 59)
+    throw new InvalidArgumentError("There is no such time.");
+  if (zone === undefined) return new Date(...parts).getTime();
+  const digits = zone.replaceAll(/\D/g, "").padEnd(4, "0");
+  const aheadMinutes = Number(digits.slice(0, 2)) * 60 + Number(digits.slice(2));
+  return utc.getTime() - (zone.startsWith("-") ? -1 : 1) * aheadMinutes * 60_000;
+}

@@ -1,0 +1,90 @@
+// Finds one moment of all shards, and lets each of them pass it. No write waits for that.
+import { DbError } from "../../base/errors.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { readSystemValue } from "../../commands/log/system.ts";
+import { type LogPlace, readLogPlace, tellOrderCommand } from "../../commands/log/tell-order.ts";
+import { FIRST_SHARD } from "../../keyspace/ownership.ts";
+import { membersOf } from "../../raft/conf-change.ts";
+import { argsOf } from "../../resp/argument-words.ts";
+import type { ClusterNode } from "../cluster-node.ts";
+import { decodePlan, PLAN_NAME } from "../sharding/shard-plan.ts";
+import { bulkOf } from "../transactions/log-port.ts";
+import type { Cut, ShardEnd } from "./backup-types.ts";
+
+const NO_ARGUMENTS = argsOf([""]);
+
+/**
+ * A cut that has all that was answered before the call, and nothing that is sent after its end.
+ *
+ * @throws DbError `REFUSED` with the text of an error reply; `TRYAGAIN ...` when shards came or
+ *   went meanwhile.
+ */
+export async function makeCut(cluster: ClusterNode, level: number): Promise<Cut> {
+  const { node, membership } = cluster;
+  const { order } = node.replicas;
+  const planned = await plannedShards(cluster, await placeOf(cluster, FIRST_SHARD));
+  const all = (ids: readonly number[]): Promise<LogPlace[]> =>
+    Promise.all(ids.map((id) => placeOf(cluster, id)));
+  // Their answers bring their order times along.
+  await all(planned.slice(1));
+  const timeMs = order.next();
+  failpoints.reached?.("backup.cut.chosen");
+  order.hear(timeMs + 1);
+  const places = await all(planned);
+  const isSame = (await plannedShards(cluster, places[0]!)).join() === planned.join();
+  if (!isSame) throw notNow("shards have come or gone meanwhile");
+  invariant(
+    places.every(({ orderMs }) => orderMs > timeMs),
+    "an operation takes the order time of its sender along",
+  );
+  const shards = planned.map((shard, at): ShardEnd => {
+    return { shard, ...places[at]!, nodes: copiesOf(cluster, shard) };
+  });
+  const addresses = membership.book.members.map(({ id, host, clientPort, clusterPort }) => {
+    // Workers share the other one.
+    return { id, host, port: clusterPort || clientPort };
+  });
+  const { clusterId, hashSeed, nodeId } = node.identity;
+  return { clusterId, hashSeed, level, timeMs, shards, nodeId, addresses };
+}
+
+/** Puts an entry into the log of a shard, behind all that is there. */
+export async function placeOf({ node }: ClusterNode, shard: number): Promise<LogPlace> {
+  const end = await node.transactions.logs.run(shard, tellOrderCommand, NO_ARGUMENTS);
+  // It changes nothing: whether it has run matters to nobody.
+  if (end.outcome !== "done") throw notNow(`shard ${shard} takes no entry: ${end.error}`);
+  return readLogPlace(bulkOf(end.reply)!);
+}
+
+/** Resolves when the copy of a shard here has applied an entry. @throws as {@link makeCut}. */
+export async function whenApplied(
+  { node, membership }: ClusterNode,
+  shard: number,
+  index: number,
+): Promise<void> {
+  const isThere = (): boolean => (node.shards.get(shard)?.replica.appliedIndex ?? 0) >= index;
+  if (await membership.until(isThere, limits.backupLagMsMax)) return;
+  throw notNow(`node ${node.identity.nodeId} is behind in shard ${shard}`);
+}
+
+/** Numbers of the shards, the first one first, by a plan that is no older than an entry. */
+async function plannedShards(cluster: ClusterNode, { index }: LogPlace): Promise<number[]> {
+  await whenApplied(cluster, FIRST_SHARD, index);
+  const text = readSystemValue(cluster.node.system.replica.applier.keyspace, PLAN_NAME);
+  return decodePlan(text).shards.map(({ id }) => id);
+}
+
+function copiesOf({ node }: ClusterNode, shard: number): number[] {
+  const news = node.farShards.byId.get(shard)?.news ?? null;
+  const raft = node.shards.get(shard)?.replica.raft;
+  const leader = news?.leader ?? raft?.leader;
+  const copies = news?.voters ?? (raft === undefined ? [] : [...membersOf(raft.conf)]);
+  return copies.toSorted((left, right) => Number(left === leader) - Number(right === leader));
+}
+
+/** The error for what may work a moment later, or at another node. */
+export function notNow(why: string): DbError {
+  return new DbError("REFUSED", `TRYAGAIN ${why}`);
+}

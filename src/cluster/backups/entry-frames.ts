@@ -1,0 +1,93 @@
+// Entries of a log, one behind the other, as nodes send them to a backup and as its files have
+// them. Layout: docs/internals/backups.md.
+import { viewOf } from "../../base/bytes.ts";
+import { crc32 } from "../../base/checksum.ts";
+import { DbError } from "../../base/errors.ts";
+import type { Entry, EntryType } from "../../raft/types.ts";
+
+/** Checksum, length of the entry, index, term, type. */
+const HEAD_BYTES = 25;
+const CHECKED_FROM = 4;
+
+/** An entry in its frame. Both are views of the bytes that were read. */
+export interface Frame extends Entry {
+  readonly checksum: number;
+  readonly bytes: Uint8Array;
+}
+
+/** The frames of entries, in memory of their own. */
+export function framesOf(entries: readonly Entry[]): Buffer {
+  const length = entries.reduce((sum, { data }) => sum + HEAD_BYTES + data.length, 0);
+  const bytes = Buffer.allocUnsafe(length);
+  let at = 0;
+  for (const { index, term, type, data } of entries) {
+    bytes.writeUInt32LE(data.length, at + 4);
+    bytes.writeDoubleLE(index, at + 8);
+    bytes.writeDoubleLE(term, at + 16);
+    bytes[at + 24] = type;
+    bytes.set(data, at + HEAD_BYTES);
+    const frameBytes = HEAD_BYTES + data.length;
+    bytes.writeUInt32LE(crc32(bytes, at + CHECKED_FROM, frameBytes - CHECKED_FROM), at);
+    at += frameBytes;
+  }
+  return bytes;
+}
+
+/** Finds frames in bytes that come in any pieces. */
+export class FrameReader {
+  readonly #source: string;
+  /** The beginning of a frame. */
+  #held: Uint8Array[] = [];
+  #heldBytes = 0;
+  #neededBytes = HEAD_BYTES;
+
+  /** @param source Where the bytes come from, for errors. */
+  constructor(source: string) {
+    this.#source = source;
+  }
+
+  /**
+   * The frames that are whole now.
+   *
+   * @param piece Is kept, and must not change.
+   * @throws DbError `BACKUP_DAMAGED`.
+   */
+  add(piece: Uint8Array): Frame[] {
+    this.#held.push(piece);
+    this.#heldBytes += piece.length;
+    if (this.#heldBytes < this.#neededBytes) return [];
+    const bytes = this.#held.length === 1 ? piece : Buffer.concat(this.#held);
+    const view = viewOf(bytes);
+    const frames: Frame[] = [];
+    let at = 0;
+    for (;;) {
+      const left = bytes.length - at;
+      this.#neededBytes = HEAD_BYTES + (left < HEAD_BYTES ? 0 : view.getUint32(at + 4, true));
+      if (left < this.#neededBytes) break;
+      frames.push(this.#frameOf(bytes.subarray(at, at + this.#neededBytes), view, at));
+      at += this.#neededBytes;
+    }
+    this.#held = at === bytes.length ? [] : [bytes.subarray(at)];
+    this.#heldBytes = bytes.length - at;
+    return frames;
+  }
+
+  /** No more bytes come. @throws DbError `BACKUP_DAMAGED`. */
+  finish(): void {
+    if (this.#heldBytes > 0) throw this.#damaged("ends within an entry");
+  }
+
+  #frameOf(bytes: Uint8Array, view: DataView, at: number): Frame {
+    const checksum = view.getUint32(at, true);
+    if (crc32(bytes, CHECKED_FROM, bytes.length - CHECKED_FROM) !== checksum) {
+      throw this.#damaged("has an entry whose checksum is wrong");
+    }
+    const [index, term] = [view.getFloat64(at + 8, true), view.getFloat64(at + 16, true)];
+    const type = view.getUint8(at + 24) as EntryType;
+    return { index, term, type, data: bytes.subarray(HEAD_BYTES), checksum, bytes };
+  }
+
+  #damaged(what: string): DbError {
+    return new DbError("BACKUP_DAMAGED", `${this.#source} ${what}`, { file: this.#source });
+  }
+}

@@ -1,0 +1,102 @@
+// The newest snapshot of a copy, with the value files that it may name, kept for somebody who
+// reads them. Nothing of it is on disk: a node that ends holds nothing any more.
+import { codeOf, DbError } from "../../base/errors.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import { nameOf } from "../../keyspace/memory/value-log/value-files.ts";
+import type { Disk, DiskFile } from "../../platform/disk.ts";
+import type { Shard } from "../shard.ts";
+import { type HeldFiles, type HeldValues, SNAPSHOT_FILE } from "./backup-types.ts";
+import { notNow } from "./cut.ts";
+
+export class HeldBase {
+  readonly files: HeldFiles;
+  readonly #disk: Disk;
+  readonly #shard: Shard;
+  /** Open, so that it may be removed. */
+  readonly #snapshot: DiskFile | null;
+  readonly #letValuesGo: () => void;
+  /** Reads under way: no file is closed before they end. */
+  readonly #reads = new Set<Promise<unknown>>();
+  #isReleased = false;
+
+  private constructor(
+    disk: Disk,
+    shard: Shard,
+    snapshot: DiskFile | null,
+    files: HeldFiles,
+    letValuesGo: () => void,
+  ) {
+    this.#disk = disk;
+    this.#shard = shard;
+    this.#snapshot = snapshot;
+    this.files = files;
+    this.#letValuesGo = letValuesGo;
+  }
+
+  /** Holds what is the newest now. @throws DbError `REFUSED` when it has just been replaced. */
+  static async of(disk: Disk, shard: Shard): Promise<HeldBase> {
+    const { newest } = shard.snapshots;
+    if (newest === null) {
+      const files = { snapshot: null, values: shard.values === null ? null : [] };
+      return new HeldBase(disk, shard, null, files, () => {});
+    }
+    const held = shard.values?.hold() ?? null;
+    const letValuesGo = (): void => held?.release();
+    try {
+      const values: HeldValues[] = [];
+      for (const { number, file, settledBytes } of held?.files ?? []) {
+        values.push({ number, bytes: await file.size(), settledBytes });
+      }
+      const file = await disk.open(newest.path, { mode: "read" });
+      const snapshot = { index: newest.index, bytes: await file.size() };
+      failpoints.reached?.("backup.base.held");
+      return new HeldBase(disk, shard, file, { snapshot, values: held && values }, letValuesGo);
+    } catch (error) {
+      letValuesGo();
+      const isReplaced = codeOf(error) === "ENOENT" || shard.values?.isClosed === true;
+      throw isReplaced ? notNow("the snapshot has just been replaced") : error;
+    }
+  }
+
+  /**
+   * Bytes of one of the files; fewer at its end.
+   *
+   * @throws DbError `REFUSED` for a file that is not held; the disk's errors.
+   */
+  async read(number: number, offset: number, length: number): Promise<Buffer> {
+    const reading = this.#read(number, Buffer.allocUnsafeSlow(length), offset);
+    this.#reads.add(reading);
+    try {
+      return await reading;
+    } finally {
+      this.#reads.delete(reading);
+    }
+  }
+
+  async #read(number: number, bytes: Buffer, offset: number): Promise<Buffer> {
+    const isSnapshot = number === SNAPSHOT_FILE && this.#snapshot !== null;
+    const isHeld = isSnapshot || this.files.values?.some((each) => each.number === number) === true;
+    if (!isHeld || this.#isReleased) throw new DbError("REFUSED", "ERR no such file is held");
+    const file = isSnapshot ? this.#snapshot : await this.#openValues(number);
+    try {
+      return bytes.subarray(0, await file.read(bytes, 0, bytes.length, offset));
+    } finally {
+      if (!isSnapshot) await file.close();
+    }
+  }
+
+  /** Not by the shard's own handle, which goes when the copy is dropped. */
+  #openValues(number: number): Promise<DiskFile> {
+    const { values } = this.#shard;
+    if (values?.isClosed !== false) throw notNow("the copy has left this node");
+    return this.#disk.open(`${values.directory}/${nameOf(number)}`, { mode: "read" });
+  }
+
+  async release(): Promise<void> {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#letValuesGo();
+    await Promise.allSettled(this.#reads);
+    await this.#snapshot?.close();
+  }
+}

@@ -1,0 +1,41 @@
+// `db.backup`: copies of a database in this process, one after the other.
+import { resolve } from "node:path";
+import { copyNode } from "../backup/copy-node.ts";
+import { DbError } from "../base/errors.ts";
+import type { ClusterNode } from "../cluster/cluster-node.ts";
+import { nodeClock } from "../platform/system/node-clock.ts";
+import { NodeDisk } from "../platform/system/node-disk.ts";
+import { nodeRandom } from "../platform/system/node-random.ts";
+import { nodeScheduler } from "../platform/system/node-scheduler.ts";
+import { keepAlive } from "../platform/system/process-hold.ts";
+
+export class Backups {
+  readonly #cluster: ClusterNode;
+  /** Settled when none is being written. */
+  #last: Promise<unknown> = Promise.resolve();
+  #hasEnded = false;
+
+  constructor(cluster: ClusterNode) {
+    this.#cluster = cluster;
+  }
+
+  /** See `EmbeddedDatabase.backup`. */
+  async write(directory: string): Promise<void> {
+    if (this.#hasEnded) throw new DbError("CLOSED", "the database is closed");
+    if (typeof directory !== "string" || directory === "" || directory === ":memory:") {
+      throw new DbError("BAD_CALL", "backup() takes the path of a directory");
+    }
+    const disk = new NodeDisk();
+    const machine = { disk, clock: nodeClock, scheduler: nodeScheduler, random: nodeRandom };
+    const path = resolve(directory);
+    const copying = this.#last.then(() => copyNode(this.#cluster, machine, path));
+    this.#last = Promise.allSettled([copying]);
+    await keepAlive(copying);
+  }
+
+  /** No more begin; resolves when those that were asked for have ended. */
+  async end(): Promise<void> {
+    this.#hasEnded = true;
+    await this.#last;
+  }
+}

@@ -1,0 +1,30 @@
+// Order time: one order over the entries of all shards, in which a cause never stands behind its
+// effect. It decides nothing about expiries, so a wrong clock that pulls it ahead harms no key.
+import type { Clock } from "../platform/clock.ts";
+
+/** One for each node. Operations to other nodes, and their answers, take `latestMs` along. */
+export class OrderClock {
+  /** The latest order time that this node has given or heard of, Unix ms; 0: none. */
+  latestMs = 0;
+  /** All members know entries with order times. */
+  isAllowed = false;
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whatever happens here from now on comes behind this time. */
+  hear(orderMs: number): void {
+    if (orderMs > this.latestMs) this.latestMs = orderMs;
+  }
+
+  /**
+   * The order time of an entry that is made now; 0: it has none. Who has heard of one knows that
+   * they are allowed, also before it has read the cluster's level.
+   */
+  next(): number {
+    if (this.isAllowed || this.latestMs > 0) this.hear(Math.floor(this.#clock.wallMs()));
+    return this.latestMs;
+  }
+}
