@@ -12,7 +12,7 @@ const LEVEL_WIDTH = 5;
 /** What stands without quotes. */
 const PLAIN = /^[\w.:/@+%[\]-]+$/;
 /** What JSON leaves as it is, and a terminal may obey: controls, and marks that turn text round. */
-const MARKS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+const UNSEEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 /** One event as JSON, told to people. Nothing in it reaches the terminal as a command. */
 export function logText(json: string): string {
@@ -36,8 +36,8 @@ function stackOf(error: unknown): string {
 }
 
 function escaped(text: string): string {
-  return text.replace(MARKS, (mark) => {
-    const code = mark.codePointAt(0)!.toString(16);
+  return text.replace(UNSEEN, (character) => {
+    const code = character.codePointAt(0)!.toString(16);
     return code.length > 4 ? `\\u{${code}}` : `\\u${code.padStart(4, "0")}`;
   });
 }

@@ -12,7 +12,7 @@ import {
 import { SYSTEM_DATABASE } from "../keyspace/keyspace.ts";
 import { Args } from "../resp/args.ts";
 import type { Shard } from "./shard.ts";
-import { unmarked } from "../commands/log/script.ts";
+import { unscripted } from "../commands/log/script.ts";
 
 const FULL =
   "OOM the replies kept for writes with tokens have taken the memory for them: they are " +
@@ -64,7 +64,7 @@ export class KeptTokens {
   refusalOfOperation(operation: Uint8Array): string | null {
     if (operation.length < OPERATION_HEADER_BYTES) return null;
     const id = operationCommandId(viewOf(operation), 0);
-    if (!ONCE.has(unmarked(id)) || this.#taken < USER_PART) return null;
+    if (!ONCE.has(unscripted(id)) || this.#taken < USER_PART) return null;
     const args = this.#args;
     decodeOperation(operation, viewOf(operation), 0, args);
     return this.refusalOf(args.look(1), () => args.look(2).subarray(0, OWNER_BYTES));

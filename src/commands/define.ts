@@ -93,7 +93,7 @@ export function namesKeys({ first, countAt, keyword }: KeySpecification): boolea
 }
 
 /**
- * The words of a syntax that must be given, with a mark where more may be: `?`, or `*2` where keys
+ * The words of a syntax that must be given, with a sign where more may be: `?`, or `*2` where keys
  * repeat, each taking so many words. `parseSyntax` tells more, but would add 10 ms to every start.
  *
  * @example
@@ -103,7 +103,7 @@ function outlineOf(syntax: string): string[] {
   let text = syntax;
   while (text.includes("[") || text.includes("(")) {
     const outlined = text.replaceAll(INNERMOST, (_, bracket: string, inside: string) =>
-      bracket === "[" ? optionalMark(inside.split(" ")) : shortestChoice(inside),
+      bracket === "[" ? optionalSign(inside.split(" ")) : shortestChoice(inside),
     );
     invariant(outlined !== text, `the brackets of ${syntax} are closed`);
     text = outlined;
@@ -111,7 +111,7 @@ function outlineOf(syntax: string): string[] {
   return text === "" ? [] : shortestChoice(text).split(" ");
 }
 
-function optionalMark(words: readonly string[]): string {
+function optionalSign(words: readonly string[]): string {
   if (!isKey(words[0]!)) return "?";
   if (words.at(-1) === "...") return `*${words.length - 1}`;
   return words.at(-1) === "*1" ? "*1" : "?";

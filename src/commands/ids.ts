@@ -254,7 +254,7 @@ export const CommandId = {
   effects: 210,
   /** Scripts on their way to the leader, which puts effects in their place; see `script.ts`. */
   script: 211,
-  /** Marks of `exec` and `stampedOnce` with scripts in them, see `unmarked` in `script.ts`. */
+  /** `exec` and `stampedOnce` with scripts in them, see `unscripted` in `script.ts`. */
   scriptedExec: 212,
   scriptedOnce: 213,
   /** Slots on their way from one shard to another, see `slots.ts`. */
@@ -269,7 +269,7 @@ export const CommandId = {
   declineLoan: 221,
   forgetLoans: 222,
   borrow: 223,
-  /** The mark of `borrow` with scripts in it. */
+  /** `borrow` with scripts in it. */
   scriptedBorrow: 224,
   /** Records of keys for a read over shards: only in batches, see `read-keys.ts`. */
   readKeys: 225,

@@ -32,8 +32,8 @@ const SIGNATURE_START = 24;
 /** Who proved to be somebody, and how long that holds. */
 export interface Proof {
   readonly user: string;
-  /** The user's `loginMark` then. */
-  readonly mark: string | undefined;
+  /** The user's `loginDigest` then. */
+  readonly loginDigest: string | undefined;
   readonly untilMs: number;
   /** Begins the signature of a token; empty: it was a password. */
   readonly signature: string;
@@ -117,16 +117,16 @@ export class LoginTokens {
     if (key === null || Number.isNaN(untilMs)) return null;
     const bytes = Buffer.from(signature, "base64url");
     if (!verify(null, this.#signed(user, untilMs), key, bytes)) return null;
-    const mark = this.#server.users.find(user)?.loginMark;
-    const proof = { user, mark, untilMs, signature: signature.slice(0, SIGNATURE_START) };
+    const loginDigest = this.#server.users.find(user)?.loginDigest;
+    const proof = { user, loginDigest, untilMs, signature: signature.slice(0, SIGNATURE_START) };
     return this.holds(proof) ? proof : null;
   }
 
   /** Whether a proof is still one. */
-  holds({ user, mark, untilMs, signature }: Proof): boolean {
+  holds({ user, loginDigest, untilMs, signature }: Proof): boolean {
     const { clock, users } = this.#server;
     const account = users.find(user);
-    if (account?.isOn !== true || account.loginMark !== mark) return false;
+    if (account?.isOn !== true || account.loginDigest !== loginDigest) return false;
     if (signature === "") return true;
     return clock.wallMs() < untilMs && !this.#isEnded(user, untilMs, signature);
   }
@@ -166,8 +166,8 @@ export class LoginTokens {
 
   /** Another password, or another user of that name, gives another text. */
   #signed(user: string, untilMs: number): Buffer {
-    const mark = this.#server.users.find(user)?.loginMark;
-    return Buffer.from(JSON.stringify([user, untilMs, mark]));
+    const loginDigest = this.#server.users.find(user)?.loginDigest;
+    return Buffer.from(JSON.stringify([user, untilMs, loginDigest]));
   }
 
   #ownKey(): SigningKey {

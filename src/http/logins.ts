@@ -131,9 +131,9 @@ export class Logins {
     if (colon < 0) throw new Problem("NOAUTH", "Basic wants base64 of USER:PASSWORD");
     const user = userNamed(text.slice(0, colon) || "default");
     // Before: it may change while the password is checked.
-    const mark = this.#server.users.find(user)?.loginMark;
+    const loginDigest = this.#server.users.find(user)?.loginDigest;
     await this.#check(user, text.slice(colon + 1), remote);
-    return { user, mark, untilMs: Infinity, signature: "" };
+    return { user, loginDigest, untilMs: Infinity, signature: "" };
   }
 
   /** By AUTH, in a session of its own: slowed when it fails, as for every client. */

@@ -38,9 +38,9 @@ export class KeyScanner {
     return cursor <= end ? cursor : -1;
   }
 
-  /** A number of up to seven digits behind `mark`, in a line of its own; -1 for anything else. */
-  #number(bytes: Uint8Array, at: number, end: number, mark: number): number {
-    if (at + 4 > end || bytes[at] !== mark) return -1;
+  /** A number of up to seven digits behind `type`, in a line of its own; -1 for anything else. */
+  #number(bytes: Uint8Array, at: number, end: number, type: number): number {
+    if (at + 4 > end || bytes[at] !== type) return -1;
     const last = Math.min(end - 2, at + 8);
     let value = 0;
     let cursor = at + 1;

@@ -28,8 +28,8 @@ export const UNTRUSTED_BYTES_MAX: number = HELLO_BYTES_MAX + PROOF_BYTES;
 /** `0x89 K V O R U M \n`: not text, so that no line of HTTP or RESP begins like it. */
 export const MAGIC: Uint8Array = Uint8Array.of(0x89, 0x4b, 0x56, 0x4f, 0x52, 0x55, 0x4d, 0x0a);
 /** First bytes of the records after the hello; neither begins like {@link MAGIC}. */
-export const PROOF_MARK = 0x01;
-export const REFUSAL_MARK = 0x02;
+export const PROOF_TAG = 0x01;
+export const REFUSAL_TAG = 0x02;
 
 /** Which side of a connection speaks. */
 export type Role = "dialer" | "acceptor";
@@ -160,12 +160,12 @@ export function isClusterId(id: string): boolean {
 /** The record that carries a message authentication code. */
 export function encodeProof(mac: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(PROOF_BYTES);
-  bytes[0] = PROOF_MARK;
+  bytes[0] = PROOF_TAG;
   bytes.set(mac, PROOF_BYTES - MAC_BYTES);
   return bytes;
 }
 
-/** The code in a proof whose mark was checked; null when its reserved bytes are not zero. */
+/** The code in a proof whose tag was checked; null when its reserved bytes are not zero. */
 export function decodeProof(bytes: Uint8Array): Uint8Array | null {
   return bytes[1] === 0 && bytes[2] === 0 && bytes[3] === 0
     ? bytes.subarray(PROOF_BYTES - MAC_BYTES)
@@ -175,7 +175,7 @@ export function decodeProof(bytes: Uint8Array): Uint8Array | null {
 /** The record that tells the other side why it was refused. */
 export function encodeRefusal(reason: RefusalReason): Uint8Array {
   const bytes = new Uint8Array(REFUSAL_BYTES);
-  bytes[0] = REFUSAL_MARK;
+  bytes[0] = REFUSAL_TAG;
   bytes[1] = Math.max(REFUSALS.indexOf(reason), 0);
   return bytes;
 }

@@ -14,11 +14,11 @@ import {
   type LinkKind,
   MAGIC,
   PROOF_BYTES,
-  PROOF_MARK,
+  PROOF_TAG,
   PROTOCOL_VERSION,
   PROTOCOL_VERSION_MIN,
   REFUSAL_BYTES,
-  REFUSAL_MARK,
+  REFUSAL_TAG,
   type RefusalReason,
   type Role,
   UNTRUSTED_BYTES_MAX,
@@ -112,7 +112,7 @@ export class Handshake {
   /** Length of the record being read, as far as its first bytes tell it. */
   #wantedBytes(): number {
     if (this.#inputLength === 0) return 1;
-    if (this.#input[0] === REFUSAL_MARK) return REFUSAL_BYTES;
+    if (this.#input[0] === REFUSAL_TAG) return REFUSAL_BYTES;
     if (this.state === "proof") return PROOF_BYTES;
     if (this.#inputLength < HELLO_PREFIX_BYTES) return this.#inputLength + 1;
     const length = helloLength(this.#input);
@@ -121,11 +121,11 @@ export class Handshake {
 
   #maybeAdvance(): void {
     const length = this.#inputLength;
-    const isRefusal = this.#input[0] === REFUSAL_MARK && this.#options.role === "dialer";
+    const isRefusal = this.#input[0] === REFUSAL_TAG && this.#options.role === "dialer";
     if (isRefusal) {
       if (length === REFUSAL_BYTES) this.#onRefusal();
     } else if (this.state === "proof") {
-      if (this.#input[0] !== PROOF_MARK) this.#refuseSilently("malformed");
+      if (this.#input[0] !== PROOF_TAG) this.#refuseSilently("malformed");
       else if (length === PROOF_BYTES) this.#onProof();
     } else if (length <= MAGIC.length) {
       if (this.#input[length - 1] !== MAGIC[length - 1]) this.#refuseSilently("malformed");

@@ -111,7 +111,7 @@ const EMPTY = {
   push: "(empty push)",
   map: "(empty hash)",
 };
-const MARK = { array: ")", set: "~", push: ")", map: "#" };
+const SIGN = { array: ")", set: "~", push: ")", map: "#" };
 
 function* itemParts(
   kind: keyof typeof EMPTY,
@@ -128,7 +128,7 @@ function* itemParts(
   const inner = indent + " ".repeat(width + 2);
   for (let at = 0; at < items.length; at += step) {
     const number = String(at / step + 1).padStart(width);
-    yield `${at === 0 ? "" : `\n${indent}`}${number}${MARK[kind]} `;
+    yield `${at === 0 ? "" : `\n${indent}`}${number}${SIGN[kind]} `;
     yield* replyParts(items[at]!, inner);
     if (step === 1) continue;
     yield " => ";

@@ -38,7 +38,7 @@ export class Figures {
   #secondAtMs = 0;
   #toldAtMs = 0;
   /** How busy the loop was at some moments, the first of them `BUSY_MS` ago. */
-  readonly #marks: { readonly atMs: number; readonly busyMs: number }[] = [];
+  readonly #samples: { readonly atMs: number; readonly busyMs: number }[] = [];
 
   constructor(node: KvorumNode) {
     this.#node = node;
@@ -58,10 +58,10 @@ export class Figures {
 
   #measure(atMs: number): void {
     const busyMs = this.loopBusyMs();
-    const marks = this.#marks;
-    marks.push({ atMs, busyMs });
-    while (marks.length > 2 && atMs - marks[1]!.atMs >= BUSY_MS) marks.shift();
-    const [first] = marks;
+    const samples = this.#samples;
+    samples.push({ atMs, busyMs });
+    while (samples.length > 2 && atMs - samples[1]!.atMs >= BUSY_MS) samples.shift();
+    const [first] = samples;
     if (first === undefined || first.atMs === atMs) return;
     const share = (busyMs - first.busyMs) / (atMs - first.atMs);
     this.busyPermille = Math.round(Math.min(1, share) * 1000);

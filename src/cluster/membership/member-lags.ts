@@ -7,8 +7,8 @@ import type { Replica } from "../../replica/replica.ts";
 /** What a member may lack and still take over at once. */
 const LAG_BYTES_MAX = 16 * 1024 * 1024;
 const LAG_MS_MAX = 2_000;
-/** Marks that are kept; with more, every second one goes. */
-const MARKS_MAX = 1024;
+/** Samples that are kept; with more, every second one goes. */
+const SAMPLES_MAX = 1024;
 /** Who lacks no less after so long is told of, again and again. */
 const PATIENCE_MS = 5 * 60_000;
 
@@ -46,7 +46,7 @@ export function addLags(lists: readonly (readonly MemberLag[])[]): readonly Memb
 }
 
 /** Where the log ended at some time. */
-interface Mark {
+interface Sample {
   readonly atMs: number;
   readonly index: number;
   /** Appended since the start; negative for what was there before. */
@@ -58,7 +58,7 @@ export class MemberLags {
   readonly #replica: Replica;
   readonly #clock: Clock;
   readonly #dataBytes: () => number;
-  #marks: Mark[];
+  #samples: Sample[];
 
   constructor(replica: Replica, clock: Clock, dataBytes: () => number) {
     this.#replica = replica;
@@ -67,7 +67,7 @@ export class MemberLags {
     const { raft } = replica;
     const atMs = clock.monotonicMs();
     const bytes = replica.persister.appendedBytes;
-    this.#marks = [
+    this.#samples = [
       { atMs, index: raft.firstIndex - 1, bytes: bytes - raft.logBytes },
       { atMs, index: raft.lastIndex, bytes },
     ];
@@ -76,15 +76,15 @@ export class MemberLags {
   /** With the node's tick, whether it leads or may some day. */
   tick(): void {
     const index = this.#replica.raft.lastIndex;
-    const marks = this.#marks;
+    const samples = this.#samples;
     // A new leader may have replaced the end of the log.
-    while (marks.length > 1 && marks.at(-1)!.index > index) marks.pop();
-    invariant(marks.length > 0, "the oldest mark of the log stays");
-    if (marks.at(-1)!.index >= index) return;
+    while (samples.length > 1 && samples.at(-1)!.index > index) samples.pop();
+    invariant(samples.length > 0, "the oldest sample of the log stays");
+    if (samples.at(-1)!.index >= index) return;
     const bytes = this.#replica.persister.appendedBytes;
-    marks.push({ atMs: this.#clock.monotonicMs(), index, bytes });
-    if (marks.length < MARKS_MAX) return;
-    this.#marks = marks.filter((_, at) => at === 0 || at % 2 === 1);
+    samples.push({ atMs: this.#clock.monotonicMs(), index, bytes });
+    if (samples.length < SAMPLES_MAX) return;
+    this.#samples = samples.filter((_, at) => at === 0 || at % 2 === 1);
   }
 
   /**
@@ -109,15 +109,15 @@ export class MemberLags {
   }
 
   #lagAt(match: number): Omit<MemberLag, "nodeId"> {
-    const marks = this.#marks;
-    const at = marks.findIndex(({ index }) => index > match);
+    const samples = this.#samples;
+    const at = samples.findIndex(({ index }) => index > match);
     if (at < 0) return { bytes: 0, ms: 0 };
-    const next = marks[at]!;
+    const next = samples[at]!;
     const ms = Math.round(this.#clock.monotonicMs() - next.atMs);
-    const since = marks.at(-1)!.bytes - next.bytes;
+    const since = samples.at(-1)!.bytes - next.bytes;
     if (at === 0) return { bytes: since + this.#dataBytes(), ms };
-    const { index, bytes } = marks[at - 1]!;
-    invariant(index <= match && match < next.index, "an index lies between the marks around it");
+    const { index, bytes } = samples[at - 1]!;
+    invariant(index <= match && match < next.index, "an index lies between the samples around it");
     const part = (next.index - match) / (next.index - index);
     return { bytes: Math.round(since + part * (next.bytes - bytes)), ms };
   }

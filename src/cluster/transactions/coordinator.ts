@@ -17,7 +17,7 @@ import { encodedOperation } from "../../commands/log/operation.ts";
 import { ReadPurpose } from "../../commands/log/read-keys.ts";
 import type { Recalled } from "../../commands/log/recall.ts";
 import { isScripted } from "../../commands/log/script.ts";
-import { markOf } from "../../commands/log/slot-tokens.ts";
+import { pointerOf } from "../../commands/log/slot-tokens.ts";
 import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { type Outcome, refused, replyOf } from "../../replica/outcome.ts";
@@ -235,7 +235,7 @@ function groupByShard({ named, map }: Encoded, allSlots: boolean): Group[] {
     for (const shard of slot === null ? homes : [map.shardOf(slot)]) {
       groupOf(shard).names.system.push(name);
     }
-    if (slot !== null) groupOf(map.shardOf(slot)).names.system.push(markOf(slot, name));
+    if (slot !== null) groupOf(map.shardOf(slot)).names.system.push(pointerOf(slot, name));
   }
   // A script that names no key, and may empty databases.
   if (groups.size === 0) groupOf(Math.min(...map.shards));

@@ -7,7 +7,7 @@ import { type Loan, LoanStatus } from "../../commands/log/loan-format.ts";
 import { bytesOf, GONE, type LogPort } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
 import type { Outcome } from "../../replica/outcome.ts";
-import { markedIf } from "../../commands/log/applied-commands.ts";
+import { scriptedIf } from "../../commands/log/applied-commands.ts";
 import { borrowAll } from "./home.ts";
 
 /** Numbers of a node's transactions. */
@@ -46,7 +46,7 @@ export class EarlierLoans {
       if (noWait && parts === LoanStatus.locked) return this.run(transaction, false);
       return typeof parts === "number" ? statusOf(parts) : parts;
     }
-    const command = markedIf(isScript, borrowCommand);
+    const command = scriptedIf(isScript, borrowCommand);
     const args = borrowArguments({ loan, led: null, flags, protocol, own, parts }, operation);
     const answer = await this.#port.run(home, command, args);
     if (answer.outcome !== "done") {

@@ -31,7 +31,7 @@ import type { Applier } from "../../replica/apply/applier.ts";
 import { type Outcome, type Failure, gaveUp, refused } from "../../replica/outcome.ts";
 import { bytesOf, type LogPort, GONE } from "./log-port.ts";
 import { type LoanEnd, type Returns, UNCHANGED } from "./returns.ts";
-import { markedIf } from "../../commands/log/applied-commands.ts";
+import { scriptedIf } from "../../commands/log/applied-commands.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 
@@ -151,7 +151,7 @@ export class Home {
     const { asker, flags, protocol, isScript, shards, operation } = transaction;
     invariant(parts.length === shards.length - 1, "all lenders have lent before it is decided");
     const borrowing = { loan: asker, led: id, flags, protocol, own: shards.at(-1)!.names, parts };
-    const command = markedIf(isScript, borrowCommand);
+    const command = scriptedIf(isScript, borrowCommand);
     const answer = await this.#port.run(this.shard, command, borrowArguments(borrowing, operation));
     const lenders = parts.map(({ shard }) => shard);
     if (answer.outcome !== "done") {

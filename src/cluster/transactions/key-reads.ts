@@ -95,13 +95,13 @@ export class KeyReads {
   async #isSame(
     shard: number,
     keys: readonly Uint8Array[],
-    { mark, dueMs }: ReadKeys,
+    { readPoint, dueMs }: ReadKeys,
     nowMs: number,
   ): Promise<boolean> {
     const answer = await this.#port.run(
       shard,
       readKeysCommand,
-      readArguments(keys, ReadPurpose.values, mark),
+      readArguments(keys, ReadPurpose.values, readPoint),
     );
     const bytes = bytesOf(answer);
     const atMs = bytes === null ? null : sameAtMs(bytes);

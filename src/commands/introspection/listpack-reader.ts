@@ -1,4 +1,4 @@
-// Reads Redis's listpack: total bytes, count, then elements with their size behind each, a mark.
+// Reads Redis's listpack: total bytes, count, then elements with their size behind each, a tag.
 import type { ByteRange } from "./byte-range.ts";
 import {
   backLengthBytes,
@@ -9,7 +9,7 @@ import {
 } from "./listpack-writer.ts";
 import { PackedString } from "./packed-reader.ts";
 
-/** Bytes of the integers behind the marks 0xf1 to 0xf4. */
+/** Bytes of the integers behind the tags 0xf1 to 0xf4. */
 const INTEGER_BYTES = [2, 3, 4, 8];
 const STRING_32 = 0xf0;
 

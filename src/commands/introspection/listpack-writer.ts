@@ -4,18 +4,18 @@ import { copyBytes } from "../../base/bytes.ts";
 import type { OperationBuffer } from "../log/operation.ts";
 import { parseRoundedInteger } from "../integers.ts";
 
-/** Bytes before the elements (total bytes, count) and behind them (the end mark). */
+/** Bytes before the elements (total bytes, count) and behind them (the end tag). */
 export const LISTPACK_HEADER_BYTES = 6;
 export const LISTPACK_END_BYTES = 1;
-/** Redis's mark of the end. */
+/** Redis's tag of the end. */
 export const LISTPACK_END = 0xff;
 /** The count that says: too many to be counted in 16 bits. */
 export const LISTPACK_COUNT_UNKNOWN = 0xffff;
 
 const INTEGER_DIGITS_MAX = 20;
 const INT64_BYTES = 9;
-/** By bytes of the entry (mark and integer): the largest integer that fits, and the mark. */
-const INTEGERS: readonly (readonly [bytes: number, end: number, mark: number])[] = [
+/** By bytes of the entry (tag and integer): the largest integer that fits, and the tag. */
+const INTEGERS: readonly (readonly [bytes: number, end: number, tag: number])[] = [
   [2, 2 ** 12, 0xc0],
   [3, 2 ** 15, 0xf1],
   [4, 2 ** 23, 0xf2],
@@ -72,7 +72,7 @@ function integerOf(bytes: Uint8Array, offset: number, length: number): number {
   return length > INTEGER_DIGITS_MAX ? NaN : parseRoundedInteger(bytes, offset, length);
 }
 
-/** Bytes of mark and integer; 0 for NaN. */
+/** Bytes of tag and integer; 0 for NaN. */
 function integerBytes(value: number): number {
   if (Number.isNaN(value)) return 0;
   if (value >= 0 && value < 0x80) return 1;
@@ -99,16 +99,16 @@ function writeInteger(
     view.setBigInt64(at + 1, BigInt(digits), true);
     return;
   }
-  const mark = INTEGERS.find(([each]) => each === size)![2];
+  const tag = INTEGERS.find(([each]) => each === size)![2];
   if (size === 2) {
-    view.setUint16(at, (mark << 8) | (value & 0x1fff));
+    view.setUint16(at, (tag << 8) | (value & 0x1fff));
     return;
   }
-  view.setUint8(at, mark);
+  view.setUint8(at, tag);
   for (let place = 1; place < size; place++) view.setUint8(at + place, value >> (8 * place - 8));
 }
 
-/** Bytes of mark and length of a string. */
+/** Bytes of tag and length of a string. */
 function headBytes(length: number): number {
   return length < 2 ** 6 ? 1 : length < 2 ** 12 ? 2 : 5;
 }

@@ -3,7 +3,7 @@
 /** What one byte can stand for at most: three bytes copy up to 264. */
 const EXPANSION_MAX = 88;
 const LITERAL_END = 32;
-const LONG_MARK = 7;
+const LONG_RUN = 7;
 
 /**
  * Decompresses LZF.
@@ -31,7 +31,7 @@ export function decompressLzf(
       continue;
     }
     let run = control >>> 5;
-    if (run === LONG_MARK && at < end) run += source[at++]!;
+    if (run === LONG_RUN && at < end) run += source[at++]!;
     if (at >= end) return null;
     let copied = to - ((control & 0x1f) << 8) - source[at++]! - 1;
     run += 2;

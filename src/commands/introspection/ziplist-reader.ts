@@ -6,7 +6,7 @@ import { PackedString } from "./packed-reader.ts";
 const HEADER_BYTES = 10;
 const END = 0xff;
 const COUNT_UNKNOWN = 0xffff;
-/** The length before in a byte, or this mark and four bytes. */
+/** The length before in a byte, or this tag and four bytes. */
 const LONG_BEFORE = 0xfe;
 const INTEGER_BYTES = new Map([
   [0xc0, 2],
@@ -15,7 +15,7 @@ const INTEGER_BYTES = new Map([
   [0xf0, 3],
   [0xfe, 1],
 ]);
-/** Marks that are integers from 0 to 12 themselves. */
+/** Tags that are integers from 0 to 12 themselves. */
 const SMALL_FIRST = 0xf1;
 const SMALL_LAST = 0xfd;
 
@@ -73,16 +73,16 @@ export class ZiplistReader extends PackedString {
   #value(element: ByteRange): boolean {
     const { at, view } = this;
     const left = this.end - at;
-    const mark = this.bytes[at]!;
-    if (mark < 0x40) return this.#string(element, 1, mark);
-    if (mark < 0x80) return left >= 2 && this.#string(element, 2, view.getUint16(at) & 0x3fff);
-    if (mark < 0xc0) return left >= 5 && this.#string(element, 5, view.getUint32(at + 1));
-    if (mark >= SMALL_FIRST && mark <= SMALL_LAST) {
-      element.setInteger(mark - SMALL_FIRST);
+    const tag = this.bytes[at]!;
+    if (tag < 0x40) return this.#string(element, 1, tag);
+    if (tag < 0x80) return left >= 2 && this.#string(element, 2, view.getUint16(at) & 0x3fff);
+    if (tag < 0xc0) return left >= 5 && this.#string(element, 5, view.getUint32(at + 1));
+    if (tag >= SMALL_FIRST && tag <= SMALL_LAST) {
+      element.setInteger(tag - SMALL_FIRST);
       this.at++;
       return true;
     }
-    const bytes = INTEGER_BYTES.get(mark);
+    const bytes = INTEGER_BYTES.get(tag);
     if (bytes === undefined || left < 1 + bytes) return false;
     element.setInteger(this.integerAt(at + 1, bytes));
     this.at += 1 + bytes;

@@ -10,7 +10,7 @@ import { loanCommands } from "./loans.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { onceCommand, stampedOnceCommand } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
-import { marked, scriptCommand, scriptPipelineCommand } from "./script.ts";
+import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./slots.ts";
 import { recallCommand } from "./recall.ts";
 import { readKeysCommand } from "./read-keys.ts";
@@ -21,15 +21,18 @@ import { countKeysCommand } from "./count-keys.ts";
 import { watchVersionsCommand } from "./watch-versions.ts";
 import { leaderRequests } from "./leader-requests.ts";
 
-const MARKED: ReadonlyMap<DataCommand, DataCommand> = new Map([
-  [execCommand, marked(execCommand, "kvorum.scripted-exec")],
-  [stampedOnceCommand, marked(stampedOnceCommand, "kvorum.scripted-once")],
-  [borrowCommand, marked(borrowCommand, "kvorum.scripted-borrow")],
+const SCRIPTED: ReadonlyMap<DataCommand, DataCommand> = new Map([
+  [execCommand, scripted(execCommand, "kvorum.scripted-exec")],
+  [stampedOnceCommand, scripted(stampedOnceCommand, "kvorum.scripted-once")],
+  [borrowCommand, scripted(borrowCommand, "kvorum.scripted-borrow")],
 ]);
 
-/** What is sent for a command that holds other operations: its mark if a script is among them. */
-export function markedIf(hasScripts: boolean, command: DataCommand): DataCommand {
-  return hasScripts ? MARKED.get(command)! : command;
+/**
+ * What is sent for a command that holds other operations: its scripted one if a script is among
+ * them.
+ */
+export function scriptedIf(hasScripts: boolean, command: DataCommand): DataCommand {
+  return hasScripts ? SCRIPTED.get(command)! : command;
 }
 
 /** The commands that a replica can apply: those of clients, and the internal ones. */
@@ -47,7 +50,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   effectsCommand,
   scriptCommand,
   scriptPipelineCommand,
-  ...MARKED.values(),
+  ...SCRIPTED.values(),
   ...slotCommands,
   ...loanCommands,
   borrowCommand,

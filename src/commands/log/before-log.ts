@@ -7,7 +7,7 @@ import { borrowPlaces } from "./borrow.ts";
 import { behindLoan, type LoanId, REFUSED_BIT, type StepPlaces, termOf } from "./loan-format.ts";
 import { takePlaces, unpackSlots } from "./slots.ts";
 import { slotsLentBy } from "./loans.ts";
-import { unmarked } from "./script.ts";
+import { unscripted } from "./script.ts";
 
 /** The leader that proposes. */
 export interface ProposingLeader {
@@ -18,7 +18,7 @@ export interface ProposingLeader {
 
 /** Whether an operation is one for {@link checkBeforeLog}. */
 export function comesFromOtherShard(commandId: number): boolean {
-  const isBorrow = unmarked(commandId) === CommandId.borrow;
+  const isBorrow = unscripted(commandId) === CommandId.borrow;
   return isBorrow || commandId === CommandId.returnKeys || commandId === CommandId.takeSlots;
 }
 

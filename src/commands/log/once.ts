@@ -9,7 +9,7 @@ import { replayReply } from "../../resp/replay-reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { markOf, putMark } from "./slot-tokens.ts";
+import { pointerOf, putPointer } from "./slot-tokens.ts";
 import { runInner } from "./transaction.ts";
 
 export const TOKEN_USED =
@@ -150,7 +150,7 @@ function keep(
     expireAtMs,
   );
   const slot = stamp && slotOfStamp(stamp);
-  if (slot !== null) putMark(keyspace, markOf(slot, args.look(1)), expireAtMs);
+  if (slot !== null) putPointer(keyspace, pointerOf(slot, args.look(1)), expireAtMs);
 }
 
 /** The slot with which a token moves; null: with none. */

@@ -10,7 +10,7 @@ import { appliedCommands } from "./applied-commands.ts";
 import { isSlotStep } from "./before-log.ts";
 import { isQuestion, slotOfStamp } from "./once.ts";
 import { decodeOperation, operationCommandId } from "./operation.ts";
-import { isScripted, SCRIPT_KEYS, unmarked } from "./script.ts";
+import { isScripted, SCRIPT_KEYS, unscripted } from "./script.ts";
 import { visitWatched } from "./transaction.ts";
 import { addKey } from "./loan-format.ts";
 
@@ -57,7 +57,7 @@ function walk(
   onKey: KeyVisitor | null,
 ): boolean {
   if (onOperation !== null && !onOperation(command, args)) return false;
-  const id = unmarked(command.id);
+  const id = unscripted(command.id);
   const first = FIRST_INNER.get(id);
   if (onKey !== null && first === undefined) return visitOwnKeys(command, args, onKey);
   if (onKey !== null && id === CommandId.exec && !visitWatchedKeys(args, onKey)) return false;
@@ -212,7 +212,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
     allSlots ||= needsAllSlots(id, own);
     readsAll ||= readsAllKeys(id);
     if (id !== CommandId.exec) onlyReads &&= !flags.includes("write");
-    if (unmarked(id) === CommandId.stampedOnce) {
+    if (unscripted(id) === CommandId.stampedOnce) {
       token = { name: Uint8Array.from(own.look(1)), slot: slotOfStamp(own.look(2)) };
     }
     return true;

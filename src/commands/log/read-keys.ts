@@ -12,8 +12,8 @@ import { answer, slotsOfKeys, statusOf } from "./loans.ts";
 
 const FIRST_KEY = 2;
 /** Argument 1: only the purpose, or also the state that was read before. */
-const MARK_AT = 1;
-const MARK_BYTES = 10;
+const POINT_AT = 1;
+const POINT_BYTES = 10;
 const HEAD_BYTES = 17;
 
 /** What a shard has told of keys. */
@@ -22,7 +22,7 @@ export interface ReadKeys {
   readonly timeMs: number;
   readonly dueMs: number;
   /** The state that was read. */
-  readonly mark: Uint8Array;
+  readonly readPoint: Uint8Array;
   readonly content: Uint8Array;
 }
 
@@ -32,7 +32,7 @@ export const ReadPurpose = { values: 0, presence: 1, use: 2 } as const;
 /** One of {@link ReadPurpose}. */
 export type ReadPurposeCode = (typeof ReadPurpose)[keyof typeof ReadPurpose];
 
-/** Arguments: the purpose, and perhaps a mark; keys. */
+/** Arguments: the purpose, and perhaps a read point; keys. */
 export const readKeysCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.read-keys",
   arity: -3,
@@ -47,28 +47,28 @@ export const readKeysCommand: DataCommand = internalCommand("transactions", {
 export function readArguments(
   keys: readonly Uint8Array[],
   purpose: ReadPurposeCode,
-  mark: Uint8Array | null = null,
+  readPoint: Uint8Array | null = null,
 ): Args {
-  const head = new Uint8Array(mark === null ? MARK_AT : MARK_AT + MARK_BYTES);
+  const head = new Uint8Array(readPoint === null ? POINT_AT : POINT_AT + POINT_BYTES);
   head[0] = purpose;
-  if (mark !== null) head.set(mark, MARK_AT);
+  if (readPoint !== null) head.set(readPoint, POINT_AT);
   return argsOfParts([head, ...keys]);
 }
 
-/** Reads the reply to a question without a mark; a status when there are no keys. */
+/** Reads the reply to a question without a read point; a status when there are no keys. */
 export function readKeysReply(bytes: Uint8Array): ReadKeys | number {
   if (bytes[0] !== LoanStatus.done) return bytes[0]!;
   const view = viewOf(bytes);
-  const contentAt = HEAD_BYTES + MARK_BYTES;
+  const contentAt = HEAD_BYTES + POINT_BYTES;
   return {
     timeMs: view.getFloat64(1, true),
     dueMs: view.getFloat64(9, true),
-    mark: bytes.subarray(HEAD_BYTES, contentAt),
+    readPoint: bytes.subarray(HEAD_BYTES, contentAt),
     content: bytes.subarray(contentAt),
   };
 }
 
-/** The shard's time in the reply to a question with a mark; null: something has changed. */
+/** The shard's time in the reply to a question with a read point; null: something has changed. */
 export function sameAtMs(bytes: Uint8Array): number | null {
   return bytes[0] === LoanStatus.done ? viewOf(bytes).getFloat64(1, true) : null;
 }
@@ -84,10 +84,10 @@ function readKeys({ keyspace, nowMs }: CommandContext, args: Args, reply: Reply)
     answer(reply, Uint8Array.of(status));
     return;
   }
-  if (args.length(1) > MARK_AT) {
-    const markAt = args.offset(1) + MARK_AT;
-    const version = args.view.getFloat64(markAt, true);
-    const position = args.view.getUint16(markAt + 8, true);
+  if (args.length(1) > POINT_AT) {
+    const pointAt = args.offset(1) + POINT_AT;
+    const version = args.view.getFloat64(pointAt, true);
+    const position = args.view.getUint16(pointAt + 8, true);
     const isSame = loans.areSame(names, version, position);
     const bytes = Buffer.allocUnsafe(9);
     bytes[0] = isSame ? LoanStatus.done : LoanStatus.changed;
@@ -102,12 +102,12 @@ function readKeys({ keyspace, nowMs }: CommandContext, args: Args, reply: Reply)
     return;
   }
   if (purpose !== ReadPurpose.presence) loans.noteUse(names);
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + MARK_BYTES + content.length);
+  const bytes = Buffer.allocUnsafe(HEAD_BYTES + POINT_BYTES + content.length);
   bytes[0] = LoanStatus.done;
   bytes.writeDoubleLE(nowMs, 1);
   bytes.writeDoubleLE(loans.dueAt(names), 9);
   bytes.writeDoubleLE(keyspace.writeVersion, HEAD_BYTES);
   bytes.writeUInt16LE(keyspace.writePosition, HEAD_BYTES + 8);
-  bytes.set(content, HEAD_BYTES + MARK_BYTES);
+  bytes.set(content, HEAD_BYTES + POINT_BYTES);
   answer(reply, bytes);
 }

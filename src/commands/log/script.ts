@@ -46,25 +46,25 @@ export const scriptPipelineCommand: DataCommand = internalCommand("scripting", {
 
 /**
  * The id of the command that an operation is. One that holds a script travels under another number,
- * its *mark*, by which nodes of all releases see that the leader has to run it first.
+ * its *scripted* one, by which nodes of all releases see that the leader has to run it first.
  */
-export function unmarked(commandId: number): number {
+export function unscripted(commandId: number): number {
   if (commandId === CommandId.scriptedExec) return CommandId.exec;
   if (commandId === CommandId.scriptedOnce) return CommandId.stampedOnce;
   return commandId === CommandId.scriptedBorrow ? CommandId.borrow : commandId;
 }
 
-/** The record of a command under its mark. */
-export function marked(command: DataCommand, name: string): DataCommand {
+/** The record of a command under its scripted number. */
+export function scripted(command: DataCommand, name: string): DataCommand {
   const record = internalCommand("scripting", { ...command, name, group: "scripting" });
-  invariant(unmarked(record.id) === command.id, "a mark stands for its command");
+  invariant(unscripted(record.id) === command.id, "a scripted number stands for its command");
   return { ...record, apply: byRecorder(record.id) };
 }
 
 /** Whether an operation is a script or holds one, from its command's id. */
 export function isScripted(commandId: number): boolean {
   if (commandId === CommandId.script || commandId === CommandId.scriptPipeline) return true;
-  return unmarked(commandId) !== commandId;
+  return unscripted(commandId) !== commandId;
 }
 
 function byRecorder(commandId: number): DataCommand["apply"] {

@@ -1,6 +1,6 @@
 // Tokens of writes move with the slot of the first key that their write names. A token is found by
-// its name alone; beside it stands a mark, without a value, in that slot, so that a slot finds its
-// tokens.
+// its name alone; beside it stands a pointer, without a value, in that slot, so that a slot finds
+// its tokens.
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
@@ -10,7 +10,7 @@ const LEFT_BRACE = 0x7b;
 const RIGHT_BRACE = 0x7d;
 /** `{`, two bytes that hash to the slot, `}`; then the token's name. */
 const TAG_BYTES = 4;
-/** Before each token on the move: lengths of mark and value, and expiry. */
+/** Before each token on the move: lengths of pointer and value, and expiry. */
 const HEADER_BYTES = 16;
 const NOTHING = new Uint8Array(0);
 const NO_VIEW = viewOf(NOTHING);
@@ -30,34 +30,36 @@ function makeTags(): Uint16Array {
   return made;
 }
 
-/** The key of the mark that a token has in a slot. */
-export function markOf(slot: number, name: Uint8Array): Uint8Array {
+/** The key of the pointer that a token has in a slot. */
+export function pointerOf(slot: number, name: Uint8Array): Uint8Array {
   tags ??= makeTags();
-  const mark = new Uint8Array(TAG_BYTES + name.length);
+  const pointer = new Uint8Array(TAG_BYTES + name.length);
   const tag = tags[slot]!;
-  mark.set([LEFT_BRACE, tag >>> 8, tag & 0xff, RIGHT_BRACE]);
-  mark.set(name, TAG_BYTES);
-  return mark;
+  pointer.set([LEFT_BRACE, tag >>> 8, tag & 0xff, RIGHT_BRACE]);
+  pointer.set(name, TAG_BYTES);
+  return pointer;
 }
 
 /** Notes that a token belongs to a slot. */
-export function putMark(keyspace: Keyspace, mark: Uint8Array, expireAtMs: number): void {
-  put(keyspace, mark, NOTHING, NO_VIEW, 0, 0, expireAtMs);
+export function putPointer(keyspace: Keyspace, pointer: Uint8Array, expireAtMs: number): void {
+  put(keyspace, pointer, NOTHING, NO_VIEW, 0, 0, expireAtMs);
 }
 
-/** Visits the tokens of a slot, with their marks there. */
+/** Visits the tokens of a slot, with their pointers there. */
 function eachToken(
   keyspace: Keyspace,
   slot: number,
-  visit: (token: Ref, mark: Uint8Array) => void,
+  visit: (token: Ref, pointer: Uint8Array) => void,
 ): void {
   keyspace.slotMoves.visit(SYSTEM_DATABASE, slot, (ref) => {
     const at = keyspace.keyOffsetOf(ref);
-    const mark = keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref));
-    const isMark = mark[0] === LEFT_BRACE && mark[TAG_BYTES - 1] === RIGHT_BRACE;
-    const nameLength = mark.length - TAG_BYTES;
-    const token = isMark ? keyspace.peek(SYSTEM_DATABASE, viewOf(mark), TAG_BYTES, nameLength) : 0;
-    if (token !== 0) visit(token, mark);
+    const pointer = keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref));
+    const isPointer = pointer[0] === LEFT_BRACE && pointer[TAG_BYTES - 1] === RIGHT_BRACE;
+    const nameLength = pointer.length - TAG_BYTES;
+    const token = isPointer
+      ? keyspace.peek(SYSTEM_DATABASE, viewOf(pointer), TAG_BYTES, nameLength)
+      : 0;
+    if (token !== 0) visit(token, pointer);
     return true;
   });
 }
@@ -65,8 +67,8 @@ function eachToken(
 /** Bytes that {@link readTokens} gives of a slot. O(tokens in it). */
 export function tokenBytesOf(keyspace: Keyspace, slot: number): number {
   let bytes = 0;
-  eachToken(keyspace, slot, (token, mark) => {
-    bytes += HEADER_BYTES + mark.length + keyspace.valueLengthOf(token);
+  eachToken(keyspace, slot, (token, pointer) => {
+    bytes += HEADER_BYTES + pointer.length + keyspace.valueLengthOf(token);
   });
   return bytes;
 }
@@ -75,16 +77,16 @@ export function tokenBytesOf(keyspace: Keyspace, slot: number): number {
 export function readTokens(keyspace: Keyspace, slots: readonly number[]): Uint8Array {
   const parts: Uint8Array[] = [];
   for (const slot of slots) {
-    eachToken(keyspace, slot, (token, mark) => {
+    eachToken(keyspace, slot, (token, pointer) => {
       const valueAt = keyspace.valueOffsetOf(token);
       const value = keyspace
         .bytesOf(token)
         .subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
       const header = new DataView(new ArrayBuffer(HEADER_BYTES));
-      header.setUint32(0, mark.length, true);
+      header.setUint32(0, pointer.length, true);
       header.setUint32(4, value.length, true);
       header.setFloat64(8, keyspace.expireAtOf(token), true);
-      parts.push(new Uint8Array(header.buffer), mark, value);
+      parts.push(new Uint8Array(header.buffer), pointer, value);
     });
   }
   return Buffer.concat(parts);
@@ -94,14 +96,14 @@ export function readTokens(keyspace: Keyspace, slots: readonly number[]): Uint8A
 export function takeTokens(keyspace: Keyspace, bytes: Uint8Array): void {
   const view = viewOf(bytes);
   for (let at = 0; at < bytes.length;) {
-    const markLength = view.getUint32(at, true);
+    const pointerLength = view.getUint32(at, true);
     const valueLength = view.getUint32(at + 4, true);
     const expireAtMs = view.getFloat64(at + 8, true);
-    const valueAt = at + HEADER_BYTES + markLength;
-    const mark = bytes.subarray(at + HEADER_BYTES, valueAt);
-    const name = mark.subarray(TAG_BYTES);
+    const valueAt = at + HEADER_BYTES + pointerLength;
+    const pointer = bytes.subarray(at + HEADER_BYTES, valueAt);
+    const name = pointer.subarray(TAG_BYTES);
     put(keyspace, name, bytes, view, valueAt, valueLength, expireAtMs);
-    putMark(keyspace, mark, expireAtMs);
+    putPointer(keyspace, pointer, expireAtMs);
     at = valueAt + valueLength;
   }
 }

@@ -15,9 +15,9 @@ async function ask(call: Call, ...words: readonly (string | Buffer)[]): Promise<
 }
 
 /** `name=value name=value`, or `name:value` by line. */
-function fieldsOf(text: string, between: string, mark: string): Record<string, string> {
+function fieldsOf(text: string, between: string, sign: string): Record<string, string> {
   const pairs = text.split(between).map((pair): [string, string] => {
-    const at = pair.indexOf(mark);
+    const at = pair.indexOf(sign);
     return [pair.slice(0, Math.max(at, 0)), pair.slice(at + 1)];
   });
   return Object.fromEntries(pairs.filter(([name]) => name !== ""));

@@ -3,16 +3,16 @@ import type { Call } from "../route.ts";
 import { Problem } from "../problem.ts";
 
 /** Behind the version in tags of JSON: the bytes of the same key have another tag. */
-const JSON_MARK = "-json";
+const JSON_SUFFIX = "-json";
 
 /** The tag of a key in one of its forms. */
 export function tagOf(version: string, isJson: boolean): string {
-  return `"${version}${isJson ? JSON_MARK : ""}"`;
+  return `"${version}${isJson ? JSON_SUFFIX : ""}"`;
 }
 
 /** The version in a tag that has lost its quotes. */
 export function versionIn(text: string): string {
-  return text.endsWith(JSON_MARK) ? text.slice(0, -JSON_MARK.length) : text;
+  return text.endsWith(JSON_SUFFIX) ? text.slice(0, -JSON_SUFFIX.length) : text;
 }
 
 /**

@@ -115,7 +115,7 @@ export class Store {
   readonly #seed1: number;
   readonly #hash: KeyHash;
   /** What each write leaves in its record's head. */
-  readonly #usedMark: number;
+  readonly #usedFlag: number;
   /** A record that left its table and stays readable until the next change; 0 for none. */
   #leaving = 0;
 
@@ -132,7 +132,7 @@ export class Store {
     this.table = new Table(this.arena, this.tableGrowth);
     this.cursor = new TableCursor(this.arena, this.table);
     this.residency = valueLog === undefined ? null : new Residency(this, valueLog);
-    this.#usedMark = valueLog === undefined ? 0 : FLAG_USED;
+    this.#usedFlag = valueLog === undefined ? 0 : FLAG_USED;
     for (let id = 0; id < DATABASE_IDS; id++) this.byId.push(undefined);
     for (let number = 0; number < STORED_DATABASES; number++) {
       this.databases.push(this.newDatabase());
@@ -400,6 +400,6 @@ export class Store {
     words[base + WORD_VERSION_LOW] = this.writeIndex;
     words[base + WORD_VERSION_HIGH] =
       Math.floor(this.writeIndex / TWO_32) | (this.writePosition << 16);
-    words[base]! |= this.#usedMark;
+    words[base]! |= this.#usedFlag;
   }
 }

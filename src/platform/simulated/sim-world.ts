@@ -184,10 +184,10 @@ export class SimWorld {
    */
   async settle<T>(promise: Promise<T>, limitMs = 600_000): Promise<T> {
     let settled = false;
-    const mark = (): void => {
+    const noteEnd = (): void => {
       settled = true;
     };
-    promise.then(mark, mark);
+    promise.then(noteEnd, noteEnd);
     const ended = await this.runUntil(() => settled, limitMs);
     invariant(ended, "a promise that the world is run for settles");
     return promise;

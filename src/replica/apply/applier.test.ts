@@ -123,8 +123,8 @@ describe("Applier", () => {
     };
     run(1, []);
     run(2, [readArguments(key, ReadPurpose.values)]);
-    const { mark } = readKeysReply(replies[1]!) as ReadKeys;
-    run(3, [readArguments(key, ReadPurpose.values, mark)]);
+    const { readPoint } = readKeysReply(replies[1]!) as ReadKeys;
+    run(3, [readArguments(key, ReadPurpose.values, readPoint)]);
     expect(sameAtMs(replies[2]!)).toBeNull();
   });
 

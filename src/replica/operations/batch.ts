@@ -11,7 +11,7 @@ import {
   operationLength,
 } from "../../commands/log/operation.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isScripted, unmarked } from "../../commands/log/script.ts";
+import { isScripted, unscripted } from "../../commands/log/script.ts";
 import { comesFromOtherShard, isSlotStep } from "../../commands/log/before-log.ts";
 import type { Args } from "../../resp/args.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
@@ -252,7 +252,7 @@ export class Batch {
     this.forEach((kind, { bytes, view }, at, _length, target, sequence) => {
       // A leader answers for this sending alone: the node that asks knows of the others.
       const wasSent = kind === LOGGED && hasOrigin(bytes, at) && target.isFar !== true;
-      const isExec = unmarked(operationCommandId(view, at)) === CommandId.exec;
+      const isExec = unscripted(operationCommandId(view, at)) === CommandId.exec;
       target.failReply(sequence, wasSent ? ofSent : isExec ? ofExec : failure);
     });
   }

@@ -4,7 +4,7 @@
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isScripted, unmarked } from "../../commands/log/script.ts";
+import { isScripted, unscripted } from "../../commands/log/script.ts";
 import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
 import {
   readsAllKeys,
@@ -333,5 +333,5 @@ export class SlotGate {
 
 /** Steps between shards have one session for all that a node leads. */
 function keepsOrder(id: number): boolean {
-  return unmarked(id) !== CommandId.borrow && !isSlotStep(id);
+  return unscripted(id) !== CommandId.borrow && !isSlotStep(id);
 }

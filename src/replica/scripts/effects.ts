@@ -31,7 +31,7 @@ export interface WorkingContexts {
 }
 
 /** A place between two effects. */
-export interface EffectsMark {
+export interface EffectsPosition {
   readonly length: number;
   readonly writes: number;
   readonly messages: number;
@@ -86,13 +86,13 @@ export class Effects {
   }
 
   /** Where the next script's part begins. */
-  get mark(): EffectsMark {
+  get position(): EffectsPosition {
     const { length } = this.#operations;
     return { length, writes: this.#count, messages: this.messages.length };
   }
 
   /** Adds to a past what has come since it was kept or repeated; its script began at `from`. */
-  keep(past: ScriptPast, from: EffectsMark): void {
+  keep(past: ScriptPast, from: EffectsPosition): void {
     const at = from.length + past.operations.length;
     const size = this.#operations.length - at;
     const to = past.operations.reserve(size);

@@ -19,7 +19,7 @@ import {
   type OperationBuffer,
   operationDatabase,
 } from "../../commands/log/operation.ts";
-import { ScriptFlag, unmarked } from "../../commands/log/script.ts";
+import { ScriptFlag, unscripted } from "../../commands/log/script.ts";
 import { runTransaction } from "../../commands/log/transaction.ts";
 import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import type { Workbench } from "../../keyspace/memory/slots/workbench.ts";
@@ -111,7 +111,7 @@ export class Recording implements ScriptRecorder {
   }
 
   run(commandId: number, context: CommandContext, args: Args, reply: Reply): boolean {
-    const id = unmarked(commandId);
+    const id = unscripted(commandId);
     if (id === CommandId.borrow) this.#runBorrow(context, args, reply);
     else if (id === CommandId.stampedOnce) this.#runOnce(context, args, reply);
     else if (context === this.#contexts.writing) this.#record(id, args, reply);

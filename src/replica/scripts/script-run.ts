@@ -23,7 +23,7 @@ import { NullReply, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripts/script-engine.ts";
 import {
   type Effects,
-  type EffectsMark,
+  type EffectsPosition,
   type ScriptPast,
   tooMuch,
   type WorkingContexts,
@@ -111,7 +111,7 @@ export class ScriptRun implements ScriptHost {
   #database: number;
   #looks = 0;
   #calls = 0;
-  readonly #from: EffectsMark;
+  readonly #from: EffectsPosition;
   /** For the log: said when the script is over, since it may have to run again elsewhere. */
   readonly #lines: { readonly level: number; readonly text: string }[] = [];
 
@@ -132,7 +132,7 @@ export class ScriptRun implements ScriptHost {
     this.#database = database;
     this.#startMs = clock.monotonicMs();
     this.ended = rights.killed;
-    this.#from = effects.mark;
+    this.#from = effects.position;
   }
 
   /**

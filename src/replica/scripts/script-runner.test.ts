@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { markedIf } from "../../commands/log/applied-commands.ts";
+import { scriptedIf } from "../../commands/log/applied-commands.ts";
 import { borrowArguments, borrowCommand } from "../../commands/log/borrow.ts";
 import { endSessionsArguments, endSessionsCommand } from "../../commands/log/end-sessions.ts";
 import { type LoanPart, NO_FLAGS, ledLoan } from "../../commands/log/loan-format.ts";
@@ -75,7 +75,7 @@ const scriptOf = (lines: readonly string[], database = 0): Uint8Array =>
 function onceOf(token: string, operation: Uint8Array, protocol = 2): Uint8Array {
   const stamp = Buffer.alloc(STAMP_BYTES, 1);
   stamp[STAMP_BYTES - 1] = protocol;
-  return encoded(markedIf(holdsScript(operation), stampedOnceCommand), [token, stamp, operation]);
+  return encoded(scriptedIf(holdsScript(operation), stampedOnceCommand), [token, stamp, operation]);
 }
 
 /** Draws operations of all kinds from few keys, tokens and sequences, so that many come twice. */
@@ -152,7 +152,7 @@ class Operations {
     const key = Buffer.from(keys[this.below(keys.length)]!);
     const missing = { database: 0, present: false, index: 2 ** 40, position: 0, key };
     const watched = encodeWatchList(this.below(2) === 0 ? [missing] : []);
-    return encoded(markedIf(steps.some(holdsScript), execCommand), [watched, ...steps]);
+    return encoded(scriptedIf(steps.some(holdsScript), execCommand), [watched, ...steps]);
   }
 
   #borrow(): Uint8Array {
@@ -166,7 +166,7 @@ class Operations {
       own: { keys: OWN_AND_SET.map((key) => Buffer.from(key)), system },
       parts: [{ ...this.#lent, timeMs: this.#lent.timeMs + 45 * this.round + this.below(60) }],
     };
-    const { id } = markedIf(holdsScript(operation), borrowCommand);
+    const { id } = scriptedIf(holdsScript(operation), borrowCommand);
     return encodedOperation(id, 0, borrowArguments(borrowing, operation));
   }
 
@@ -355,7 +355,7 @@ test("a script over shards that has to run again has published nothing", () => {
     const loan = { coordinator: 1, number, below: 0 };
     const own = { keys: [Buffer.from("a")], system: [] };
     const borrowing = { loan, led: null, flags: NO_FLAGS, protocol: 2, own, parts: [leader.lent] };
-    const { id } = markedIf(true, borrowCommand);
+    const { id } = scriptedIf(true, borrowCommand);
     return encodedOperation(id, 0, borrowArguments(borrowing, scriptOf(lines)));
   };
   expect(leader.propose([borrowOf(1, ["publish news 1", "incr a"])])).toHaveLength(1);

@@ -10,7 +10,7 @@ import {
   OperationBuffer,
   operationCommandId,
 } from "../../commands/log/operation.ts";
-import { isScripted, unmarked } from "../../commands/log/script.ts";
+import { isScripted, unscripted } from "../../commands/log/script.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
@@ -208,7 +208,7 @@ export class ScriptRunner {
       // The scripts of its pipeline before it go first: alone it may take its time.
       if (end.before > 0) return "void";
       if (recording.isLate && this.threads !== null) return "long";
-      const isBorrow = unmarked(operationCommandId(view, at)) === CommandId.borrow;
+      const isBorrow = unscripted(operationCommandId(view, at)) === CommandId.borrow;
       if (isBorrow || !this.effects.isEmpty) return "void";
     }
     recording.complete();

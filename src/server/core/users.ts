@@ -26,7 +26,7 @@ export interface SessionUser {
   /** Who is there again under the same name has another one. */
   readonly life: string;
   /** Logins hold while this is the same. */
-  readonly loginMark: string;
+  readonly loginDigest: string;
   mayRead(key: Uint8Array): boolean;
   mayHear(channel: string, isPattern: boolean): boolean;
 }
@@ -65,7 +65,7 @@ export const EVERYBODY: SessionUser = {
   isUnlimited: true,
   refusal: null,
   life: "",
-  loginMark: "",
+  loginDigest: "",
   mayRead: () => true,
   mayHear: () => true,
 };

@@ -19,7 +19,7 @@ import {
   type Word,
 } from "../../../commands/testing/command-tester.ts";
 import type { Keyspace } from "../../../keyspace/keyspace.ts";
-import { unmarked } from "../../../commands/log/script.ts";
+import { unscripted } from "../../../commands/log/script.ts";
 import { same } from "../../../keyspace/testing/same.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { moveSlots } from "../../../replica/testing/slot-play.ts";
@@ -372,7 +372,7 @@ function watchedIn(keyspace: Keyspace, key: Uint8Array): WatchedKey {
 }
 
 function isBorrow(command: DataCommand): boolean {
-  return unmarked(command.id) === borrowCommand.id;
+  return unscripted(command.id) === borrowCommand.id;
 }
 
 function isOfClients({ name }: DataCommand): boolean {

@@ -40,7 +40,7 @@ export class Entries {
   at = 0;
   keyAt = 0;
   keyLength = 0;
-  /** 0 or 1: a mark whose meaning is the type's. */
+  /** 0 or 1: a flag whose meaning is the type's. */
   flag = 0;
   valueAt = 0;
   valueLength = 0;

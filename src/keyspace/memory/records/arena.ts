@@ -15,7 +15,7 @@ import {
   HEADER_BYTES,
   KEY_LENGTH_SHIFT,
   KIND_MASK,
-  LONG_KEY_MARK,
+  LONG_KEY_ESCAPE,
   RESERVED_UNITS,
   SHARED_UNITS_MAX,
   TIMED_UNITS_MIN,
@@ -45,7 +45,7 @@ const GRAINS = 32;
 
 /** Units of a record with these lengths. */
 export function recordUnits(timed: boolean, keyLength: number, valueLength: number): number {
-  const fields = (timed ? FIELD_BYTES : 0) + (keyLength >= LONG_KEY_MARK ? FIELD_BYTES : 0);
+  const fields = (timed ? FIELD_BYTES : 0) + (keyLength >= LONG_KEY_ESCAPE ? FIELD_BYTES : 0);
   return unitsFor(HEADER_BYTES + fields + keyLength + valueLength);
 }
 
@@ -256,7 +256,7 @@ export class Arena {
     const base = (ref & 0xffff) << 2;
     const head = words[base]!;
     const length = head >>> KEY_LENGTH_SHIFT;
-    if (length !== LONG_KEY_MARK) return length;
+    if (length !== LONG_KEY_ESCAPE) return length;
     return words[base + ((HEADER_BYTES + (head & FLAG_TIME)) >>> 2)]!;
   }
 
@@ -432,8 +432,8 @@ export function allocateRecord(
     words[base + WORD_PREVIOUS] = 0;
     fieldAt += FIELD_BYTES / 4;
   }
-  if (keyLength >= LONG_KEY_MARK) {
-    head |= FLAG_LONG_KEY | (LONG_KEY_MARK << KEY_LENGTH_SHIFT);
+  if (keyLength >= LONG_KEY_ESCAPE) {
+    head |= FLAG_LONG_KEY | (LONG_KEY_ESCAPE << KEY_LENGTH_SHIFT);
     words[fieldAt] = keyLength;
   }
   words[base] = isLogged ? head | FLAG_LOGGED : head;

@@ -36,7 +36,7 @@ export const DATABASE_MASK = 0x3f;
 export const DATABASE_IDS: number = DATABASE_MASK + 1;
 export const KEY_LENGTH_SHIFT = 16;
 /** Key length in the first word that says: see the field. */
-export const LONG_KEY_MARK = 0xffff;
+export const LONG_KEY_ESCAPE = 0xffff;
 
 /** Bytes of the header, and of each field behind it. */
 export const HEADER_BYTES = 16;

@@ -26,7 +26,7 @@ import { onceCommands, refuseToken, runsOnce, submitOnce } from "./once.ts";
 import { execArguments, withReplies } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
 import type { Failure } from "../../../replica/outcome.ts";
-import { markedIf } from "../../../commands/log/applied-commands.ts";
+import { scriptedIf } from "../../../commands/log/applied-commands.ts";
 import { WATCH_VERSION_BYTES, watchVersionsCommand } from "../../../commands/log/watch-versions.ts";
 
 function tooBig(): string {
@@ -164,7 +164,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
     isData && isChecked ? transaction : withReplies(session, transaction, protocol);
   const args = execArguments(watched, operations);
   const isLogged = transaction.isLogged || session.state.freshness.consistency === "quorum";
-  const command = markedIf(transaction.hasScripts, execCommand);
+  const command = scriptedIf(transaction.hasScripts, execCommand);
   if (token === null) submitExec(session, command, isLogged, database, args);
   else {
     const operation = new OperationBuffer();
@@ -289,7 +289,7 @@ class WaitingExec extends SessionRequest {
     const args = execArguments(watched, operations);
     const sequence = session.order.last;
     const { writes, hasScripts } = transaction;
-    const command = markedIf(hasScripts, execCommand);
+    const command = scriptedIf(hasScripts, execCommand);
     if (writes) state.written.note(command, args);
     server.backend.submit(command, writes, this.#databaseBefore, args, this, sequence);
   }

@@ -26,7 +26,7 @@ import { reportBegun } from "../../core/audit.ts";
 import { CHECKED_TOKENS, MOVING_SLOTS } from "../../core/cluster-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
-import { markedIf } from "../../../commands/log/applied-commands.ts";
+import { scriptedIf } from "../../../commands/log/applied-commands.ts";
 
 const NOT_A_WRITE =
   "ERR KV.ONCE takes a command that writes data, or EXEC at the end of a transaction";
@@ -135,7 +135,7 @@ export function runsOnce(
   const slotBytes = new Uint8Array(knowsSlot ? STAMP_SLOT_BYTES : 0);
   if (knowsSlot) viewOf(slotBytes).setUint16(0, slot, true);
   const isScript = operation.length > 0 && isScripted(operationCommandId(viewOf(operation), 0));
-  const command = markedIf(isScript, stampedOnceCommand);
+  const command = scriptedIf(isScript, stampedOnceCommand);
   return { command, args: argsOf(["", name, Buffer.concat([stamp, slotBytes]), operation]) };
 }
 

@@ -282,7 +282,7 @@ export class AccessControl implements Part, Users {
     const { authenticated } = session.state;
     this.enter(session);
     if (user.needsNoPassword || !authenticated || session.state.authenticated) return;
-    if (user.loginMark === this.defaultUser.loginMark) session.logIn(this.defaultUser);
+    if (user.loginDigest === this.defaultUser.loginDigest) session.logIn(this.defaultUser);
     else this.#expel(session);
   }
 

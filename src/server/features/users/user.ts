@@ -90,7 +90,7 @@ export class User implements SessionUser {
     return this.isOn && matches;
   }
 
-  get loginMark(): string {
+  get loginDigest(): string {
     const { life, isOn, needsNoPassword } = this;
     return JSON.stringify([life, isOn, needsNoPassword, this.passwords]);
   }

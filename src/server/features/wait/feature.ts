@@ -24,13 +24,13 @@ interface Copies {
 }
 
 /** By shard: up to where its log has the writes that are waited for. */
-type Marks = ReadonlyMap<number, number>;
+type Indexes = ReadonlyMap<number, number>;
 
 /** How many have the writes of all shards that are waited for. */
-function copiesOf(node: NodeView, marks: Marks): Copies {
+function copiesOf(node: NodeView, indexes: Indexes): Copies {
   const voters = node.report.nodes().filter((member) => member.isVoter).length;
   const copies = node.report.shards().flatMap((shard) => {
-    const index = marks.get(shard.number);
+    const index = indexes.get(shard.number);
     return index === undefined ? [] : [copiesIn(shard, index, node.identity.nodeId, voters)];
   });
   return {
@@ -110,8 +110,8 @@ function waitFor(
   const written = all.filter(({ slots }) => session.state.written.mayBeIn(slots));
   // For a moment a node may not know the shard to which a slot has gone.
   const shards = written.length > 0 ? written : all;
-  const marks = new Map(shards.map(({ number, commitIndex }) => [number, commitIndex]));
-  const present = copiesOf(node, marks);
+  const indexes = new Map(shards.map(({ number, commitIndex }) => [number, commitIndex]));
+  const present = copiesOf(node, indexes);
   if (isEnough(present)) {
     write(present, reply);
     return;
@@ -120,7 +120,7 @@ function waitFor(
   const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs;
   const look = (): void => {
     if (session.closed) return;
-    const copies = copiesOf(node, marks);
+    const copies = copiesOf(node, indexes);
     const leftMs = endMs - clock.monotonicMs();
     if (isEnough(copies) || leftMs <= 0) answer((late) => write(copies, late));
     else scheduler.after(Math.min(STEP_MS, leftMs), look);
