@@ -256,8 +256,8 @@ export interface Keyspace {
 
   /**
    * Bytes that a key takes: its record and, of a value with many elements, its pages. Those are
-   * estimated from some of them, evenly spread: `samples` (1 and up) at each level, `Infinity` for
-   * all. O(samples) for each level.
+   * estimated from some of them, evenly spread: `samples` (1 and up) at each depth, `Infinity` for
+   * all. O(samples) for each depth.
    */
   bytesOfKey(ref: Ref, samples: number): number;
 

@@ -32,7 +32,7 @@ export interface LuaModule {
   _luaL_typerror(state: Pointer, argument: number, type: Pointer): number;
   _luaL_ref(state: Pointer, table: number): number;
   _luaL_unref(state: Pointer, table: number, reference: number): void;
-  _luaL_where(state: Pointer, level: number): void;
+  _luaL_where(state: Pointer, depth: number): void;
   _luaL_getmetafield(state: Pointer, index: number, name: Pointer): number;
   _lua_call(state: Pointer, argumentCount: number, resultCount: number): void;
   _lua_checkstack(state: Pointer, slots: number): number;
@@ -42,7 +42,7 @@ export interface LuaModule {
   _lua_error(state: Pointer): number;
   _lua_gc(state: Pointer, what: number, data: number): number;
   _lua_getinfo(state: Pointer, what: Pointer, record: Pointer): number;
-  _lua_getstack(state: Pointer, level: number, record: Pointer): number;
+  _lua_getstack(state: Pointer, depth: number, record: Pointer): number;
   _lua_getfield(state: Pointer, index: number, name: Pointer): void;
   _lua_gettop(state: Pointer): number;
   _lua_gettable(state: Pointer, index: number): void;

@@ -52,18 +52,18 @@ function textFunctions(lua: Lua, calls: CommandCalls): Record<string, LuaFunctio
     log: (state) => {
       const count = lua.count(state);
       if (count < 2) return calls.raise(state, "ERR redis.log() requires two arguments or more.");
-      const level = toInteger(lua, state, 1);
-      if (Number.isNaN(level)) {
+      const logLevel = toInteger(lua, state, 1);
+      if (Number.isNaN(logLevel)) {
         return calls.raise(state, "ERR First argument must be a number (log level).");
       }
-      if (level < 0 || level > 3) return calls.raise(state, "ERR Invalid debug level.");
+      if (logLevel < 0 || logLevel > 3) return calls.raise(state, "ERR Invalid debug level.");
       const texts: string[] = [];
       for (let index = 2; index <= count; index++) {
         if (!lua.readText(state, index)) continue;
         lua.budget.spend(lua.textLength >> 4);
         texts.push(lua.textBuffer().toString());
       }
-      calls.host?.log(level, texts.join(" "));
+      calls.host?.log(logLevel, texts.join(" "));
       return 0;
     },
   };

@@ -13,8 +13,8 @@ export interface ScriptHost {
   call(args: Args, reply: Reply): void;
   /** `redis.acl_check_cmd`; null: there is no such command. */
   mayRun(args: Args): boolean | null;
-  /** `redis.log`; level 0 to 3. */
-  log(level: number, text: string): void;
+  /** `redis.log`; log level 0 to 3. */
+  log(logLevel: number, text: string): void;
   /**
    * Asked every some thousand steps of Lua: null, or the error with which the script ends now,
    * which no `pcall` catches.

@@ -64,8 +64,8 @@ export class ScriptErrors {
   #notePlace(state: Pointer): number {
     const { module } = this.#lua;
     // Functions of C have no lines: whoever called them has. `table.sort` is three, one in another.
-    for (let level = 1; level <= 4; level++) {
-      if (module._lua_getstack(state, level, this.#record) === 0) break;
+    for (let depth = 1; depth <= 4; depth++) {
+      if (module._lua_getstack(state, depth, this.#record) === 0) break;
       module._lua_getinfo(state, this.#fields, this.#record);
       const { bytes } = this.#lua;
       if (bytes[this.#word(WHAT_AT)] === IN_C) continue;

@@ -29,16 +29,16 @@ export function bytesOfKey(store: Store, ref: Ref, samples: number): number {
   // The same at all nodes, wherever the record lies.
   let bytes = units > SHARED_UNITS_MAX ? bufferBytes(units * UNIT_BYTES) : units * UNIT_BYTES;
   if (!arena.isTree(ref)) return bytes;
-  eachRoot(arena, ref, (root, levels) => {
-    bytes += treeBytes(store, root, levels, samples);
+  eachRoot(arena, ref, (root, height) => {
+    bytes += treeBytes(store, root, height, samples);
   });
   return Math.round(bytes);
 }
 
-function treeBytes(store: Store, node: Ref, levels: number, samples: number): number {
+function treeBytes(store: Store, node: Ref, height: number, samples: number): number {
   const { arena, nodes } = store;
   const own = nodes.pageBytes(node);
-  if (levels === 0) return own;
+  if (height === 0) return own;
   const words = arena.words[node >>> 16]!;
   const from = (nodes.bodyAt(node) >>> 2) + CHILD_REF;
   const count = (nodes.usedBytes(node) >>> 2) / CHILD_WORDS;
@@ -46,7 +46,7 @@ function treeBytes(store: Store, node: Ref, levels: number, samples: number): nu
   let below = 0;
   for (let place = 0; place < looked; place++) {
     const child = Math.floor((place * count) / looked);
-    below += treeBytes(store, words[from + child * CHILD_WORDS]! >>> 0, levels - 1, samples);
+    below += treeBytes(store, words[from + child * CHILD_WORDS]! >>> 0, height - 1, samples);
   }
   return own + (below * count) / looked;
 }

@@ -341,13 +341,13 @@ export class Store {
 
   /** A record's tree loses its key: it is freed in steps, once that is final. */
   doomTree(ref: Ref): void {
-    eachRoot(this.arena, ref, (root, levels) => this.doomRoot(root, levels));
+    eachRoot(this.arena, ref, (root, height) => this.doomRoot(root, height));
   }
 
   /** The same for one tree that no record has any more. */
-  doomRoot(root: number, levels: number): void {
-    if (this.isSetOpen) this.undo.push(Change.doom, undefined, root, levels, 0);
-    else this.nodes.doom(root, levels);
+  doomRoot(root: number, height: number): void {
+    if (this.isSetOpen) this.undo.push(Change.doom, undefined, root, height, 0);
+    else this.nodes.doom(root, height);
   }
 
   /**

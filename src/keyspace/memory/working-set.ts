@@ -17,7 +17,7 @@ export const Change = {
   flush: 3,
   /** Databases `oldRef` and `newRef` were swapped; `removalIndex` as for flush. */
   swap: 4,
-  /** The tree with root `oldRef` and so many levels (`newRef`) lost its key. */
+  /** The tree with root `oldRef` and this height (`newRef`) lost its key. */
   doom: 5,
   /** A key came and went in slot `newRef`, on a workbench; `removalIndex` as for remove. */
   passed: 6,

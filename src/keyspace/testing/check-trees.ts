@@ -55,7 +55,7 @@ export function checkCollection(store: Store, ref: Ref): number {
   let pageBytes = 0;
   /** Entries of the first tree that are to stand in the second one. */
   let timed = 0;
-  eachRoot(arena, ref, (root, levels, place) => {
+  eachRoot(arena, ref, (root, height, place) => {
     const own = place === 0 ? format : SECOND_FORMATS.get(type)!;
     const walk: Walk = {
       store,
@@ -67,7 +67,7 @@ export function checkCollection(store: Store, ref: Ref): number {
       bytes: 0,
       pageBytes: 0,
     };
-    checkNode(walk, root, levels);
+    checkNode(walk, root, height);
     const expected = place === 1 && type === RecordType.hash ? timed : count;
     if (place === 0) timed = walk.flagged;
     invariant(walk.count === expected, `a tree has all its entries: ${walk.count}, ${expected}`);
@@ -79,11 +79,11 @@ export function checkCollection(store: Store, ref: Ref): number {
   return pageBytes;
 }
 
-function checkNode(walk: Walk, node: number, level: number): number {
+function checkNode(walk: Walk, node: number, height: number): number {
   const { arena, nodes } = walk.store;
   walk.pageBytes += pageBytesOf(walk.store, node);
   invariant(nodes.usedBytes(node) <= nodes.roomBytes(node), "a node fits its page");
-  if (level === 0) return checkLeaf(walk, node);
+  if (height === 0) return checkLeaf(walk, node);
   const words = arena.words[node >>> 16]!;
   const from = nodes.bodyAt(node) >>> 2;
   const end = from + (nodes.usedBytes(node) >>> 2);
@@ -92,8 +92,8 @@ function checkNode(walk: Walk, node: number, level: number): number {
   for (let at = from; at < end; at += CHILD_WORDS) {
     const before = walk.previous;
     const child = words[at + 2]! >>> 0;
-    if (walk.isSorted) checkWords(walk, words, at, firstKey(walk, child, level - 1), before);
-    const count = checkNode(walk, child, level - 1);
+    if (walk.isSorted) checkWords(walk, words, at, firstKey(walk, child, height - 1), before);
+    const count = checkNode(walk, child, height - 1);
     invariant(count === words[at + 3]!, "a child has the entries its parent counts");
     sum += count;
   }
@@ -122,10 +122,10 @@ function leadingOf(key: Uint8Array): [number, number] {
   return [leadingWord(view, 0, key.length, 0), leadingWord(view, 0, key.length, 4)];
 }
 
-function firstKey(walk: Walk, node: number, level: number): Uint8Array {
+function firstKey(walk: Walk, node: number, height: number): Uint8Array {
   const { arena, nodes } = walk.store;
   let leaf = node;
-  for (let rest = level; rest > 0; rest--) {
+  for (let rest = height; rest > 0; rest--) {
     leaf = arena.words[leaf >>> 16]![(nodes.bodyAt(leaf) >>> 2) + 2]! >>> 0;
   }
   const entries = new Entries(walk.format);

@@ -113,7 +113,7 @@ export class ScriptRun implements ScriptHost {
   #calls = 0;
   readonly #from: EffectsPosition;
   /** For the log: said when the script is over, since it may have to run again elsewhere. */
-  readonly #lines: { readonly level: number; readonly text: string }[] = [];
+  readonly #lines: { readonly logLevel: number; readonly text: string }[] = [];
 
   constructor(
     { services, clock, random, microseconds }: ScriptSurroundings,
@@ -170,7 +170,7 @@ export class ScriptRun implements ScriptHost {
 
   /** The script is over: what it had to say goes to the node's log. */
   flushLog(): void {
-    for (const { level, text } of this.#lines) this.#services.log(level, text);
+    for (const { logLevel, text } of this.#lines) this.#services.log(logLevel, text);
     this.#lines.length = 0;
   }
 
@@ -193,8 +193,8 @@ export class ScriptRun implements ScriptHost {
     return this.#random.uint32();
   }
 
-  log(level: number, text: string): void {
-    this.#lines.push({ level, text });
+  log(logLevel: number, text: string): void {
+    this.#lines.push({ logLevel, text });
   }
 
   clock(): number {

@@ -35,8 +35,8 @@ export interface ScriptServices {
   serverCommand(args: Args): CalledCommand | null;
   /** Runs DEBUG for a script, where tests may do so; or writes nothing and returns false. */
   debug(args: Args, reply: Reply): boolean;
-  /** `redis.log`; level 0 to 3. */
-  log(level: number, text: string): void;
+  /** `redis.log`; log level 0 to 3. */
+  log(logLevel: number, text: string): void;
 }
 
 /** Of a node without a server. */

@@ -35,7 +35,7 @@ export class PatternError extends Error {
 export class Matcher {
   bytes: Uint8Array = new Uint8Array();
   /** Captures of the last match. */
-  level = 0;
+  captureCount = 0;
   readonly starts: number[] = [];
   readonly lengths: number[] = [];
   readonly #budget: Budget;
@@ -58,7 +58,7 @@ export class Matcher {
 
   /** Where a match that begins here ends; -1: none. */
   matchAt(text: number, pattern: number): number {
-    this.level = 0;
+    this.captureCount = 0;
     this.#depth = 0;
     return this.#match(text, pattern);
   }
@@ -152,7 +152,7 @@ export class Matcher {
   /** The text of an earlier capture once more. */
   #again(text: number, digit: number): number {
     const index = digit - 0x31;
-    if (index < 0 || index >= this.level || this.lengths[index] === UNFINISHED) {
+    if (index < 0 || index >= this.captureCount || this.lengths[index] === UNFINISHED) {
       throw new PatternError("invalid capture index");
     }
     const length = this.lengths[index]!;
@@ -168,17 +168,17 @@ export class Matcher {
 
   #open(text: number, pattern: number): number {
     const isPosition = this.#patternByte(pattern) === CLOSE;
-    if (this.level >= CAPTURES_MAX) throw new PatternError("too many captures");
-    this.starts[this.level] = text;
-    this.lengths[this.level] = isPosition ? POSITION : UNFINISHED;
-    this.level++;
+    if (this.captureCount >= CAPTURES_MAX) throw new PatternError("too many captures");
+    this.starts[this.captureCount] = text;
+    this.lengths[this.captureCount] = isPosition ? POSITION : UNFINISHED;
+    this.captureCount++;
     const end = this.#match(text, isPosition ? pattern + 1 : pattern);
-    if (end < 0) this.level--;
+    if (end < 0) this.captureCount--;
     return end;
   }
 
   #close(text: number, pattern: number): number {
-    let index = this.level - 1;
+    let index = this.captureCount - 1;
     while (index >= 0 && this.lengths[index] !== UNFINISHED) index--;
     if (index < 0) throw new PatternError("invalid pattern capture");
     this.lengths[index] = text - this.starts[index]!;

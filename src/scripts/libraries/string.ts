@@ -256,7 +256,7 @@ class PatternSearch {
 
   /** Pushes all captures; without any the whole match, unless `end` is -1. */
   #pushCaptures(state: Pointer, matcher: Matcher, texts: Texts, from: number, end: number): number {
-    const count = matcher.level === 0 && end >= 0 ? 1 : matcher.level;
+    const count = matcher.captureCount === 0 && end >= 0 ? 1 : matcher.captureCount;
     if (this.#lua.module._lua_checkstack(state, count) === 0) {
       this.#lua.fail(state, "stack overflow (too many captures)", true);
     }
@@ -275,7 +275,7 @@ class PatternSearch {
     end: number,
   ): void {
     const lua = this.#lua;
-    if (index >= matcher.level) {
+    if (index >= matcher.captureCount) {
       if (index !== 0) lua.fail(state, "invalid capture index", true);
       this.#pushRange(state, from, end - from);
       return;

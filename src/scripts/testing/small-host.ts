@@ -59,8 +59,8 @@ export class SmallHost implements ScriptHost {
     return true;
   }
 
-  log(level: number, text: string): void {
-    this.logged.push(`${level} ${text}`);
+  log(logLevel: number, text: string): void {
+    this.logged.push(`${logLevel} ${text}`);
   }
 
   interruption(): string | null {

@@ -84,8 +84,8 @@ class DistantHost implements ScriptHost {
     return answer === May.unknown ? null : answer === May.yes;
   }
 
-  log(level: number, text: string): void {
-    const texts = [Buffer.from(String(level)), Buffer.from(text)];
+  log(logLevel: number, text: string): void {
+    const texts = [Buffer.from(String(logLevel)), Buffer.from(text)];
     writeWords(this.#message, Question.log, 2, argsOf(texts));
     this.#side.ask(this.#message);
   }

@@ -490,9 +490,9 @@ export class Collection {
   /** Puts the entries of a tree into the order of their keys. No place is chosen then. */
   sort(): void {
     const { store, tree } = this;
-    const { root, levels } = tree;
+    const { root, height } = tree;
     const sorted = tree.sortedEntries();
-    store.doomRoot(root, levels);
+    store.doomRoot(root, height);
     tree.begin();
     tree.isAsPut = false;
     for (const entry of sorted) tree.append(entry, 0, entry.length);

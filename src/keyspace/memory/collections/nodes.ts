@@ -15,7 +15,7 @@ const WORD_COUNT = 1;
 const GENERATION_AT = 8;
 const COUNT_MASK = 0xff_ffff;
 const CLASS_SHIFT = 24;
-const LEVEL_MAX = 12;
+const HEIGHT_MAX = 12;
 
 /** A pinned state, as far as it holds nodes. */
 export interface NodeHolder {
@@ -35,9 +35,9 @@ export class HeldNodes {
 interface Doomed {
   /** Generation in which it lost its key. */
   readonly end: number;
-  /** Nodes still to free, with their levels above the leaves. */
+  /** Nodes still to free, with their heights above the leaves. */
   readonly refs: number[];
-  readonly levels: number[];
+  readonly heights: number[];
 }
 
 /**
@@ -68,7 +68,7 @@ export class Nodes {
   }
 
   /** Nodes of a tree from root to leaf, at most. */
-  static readonly levelsMax: number = LEVEL_MAX;
+  static readonly heightMax: number = HEIGHT_MAX;
 
   /** A node with room for so many bytes behind its header, empty. */
   make(roomBytes: number): number {
@@ -164,8 +164,8 @@ export class Nodes {
   }
 
   /** A tree lost its key: it is taken apart in steps. Not within a working set. */
-  doom(root: number, levels: number): void {
-    this.#doomed.push({ end: this.generation, refs: [root], levels: [levels] });
+  doom(root: number, height: number): void {
+    this.#doomed.push({ end: this.generation, refs: [root], heights: [height] });
   }
 
   /** Whether `freeSome` has work. */
@@ -184,8 +184,8 @@ export class Nodes {
         this.#doomed.pop();
         continue;
       }
-      const level = tree.levels.pop()!;
-      if (level > 0) this.#pushChildren(tree, ref, level - 1);
+      const height = tree.heights.pop()!;
+      if (height > 0) this.#pushChildren(tree, ref, height - 1);
       this.#release(ref, tree.end);
       done++;
     }
@@ -272,13 +272,13 @@ export class Nodes {
     this.pages.free(ref, this.#classOf(ref));
   }
 
-  #pushChildren(tree: Doomed, ref: number, level: number): void {
+  #pushChildren(tree: Doomed, ref: number, height: number): void {
     const words = this.#arena.words[ref >>> 16]!;
     const from = this.bodyAt(ref) >>> 2;
     const end = from + (this.usedBytes(ref) >>> 2);
     for (let at = from; at < end; at += CHILD_WORDS) {
       tree.refs.push(words[at + 2]! >>> 0);
-      tree.levels.push(level);
+      tree.heights.push(height);
     }
   }
 

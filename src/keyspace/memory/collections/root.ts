@@ -10,11 +10,11 @@ import type { Tree } from "./tree.ts";
 export const COUNT_BYTES = 4;
 
 const ROOT_AT = 0;
-const LEVELS_AT = 4;
+const HEIGHT_AT = 4;
 const BYTES_AT = 5;
-/** Bit of the levels: the entries stand as they were put. */
+/** Bit of the height: the entries stand as they were put. */
 const AS_PUT = 0x80;
-/** Root, levels and bytes of one tree. */
+/** Root, height and bytes of one tree. */
 const ONE_ROOT_BYTES = 13;
 /** A record has room for two: sorted sets have a second tree. */
 export const ROOT_BYTES: number = 2 * ONE_ROOT_BYTES;
@@ -28,14 +28,14 @@ export function extraBytesOf(type: number): number {
 export function readRoot(arena: Arena, ref: Ref, place: 0 | 1, tree: Tree): void {
   const view = arena.views[ref >>> 16]!;
   const at = rootAt(arena, ref, place);
-  const levels = view.getUint8(at + LEVELS_AT);
+  const height = view.getUint8(at + HEIGHT_AT);
   tree.open(
     view.getUint32(at + ROOT_AT, true),
-    levels & ~AS_PUT,
+    height & ~AS_PUT,
     view.getUint32(arena.valueOffset(ref), true),
     view.getFloat64(at + BYTES_AT, true),
   );
-  tree.isAsPut = levels >= AS_PUT;
+  tree.isAsPut = height >= AS_PUT;
 }
 
 /** Writes where a tree is now. */
@@ -46,7 +46,7 @@ export function writeRoot(arena: Arena, ref: Ref, place: 0 | 1, tree: Tree): voi
 /** As `writeRoot`, for who knows where the root stands. */
 export function writeRootAt(view: DataView, at: number, tree: Tree): void {
   view.setUint32(at + ROOT_AT, tree.root, true);
-  view.setUint8(at + LEVELS_AT, tree.isAsPut ? tree.levels | AS_PUT : tree.levels);
+  view.setUint8(at + HEIGHT_AT, tree.isAsPut ? tree.height | AS_PUT : tree.height);
   view.setFloat64(at + BYTES_AT, tree.bytes, true);
 }
 
@@ -57,7 +57,7 @@ export function clearSecondRoot(arena: Arena, ref: Ref): void {
 
 /** Whether the entries of a tree's record stand as they were put, though they have keys. */
 export function isTreeAsPut(arena: Arena, ref: Ref): boolean {
-  return arena.views[ref >>> 16]!.getUint8(rootAt(arena, ref, 0) + LEVELS_AT) >= AS_PUT;
+  return arena.views[ref >>> 16]!.getUint8(rootAt(arena, ref, 0) + HEIGHT_AT) >= AS_PUT;
 }
 
 /** What the place of a value that is in memory says of it: type, and how its entries stand. */
@@ -88,17 +88,17 @@ export function plainValueBytes(arena: Arena, ref: Ref): number {
 export function eachRoot(
   arena: Arena,
   ref: Ref,
-  visit: (root: number, levels: number, place: 0 | 1) => void,
+  visit: (root: number, height: number, place: 0 | 1) => void,
 ): void {
   const view = arena.views[ref >>> 16]!;
   for (const place of [0, 1] as const) {
     const at = rootAt(arena, ref, place);
     const root = view.getUint32(at + ROOT_AT, true);
-    if (root !== 0) visit(root, view.getUint8(at + LEVELS_AT) & ~AS_PUT, place);
+    if (root !== 0) visit(root, view.getUint8(at + HEIGHT_AT) & ~AS_PUT, place);
   }
 }
 
-/** Points a record at another root, of as many levels. */
+/** Points a record at another root, of the same height. */
 export function setRoot(arena: Arena, ref: Ref, place: 0 | 1, root: number): void {
   arena.views[ref >>> 16]!.setUint32(rootAt(arena, ref, place) + ROOT_AT, root, true);
 }

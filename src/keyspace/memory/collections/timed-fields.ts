@@ -116,7 +116,7 @@ export class TimedFields extends TreeEditor {
     readRoot(this.arena, ref, 1, this);
     if (this.root === 0) this.count = 0;
     else
-      this.count = this.levels === 0 ? this.nodes.count(this.root) : this.entriesBelow(this.root);
+      this.count = this.height === 0 ? this.nodes.count(this.root) : this.entriesBelow(this.root);
   }
 
   /** Writes into the record, which may be changed, where the tree is now. */

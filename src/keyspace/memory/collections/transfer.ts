@@ -45,23 +45,23 @@ export function transferValue(store: Store, from: KeyPlace, to: KeyPlace, moves:
     store.locate(from.db, from.bytes, from.view, from.offset, from.length);
     store.moveOut(from.db, source);
   } else if (isTree) {
-    eachRoot(arena, source, (root, levels, place) => {
-      setRoot(arena, made, place, copyTree(store, root, levels));
+    eachRoot(arena, source, (root, height, place) => {
+      setRoot(arena, made, place, copyTree(store, root, height));
     });
   }
   if (arena.hasTimedFields(made)) relinkFields(store, made);
 }
 
 /** A tree with the same entries and nodes of its own. Returns its root. */
-function copyTree(store: Store, node: Ref, levels: number): Ref {
+function copyTree(store: Store, node: Ref, height: number): Ref {
   const { arena, nodes } = store;
   const made = nodes.copy(node, nodes.usedBytes(node));
-  if (levels === 0) return made;
+  if (height === 0) return made;
   const words = arena.words[made >>> 16]!;
   const from = nodes.bodyAt(made) >>> 2;
   const end = from + (nodes.usedBytes(made) >>> 2);
   for (let at = from + CHILD_REF; at < end; at += CHILD_WORDS) {
-    words[at] = copyTree(store, words[at]! >>> 0, levels - 1);
+    words[at] = copyTree(store, words[at]! >>> 0, height - 1);
   }
   return made;
 }

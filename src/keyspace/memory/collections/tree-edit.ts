@@ -145,14 +145,14 @@ export class TreeEditor extends Tree {
 
   /** Puts an empty leaf with room for so many bytes before (0) or behind (1) the place's. */
   #addLeaf(side: 0 | 1, roomBytes: number): void {
-    const level = this.levels - 1;
-    const turn = level < 0 ? side : this.turns[level]! + side;
+    const depth = this.height - 1;
+    const turn = depth < 0 ? side : this.turns[depth]! + side;
     if (side === 0) {
       // The first leaf may be known by a key that has gone: less than what comes before it now.
       this.entries.read(this.entries.from);
       this.#tellFirstKey();
     }
-    this.#insertChild(level, turn, this.nodes.make(roomBytes), 0, 0, 0);
+    this.#insertChild(depth, turn, this.nodes.make(roomBytes), 0, 0, 0);
     if (side === 1) this.end();
     else this.first();
     this.entries.at = this.entries.from;
@@ -162,7 +162,7 @@ export class TreeEditor extends Tree {
   #reserve(more: number): void {
     const { leaf, nodes } = this;
     const needed = nodes.usedBytes(leaf) + more;
-    if (needed > nodes.roomBytes(leaf)) this.replace(this.levels, nodes.copy(leaf, needed));
+    if (needed > nodes.roomBytes(leaf)) this.replace(this.height, nodes.copy(leaf, needed));
   }
 
   #setLeafBytes(more: number): void {
@@ -189,9 +189,9 @@ export class TreeEditor extends Tree {
 
   #countInParents(more: number): void {
     const { path } = this;
-    for (let level = this.levels - 1; level >= 0; level--) {
-      const node = path[level]!;
-      const at = this.childAt(node, this.turns[level]!) + CHILD_COUNT;
+    for (let depth = this.height - 1; depth >= 0; depth--) {
+      const node = path[depth]!;
+      const at = this.childAt(node, this.turns[depth]!) + CHILD_COUNT;
       this.arena.words[node >>> 16]![at]! += more;
     }
   }
@@ -202,9 +202,9 @@ export class TreeEditor extends Tree {
     const { keyAt, keyLength, view } = this.entries;
     const word0 = leadingWord(view, keyAt, keyLength, 0);
     const word1 = leadingWord(view, keyAt, keyLength, 4);
-    for (let level = this.levels - 1; level >= 0; level--) {
-      const node = this.path[level]!;
-      const turn = this.turns[level]!;
+    for (let depth = this.height - 1; depth >= 0; depth--) {
+      const node = this.path[depth]!;
+      const turn = this.turns[depth]!;
       const words = this.arena.words[node >>> 16]!;
       const at = this.childAt(node, turn);
       words[at] = word0;
@@ -244,11 +244,11 @@ export class TreeEditor extends Tree {
     entries.read(cut);
     const word0 = leadingWord(entries.view, entries.keyAt, entries.keyLength, 0);
     const word1 = leadingWord(entries.view, entries.keyAt, entries.keyLength, 4);
-    this.replace(this.levels, left);
-    const level = this.levels - 1;
-    const turn = level < 0 ? 0 : this.turns[level]!;
-    if (level >= 0) this.#setChildCount(this.path[level]!, turn, leftCount);
-    this.#insertChild(level, turn + 1, right, count - leftCount, word0, word1);
+    this.replace(this.height, left);
+    const depth = this.height - 1;
+    const turn = depth < 0 ? 0 : this.turns[depth]!;
+    if (depth >= 0) this.#setChildCount(this.path[depth]!, turn, leftCount);
+    this.#insertChild(depth, turn + 1, right, count - leftCount, word0, word1);
   }
 
   /** A leaf with the entries between two offsets of the present one. */
@@ -262,28 +262,28 @@ export class TreeEditor extends Tree {
   }
 
   /**
-   * Puts a child into the path's node at a level, which is changeable; above the root (-1) makes a
+   * Puts a child into the path's node at a depth, which is changeable; above the root (-1) makes a
    * new one. The path is good no longer.
    */
   #insertChild(
-    level: number,
+    depth: number,
     turn: number,
     child: number,
     count: number,
     word0: number,
     word1: number,
   ): void {
-    if (level < 0) {
+    if (depth < 0) {
       this.#growRoot();
       this.#insertChild(0, turn, child, count, word0, word1);
       return;
     }
     const { nodes } = this;
-    let node = this.path[level]!;
+    let node = this.path[depth]!;
     const used = nodes.usedBytes(node);
     if (used + CHILD_BYTES > nodes.roomBytes(node)) {
       node = nodes.copy(node, Math.min(used * 2, INNER_BYTES_MAX + CHILD_BYTES));
-      this.replace(level, node);
+      this.replace(depth, node);
     }
     const words = this.arena.words[node >>> 16]!;
     const at = this.childAt(node, turn);
@@ -293,12 +293,12 @@ export class TreeEditor extends Tree {
     words[at + CHILD_REF] = child;
     words[at + CHILD_COUNT] = count;
     nodes.setUsedBytes(node, used + CHILD_BYTES);
-    if (used + CHILD_BYTES > INNER_BYTES_MAX) this.#splitInner(level, turn);
+    if (used + CHILD_BYTES > INNER_BYTES_MAX) this.#splitInner(depth, turn);
   }
 
   /** Puts two nodes in an inner node's stead. `turn` is where it grew last. */
-  #splitInner(level: number, turn: number): void {
-    const node = this.path[level]!;
+  #splitInner(depth: number, turn: number): void {
+    const node = this.path[depth]!;
     const count = this.childCount(node);
     let leftCount = count >>> 1;
     if (turn === count - 1) leftCount = count - 1;
@@ -307,12 +307,12 @@ export class TreeEditor extends Tree {
     const right = this.#innerOf(node, leftCount, count);
     const words = this.arena.words[right >>> 16]!;
     const first = this.childAt(right, 0);
-    const own = level === 0 ? 0 : this.turns[level - 1]!;
-    this.replace(level, left);
-    if (level > 0) this.#setChildCount(this.path[level - 1]!, own, this.entriesBelow(left));
+    const own = depth === 0 ? 0 : this.turns[depth - 1]!;
+    this.replace(depth, left);
+    if (depth > 0) this.#setChildCount(this.path[depth - 1]!, own, this.entriesBelow(left));
     const rightEntries = this.entriesBelow(right);
     this.#insertChild(
-      level - 1,
+      depth - 1,
       own + 1,
       right,
       rightEntries,
@@ -342,10 +342,10 @@ export class TreeEditor extends Tree {
     words[at] = word0;
     words[at + CHILD_WORD1] = word1;
     words[at + CHILD_REF] = old;
-    words[at + CHILD_COUNT] = this.levels === 0 ? this.nodes.count(old) : this.entriesBelow(old);
+    words[at + CHILD_COUNT] = this.height === 0 ? this.nodes.count(old) : this.entriesBelow(old);
     this.nodes.setUsedBytes(root, CHILD_BYTES);
     this.root = root;
-    this.levels++;
+    this.height++;
     this.path[0] = root;
     this.turns[0] = 0;
   }
@@ -353,7 +353,7 @@ export class TreeEditor extends Tree {
   /** How the root's first key begins. */
   #firstWords(root: number): [number, number] {
     const words = this.arena.words[root >>> 16]!;
-    if (this.levels > 0) {
+    if (this.height > 0) {
       const at = this.childAt(root, 0);
       return [words[at]!, words[at + CHILD_WORD1]!];
     }
@@ -409,30 +409,30 @@ export class TreeEditor extends Tree {
   #dropLeaf(): void {
     const { nodes } = this;
     if (this.count === 0) {
-      for (let level = 0; level < this.levels; level++) nodes.letGo(this.path[level]!);
+      for (let depth = 0; depth < this.height; depth++) nodes.letGo(this.path[depth]!);
       this.root = this.leaf;
-      this.levels = 0;
+      this.height = 0;
       this.enterLeaf(this.root);
       return;
     }
     const { index } = this;
     nodes.letGo(this.leaf);
-    this.#dropChild(this.levels - 1);
+    this.#dropChild(this.height - 1);
     this.#seekPlace(index);
   }
 
   /** Takes the path's child out of an inner node. */
-  #dropChild(level: number): void {
+  #dropChild(depth: number): void {
     const { nodes } = this;
-    const node = this.path[level]!;
+    const node = this.path[depth]!;
     const children = this.childCount(node);
     if (children === 1) {
       nodes.letGo(node);
-      this.#dropChild(level - 1);
+      this.#dropChild(depth - 1);
       return;
     }
-    this.#takeChild(node, this.turns[level]!);
-    if (children - 1 < (INNER_BYTES_MAX / CHILD_BYTES) * MERGE_PART) this.#mergeInner(level);
+    this.#takeChild(node, this.turns[depth]!);
+    if (children - 1 < (INNER_BYTES_MAX / CHILD_BYTES) * MERGE_PART) this.#mergeInner(depth);
     this.#lowerRoot();
   }
 
@@ -445,10 +445,10 @@ export class TreeEditor extends Tree {
 
   /** A root with one child gives way to it. */
   #lowerRoot(): void {
-    while (this.levels > 0 && this.childCount(this.root) === 1) {
+    while (this.height > 0 && this.childCount(this.root) === 1) {
       const old = this.root;
       this.root = this.childRef(old, 0);
-      this.levels--;
+      this.height--;
       this.nodes.letGo(old);
     }
   }
@@ -456,46 +456,46 @@ export class TreeEditor extends Tree {
   /** The leaf has lost much: merges it with a neighbour, or gives it a smaller page. */
   #shrinkLeaf(used: number): void {
     const { nodes } = this;
-    const level = this.levels - 1;
+    const depth = this.height - 1;
     const bytesMax = LEAF_BYTES_MAX * MERGED_PART_MAX;
-    if (level >= 0 && used < LEAF_BYTES_MAX * MERGE_PART && this.#canMerge(level, bytesMax)) {
+    if (depth >= 0 && used < LEAF_BYTES_MAX * MERGE_PART && this.#canMerge(depth, bytesMax)) {
       const { index } = this;
-      this.#merge(level);
+      this.#merge(depth);
       this.#lowerRoot();
       this.#seekPlace(index);
       return;
     }
     if (used < nodes.roomBytes(this.leaf) * SHRINK_PART) {
-      this.replace(this.levels, nodes.copy(this.leaf, used));
+      this.replace(this.height, nodes.copy(this.leaf, used));
     }
   }
 
-  /** The inner node at a level has few children left: merges it with a neighbour if they fit. */
-  #mergeInner(level: number): void {
+  /** The inner node at a depth has few children left: merges it with a neighbour if they fit. */
+  #mergeInner(depth: number): void {
     const bytesMax = INNER_BYTES_MAX * MERGED_PART_MAX;
-    if (level > 0 && this.#canMerge(level - 1, bytesMax)) this.#merge(level - 1);
+    if (depth > 0 && this.#canMerge(depth - 1, bytesMax)) this.#merge(depth - 1);
   }
 
   /** The left one of the path's child of an inner node and the neighbour it is merged with. */
-  #leftTurn(level: number): number {
-    return Math.max(0, this.turns[level]! - 1);
+  #leftTurn(depth: number): number {
+    return Math.max(0, this.turns[depth]! - 1);
   }
 
   /** Whether the path's child of an inner node and its neighbour fit into so many bytes. */
-  #canMerge(level: number, bytesMax: number): boolean {
-    const node = this.path[level]!;
+  #canMerge(depth: number, bytesMax: number): boolean {
+    const node = this.path[depth]!;
     if (this.childCount(node) < 2) return false;
-    const turn = this.#leftTurn(level);
+    const turn = this.#leftTurn(depth);
     const { nodes } = this;
     const leftBytes = nodes.usedBytes(this.childRef(node, turn));
     return leftBytes + nodes.usedBytes(this.childRef(node, turn + 1)) <= bytesMax;
   }
 
   /** Puts one node in the stead of these two. The path below is then good no longer. */
-  #merge(level: number): void {
+  #merge(depth: number): void {
     const { nodes } = this;
-    const node = this.path[level]!;
-    const leftTurn = this.#leftTurn(level);
+    const node = this.path[depth]!;
+    const leftTurn = this.#leftTurn(depth);
     const left = this.childRef(node, leftTurn);
     const right = this.childRef(node, leftTurn + 1);
     const leftBytes = nodes.usedBytes(left);

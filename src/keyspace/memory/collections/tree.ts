@@ -25,15 +25,15 @@ export class Tree {
   readonly entries: Entries;
   root = 0;
   /** Inner nodes above each leaf. */
-  levels = 0;
+  height = 0;
   /** Entries in all, and their bytes. */
   count = 0;
   bytes = 0;
   /** Whether the entries stand as they were put, though they have keys: see `find`. */
   isAsPut = false;
-  /** By level from the root: node of the path, and which of its children is next on it. */
-  readonly path: Uint32Array = new Uint32Array(Nodes.levelsMax);
-  readonly turns: Int32Array = new Int32Array(Nodes.levelsMax);
+  /** By depth from the root: node of the path, and which of its children is next on it. */
+  readonly path: Uint32Array = new Uint32Array(Nodes.heightMax);
+  readonly turns: Int32Array = new Int32Array(Nodes.heightMax);
   readonly #probe: Entries;
 
   constructor(arena: Arena, nodes: Nodes, entries: Entries) {
@@ -44,15 +44,15 @@ export class Tree {
   }
 
   /** Points at a tree; no place is chosen. */
-  open(root: number, levels: number, count: number, bytes: number): void {
+  open(root: number, height: number, count: number, bytes: number): void {
     this.root = root;
-    this.levels = levels;
+    this.height = height;
     this.count = count;
     this.bytes = bytes;
   }
 
   get leaf(): number {
-    return this.path[this.levels]!;
+    return this.path[this.height]!;
   }
 
   /** How many children an inner node has. */
@@ -77,10 +77,10 @@ export class Tree {
     const word0 = target.leading(0);
     const word1 = target.leading(1);
     let node = this.root;
-    for (let level = 0; level < this.levels; level++) {
-      const turn = this.#turnFor(node, this.levels - level - 1, target, word0, word1);
-      this.path[level] = node;
-      this.turns[level] = turn;
+    for (let depth = 0; depth < this.height; depth++) {
+      const turn = this.#turnFor(node, this.height - depth - 1, target, word0, word1);
+      this.path[depth] = node;
+      this.turns[depth] = turn;
       node = this.childRef(node, turn);
     }
     this.enterLeaf(node);
@@ -102,7 +102,7 @@ export class Tree {
   seekIndex(index: number): void {
     let node = this.root;
     let rest = index;
-    for (let level = 0; level < this.levels; level++) {
+    for (let depth = 0; depth < this.height; depth++) {
       const words = this.arena.words[node >>> 16]!;
       const last = this.childCount(node) - 1;
       let turn = 0;
@@ -111,8 +111,8 @@ export class Tree {
         if (rest < count) break;
         rest -= count;
       }
-      this.path[level] = node;
-      this.turns[level] = turn;
+      this.path[depth] = node;
+      this.turns[depth] = turn;
       node = this.childRef(node, turn);
     }
     this.enterLeaf(node);
@@ -179,11 +179,11 @@ export class Tree {
     let index = entries.countBefore(at);
     if (at < entries.to) entries.read(at);
     else entries.at = at;
-    for (let level = 0; level < this.levels; level++) {
-      const node = this.path[level]!;
+    for (let depth = 0; depth < this.height; depth++) {
+      const node = this.path[depth]!;
       const words = this.arena.words[node >>> 16]!;
       let place = this.childAt(node, 0) + CHILD_COUNT;
-      for (let turn = this.turns[level]!; turn > 0; turn--, place += CHILD_WORDS) {
+      for (let turn = this.turns[depth]!; turn > 0; turn--, place += CHILD_WORDS) {
         index += words[place]!;
       }
     }
@@ -226,7 +226,7 @@ export class Tree {
 
   /** Points the path's end and the entries at a leaf. */
   enterLeaf(leaf: number): void {
-    this.path[this.levels] = leaf;
+    this.path[this.height] = leaf;
     const number = leaf >>> 16;
     const from = this.nodes.bodyAt(leaf);
     this.entries.setRun(
@@ -237,28 +237,28 @@ export class Tree {
     );
   }
 
-  /** Whether the path goes through the last child at every level. */
+  /** Whether the path goes through the last child at every depth. */
   get isLastLeaf(): boolean {
-    for (let level = 0; level < this.levels; level++) {
-      if (this.turns[level] !== this.childCount(this.path[level]!) - 1) return false;
+    for (let depth = 0; depth < this.height; depth++) {
+      if (this.turns[depth] !== this.childCount(this.path[depth]!) - 1) return false;
     }
     return true;
   }
 
   get isFirstLeaf(): boolean {
-    for (let level = 0; level < this.levels; level++) {
-      if (this.turns[level] !== 0) return false;
+    for (let depth = 0; depth < this.height; depth++) {
+      if (this.turns[depth] !== 0) return false;
     }
     return true;
   }
 
-  /** Goes down from a node at a level along its first or last children. */
+  /** Goes down from a node at a depth along its first or last children. */
   #descend(fromLevel: number, from: number, isLast: boolean): void {
     let node = from;
-    for (let level = fromLevel; level < this.levels; level++) {
+    for (let depth = fromLevel; depth < this.height; depth++) {
       const turn = isLast ? this.childCount(node) - 1 : 0;
-      this.path[level] = node;
-      this.turns[level] = turn;
+      this.path[depth] = node;
+      this.turns[depth] = turn;
       node = this.childRef(node, turn);
     }
     this.enterLeaf(node);
@@ -266,12 +266,12 @@ export class Tree {
 
   /** Goes to the next (1) or previous (-1) leaf; false, and nothing changes, when there is none. */
   #turn(step: 1 | -1): boolean {
-    for (let level = this.levels - 1; level >= 0; level--) {
-      const node = this.path[level]!;
-      const turn = this.turns[level]! + step;
+    for (let depth = this.height - 1; depth >= 0; depth--) {
+      const node = this.path[depth]!;
+      const turn = this.turns[depth]! + step;
       if (turn < 0 || turn >= this.childCount(node)) continue;
-      this.turns[level] = turn;
-      this.#descend(level + 1, this.childRef(node, turn), step === -1);
+      this.turns[depth] = turn;
+      this.#descend(depth + 1, this.childRef(node, turn), step === -1);
       return true;
     }
     return false;
@@ -331,7 +331,7 @@ export class Tree {
   /** Whether the first key below a node is greater than the target. */
   #beginsAfter(node: number, below: number, target: Target): boolean {
     let leaf = node;
-    for (let level = below; level > 0; level--) leaf = this.childRef(leaf, 0);
+    for (let depth = below; depth > 0; depth--) leaf = this.childRef(leaf, 0);
     const number = leaf >>> 16;
     const probe = this.#probe;
     const at = this.nodes.bodyAt(leaf);
@@ -344,25 +344,25 @@ export class Tree {
   ownPath(): void {
     const { nodes, path } = this;
     if (nodes.floor === 0) return;
-    for (let level = 0; level <= this.levels; level++) {
-      const node = path[level]!;
-      if (!nodes.isOwn(node)) this.replace(level, nodes.copy(node, nodes.roomBytes(node)));
+    for (let depth = 0; depth <= this.height; depth++) {
+      const node = path[depth]!;
+      if (!nodes.isOwn(node)) this.replace(depth, nodes.copy(node, nodes.roomBytes(node)));
     }
   }
 
   /** Puts another node in a node's stead in the path and in its parent, which is changeable. */
-  protected replace(level: number, node: number): void {
-    const old = this.path[level]!;
+  protected replace(depth: number, node: number): void {
+    const old = this.path[depth]!;
     this.nodes.letGo(old);
-    this.path[level] = node;
-    if (level === 0) {
+    this.path[depth] = node;
+    if (depth === 0) {
       this.root = node;
     } else {
-      const parent = this.path[level - 1]!;
-      const at = this.childAt(parent, this.turns[level - 1]!) + CHILD_REF;
+      const parent = this.path[depth - 1]!;
+      const at = this.childAt(parent, this.turns[depth - 1]!) + CHILD_REF;
       this.arena.words[parent >>> 16]![at] = node;
     }
-    if (level === this.levels) this.#moveEntries(old, node);
+    if (depth === this.height) this.#moveEntries(old, node);
   }
 
   /** The leaf's entries stand in another node now, at the same distance from its start. */

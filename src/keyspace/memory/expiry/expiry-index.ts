@@ -6,14 +6,14 @@ import { WORD_NEXT, WORD_PREVIOUS } from "../records/record.ts";
 
 const TICK_MS = 64;
 const TWO_24 = 0x100_0000;
-const LEVELS = 6;
+const WHEELS = 6;
 const DIGIT_VALUES = 256;
 /**
  * Lists are numbered from 1, so that 0 can mean: in no list. All numbers lie below
  * `RESERVED_UNITS`.
  */
 const FIRST_LIST = 1;
-const LISTS = LEVELS * DIGIT_VALUES;
+const LISTS = WHEELS * DIGIT_VALUES;
 const DUE_LIST = FIRST_LIST + LISTS;
 /** Records looked at in one call beyond those it is asked for. */
 const STEPS_MIN = 4096;
@@ -25,9 +25,9 @@ export type ExpiredVisitor = (database: Database, ref: number) => void;
 
 /**
  * A hierarchy of lists, as in a timing wheel: time is counted in ticks of 64 ms, a tick is six
- * digits of 8 bits, and a record stands in the list (level, digit) of the highest digit in which
+ * digits of 8 bits, and a record stands in the list (wheel, digit) of the highest digit in which
  * its tick differs from the base tick. When the base reaches a list, its records move to lower
- * levels and finally, expired, to the due list. A record may stand in a list before its time (its
+ * wheels and finally, expired, to the due list. A record may stand in a list before its time (its
  * expiry was put off): then it moves on when that list is reached. Costs two words in the record
  * and no other memory.
  */
@@ -38,8 +38,8 @@ export class ExpiryIndex {
   readonly #databases: readonly (Database | undefined)[];
   readonly #dueAt: (ref: number) => number;
   readonly #heads = new Uint32Array(DUE_LIST + 1);
-  /** A bit for each list of a level that is not empty. */
-  readonly #filled = new Int32Array((LEVELS * DIGIT_VALUES) / 32);
+  /** A bit for each list of a wheel that is not empty. */
+  readonly #filled = new Int32Array((WHEELS * DIGIT_VALUES) / 32);
   #baseHigh = 0;
   #baseLow = 0;
   /** Expired records that the running call still looks for. */
@@ -135,9 +135,9 @@ export class ExpiryIndex {
    */
   soonest(limit: number, visit: ExpiredVisitor): void {
     let left = this.#visit(DUE_LIST, 0, limit, visit);
-    for (let level = 0; level < LEVELS; level++) {
-      const end = (level + 1) * DIGIT_VALUES;
-      let list = this.#nextList(level * DIGIT_VALUES + this.#baseDigit(level), end);
+    for (let wheel = 0; wheel < WHEELS; wheel++) {
+      const end = (wheel + 1) * DIGIT_VALUES;
+      let list = this.#nextList(wheel * DIGIT_VALUES + this.#baseDigit(wheel), end);
       for (; list < end && left > 0; list = this.#nextList(list + 1, end)) {
         this.#putOff(FIRST_LIST + list, left);
         left = this.#visit(FIRST_LIST + list, 0, left, visit);
@@ -244,8 +244,8 @@ export class ExpiryIndex {
 
   /** Sorts the lists that the base has reached into lower ones; returns the steps left. */
   #drain(nowMs: number, steps: number): number {
-    for (let level = LEVELS - 1; level >= 0; level--) {
-      const list = FIRST_LIST + level * DIGIT_VALUES + this.#baseDigit(level);
+    for (let wheel = WHEELS - 1; wheel >= 0; wheel--) {
+      const list = FIRST_LIST + wheel * DIGIT_VALUES + this.#baseDigit(wheel);
       let ref = this.#heads[list]!;
       while (ref !== 0) {
         if (steps-- <= 0 || this.#wanted <= 0) return steps;
@@ -277,12 +277,12 @@ export class ExpiryIndex {
    * left.
    */
   #advance(nowHigh: number, nowLow: number): boolean {
-    for (let level = 0; level < LEVELS; level++) {
-      const digit = this.#nextFilled(level, this.#baseDigit(level) + 1);
+    for (let wheel = 0; wheel < WHEELS; wheel++) {
+      const digit = this.#nextFilled(wheel, this.#baseDigit(wheel) + 1);
       if (digit === DIGIT_VALUES) continue;
-      const shift = (level % 3) * 8;
-      const high = level < 3 ? this.#baseHigh : replaceDigit(this.#baseHigh, shift, digit);
-      const low = level < 3 ? replaceDigit(this.#baseLow, shift, digit) : 0;
+      const shift = (wheel % 3) * 8;
+      const high = wheel < 3 ? this.#baseHigh : replaceDigit(this.#baseHigh, shift, digit);
+      const low = wheel < 3 ? replaceDigit(this.#baseLow, shift, digit) : 0;
       if (high > nowHigh || (high === nowHigh && low > nowLow)) break;
       this.#baseHigh = high;
       this.#baseLow = low;
@@ -295,9 +295,9 @@ export class ExpiryIndex {
     return true;
   }
 
-  /** Digit of the next list of a level that is not empty; `DIGIT_VALUES` for none. */
-  #nextFilled(level: number, from: number): number {
-    const first = level * DIGIT_VALUES;
+  /** Digit of the next list of a wheel that is not empty; `DIGIT_VALUES` for none. */
+  #nextFilled(wheel: number, from: number): number {
+    const first = wheel * DIGIT_VALUES;
     return this.#nextList(first + from, first + DIGIT_VALUES) - first;
   }
 
@@ -320,10 +320,10 @@ export class ExpiryIndex {
     this.#baseLow = tick - this.#baseHigh * TWO_24;
   }
 
-  #baseDigit(level: number): number {
-    return level < 3
-      ? (this.#baseLow >>> (level * 8)) & 0xff
-      : (this.#baseHigh >>> ((level - 3) * 8)) & 0xff;
+  #baseDigit(wheel: number): number {
+    return wheel < 3
+      ? (this.#baseLow >>> (wheel * 8)) & 0xff
+      : (this.#baseHigh >>> ((wheel - 3) * 8)) & 0xff;
   }
 
   #listFor(expireAtMs: number): number {
@@ -337,8 +337,8 @@ export class ExpiryIndex {
     const isHigh = high !== this.#baseHigh;
     const digits = isHigh ? high : low;
     const differing = isHigh ? high ^ this.#baseHigh : low ^ this.#baseLow;
-    const level = differing >= 65536 ? 2 : differing >= 256 ? 1 : 0;
-    const list = (isHigh ? level + 3 : level) * DIGIT_VALUES + ((digits >>> (level * 8)) & 0xff);
+    const wheel = differing >= 65536 ? 2 : differing >= 256 ? 1 : 0;
+    const list = (isHigh ? wheel + 3 : wheel) * DIGIT_VALUES + ((digits >>> (wheel * 8)) & 0xff);
     return FIRST_LIST + list;
   }
 

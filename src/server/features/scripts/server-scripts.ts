@@ -81,9 +81,9 @@ export class ServerScripts implements ScriptServices {
     return debugInScript(this.#server, args, reply);
   }
 
-  log(level: number, text: string): void {
-    if (level < TOLD_FROM) return;
-    this.#server.report("info", "script", { scriptLevel: LOG_LEVELS[level] ?? "", text });
+  log(logLevel: number, text: string): void {
+    if (logLevel < TOLD_FROM) return;
+    this.#server.report("info", "script", { scriptLevel: LOG_LEVELS[logLevel] ?? "", text });
   }
 }
 
