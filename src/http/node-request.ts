@@ -12,7 +12,7 @@ export interface NodeRequest {
   /** Encoded as in a URL. */
   readonly path: string;
   /** Null: nobody has logged in. */
-  readonly token: string | null;
+  readonly loginToken: string | null;
   readonly waitMs: number;
 }
 
@@ -25,7 +25,7 @@ export type NodeAnswer =
 export function requestNode(
   network: Network,
   scheduler: Scheduler,
-  { host, port, method, path, token, waitMs }: NodeRequest,
+  { host, port, method, path, loginToken, waitMs }: NodeRequest,
 ): Promise<NodeAnswer> {
   return new Promise((resolve) => {
     const parts: Buffer[] = [];
@@ -51,7 +51,7 @@ export function requestNode(
     };
     const send = (connection: Connection): void => {
       open = connection;
-      const login = token === null ? "" : `authorization: Bearer ${token}\r\n`;
+      const login = loginToken === null ? "" : `authorization: Bearer ${loginToken}\r\n`;
       // A node without a password refuses the names that its peers may know it by.
       const head = `${method} ${path} HTTP/1.0\r\nhost: localhost\r\n${login}\r\n`;
       if (isOver) connection.destroy();

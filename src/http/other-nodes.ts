@@ -8,7 +8,7 @@ import { Problem } from "./problem.ts";
 import type { Call } from "./route.ts";
 import type { NodeReport } from "../server/report/types.ts";
 
-/** A key that has just signed its first token is known to all nodes a moment later. */
+/** A key that has just signed its first login token is known to all nodes a moment later. */
 const ASK_AGAIN_MS = 250;
 
 const WHYS = ["offline", "noHttp", "unreachable", "silent", "refused", "unreadable"] as const;
@@ -51,14 +51,14 @@ export const coverage: z.ZodRawShape = {
 export class OtherNode {
   readonly #call: Call;
   readonly #node: NodeReport;
-  readonly #token: () => Promise<string | null>;
+  readonly #loginToken: () => Promise<string | null>;
   readonly #endMs: number;
 
-  /** @param token Shows who asks. */
-  constructor(call: Call, node: NodeReport, token: () => Promise<string | null>) {
+  /** @param loginToken Shows who asks. */
+  constructor(call: Call, node: NodeReport, loginToken: () => Promise<string | null>) {
     this.#call = call;
     this.#node = node;
-    this.#token = token;
+    this.#loginToken = loginToken;
     this.#endMs = call.context.server.clock.monotonicMs() + limits.httpNodeAnswerMs;
   }
 
@@ -78,23 +78,27 @@ export class OtherNode {
   async text(method: NodeRequest["method"], path: string): Promise<Told<string>> {
     if (!this.#node.isOnline) return { why: "offline" };
     if (this.#node.httpPort === 0) return { why: "noHttp" };
-    const token = await this.#token();
-    let answer = await this.#send(method, path, token);
-    const isUnknown = token !== null && "status" in answer && answer.status === 401;
+    const loginToken = await this.#loginToken();
+    let answer = await this.#send(method, path, loginToken);
+    const isUnknown = loginToken !== null && "status" in answer && answer.status === 401;
     if (isUnknown && this.#leftMs() > 2 * ASK_AGAIN_MS) {
       const { scheduler } = this.#call.context.server;
       await new Promise<void>((resolve) => void scheduler.after(ASK_AGAIN_MS, resolve));
-      answer = await this.#send(method, path, token);
+      answer = await this.#send(method, path, loginToken);
     }
     if ("failure" in answer) return { why: answer.failure };
     return answer.status < 300 ? { value: answer.text } : { why: "refused", status: answer.status };
   }
 
-  #send(method: NodeRequest["method"], path: string, token: string | null): Promise<NodeAnswer> {
+  #send(
+    method: NodeRequest["method"],
+    path: string,
+    loginToken: string | null,
+  ): Promise<NodeAnswer> {
     const { network, server } = this.#call.context;
     const { host, httpPort: port } = this.#node;
     const waitMs = Math.max(1, Math.ceil(this.#leftMs()));
-    return requestNode(network, server.scheduler, { host, port, method, path, token, waitMs });
+    return requestNode(network, server.scheduler, { host, port, method, path, loginToken, waitMs });
   }
 
   #leftMs(): number {
@@ -120,7 +124,7 @@ export function requireUsers({ context }: Call): void {
   if (!context.server.systemData.isKnown) throw Problem.ofReply(USERS_UNKNOWN);
 }
 
-/** Makes the token of a request's user once, when the first node needs it. */
+/** Makes the login token of a request's user once, when the first node needs it. */
 export function loginTokenOf({ context, user }: Call): () => Promise<string | null> {
   let made: Promise<string> | undefined;
   return async () => (user === null ? null : (made ??= context.logins.vouch(user)));
@@ -141,12 +145,14 @@ export async function gather<T>(
   const { node: name } = call.query;
   const asked =
     name === undefined ? call.context.server.node.report.nodes() : [nodeNamed(call, name)];
-  const token = loginTokenOf(call);
+  const loginToken = loginTokenOf(call);
   const answers = await Promise.all(
     asked
       .toSorted((left, right) => left.id - right.id)
       .map(async (node) => {
-        const told = node.isSelf ? { value: own } : await ask(new OtherNode(call, node, token));
+        const told = node.isSelf
+          ? { value: own }
+          : await ask(new OtherNode(call, node, loginToken));
         return Object.assign({ node: node.id }, told);
       }),
   );

@@ -58,7 +58,7 @@ export class ReplyReader {
     if (this.#buffer.length - this.#at + this.#moreBytes < this.#neededBytes) return null;
     this.#join();
     for (;;) {
-      const value = this.#token();
+      const value = this.#element();
       if (value === null) return null;
       if (value === undefined) continue;
       const whole = this.#place(value);
@@ -79,7 +79,7 @@ export class ReplyReader {
    * The next value without parts; undefined when an aggregate began; null when more bytes are
    * needed.
    */
-  #token(): ReplyValue | null | undefined {
+  #element(): ReplyValue | null | undefined {
     const end = this.#lineEnd();
     if (end < 0) return null;
     const type = String.fromCharCode(this.#buffer[this.#at]!);

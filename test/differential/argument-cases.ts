@@ -67,14 +67,17 @@ function wordsOf(
   const holdsOpen = (part: SyntaxArgument): boolean => numbersOf([part]).includes(open);
   return parts.flatMap((part) => {
     if (part.optional && !holdsOpen(part)) return [];
-    const token = part.token === undefined ? [] : [part.token];
-    if (part.type === "pure-token") return token;
-    if (part === open) return [...token, OPEN];
+    const keyword = part.keyword === undefined ? [] : [part.keyword];
+    if (part.type === "pure-token") return keyword;
+    if (part === open) return [...keyword, OPEN];
     if (part.type === "oneof") {
-      return [...token, ...wordsOf(command, [part.parts.find(holdsOpen) ?? part.parts[0]!], open)];
+      return [
+        ...keyword,
+        ...wordsOf(command, [part.parts.find(holdsOpen) ?? part.parts[0]!], open),
+      ];
     }
-    if (part.type === "block") return [...token, ...wordsOf(command, part.parts, open)];
-    return [...token, usualOf(command, part)];
+    if (part.type === "block") return [...keyword, ...wordsOf(command, part.parts, open)];
+    return [...keyword, usualOf(command, part)];
   });
 }
 

@@ -281,11 +281,11 @@ function replyArguments(
     const flags = [
       ...(part.optional ? ["optional"] : []),
       ...(part.multiple ? ["multiple"] : []),
-      ...(part.repeatsToken ? ["multiple_token"] : []),
+      ...(part.repeatsKeyword ? ["multiple_token"] : []),
     ];
     const optionalFields = [
       isKey,
-      part.token !== undefined,
+      part.keyword !== undefined,
       flags.length > 0,
       part.parts.length > 0,
     ];
@@ -296,7 +296,7 @@ function replyArguments(
       reply.bulkText("key_spec_index");
       reply.integer(Math.min(keys.next++, keys.last));
     }
-    if (part.token !== undefined) replyPair("token", part.token, reply);
+    if (part.keyword !== undefined) replyPair("token", part.keyword, reply);
     if (flags.length > 0) {
       reply.bulkText("flags");
       replyWords(flags, reply);

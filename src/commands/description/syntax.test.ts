@@ -4,12 +4,12 @@ import { describe, expect, test } from "vitest";
 import { displaySyntax, parseSyntax, type SyntaxArgument } from "./syntax.ts";
 import { dataCommands } from "../table.ts";
 
-/** An argument in short: `name:type`, `?` optional, `*` multiple, `TOKEN=`, parts in braces. */
+/** An argument in short: `name:type`, `?` optional, `*` multiple, `KEYWORD=`, parts in braces. */
 function short(argument: SyntaxArgument): string {
-  const token = argument.token === undefined ? "" : `${argument.token}=`;
+  const keyword = argument.keyword === undefined ? "" : `${argument.keyword}=`;
   const marks = (argument.optional ? "?" : "") + (argument.multiple ? "*" : "");
   const parts = argument.parts.length > 0 ? `{${argument.parts.map(short).join(" ")}}` : "";
-  return `${token}${argument.name}:${argument.type}${marks}${parts}`;
+  return `${keyword}${argument.name}:${argument.type}${marks}${parts}`;
 }
 
 describe("parseSyntax", () => {
@@ -78,10 +78,10 @@ describe("displaySyntax", () => {
   });
 });
 
-function wordsOf({ type, token, parts }: SyntaxArgument): number {
+function wordsOf({ type, keyword, parts }: SyntaxArgument): number {
   if (type === "block") return parts.reduce((sum, part) => sum + wordsOf(part), 0);
-  if (type === "oneof" && token === undefined) return Math.min(...parts.map(wordsOf));
-  return token === undefined || type === "pure-token" ? 1 : 2;
+  if (type === "oneof" && keyword === undefined) return Math.min(...parts.map(wordsOf));
+  return keyword === undefined || type === "pure-token" ? 1 : 2;
 }
 
 test("every data command's syntax takes as many arguments as its arity", () => {

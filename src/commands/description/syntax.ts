@@ -9,26 +9,26 @@ export interface SyntaxArgument {
    */
   readonly type: string;
   /** The word that stands before the argument, or that it is. */
-  readonly token?: string;
+  readonly keyword?: string;
   readonly optional: boolean;
   readonly multiple: boolean;
-  /** The token comes again with each repetition. */
-  readonly repeatsToken: boolean;
+  /** The keyword comes again with each repetition. */
+  readonly repeatsKeyword: boolean;
   /** The choices of a `oneof`, the parts of a `block`. */
   readonly parts: readonly SyntaxArgument[];
 }
 
-const TOKEN = /^(?:[A-Z][A-Z0-9-]*|[=~$*])$/;
+const KEYWORD = /^(?:[A-Z][A-Z0-9-]*|[=~$*])$/;
 const LABEL = /^([a-z][a-z-]*)=/;
 const REPEATED = " ...";
 
 /**
  * Parses a syntax line.
  *
- * The notation: `name`, `name:type` (a string without a type, a key when its name is key), `TOKEN`,
- * `TOKEN name` (a token belongs to the name behind it), `A|B` (one of some words), `A x | B y` (one
- * of some sequences), `[optional]`, `[label=A|B]` (a choice with a name), `(A x | B y)` (a choice
- * among other parts), and `x [x ...]` for repetition.
+ * The notation: `name`, `name:type` (a string without a type, a key when its name is key),
+ * `KEYWORD`, `KEYWORD name` (a keyword belongs to the name behind it), `A|B` (one of some words),
+ * `A x | B y` (one of some sequences), `[optional]`, `[label=A|B]` (a choice with a name), `(A x |
+ * B y)` (a choice among other parts), and `x [x ...]` for repetition.
  */
 export function parseSyntax(text: string): SyntaxArgument[] {
   return parseChoice(text);
@@ -65,8 +65,13 @@ function parseSequence(text: string): SyntaxArgument[] {
       parseBrackets(item.slice(1, -1), parts);
     } else if (item.startsWith("(")) {
       parts.push(asOne(parseChoice(item.slice(1, -1))));
-    } else if (TOKEN.test(item) && next !== undefined && !/^[[(]/.test(next) && !TOKEN.test(next)) {
-      parts.push({ ...parseWord(next), token: item });
+    } else if (
+      KEYWORD.test(item) &&
+      next !== undefined &&
+      !/^[[(]/.test(next) &&
+      !KEYWORD.test(next)
+    ) {
+      parts.push({ ...parseWord(next), keyword: item });
       at++;
     } else {
       parts.push(parseWord(item));
@@ -83,8 +88,8 @@ function parseBrackets(inside: string, parts: SyntaxArgument[]): void {
   }
   const repeated = parseSequence(inside.slice(0, -REPEATED.length));
   const last = asOne(parts.splice(parts.length - repeated.length, repeated.length));
-  const repeatsToken = asOne(repeated).token !== undefined;
-  parts.push({ ...last, multiple: true, repeatsToken });
+  const repeatsKeyword = asOne(repeated).keyword !== undefined;
+  parts.push({ ...last, multiple: true, repeatsKeyword });
 }
 
 function parseWord(word: string): SyntaxArgument {
@@ -93,7 +98,7 @@ function parseWord(word: string): SyntaxArgument {
     const parts = choices.map(parseWord);
     return argument(joinedNames(parts), "oneof", { parts });
   }
-  if (TOKEN.test(word)) return argument(word.toLowerCase(), "pure-token", { token: word });
+  if (KEYWORD.test(word)) return argument(word.toLowerCase(), "pure-token", { keyword: word });
   const [name = word, type = name === "key" ? "key" : "string"] = word.split(":");
   return argument(name, type, {});
 }
@@ -111,9 +116,17 @@ function joinedNames(parts: readonly SyntaxArgument[]): string {
 function argument(
   name: string,
   type: string,
-  rest: { readonly token?: string; readonly parts?: readonly SyntaxArgument[] },
+  rest: { readonly keyword?: string; readonly parts?: readonly SyntaxArgument[] },
 ): SyntaxArgument {
-  return { name, type, optional: false, multiple: false, repeatsToken: false, parts: [], ...rest };
+  return {
+    name,
+    type,
+    optional: false,
+    multiple: false,
+    repeatsKeyword: false,
+    parts: [],
+    ...rest,
+  };
 }
 
 /** Splits at a separator that stands in no brackets. */

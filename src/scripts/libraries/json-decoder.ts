@@ -23,7 +23,7 @@ const ESCAPED: ReadonlyMap<number, number> = new Map(
   ),
 );
 
-/** Signs that are tokens by themselves. */
+/** Signs that are lexemes by themselves. */
 const SIGNS: ReadonlyMap<number, string> = new Map(
   Object.entries({
     "{": "T_OBJ_BEGIN",
@@ -54,9 +54,9 @@ export class JsonDecoder {
   #from: Pointer = 0;
   #end: Pointer = 0;
   #at: Pointer = 0;
-  // The last token: its name as errors say it, where it is, and what it stands for.
-  #token = "";
-  #tokenAt: Pointer = 0;
+  // The last lexeme: its name as errors say it, where it is, and what it stands for.
+  #lexeme = "";
+  #lexemeAt: Pointer = 0;
   #value: number | boolean | null = null;
   /** A string without escapes is a part of the text, another one is made here. */
   #textAt: Pointer = 0;
@@ -87,12 +87,12 @@ export class JsonDecoder {
   }
 
   #fail(state: Pointer, wanted: string): never {
-    const place = this.#tokenAt - this.#from + 1;
-    const message = `Expected ${wanted} but found ${this.#token} at character ${place}`;
+    const place = this.#lexemeAt - this.#from + 1;
+    const message = `Expected ${wanted} but found ${this.#lexeme} at character ${place}`;
     return this.#lua.fail(state, message, true);
   }
 
-  /** Pushes the value that begins with the last token, with all that is in it. */
+  /** Pushes the value that begins with the last lexeme, with all that is in it. */
   #push(state: Pointer): void {
     const { module, budget } = this.#lua;
     // Of each open table the number of its last item; -1: it is an object.
@@ -107,8 +107,8 @@ export class JsonDecoder {
         if (index < 0) module._lua_rawset(state, -3);
         else module._lua_rawseti(state, -2, index);
         this.#next(state);
-        if (this.#token === (index < 0 ? "T_OBJ_END" : "T_ARR_END")) continue;
-        if (this.#token !== "T_COMMA") {
+        if (this.#lexeme === (index < 0 ? "T_OBJ_END" : "T_ARR_END")) continue;
+        if (this.#lexeme !== "T_COMMA") {
           this.#fail(state, index < 0 ? "comma or object end" : "comma or array end");
         }
         this.#next(state);
@@ -119,10 +119,10 @@ export class JsonDecoder {
     }
   }
 
-  /** Pushes one value; false: it is a table, whose first item begins with the last token now. */
+  /** Pushes one value; false: it is a table, whose first item begins with the last lexeme now. */
   #begin(state: Pointer, open: number[]): boolean {
     const { module } = this.#lua;
-    switch (this.#token) {
+    switch (this.#lexeme) {
       case "T_STRING":
         this.#pushText(state);
         return true;
@@ -137,7 +137,7 @@ export class JsonDecoder {
         return true;
       case "T_OBJ_BEGIN":
       case "T_ARR_BEGIN": {
-        const isObject = this.#token === "T_OBJ_BEGIN";
+        const isObject = this.#lexeme === "T_OBJ_BEGIN";
         this.#deeper(state, open.length + 1);
         module._lua_createtable(state, 0, 0);
         if (this.#next(state) === (isObject ? "T_OBJ_END" : "T_ARR_END")) return true;
@@ -158,9 +158,9 @@ export class JsonDecoder {
     this.#lua.fail(state, message, true);
   }
 
-  /** Pushes a key of an object; its value begins with the last token then. */
+  /** Pushes a key of an object; its value begins with the last lexeme then. */
   #key(state: Pointer): void {
-    if (this.#token !== "T_STRING") this.#fail(state, "object key string");
+    if (this.#lexeme !== "T_STRING") this.#fail(state, "object key string");
     this.#pushText(state);
     if (this.#next(state) !== "T_COLON") this.#fail(state, "colon");
     this.#next(state);
@@ -172,20 +172,20 @@ export class JsonDecoder {
     } else this.#made.push(state);
   }
 
-  /** Finds the next token; returns its name. */
+  /** Finds the next lexeme; returns its name. */
   #next(state: Pointer): string {
     const { bytes } = this.#lua;
     this.#skipSpace();
     const at = this.#at;
-    this.#tokenAt = at;
+    this.#lexemeAt = at;
     const sign = at < this.#end ? bytes[at]! : 0;
     const type = at < this.#end ? SIGNS.get(sign) : "T_END";
     if (type !== undefined) {
-      this.#token = type;
+      this.#lexeme = type;
       if (type !== "T_END") this.#at++;
     } else if (sign === QUOTE) this.#string(state);
     else this.#word(at);
-    return this.#token;
+    return this.#lexeme;
   }
 
   #skipSpace(): void {
@@ -211,7 +211,7 @@ export class JsonDecoder {
       if (++end % PIECE_BYTES === 0) budget.spend(PIECE_BYTES >> 3);
     }
     if (end > at && end - at <= SHORT_DIGITS && !Number.isNaN(digits) && bytes[at] !== 0x30) {
-      this.#token = "T_NUMBER";
+      this.#lexeme = "T_NUMBER";
       this.#value = digits;
       this.#at = end;
       return;
@@ -220,18 +220,18 @@ export class JsonDecoder {
     for (const [word, value] of WORDS) {
       if (!text.startsWith(word)) continue;
       this.#at += word.length;
-      this.#token = value === null ? "T_NULL" : "T_BOOLEAN";
+      this.#lexeme = value === null ? "T_NULL" : "T_BOOLEAN";
       this.#value = value;
       return;
     }
     const isInvalid = INVALID_NUMBER.test(text);
     const found = NUMBER.exec(text)?.[0];
     if (!/^[-\d]/.test(text) && !(isInvalid && this.#settings.decodesInvalid)) {
-      this.#token = "invalid token";
+      this.#lexeme = "invalid token";
     } else if (found === undefined || (isInvalid && !this.#settings.decodesInvalid)) {
-      this.#token = "invalid number";
+      this.#lexeme = "invalid number";
     } else {
-      this.#token = "T_NUMBER";
+      this.#lexeme = "T_NUMBER";
       this.#value = numberOf(found);
       this.#at += found.length;
     }
@@ -250,7 +250,7 @@ export class JsonDecoder {
         this.#textLength = at - from;
         this.#made?.append(bytes, from, at - from);
         this.#at = at + 1;
-        this.#token = "T_STRING";
+        this.#lexeme = "T_STRING";
         return;
       }
       if (byte !== BACKSLASH) continue;
@@ -273,8 +273,8 @@ export class JsonDecoder {
   }
 
   #wrong(problem: string, at: Pointer): void {
-    this.#token = problem;
-    this.#tokenAt = at;
+    this.#lexeme = problem;
+    this.#lexemeAt = at;
   }
 
   /** The character of `\uXXXX`, or of two that belong together, as UTF-8, a character per byte. */

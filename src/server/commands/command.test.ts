@@ -64,7 +64,7 @@ const TYPES = [
 /** A choice between `TOKEN value` and others of its kind takes two. */
 function wordsOf({ type, parts }: SyntaxArgument): number {
   const isPair = (part: SyntaxArgument): boolean =>
-    part.token !== undefined && part.type !== "pure-token";
+    part.keyword !== undefined && part.type !== "pure-token";
   return type === "oneof" && parts.every(isPair) ? 2 : 1;
 }
 
