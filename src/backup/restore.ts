@@ -8,6 +8,7 @@ import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import type { Random } from "../platform/random.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
+import type { Applier } from "../replica/apply/applier.ts";
 import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import { SnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
@@ -25,6 +26,8 @@ export interface RestoreHost extends Omit<ReplayHost, "onRead"> {
   readonly random: Random;
   /** Told how much of the backup is read, from 0 to 1. */
   readonly onProgress?: (done: number) => void;
+  /** Gets each shard before it is saved, and the time at which its keys are as they were. */
+  readonly onShard?: (applier: Applier, nowMs: number) => void;
 }
 
 /** What is wanted. */
@@ -161,6 +164,7 @@ async function restoreShards(
         wanted.push(...shards.slice(1).map(({ id }) => id));
       }
       await renew(replay, { nowMs: host.clock.wallMs(), voters, laterMs });
+      host.onShard?.(replay.applier, timeMs + laterMs);
       for (let database = 0; database < DATABASE_COUNT; database++) keys += keyspace.size(database);
       snapshots.push(await save(host, replay, job, shard));
     } finally {

@@ -30,8 +30,15 @@ const WAIT_MS = 30_000;
 const HAND_OVER_MS = 2_000;
 const DRAIN_MS = 2_000;
 
+/** A database with what it is made of. */
+export interface OpenedNode {
+  readonly database: EmbeddedDatabase;
+  readonly cluster: ClusterNode;
+  readonly server: RespServer;
+}
+
 /** See `open`. */
-export async function openNode(path: string, options: OpenOptions): Promise<EmbeddedDatabase> {
+export async function openNode(path: string, options: OpenOptions): Promise<OpenedNode> {
   requireOptions(options);
   const isInMemory = path === IN_MEMORY;
   const time = options.clock === "virtual" ? new VirtualTime(Date.now()) : null;
@@ -55,7 +62,7 @@ async function openOn(
   config: NodeConfig,
   { report = () => {}, waitMs = WAIT_MS }: OpenOptions,
   time: VirtualTime | null,
-): Promise<EmbeddedDatabase> {
+): Promise<OpenedNode> {
   let link: NodeLink | null = null;
   const onFatal = (error: Error): void => {
     report("error", "the node stops: it cannot go on safely", { error: error.message });
@@ -87,7 +94,8 @@ async function openOn(
     throw error;
   }
   const port = config.bind.length === 0 ? null : config.port;
-  return new NodeDatabase(made, port, time, (directory) => backups.write(directory));
+  const database = new NodeDatabase(made, port, time, (directory) => backups.write(directory));
+  return { database, cluster, server };
 }
 
 /** A lone node serves after some turns of the loop; one with peers waits for leaders. */

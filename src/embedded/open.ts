@@ -61,5 +61,5 @@ export interface OpenOptions {
  */
 export async function open(path: string, options: OpenOptions = {}): Promise<EmbeddedDatabase> {
   const { openNode } = await import("./open-node.ts");
-  return openNode(path, options);
+  return (await openNode(path, options)).database;
 }

@@ -5,7 +5,7 @@ import type { RespServer } from "../core/resp-server.ts";
 import { type Assignment, findParameter, setParameters } from "./parameters.ts";
 
 /** Name of the system's data that holds them all, as JSON: so that some can change as one. */
-const KEY = "settings";
+export const SETTINGS_NAME = "settings";
 
 /** As one node knows them. */
 export class SharedSettings implements Part {
@@ -32,7 +32,7 @@ export class SharedSettings implements Part {
     const wanted = assignments.map(({ parameter: { name, newName }, text }) => {
       return [newName ?? name, text] as const;
     });
-    await this.#server.systemData.change(KEY, (present) =>
+    await this.#server.systemData.change(SETTINGS_NAME, (present) =>
       JSON.stringify([...new Map([...decode(present ?? ""), ...wanted])]),
     );
   }
@@ -40,7 +40,7 @@ export class SharedSettings implements Part {
   /** Takes over what the log says. */
   onSystemData(): void {
     const server = this.#server;
-    const text = server.systemData.get(KEY) ?? "";
+    const text = server.systemData.get(SETTINGS_NAME) ?? "";
     if (text === this.#text) return;
     const before = this.#values;
     this.#text = text;

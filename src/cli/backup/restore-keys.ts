@@ -1,0 +1,161 @@
+// `kvorum restore --prefix`: keys of a time of a backup, back into a cluster that runs.
+import { setMaxListeners } from "node:events";
+import { timeText } from "../../backup/timeline.ts";
+import { DbError } from "../../base/errors.ts";
+import type { ClientAddress } from "../../client/resp-client.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
+import { type ActFlags, confirm, tell } from "../act.ts";
+import { addressOf, type ConnectFlags, withClient } from "../connect-flags.ts";
+import { quoted } from "../console/reply-format.ts";
+import { keyText } from "../import/context.ts";
+import { countText, keysText } from "../import/import-progress.ts";
+import { Progress } from "../progress.ts";
+import { ask } from "../replies.ts";
+import { KeyReturn } from "./key-return.ts";
+import { PrivateCopy } from "./private-copy.ts";
+import { type FolderFlags, openFolder } from "./shelf.ts";
+import { withWorkFolder } from "./work-folder.ts";
+
+/** What commander makes of the flags. */
+export interface KeysFlags extends FolderFlags, ConnectFlags, ActFlags {
+  readonly at?: number;
+  readonly expiries: "kept" | "moved";
+  readonly db?: number;
+  readonly delete: boolean;
+  readonly work?: string;
+}
+
+const MOVED = "--expiries moved gives keys the time that they had left";
+
+/** Says what would happen, asks, and does it. @returns Whether no key was refused. */
+export async function restoreKeys(
+  directory: string,
+  text: string,
+  flags: KeysFlags,
+): Promise<boolean> {
+  const folder = await openFolder(directory, flags);
+  // Before the long work: is it there, and may this user in?
+  await withClient(flags, (client) => ask(client, "PING"));
+  const progress = new Progress();
+  const prefix = Buffer.from(text);
+  const all = Array.from({ length: DATABASE_COUNT }, (_, database) => database);
+  const databases = flags.db === undefined ? all : [flags.db];
+  const told = new Set<string>();
+  const onWait = (reason: string): void => {
+    progress.end();
+    if (!told.has(reason)) process.stderr.write(`kvorum: waiting: ${reason}\n`);
+    told.add(reason);
+  };
+  const job = { prefix, target: addressOf(flags), progress, signal: endless(), onWait };
+  const returns = new Map(databases.map((each) => [each, new KeyReturn(job, each)]));
+  const wish = {
+    atMs: flags.at ?? null,
+    movesExpiries: flags.expiries === "moved",
+    onExpiring: (database: number, key: Buffer, atMs: number) =>
+      returns.get(database)?.noteExpiring(key, atMs),
+  };
+  return withWorkFolder(flags.work, (work) =>
+    PrivateCopy.with(folder, { ...wish, directory: work }, progress, (copy) =>
+      bringBack(copy, [...returns.values()], job, flags),
+    ),
+  ).finally(() => progress.end());
+}
+
+/** Signals end the process; every key that waits listens all the same. */
+function endless(): AbortSignal {
+  const { signal } = new AbortController();
+  setMaxListeners(0, signal);
+  return signal;
+}
+
+interface Job {
+  readonly prefix: Buffer;
+  readonly target: ClientAddress;
+  readonly progress: Progress;
+}
+
+type Counts = KeyReturn["counts"];
+
+function sumOf(returns: readonly KeyReturn[]): Counts {
+  const sum = { past: 0, present: 0, newer: 0, expired: 0, restored: 0, deleted: 0 };
+  for (const { counts } of returns) {
+    for (const name of Object.keys(sum) as (keyof Counts)[]) sum[name] += counts[name];
+  }
+  return sum;
+}
+
+async function bringBack(
+  copy: PrivateCopy,
+  returns: readonly KeyReturn[],
+  { prefix, target, progress }: Job,
+  flags: KeysFlags,
+): Promise<boolean> {
+  progress.show("comparing", null);
+  for (const each of returns) await each.survey(copy);
+  progress.end();
+  const [found, time] = [sumOf(returns), timeText(copy.timeMs)];
+  const named = prefix.length === 0 ? "" : ` with the prefix ${quoted(prefix)}`;
+  const which = `${named}${flags.db === undefined ? "" : ` in database ${flags.db}`}`;
+  if (found.past === 0 && !(flags.delete && found.newer > 0)) {
+    if (found.expired === 0) throw new DbError("NO_KEYS", `there was no key${which} at ${time}`);
+    const were = `${keysText(found.expired)}${which} at ${time}`;
+    throw new DbError("NO_KEYS", `${were}, and all expired since: ${MOVED}`);
+  }
+  const back = `${keysText(found.past)}${which} back to ${time} at ${target.host}:${target.port}`;
+  const over = `${countText(found.present)} of them overwritten`;
+  const newer = flags.delete ? found.newer : 0;
+  const effect = [`${back}, ${over}`, ...restOf({ ...found, deleted: newer }, flags)].join("; ");
+  if (!(await confirm(effect, flags))) return true;
+  const failed = await change(copy, returns, progress, flags);
+  const done = sumOf(returns);
+  const { restored, deleted, expired } = done;
+  const lines = [
+    `${keysText(restored)}${which} back to ${time}`,
+    ...restOf(done, flags),
+    ...failed.map((each) => `not restored: ${each}`),
+  ];
+  const facts = { restored, deleted, stayed: done.newer - deleted, expired, failed };
+  tell(flags, { done: true, time, timeMs: copy.timeMs, ...facts }, lines.join("\n"));
+  return failed.length === 0;
+}
+
+/** @returns The keys that were refused, each with why. */
+async function change(
+  copy: PrivateCopy,
+  returns: readonly KeyReturn[],
+  progress: Progress,
+  flags: KeysFlags,
+): Promise<string[]> {
+  const failed: string[] = [];
+  const { past } = sumOf(returns);
+  const tellOfEnd = (): void => {
+    progress.end();
+    const done = `${countText(sumOf(returns).restored)} of ${keysText(past)}`;
+    process.stderr.write(`kvorum: stopped after ${done}: give the command again for all\n`);
+  };
+  const onBatch = (): void => {
+    const { restored } = sumOf(returns);
+    progress.show(`${countText(restored)} of ${keysText(past)}`, restored / past);
+  };
+  process.on("exit", tellOfEnd);
+  for (const each of returns) {
+    await each.restore(copy, onBatch, (key, reason) => {
+      failed.push(`${keyText(each.database, key)}: ${reason}`);
+    });
+  }
+  // What has not come back may be all that is left of it.
+  if (flags.delete && failed.length === 0) for (const each of returns) await each.deleteNewer();
+  process.off("exit", tellOfEnd);
+  progress.end();
+  return failed;
+}
+
+/** What becomes of the keys that do not come back. */
+function restOf({ newer, deleted, expired }: Counts, flags: KeysFlags): string[] {
+  const advice = flags.delete ? "" : " (--delete deletes them)";
+  const left = `left as they are${advice}`;
+  return [
+    newer === 0 ? "" : `${keysText(newer)} that did not exist then: ${deleted ? "deleted" : left}`,
+    expired === 0 ? "" : `${keysText(expired)} expired since: not restored (${MOVED})`,
+  ].filter((part) => part !== "");
+}

@@ -1,0 +1,54 @@
+// A temporary folder for data out of a backup. They lie there in the clear, so it is its owner's
+// alone, and goes however the process ends, but for SIGKILL.
+import { mkdtempSync, rmSync } from "node:fs";
+import { constants, tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { codeOf, DbError } from "../../base/errors.ts";
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+/** As shells have it: the status of a process that a signal ended is this and its number. */
+const SIGNALLED = 128;
+
+/**
+ * Runs `use` with a new folder. A signal meanwhile ends the process at once.
+ *
+ * @param parent What `--work` says.
+ * @throws DbError `NOT_WRITABLE`, `NO_ROOM`.
+ */
+export async function withWorkFolder<T>(
+  parent: string | undefined,
+  use: (directory: string) => Promise<T>,
+): Promise<T> {
+  const advice = "--work names another folder for temporary data";
+  let directory: string | null = null;
+  // A thread may still be making a file in it.
+  const remove = (): void => {
+    if (directory !== null) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  };
+  process.on("exit", remove);
+  for (const signal of SIGNALS) process.on(signal, exitBy);
+  try {
+    directory = makeFolder(resolve(parent ?? tmpdir()), advice);
+    return await use(directory);
+  } catch (error) {
+    if (codeOf(error) !== "NO_ROOM") throw error;
+    throw new DbError("NO_ROOM", `${(error as Error).message}: ${advice}`);
+  } finally {
+    remove();
+    process.off("exit", remove);
+    for (const signal of SIGNALS) process.off(signal, exitBy);
+  }
+}
+
+function makeFolder(parent: string, advice: string): string {
+  try {
+    return mkdtempSync(join(parent, "kvorum-work-"));
+  } catch (error) {
+    const text = `cannot make a folder in ${parent} (${codeOf(error)}): ${advice}`;
+    throw new DbError("NOT_WRITABLE", text, { directory: parent });
+  }
+}
+
+function exitBy(signal: (typeof SIGNALS)[number]): void {
+  process.exit(SIGNALLED + constants.signals[signal]);
+}

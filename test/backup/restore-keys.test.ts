@@ -1,0 +1,132 @@
+// `kvorum restore --prefix`: keys of a past time, back into a cluster that runs.
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import type { RespConnection } from "../support/resp-connection.ts";
+import { allTypes, backUp, contentsOf, launch, run, say, succeed } from "./tools.ts";
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+describe.each(["memory", "disk"] as const)("keys of three shards, in %s", (engine) => {
+  const [folder, work] = [lab.freshFolder("backup"), lab.freshFolder("work")];
+  const key = join(lab.freshFolder("key"), "key");
+  let server: KvorumServer;
+  let client: RespConnection;
+  let before: Record<string, string>;
+  let timeMs: number;
+  const restoring = (prefix: string): (string | number)[] => {
+    const from = [folder, "--key-file", key, "--at", timeMs, "--work", work];
+    return ["restore", ...from, "-p", server.port, "--prefix", prefix];
+  };
+
+  beforeAll(async () => {
+    server = await KvorumServer.start(lab, { fsync: "no", shards: 3, engine });
+    client = await server.connect();
+    await say(client, ...allTypes("u[1]:"), "HEXPIRE u[1]:hash 7000 FIELDS 1 age", "SET u1:x old");
+    await say(client, "SELECT 3", "SET u[1]:far away", "SELECT 0");
+    await client.call("SET", "u[1]:long", "x".repeat(9 * 2 ** 20));
+    before = await contentsOf(client, [0, 3]);
+    await succeed(lab, "backup", "--new-key", key);
+    await say(client, "SET u[1]:short 1 PX 3000", "SET session 1 PX 3000");
+    const expiresMs = Date.now() + 3000;
+    timeMs = Date.now() + 1;
+    await pause(5);
+    await say(client, "FLUSHALL", "SET u[1]:list other", "SET u[1]:new 1", "SET u1:x new");
+    await backUp(lab, server, folder, "--key-file", key);
+    await pause(expiresMs - Date.now());
+  });
+  afterAll(() => server.stop());
+
+  it("says what would happen, and changes nothing unasked", async () => {
+    const { code, output } = await run(lab, ...restoring("u[1]:"));
+    expect(output).toMatch(/9 keys with the prefix "u\[1]:" back to .*, 1 of them overwritten/);
+    expect(output).toContain("1 key that did not exist then: left as they are");
+    expect(output).toMatch(/1 key expired since.*--expiries moved.*NOT_CONFIRMED/);
+    expect(code).toBe(1);
+    expect(await succeed(lab, ...restoring("u[1]:"), "--dry-run", "--delete")).toContain("deleted");
+    expect(await client.ask("DBSIZE")).toContain("3");
+    expect(readdirSync(work)).toEqual([]);
+  });
+
+  it("brings back all types with their expiries, and leaves other keys", async () => {
+    const told: unknown = JSON.parse(await succeed(lab, ...restoring("u[1]:"), "-y", "--json"));
+    expect(told).toMatchObject({ restored: 9, stayed: 1, deleted: 0, expired: 1, failed: [] });
+    const others = { "0 u1:x": "string -1 new", "0 u[1]:new": "string -1 1" };
+    expect(await contentsOf(client, [0, 3])).toEqual({ ...before, ...others });
+    const { items } = await client.call("HTTL", "u[1]:hash", "FIELDS", 1, "age");
+    expect(Number(items[0]!.text)).toBeGreaterThan(6000);
+    expect((await client.call("XINFO", "GROUPS", "u[1]:stream")).items).toHaveLength(1);
+  });
+
+  it("deletes newer keys when told to, in one database", async () => {
+    await say(client, "SET u[1]:short renewed", "SELECT 3", "SET u[1]:new 3", "SELECT 0");
+    await succeed(lab, ...restoring("u[1]:"), "-y", "--delete", "--db", 0);
+    expect(await contentsOf(client, [0, 3])).toEqual({
+      ...before,
+      "0 u1:x": "string -1 new",
+      "0 u[1]:short": "string -1 renewed",
+      "3 u[1]:new": "string -1 3",
+    });
+  });
+
+  if (engine === "disk") return;
+
+  it("tells expired keys from those that never were, and moves their expiries", async () => {
+    expect((await run(lab, ...restoring("nobody"), "-y")).output).toMatch(/no key.*NO_KEYS/);
+    expect((await run(lab, ...restoring("session"), "-y")).output).toMatch(/expired.*NO_KEYS/);
+    await succeed(lab, ...restoring("session"), "-y", "--expiries", "moved");
+    expect(Number((await client.call("PTTL", "session")).text)).toBeGreaterThan(0);
+  });
+
+  it("names the keys that the cluster refuses, and deletes none then", async () => {
+    await say(client, "ACL SETUSER half on >secret +@all ~*:soon %R~*", "SET u[1]:soon 1");
+    const login = ["--user", "half", "-a", "secret", "--db", 0];
+    const { code, output } = await run(lab, ...restoring("u[1]:s"), ...login, "-y", "--delete");
+    expect(output).toMatch(/not restored: "u\[1]:set": .*NOPERM/);
+    expect((await client.call("GET", "u[1]:soon")).text).toBe("1");
+    expect(code).toBe(1);
+  });
+
+  it("keeps its folder to its owner, and removes it on Ctrl-C", async () => {
+    const program = launch(lab, ...restoring("u[1]:"), "--dry-run");
+    while (readdirSync(work).length === 0) await pause(2);
+    expect(statSync(join(work, readdirSync(work)[0]!)).mode & 0o777).toBe(0o700);
+    program.signal("SIGINT");
+    expect((await program.end()).code).toBe(130);
+    expect(readdirSync(work)).toEqual([]);
+  });
+
+  it("refuses flags that do not go together", async () => {
+    const to = join(work, "new");
+    expect((await run(lab, "restore", folder)).output).toMatch(/--to DIR.*--prefix TEXT/);
+    const dry = await run(lab, "restore", folder, "--to", to, "--dry-run");
+    expect(dry.output).toContain("cannot be used with");
+    const lost = await run(lab, ...restoring("u"), "--work", to);
+    expect(lost.output).toMatch(/--work names another.*NOT_WRITABLE/);
+  });
+});
+
+it("restores no transaction over shards half, whatever the time", async () => {
+  const server = await KvorumServer.start(lab, { fsync: "no", shards: 3 });
+  const client = await server.connect();
+  const keys = Array.from({ length: 12 }, (_, at) => `k:${at}`);
+  const write = (round: number): Promise<unknown> =>
+    client.call("MSET", ...keys.flatMap((key) => [key, round]));
+  await write(0);
+  const fromMs = Date.now();
+  for (let round = 1; round <= 60; round++) await write(round);
+  const spanMs = Date.now() - fromMs;
+  const folder = lab.freshFolder("backup");
+  await backUp(lab, server, folder);
+  for (const part of [0.3, 0.5, 0.7]) {
+    const at = fromMs + Math.round(part * spanMs);
+    await succeed(lab, "restore", folder, "--at", at, "--prefix", "k:", "-p", server.port, "-y");
+    const values = new Set((await client.call("MGET", ...keys)).items.map(({ text }) => text));
+    expect(values.size).toBe(1);
+    expect(values).not.toContain("60");
+  }
+});
