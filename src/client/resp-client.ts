@@ -112,6 +112,24 @@ export class RespClient {
     });
   }
 
+  /** Sends so many commands, one at least, that are encoded already; resolves with all replies. */
+  sendEncoded(bytes: Uint8Array, count: number): Promise<ReplyValue[]> {
+    return new Promise((resolve, reject) => {
+      if (this.#failure !== null) {
+        reject(this.#failure);
+        return;
+      }
+      const replies: ReplyValue[] = [];
+      const take = (reply: ReplyValue): void => {
+        if (replies.push(reply) === count) resolve(replies);
+      };
+      const waiter = { resolve: take, reject };
+      for (let left = count; left > 0; left--) this.#waiters.push(waiter);
+      this.#socket.write(bytes);
+      this.#socket.setTimeout(this.#answerMsMax);
+    });
+  }
+
   close(): void {
     this.#fail(new DbError("DISCONNECTED", "the connection was closed"));
     this.#socket.destroy();

@@ -23,21 +23,34 @@ export function isInstalled(program: string): boolean {
 /** Redis without persistence, with Kvorum's limits. */
 export class RedisServer {
   readonly port: number;
+  /** Where it saves. */
+  readonly folder: string;
   readonly #program: Program;
 
-  private constructor(port: number, program: Program) {
+  private constructor(port: number, folder: string, program: Program) {
     this.port = port;
+    this.folder = folder;
     this.#program = program;
   }
 
-  /** Starts it and waits until it serves. */
-  static async start(lab: Lab): Promise<RedisServer> {
+  /**
+   * Starts it and waits until it serves.
+   *
+   * @param flags More settings, or others.
+   * @param command That of another release.
+   */
+  static async start(
+    lab: Lab,
+    flags: readonly string[] = [],
+    command = "redis-server",
+  ): Promise<RedisServer> {
     const port = await freePort();
-    const args = ["--port", String(port), "--bind", "127.0.0.1", "--dir", lab.freshFolder("redis")];
+    const folder = lab.freshFolder("redis");
+    const args = ["--port", String(port), "--bind", "127.0.0.1", "--dir", folder];
     args.push("--save", "", "--appendonly", "no", "--proto-max-bulk-len", String(64 * 1024 * 1024));
-    const program = lab.start("redis-server", args);
+    const program = lab.start(command, [...args, ...flags]);
     await program.seen(/Ready to accept connections/);
-    return new RedisServer(port, program);
+    return new RedisServer(port, folder, program);
   }
 
   /** A new connection. */

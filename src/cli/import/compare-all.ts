@@ -4,15 +4,14 @@ import { differenceOf } from "./compare-key.ts";
 import { isOnlyInTarget } from "./copy-all.ts";
 import { countText, ImportProgress, type ImportSize } from "./import-progress.ts";
 import { type ImportPlan, keyText, withContext } from "./context.ts";
+import { isPositionKey } from "./replay/lanes.ts";
 import { walk } from "./walk.ts";
 
-const COLUMNS: readonly Column[] = [
-  { heading: "DATABASE", side: "right" },
-  { heading: "KEYS IN REDIS", side: "right" },
-  { heading: "THE SAME IN KVORUM", side: "right" },
-  { heading: "DIFFERENT", side: "right" },
-  { heading: "ONLY IN KVORUM", side: "right" },
-];
+function columnsOf({ sourceName }: ImportPlan): Column[] {
+  const own = `KEYS IN ${sourceName.toUpperCase()}`;
+  const headings = ["DATABASE", own, "THE SAME IN KVORUM", "DIFFERENT", "ONLY IN KVORUM"];
+  return headings.map((heading) => ({ heading, side: "right" }));
+}
 
 /**
  * Compares all keys, names those that differ, and prints the numbers.
@@ -51,7 +50,7 @@ export async function compareAll(
         });
         if (allowsMore) return;
         await walk(context, context.target, async (key) => {
-          if (!(await isOnlyInTarget(context, key))) return;
+          if (isPositionKey(key) || !(await isOnlyInTarget(context, key))) return;
           differs(key, "only in Kvorum");
           counts.more++;
         });
@@ -63,6 +62,6 @@ export async function compareAll(
   } finally {
     progress.end();
   }
-  process.stdout.write(`${textTable(COLUMNS, rows).join("\n")}\n`);
+  process.stdout.write(`${textTable(columnsOf(plan), rows).join("\n")}\n`);
   return isSame;
 }

@@ -20,7 +20,9 @@ export async function differenceOf(
   const look = (): Promise<string | null> =>
     patiently(context, () => lookAt(context, key, bytes, onLeftBehind));
   // What was written or has expired between two reads is no difference.
-  return (await look()) === null ? null : look();
+  if ((await look()) === null) return null;
+  await context.catchUp?.();
+  return look();
 }
 
 async function lookAt(

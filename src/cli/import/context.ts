@@ -2,15 +2,15 @@
 // server that is away for a while.
 import { quoted } from "../console/reply-format.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { ImportProgress } from "./import-progress.ts";
 import { Link } from "./link.ts";
 import type { Page } from "./pages.ts";
 import { DbError } from "../../base/errors.ts";
 import { setTimeout as pause } from "node:timers/promises";
 
-/** What to do. */
-export interface ImportPlan {
-  readonly source: ClientAddress;
+/** What to do with Kvorum, wherever the data come from. */
+export interface TargetPlan {
   readonly target: ClientAddress;
   /** Null: all. */
   readonly database: number | null;
@@ -23,14 +23,31 @@ export interface ImportPlan {
   readonly signal: AbortSignal;
 }
 
-/** One database on its way from Redis to Kvorum. */
-export interface ImportContext {
-  readonly source: Link;
-  readonly target: Link;
+/** What to do. */
+export interface ImportPlan extends TargetPlan {
+  readonly source: ClientAddress;
+  /** For messages: `Redis`. */
+  readonly sourceName: string;
+  /** Whether Kvorum's expiries are held, see `replay/held-expiries.ts`. */
+  readonly isHeld?: boolean;
+  /** Where Kvorum follows: resolves when it has all that the source has done so far. */
+  readonly catchUp?: () => Promise<void>;
+}
+
+/** Who waits for a server. */
+export interface Patience {
   /** Aborted when somebody wants the end. */
   readonly signal: AbortSignal;
   /** Told why nothing moves. */
   readonly onWait: (reason: string) => void;
+}
+
+/** One database on its way from Redis to Kvorum. */
+export interface ImportContext extends Patience {
+  readonly source: Link;
+  readonly target: Link;
+  /** See {@link ImportPlan.catchUp}. */
+  readonly catchUp?: (() => Promise<void>) | undefined;
   /** Told of each part of a value that is done. */
   readonly onPage: (key: Buffer, page: Page) => void;
 }
@@ -44,6 +61,7 @@ const PASSING: ReadonlySet<unknown> = new Set([
   "OOM",
   "BUSY",
   "MASTERDOWN",
+  "NOMASTERLINK",
 ]);
 const LOST: ReadonlySet<string> = new Set(["DISCONNECTED", "CONNECT_FAILED"]);
 const FIRST_DELAY_MS = 100;
@@ -57,7 +75,7 @@ const PATIENCE_MS = 10 * 60_000;
  *
  * @throws The step's error when it is of another kind, or stays for ten minutes.
  */
-export async function patiently<T>(context: ImportContext, step: () => Promise<T>): Promise<T> {
+export async function patiently<T>(context: Patience, step: () => Promise<T>): Promise<T> {
   const startedMs = performance.now();
   for (let delayMs = FIRST_DELAY_MS; ; delayMs = Math.min(2 * delayMs, DELAY_MS_MAX)) {
     try {
@@ -76,6 +94,19 @@ export function isPassing(error: DbError): boolean {
   return LOST.has(error.code) || PASSING.has(error.facts["replyCode"]);
 }
 
+/** Whether an error is about one command alone, and will come again. */
+export function isRefusal(error: unknown): error is DbError {
+  return error instanceof DbError && error.code === "REFUSED" && !isPassing(error);
+}
+
+/** Whether the keys of a database are to come over. */
+export function isWanted(plan: TargetPlan, database: number): boolean {
+  return (plan.database ?? database) === database;
+}
+
+/** Why the keys of a database beyond Kvorum's do not come over. */
+export const FAR_DATABASE: string = `Kvorum has databases 0 to ${DATABASE_COUNT - 1}`;
+
 /** Runs `use` with connections to one database. */
 export async function withContext(
   plan: ImportPlan,
@@ -83,12 +114,12 @@ export async function withContext(
   progress: ImportProgress,
   use: (context: ImportContext) => Promise<void>,
 ): Promise<void> {
-  const source = new Link("Redis", plan.source, database);
-  const target = new Link("Kvorum", plan.target, database);
+  const source = new Link(plan.sourceName, plan.source, database);
+  const target = new Link("Kvorum", plan.target, database, plan.isHeld);
   const onWait = (reason: string): void => progress.wait(reason);
   const onPage = (key: Buffer, page: Page): void => progress.addPage(key, page);
   try {
-    await use({ source, target, signal: plan.signal, onWait, onPage });
+    await use({ source, target, signal: plan.signal, onWait, onPage, catchUp: plan.catchUp });
   } finally {
     source.close();
     target.close();

@@ -1,7 +1,7 @@
 // All keys of some databases from Redis to Kvorum.
 import { copyKey } from "./copy-key.ts";
 import { countText, ImportProgress, type ImportSize, keysText } from "./import-progress.ts";
-import type { Link } from "./link.ts";
+import { expiryOf, type Link } from "./link.ts";
 import { type ImportPlan, keyText, withContext, patiently, type ImportContext } from "./context.ts";
 import { walk } from "./walk.ts";
 import { numberOf } from "../replies.ts";
@@ -58,7 +58,7 @@ export async function deleteOthers(plan: ImportPlan, databases: readonly number[
     }
   } finally {
     progress.end();
-    process.stdout.write(`${keysText(deleted)} deleted that Redis does not have\n`);
+    process.stdout.write(`${keysText(deleted)} deleted that ${plan.sourceName} does not have\n`);
   }
 }
 
@@ -66,7 +66,13 @@ export async function deleteOthers(plan: ImportPlan, databases: readonly number[
 export async function isOnlyInTarget(context: ImportContext, key: Buffer): Promise<boolean> {
   const has = async (link: Link): Promise<boolean> =>
     numberOf(await patiently(context, () => link.ask("EXISTS", key))) === 1;
-  return !(await has(context.source)) && has(context.target);
+  const { source, target } = context;
+  if (await has(source)) return false;
+  await context.catchUp?.();
+  if (!target.isHeld) return has(target);
+  // A source that is a replica hides an expired key before it deletes it.
+  const expireAtMs = await patiently(context, () => expiryOf(target, key));
+  return expireAtMs === 0 || (expireAtMs !== null && expireAtMs > Date.now());
 }
 
 function rest({ kept, gone, failed }: Readonly<Record<string, number>>): string {

@@ -1,11 +1,10 @@
 // One key from Redis to Kvorum: as Redis packs it where that is small and understood, else in
 // pages.
-import { viewOf } from "../../base/bytes.ts";
-import { DbError } from "../../base/errors.ts";
-import { slotOf } from "../../base/slot.ts";
 import { textOf } from "../../client/resp-client.ts";
+import { Draft } from "./draft.ts";
 import { expiryOf, Refusal, type Link } from "./link.ts";
-import { isPassing, patiently, type ImportContext } from "./context.ts";
+import { isRefusal, patiently, type ImportContext } from "./context.ts";
+import { STRING_PAGE_BYTES } from "./pages.ts";
 import { valueTypes } from "./value-types.ts";
 import { numberOf } from "../replies.ts";
 
@@ -16,13 +15,8 @@ export type Outcome =
 
 /** Larger values go in pages of so many bytes: neither side stands still for one. */
 const PAGE_BYTES = 2 * 1024 * 1024;
-/** Each part that is written to a string copies the string: few long ones. */
-const STRING_PAGE_BYTES = 16 * 1024 * 1024;
 const WHOLE_BYTES_MAX = 8 * 1024 * 1024;
 const ELEMENTS_MAX = 10_000;
-/** What an import that was killed has left goes by itself after a day. */
-const DRAFT_MS = 86_400_000;
-const DRAFT_PREFIX = "kvorum-import:";
 
 /**
  * Copies a key. Safe to repeat: it appears in the target whole, in one step.
@@ -44,17 +38,8 @@ export async function copyKey(
     });
   } catch (error) {
     // Of this key alone; a server that is gone for good ends the import.
-    if (!(error instanceof DbError) || error.code !== "REFUSED" || isPassing(error)) throw error;
+    if (!isRefusal(error)) throw error;
     return { kind: "failed", reason: error.message };
-  }
-}
-
-/** A name for a value that is not whole, in the slot of its key: there it can be renamed. */
-function draftOf(key: Buffer): Buffer {
-  const slot = slotOf(viewOf(key), 0, key.length);
-  for (let tag = 0; ; tag++) {
-    const start = Buffer.from(`${DRAFT_PREFIX}{${tag}}`);
-    if (slotOf(viewOf(start), 0, start.length) === slot) return Buffer.concat([start, key]);
   }
 }
 
@@ -110,24 +95,21 @@ async function copyInPages(
   const type = valueTypes.get(typeName);
   if (type === undefined)
     return { kind: "failed", reason: `type ${typeName}, which Kvorum does not have` };
-  const draft = draftOf(key);
-  await target.ask("UNLINK", draft);
+  const draft = new Draft(target, key);
+  await draft.discard();
   try {
     const step = await stepFor(source, key, type.count, bytes);
     for await (const page of type.pages(source, key, step)) {
       context.signal.throwIfAborted();
-      await type.write(target, draft, page);
+      await type.write(target, draft.name, page);
       context.onPage(key, page);
-      await target.ask("PEXPIRE", draft, String(DRAFT_MS), "NX");
+      await draft.limitLife();
     }
-    await type.copyRest?.(source, key, target, draft);
+    await type.copyRest?.(source, key, target, draft.name);
     const expireAt = await expiryOf(source, key);
     if (expireAt === null) return { kind: "gone" };
-    if (expireAt === 0) await target.ask("PERSIST", draft);
-    else await target.ask("PEXPIREAT", draft, String(expireAt));
-    const rename = await target.ask(keeps ? "RENAMENX" : "RENAME", draft, key);
-    return { kind: textOf(rename) === "0" ? "kept" : "copied" };
+    return { kind: (await draft.publish(expireAt, keeps)) ? "copied" : "kept" };
   } finally {
-    await target.ask("UNLINK", draft);
+    await draft.discard();
   }
 }

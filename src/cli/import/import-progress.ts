@@ -1,13 +1,8 @@
-// How far an import is: a bar on a terminal, a line now and then in a log.
-import { Progress } from "../progress.ts";
+// How far a walk over all keys is.
 import { quoted } from "../console/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
 import type { Page } from "./pages.ts";
-
-const DRAW_MS = 200;
-const LOG_MS = 10_000;
-/** What the bar takes of a line: a longer one could not be written over. */
-const BAR_COLUMNS = 33;
+import { StatusLine, type Status } from "./status-line.ts";
 
 /** What a key takes of the time, beside what its bytes take: as much as so many bytes. */
 const KEY_BYTES = 4096;
@@ -23,24 +18,18 @@ export interface ImportSize {
 
 /** Counts keys, and tells about them until the end. */
 export class ImportProgress {
-  readonly #bar = new Progress();
-  readonly #isTerminal = process.stderr.isTTY;
-  readonly #startedMs = performance.now();
+  readonly #line = new StatusLine(() => this.#status());
   readonly #verb: string;
   readonly #total: ImportSize;
-  readonly #timer: NodeJS.Timeout;
   #keys = 0;
   #bytes = 0;
   /** Bytes of keys that are done in part, by name. */
   readonly #parts = new Map<string, number>();
-  #waiting: string | null = null;
-  #waitToldMs = Number.NEGATIVE_INFINITY;
 
   /** @param verb `copied`. @param total What there is, about. */
   constructor(verb: string, total: ImportSize) {
     this.#verb = verb;
     this.#total = total;
-    this.#timer = setInterval(() => this.#tell(), this.#isTerminal ? DRAW_MS : LOG_MS);
   }
 
   /** One more key is done. */
@@ -48,7 +37,7 @@ export class ImportProgress {
     this.#parts.delete(key.toString("latin1"));
     this.#keys++;
     this.#bytes += bytes;
-    this.#waiting = null;
+    this.#line.move();
   }
 
   /** A part of a value is done. */
@@ -57,30 +46,22 @@ export class ImportProgress {
     let bytes = this.#parts.get(name) ?? 0;
     for (const element of elements) for (const word of element) bytes += word.length;
     this.#parts.set(name, bytes);
-    this.#waiting = null;
+    this.#line.move();
   }
 
   /** Nothing moves, for this reason; the next key ends it. */
   wait(reason: string): void {
-    this.#waiting = reason;
-    const nowMs = performance.now();
-    if (this.#isTerminal || nowMs - this.#waitToldMs < LOG_MS) return;
-    this.#waitToldMs = nowMs;
-    process.stderr.write(`waiting: ${reason}\n`);
+    this.#line.wait(reason);
   }
 
   /** A line that stays. */
   say(line: string): void {
-    this.#bar.end();
-    process.stdout.write(`${line}\n`);
+    this.#line.say(line);
   }
 
   /** Ends the display. @returns What there was in all: `1,000 keys, 3.0 MiB, in 2 s`. */
   end(): string {
-    clearInterval(this.#timer);
-    this.#bar.end();
-    const seconds = Math.max(1, Math.round(this.#seconds()));
-    return `${keysText(this.#keys)}${this.#size()}, in ${seconds} s`;
+    return `${keysText(this.#keys)}${this.#size()}, in ${this.#line.end()}`;
   }
 
   /** From 0 to 1: a few large keys may take longer than all others. */
@@ -101,30 +82,20 @@ export class ImportProgress {
     return [`${bytesText(most)} of ${quoted(Buffer.from(longest, "latin1"))}`];
   }
 
-  #tell(): void {
+  #status(): Status {
     const share = this.#share;
-    const seconds = this.#seconds();
+    const { seconds } = this.#line;
     const total = keysText(Math.max(this.#total.keys, this.#keys));
     const facts = [`${this.#verb} ${countText(this.#keys)} of ${total}`];
-    if (share > 0) facts.push(`${timeText((seconds * (1 - share)) / share)} left`);
+    facts.push(...this.#line.timeLeft(share));
     facts.push(...this.#long, `${countText(Math.round(this.#keys / seconds))}/s`);
     if (this.#bytes > 0) facts.push(bytesText(this.#bytes));
-    if (!this.#isTerminal) {
-      process.stderr.write(`${facts.join(", ")}\n`);
-      return;
-    }
-    const room = Math.max(0, process.stderr.columns - BAR_COLUMNS);
-    while (facts.length > 1 && facts.join(", ").length > room) facts.pop();
-    this.#bar.show((this.#waiting ?? facts.join(", ")).slice(0, room), share);
+    return { facts, share };
   }
 
   /** Nothing where the server does not tell it. */
   #size(): string {
     return this.#bytes === 0 ? "" : `, ${bytesText(this.#bytes)}`;
-  }
-
-  #seconds(): number {
-    return (performance.now() - this.#startedMs) / 1000;
   }
 }
 
@@ -136,9 +107,4 @@ export function countText(count: number): string {
 /** `1 key`, `1,234 keys`. */
 export function keysText(count: number): string {
   return `${countText(count)} ${count === 1 ? "key" : "keys"}`;
-}
-
-function timeText(seconds: number): string {
-  if (seconds < 100) return `${Math.ceil(seconds)} s`;
-  return seconds < 6_000 ? `${Math.ceil(seconds / 60)} min` : `${(seconds / 3600).toFixed(1)} h`;
 }

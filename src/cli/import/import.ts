@@ -1,59 +1,100 @@
 // An import from the first look at both servers to the comparison at its end.
 import { DbError } from "../../base/errors.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { compareAll } from "./compare-all.ts";
 import { copyAll, deleteOthers } from "./copy-all.ts";
 import { keysText } from "./import-progress.ts";
-import type { ImportPlan } from "./context.ts";
-import { nameOf, surveySource, surveyTarget } from "./survey.ts";
-
-/** Databases of a Kvorum. */
-const DATABASES = 16;
+import { FAR_DATABASE, type ImportPlan, isWanted, type TargetPlan } from "./context.ts";
+import { Journal } from "./replay/journal.ts";
+import { nameOf, runIdOf, type Survey, surveySource, surveyTarget } from "./survey.ts";
 
 /** Runs it and tells about it. @returns Whether all keys came over and are the same. */
 export async function runImport(plan: ImportPlan): Promise<boolean> {
   const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
   const from = `${source.title} at ${nameOf(plan.source)}`;
-  const to = `${target.title} at ${nameOf(plan.target)}`;
-  const isWanted = (database: number): boolean => (plan.database ?? database) === database;
-  const found = [...source.keys.keys()].filter(isWanted);
-  const sumOf = (keys: ReadonlyMap<number, number>): number =>
-    [...keys].reduce((sum, [database, count]) => sum + (isWanted(database) ? count : 0), 0);
-  const [keys, held] = [sumOf(source.keys), sumOf(target.keys)];
   const where = plan.database === null ? "" : ` in database ${plan.database}`;
-  if (keys === 0) throw new DbError("REFUSED", `${from} has no keys${where}`);
+  if (keysIn(plan, source) === 0) throw new DbError("REFUSED", `${from} has no keys${where}`);
   if (plan.deletes && source.isPart) {
     throw new DbError(
       "REFUSED",
       `--delete is not for ${from}: it has only a part of its cluster's keys`,
     );
   }
-  if (!plan.onlyCompares && plan.existing === "refuse" && held > 0) {
-    const choice = "--replace overwrites those that Redis has, too; --keep leaves them as they are";
+  const isHeld = await requireRoom(plan, target, plan.sourceName);
+  process.stdout.write(`from ${from} to ${target.title} at ${nameOf(plan.target)}\n`);
+  return transfer({ ...plan, isHeld: isHeld && plan.onlyCompares }, source, target);
+}
+
+/** How many keys a server has in the databases that are wanted. */
+export function keysIn(plan: TargetPlan, { keys }: Survey): number {
+  return [...keys].reduce((sum, [each, count]) => sum + (isWanted(plan, each) ? count : 0), 0);
+}
+
+/**
+ * @returns Whether another import is under way in Kvorum, or was broken off.
+ * @throws DbError `REFUSED` when Kvorum has keys, and the plan does not say what becomes of them.
+ */
+export async function requireRoom(
+  plan: TargetPlan,
+  target: Survey,
+  sourceName: string,
+): Promise<boolean> {
+  const to = `${target.title} at ${nameOf(plan.target)}`;
+  const journal = new Journal(plan, { signal: plan.signal, onWait: () => {} });
+  const isUnderWay =
+    keysIn(plan, target) > 0 && (await journal.isThere().finally(() => journal.close()));
+  if (plan.onlyCompares) return isUnderWay;
+  if (isUnderWay && !plan.deletes) {
+    const choice = "--replace --delete begins anew; kvorum import --detach keeps what has come";
+    throw new DbError("REFUSED", `${to} has an import that is not finished: ${choice}`);
+  }
+  const held = keysIn(plan, target);
+  if (plan.existing === "refuse" && held > 0) {
+    const replace = `--replace overwrites those that ${sourceName} has, too`;
+    const choice = `${replace}; --keep leaves them as they are`;
     throw new DbError("REFUSED", `${to} has ${keysText(held)} already: ${choice}`);
   }
-  process.stdout.write(`from ${from} to ${to}\n`);
+  return isUnderWay;
+}
+
+/**
+ * Copies, deletes and compares, as the plan says.
+ *
+ * @param compares False: it only copies and deletes.
+ * @returns Whether all keys came over and are the same.
+ */
+export async function transfer(
+  plan: ImportPlan,
+  source: Survey,
+  target: Survey,
+  compares = true,
+): Promise<boolean> {
+  const found = [...source.keys.keys()].filter((each) => isWanted(plan, each));
+  const keys = keysIn(plan, source);
   const allKeys = [...source.keys.values()].reduce((sum, count) => sum + count, 0);
-  const total = { keys, bytes: (source.bytes * keys) / allKeys };
-  const databases = found.filter((database) => database < DATABASES);
-  const far = found.filter((database) => database >= DATABASES);
+  const total = { keys, bytes: (source.bytes * keys) / Math.max(1, allKeys) };
+  const databases = found.filter((database) => database < DATABASE_COUNT);
+  const far = found.filter((database) => database >= DATABASE_COUNT);
   for (const database of far) {
     const count = keysText(source.keys.get(database)!);
-    const reason = `Kvorum has databases 0 to ${DATABASES - 1}`;
-    process.stdout.write(`not copied: ${count} of database ${database}: ${reason}\n`);
+    process.stdout.write(`not copied: ${count} of database ${database}: ${FAR_DATABASE}\n`);
   }
   // Those that Redis has emptied may still be full in Kvorum.
-  const others = [...target.keys.keys()].filter((each) => isWanted(each) && !found.includes(each));
+  const others = [...target.keys.keys()].filter(
+    (each) => isWanted(plan, each) && !found.includes(each),
+  );
   let isWhole = far.length === 0;
   if (!plan.onlyCompares) {
     if (!(await copyAll(plan, databases, total))) isWhole = false;
     if (plan.deletes) {
       // One that came back without its data would take everything along.
-      if ((await surveySource(plan.source)).runId !== source.runId) {
+      if ((await runIdOf(plan.source)) !== source.runId) {
         throw new DbError("REFUSED", "Redis was started anew meanwhile: nothing is deleted");
       }
       await deleteOthers(plan, [...databases, ...others]);
     }
   }
+  if (!compares) return isWhole;
   const allowsMore = source.isPart || plan.existing === "keep";
   const compared = allowsMore ? databases : [...databases, ...others];
   const isSame = await compareAll(plan, compared, total, allowsMore);

@@ -4,11 +4,16 @@ import { defaultLimits } from "../../resp/parser.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
 import { bytesText } from "../../base/sizes.ts";
+import type { CommandBuffer } from "./command-buffer.ts";
+import { released } from "./replay/held-expiries.ts";
 import { itemsOf, numberOf } from "../replies.ts";
 import { errorCodeOf } from "../../resp/error-replies.ts";
 
 /** A word of a command. */
 export type Word = string | Uint8Array;
+
+/** Sends commands; resolves with their replies, errors among them. */
+export type Pipeline = (commands: CommandBuffer) => Promise<ReplyValue[]>;
 
 /** A server that is silent for so long counts as gone. */
 const ANSWER_MS_MAX = 30_000;
@@ -38,14 +43,20 @@ export class Refusal extends DbError {
 export class Link {
   /** `Redis` or `Kvorum`, for messages. */
   readonly name: string;
+  /** Whether its expiries are held; they are told as they will be. */
+  readonly isHeld: boolean;
   readonly #address: ClientAddress;
   readonly #database: number;
   readonly #missing = new Set<string>();
+  readonly #broke = (error: Error): never => {
+    throw new DbError("DISCONNECTED", `the connection to ${this.name} broke: ${error.message}`);
+  };
   #client: RespClient | null = null;
   #opening: Promise<RespClient> | null = null;
 
-  constructor(name: string, address: ClientAddress, database: number) {
+  constructor(name: string, address: ClientAddress, database: number, isHeld = false) {
     this.name = name;
+    this.isHeld = isHeld;
     this.#address = address;
     this.#database = database;
   }
@@ -63,11 +74,24 @@ export class Link {
       throw new DbError("REFUSED", `a piece of ${bytesText(long.length)}; Kvorum takes ${limit}`);
     }
     const client = this.#client?.open === true ? this.#client : await this.#connect();
-    const reply = await client.send(words).catch((error: Error) => {
-      throw new DbError("DISCONNECTED", `the connection to ${this.name} broke: ${error.message}`);
-    });
+    const reply = await client.send(words).catch(this.#broke);
     if (reply.kind === "error") throw new Refusal(this.name, reply.text);
     return reply;
+  }
+
+  /** The present connection, which is not made anew: what WATCH has seen holds for one alone. */
+  async pipeline(): Promise<Pipeline> {
+    const client = this.#client?.open === true ? this.#client : await this.#connect();
+    return async ({ bytes, count }) =>
+      count === 0 ? [] : client.sendEncoded(bytes, count).catch(this.#broke);
+  }
+
+  /** Sends many commands at once. @throws As {@link ask}, for the first that fails. */
+  async sendAll(commands: CommandBuffer): Promise<ReplyValue[]> {
+    const replies = await (await this.pipeline())(commands);
+    for (const reply of replies)
+      if (reply.kind === "error") throw new Refusal(this.name, reply.text);
+    return replies;
   }
 
   /** As {@link ask}; null when the server does not have the command, or not for this user. */
@@ -117,7 +141,7 @@ const SPREAD_MS = 1_000;
 /** When a key expires, at a server of any release: Unix ms; 0: never; null: there is no key. */
 export async function expiryOf(link: Link, key: Buffer): Promise<number | null> {
   const reply = await link.askIfThere("PEXPIRETIME", key);
-  if (reply !== null) return timeOf(numberOf(reply), 0);
+  if (reply !== null) return timeOf(link.isHeld ? released(numberOf(reply)) : numberOf(reply), 0);
   const [time, left] = await Promise.all([link.ask("TIME"), link.ask("PTTL", key)]);
   const [seconds, microseconds] = itemsOf(time).map(numberOf);
   return timeOf(numberOf(left), Math.floor(seconds! * 1000 + microseconds! / 1000));

@@ -35,6 +35,8 @@ export interface ValueType {
   readonly leftBehind?: (source: Link, key: Buffer) => Promise<string | null>;
 }
 
+/** Each part that is written to a string copies the string: few long ones. */
+export const STRING_PAGE_BYTES: number = 16 * 1024 * 1024;
 /** Bytes of elements that one command brings, about. */
 const COMMAND_BYTES = 4 * 1024 * 1024;
 

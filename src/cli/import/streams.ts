@@ -41,10 +41,14 @@ export const streams: ValueType = {
     const producers = numberOf(
       fieldsOf(await source.ask("XINFO", "STREAM", key)).get("pids-tracked"),
     );
-    if (producers === 0) return null;
-    return `its producers of XADD IDMP (${producers}): what they send again is added again`;
+    return producers === 0 ? null : producersText(producers);
   },
 };
+
+/** What a stream loses with its producers. */
+export function producersText(count: number): string {
+  return `its producers of XADD IDMP (${count}): what they send again is added again`;
+}
 
 async function* entries(
   link: Link,

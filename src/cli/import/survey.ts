@@ -45,6 +45,11 @@ export async function surveyTarget(address: ClientAddress): Promise<Survey> {
   return { title, runId, isPart: false, keys: keysOf(fields), bytes: 0 };
 }
 
+/** See {@link Survey.runId}. */
+export async function runIdOf(address: ClientAddress): Promise<string> {
+  return (await fieldsOf("Redis", address)).get("run_id") ?? "";
+}
+
 /** `127.0.0.1:6379`. */
 export function nameOf({ host, port }: ClientAddress): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;

@@ -9,6 +9,7 @@ import {
   type ValueType,
   type Element,
 } from "./pages.ts";
+import { released } from "./replay/held-expiries.ts";
 import { streams } from "./streams.ts";
 import { itemsOf, numberOf } from "../replies.ts";
 
@@ -28,9 +29,16 @@ const strings: ValueType = {
   },
   has: async (link, key, { start, end, elements }) => {
     const reply = await link.ask("GETRANGE", key, String(start), String(end));
-    return elements[0]![0]!.equals(bytesOf(reply));
+    const [left, right] = [elements[0]![0]!, bytesOf(reply)];
+    return start === 0 ? withoutCount(left).equals(withoutCount(right)) : left.equals(right);
   },
 };
+
+/** In a HyperLogLog, PFCOUNT of Redis notes its result behind the first eight bytes. */
+function withoutCount(string: Buffer): Buffer {
+  if (string.length < 16 || string.toString("latin1", 0, 4) !== "HYLL") return string;
+  return Buffer.from(string).fill(0, 8, 16);
+}
 
 const lists: ValueType = {
   count: "LLEN",
@@ -124,7 +132,8 @@ async function timesOf(link: Link, key: Buffer, fields: readonly Element[]): Pro
   const names = fields.map(([field]) => field!);
   const count = String(names.length);
   const reply = await link.askIfThere("HPEXPIRETIME", key, "FIELDS", count, ...names);
-  return reply === null ? [] : itemsOf(reply).map(numberOf);
+  const times = reply === null ? [] : itemsOf(reply).map(numberOf);
+  return link.isHeld ? times.map(released) : times;
 }
 
 /** By the name that TYPE gives. */

@@ -1,11 +1,11 @@
 // A walk over all keys of a database, with as many under way as their sizes allow.
 import { textOf } from "../../client/resp-client.ts";
 import { bytesOf, type Link } from "./link.ts";
-import { patiently, type ImportContext } from "./context.ts";
+import { patiently, type ImportContext, type Patience } from "./context.ts";
 import { itemsOf, numberOf } from "../replies.ts";
 
 /** Keys that are asked for at a time. */
-const PAGE_KEYS = 1_000;
+export const PAGE_KEYS = 1_000;
 /** Bytes that may be under way. */
 const ROOM_BYTES = 32 * 1024 * 1024;
 /** What a key counts for: its own objects at least, and at most what is read of it at a time. */
@@ -16,16 +16,36 @@ const KEY_BYTES_MAX = 8 * 1024 * 1024;
 export type Visit = (key: Buffer, bytes: number) => Promise<void>;
 
 /** Visits every key of `link`'s database that is there all the time; a few may come twice. */
-export async function walk(context: ImportContext, link: Link, visit: Visit): Promise<void> {
+export function walk(context: ImportContext, link: Link, visit: Visit): Promise<void> {
+  return visitAll(context, scan(link, context), visit, link);
+}
+
+/** The keys of a database, page by page. @param options Of SCAN. */
+export async function* scan(
+  link: Link,
+  patience: Patience,
+  ...options: readonly string[]
+): AsyncGenerator<Buffer[], void> {
+  let cursor = "0";
+  do {
+    patience.signal.throwIfAborted();
+    const words = ["SCAN", cursor, "COUNT", String(PAGE_KEYS), ...options];
+    const [next, found] = itemsOf(await patiently(patience, () => link.send(words)));
+    yield itemsOf(found).map(bytesOf);
+    cursor = textOf(next);
+  } while (cursor !== "0");
+}
+
+/** Visits some keys of `link`'s database. */
+export async function visitAll(
+  context: ImportContext,
+  pages: AsyncIterable<readonly Buffer[]> | Iterable<readonly Buffer[]>,
+  visit: Visit,
+  link: Link = context.source,
+): Promise<void> {
   const pool = new WeightedPool();
   try {
-    let cursor = "0";
-    do {
-      const page = await patiently(context, () =>
-        link.ask("SCAN", cursor, "COUNT", String(PAGE_KEYS)),
-      );
-      const [next, found] = itemsOf(page);
-      const keys = itemsOf(found).map(bytesOf);
+    for await (const keys of pages) {
       const sizes = await patiently(context, () => sizesOf(context, link, keys));
       for (const [at, key] of keys.entries()) {
         context.signal.throwIfAborted();
@@ -33,8 +53,7 @@ export async function walk(context: ImportContext, link: Link, visit: Visit): Pr
         const weight = Math.min(KEY_BYTES_MAX, Math.max(KEY_BYTES_MIN, bytes));
         await pool.start(weight, () => visit(key, bytes));
       }
-      cursor = textOf(next);
-    } while (cursor !== "0");
+    }
   } finally {
     await pool.finish();
   }

@@ -21,18 +21,24 @@ for (let byte = 0; byte < 256; byte++) {
   LOW[byte] = low;
 }
 
+/** The two halves, signed: numbers, so that 512 MiB need no big integers. */
+export interface Crc64 {
+  readonly high: number;
+  readonly low: number;
+}
+
 /**
  * CRC-64 of `bytes[offset, offset + length)`.
  *
- * @returns The two halves, signed: numbers, so that 512 MiB need no big integers.
+ * @param before That of the bytes before these.
  */
 export function crc64(
   bytes: Uint8Array,
   offset: number,
   length: number,
-): { readonly high: number; readonly low: number } {
-  let high = 0;
-  let low = 0;
+  before: Crc64 = { high: 0, low: 0 },
+): Crc64 {
+  let { high, low } = before;
   const end = offset + length;
   for (let at = offset; at < end; at++) {
     const turn = (low ^ bytes[at]!) & 0xff;

@@ -11,7 +11,7 @@ export const RDB_VERSION_OF_STREAMS = 11;
 /** That of Redis 7.4 and 8.0. */
 const RDB_VERSION_REDIS8 = 12;
 /** Newest version of Redis that RESTORE reads: that of 8.8. */
-const RDB_VERSION_MAX = 14;
+export const RDB_VERSION_MAX = 14;
 /** That of Valkey 9, which counts by itself, and gives types from 22 on to forms of its own. */
 export const RDB_VERSION_VALKEY = 80;
 /** Behind the value: two bytes of version, eight of checksum. */
@@ -44,7 +44,7 @@ export const RdbStreamType = {
 } as const;
 
 /** Types that there are no values of here. */
-const RdbForeignType = { module1: 6, module2: 7, array: 28 } as const;
+export const RdbForeignType = { module1: 6, module2: 7, array: 28 } as const;
 const MODULE_LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const MODULE_LETTERS_IN_NAME = 9;
 const MODULE_VERSION_BITS = 10n;

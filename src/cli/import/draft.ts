@@ -1,0 +1,78 @@
+// A value that comes in parts: it is put together under another name, and appears in one step.
+import { viewOf } from "../../base/bytes.ts";
+import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { textOf } from "../../client/resp-client.ts";
+import { isRefusal } from "./context.ts";
+import type { Link } from "./link.ts";
+
+/** What the names of an import's own keys begin with. */
+export const OWN_PREFIX = "kvorum-import:";
+/** What an import that was killed has left goes by itself after a day. */
+const DRAFT_MS = 86_400_000;
+
+let tags: Int32Array | null = null;
+
+/** A hash tag, with its braces, that puts a key into a slot. */
+export function tagOf(slot: number): string {
+  tags ??= findTags();
+  return `{${tags[slot]}}`;
+}
+
+/** The least number for each slot. */
+function findTags(): Int32Array {
+  const found = new Int32Array(SLOT_COUNT).fill(-1);
+  const digits = Buffer.alloc(16);
+  const view = viewOf(digits);
+  for (let tag = 0, left = SLOT_COUNT; left > 0; tag++) {
+    const slot = slotOf(view, 0, digits.write(String(tag), "latin1"));
+    if (found[slot] !== -1) continue;
+    found[slot] = tag;
+    left--;
+  }
+  return found;
+}
+
+/** The place of a key's value until it is whole. */
+export class Draft {
+  /** In the slot of the key: there it can be renamed, whatever its size. */
+  readonly name: Buffer;
+  readonly #link: Link;
+  readonly #key: Buffer;
+
+  constructor(link: Link, key: Buffer) {
+    const tag = tagOf(slotOf(viewOf(key), 0, key.length));
+    this.name = Buffer.concat([Buffer.from(`${OWN_PREFIX}${tag}`), key]);
+    this.#link = link;
+    this.#key = key;
+  }
+
+  /** Behind each part. */
+  async limitLife(): Promise<void> {
+    await this.#link.ask("PEXPIRE", this.name, String(DRAFT_MS), "NX");
+  }
+
+  /**
+   * Makes it the value of the key.
+   *
+   * @param expireAtMs Unix ms; 0: never.
+   * @param keeps Whether a key that is there stays as it is.
+   * @returns False when it has stayed.
+   */
+  async publish(expireAtMs: number, keeps: boolean): Promise<boolean> {
+    const link = this.#link;
+    if (expireAtMs === 0) await link.ask("PERSIST", this.name);
+    else await link.ask("PEXPIREAT", this.name, String(expireAtMs));
+    try {
+      return textOf(await link.ask(keeps ? "RENAMENX" : "RENAME", this.name, this.#key)) !== "0";
+    } catch (error) {
+      // Its time has come, or it was renamed by a call whose answer got lost.
+      const isGone = isRefusal(error) && textOf(await link.ask("EXISTS", this.name)) === "0";
+      if (!isGone) throw error;
+      return true;
+    }
+  }
+
+  async discard(): Promise<void> {
+    await this.#link.ask("UNLINK", this.name);
+  }
+}

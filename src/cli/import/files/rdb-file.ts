@@ -1,0 +1,192 @@
+// An RDB file from its first bytes to its checksum: keys with their databases and expiries, and
+// libraries of functions.
+import { EXPIRY_MS_MAX } from "../../../commands/keys/expiry.ts";
+import {
+  RDB_CHECKSUM_BYTES,
+  RDB_HEADER_BYTES,
+  RdbMagic,
+  RdbOpcode,
+} from "../../../commands/introspection/rdb-file-format.ts";
+import { RDB_VERSION_MAX, RDB_VERSION_VALKEY } from "../../../commands/introspection/rdb-format.ts";
+import type { Input } from "./input.ts";
+import { RdbInput } from "./rdb-input.ts";
+import {
+  isTypeRead,
+  passModuleData,
+  passModuleValues,
+  readValue,
+  type ValuePart,
+} from "./rdb-values.ts";
+
+/** What stands before a value. */
+export interface RdbKey {
+  readonly database: number;
+  readonly name: Buffer;
+  /** Unix ms; 0: never. */
+  readonly expireAtMs: number;
+  readonly type: number;
+  /** Of the file. */
+  readonly version: number;
+}
+
+/** Takes what a file has, in its order. */
+export interface RdbSink {
+  part(key: RdbKey, part: ValuePart): Promise<void> | void;
+  /** Behind the last part of a key. */
+  endKey(key: RdbKey): Promise<void> | void;
+  library(code: Buffer): Promise<void> | void;
+  /** What a module keeps beside keys. */
+  moduleData(name: string): void;
+}
+
+const FIRST_VERSION_WITH_CHECKSUM = 5;
+const FIRST_VERSION_WITH_KEY_META = 13;
+const META_CLASS_BYTES = 4;
+const HEADER = new RegExp(`^(?:${RdbMagic.redis}(\\d{4})|${RdbMagic.valkey}(\\d{3}))$`);
+
+/** Whether an RDB file follows, or the beginning of one. */
+export async function isRdb(input: Input): Promise<boolean> {
+  await input.has(RDB_HEADER_BYTES);
+  const start = input.bytes.toString("latin1", input.at, Math.min(input.end, input.at + 6));
+  return start.startsWith(RdbMagic.redis) || start === RdbMagic.valkey;
+}
+
+/** Reads one. All calls throw DbError `BAD_FILE`. */
+export class RdbFile {
+  readonly version: number;
+  /** What it says of itself at its beginning: `redis-ver`, `ctime`. */
+  readonly facts: Map<string, string> = new Map();
+  readonly #rdb: RdbInput;
+  #database = 0;
+  #expireAtMs = 0;
+
+  private constructor(input: Input, version: number) {
+    this.#rdb = new RdbInput(input);
+    this.version = version;
+  }
+
+  /** Reads up to the first key. */
+  static async open(input: Input): Promise<RdbFile> {
+    input.beginSum();
+    const [, ofRedis, ofValkey] =
+      HEADER.exec(await input.take(() => input.text(RDB_HEADER_BYTES))) ?? [];
+    const version = Number(ofRedis ?? ofValkey ?? 0);
+    if (version === 0) throw input.damaged("it has no version");
+    if (ofRedis === undefined ? version !== RDB_VERSION_VALKEY : version > RDB_VERSION_MAX) {
+      const known = `Kvorum reads up to ${RDB_VERSION_MAX}, and Valkey's ${RDB_VERSION_VALKEY}`;
+      const advice = "load it there, and import from that server: kvorum import redis://HOST";
+      throw input.refusal(`is of a newer release, RDB version ${version}; ${known}; ${advice}`);
+    }
+    const file = new RdbFile(input, version);
+    const rdb = file.#rdb;
+    while ((await input.has(1)) && input.bytes[input.at] === RdbOpcode.aux) {
+      input.pass(1);
+      const [name, value] = await input.take(() => [rdb.string(), rdb.string()]);
+      // Scripts stood there, too.
+      if (value.length < 100) file.facts.set(name.toString(), value.toString());
+    }
+    return file;
+  }
+
+  /** `Redis 7.2.4`. */
+  get title(): string {
+    const ofValkey = this.facts.get("valkey-ver");
+    const release = (ofValkey ?? this.facts.get("redis-ver") ?? "").replaceAll(/[^\w.-]/g, "");
+    return `${ofValkey === undefined ? "Redis" : "Valkey"} ${release}`.trim();
+  }
+
+  /** Whether it is the beginning of an append-only file. */
+  get isBase(): boolean {
+    return this.facts.get("aof-base") === "1" || this.facts.get("aof-preamble") === "1";
+  }
+
+  /** Reads the rest. @returns Whether it has a checksum, which is right then. */
+  async read(sink: RdbSink): Promise<boolean> {
+    const rdb = this.#rdb;
+    const { input } = rdb;
+    const { version } = this;
+    const step = (): RdbKey | number => this.#next();
+    for (;;) {
+      const next = await input.take(step);
+      if (typeof next !== "number") {
+        this.#expireAtMs = 0;
+        await readValue(rdb, next.type, version, (part) => sink.part(next, part));
+        await sink.endKey(next);
+      } else if (next === RdbOpcode.end) return this.#readChecksum();
+      else if (next === RdbOpcode.library) await sink.library(await input.take(() => rdb.string()));
+      else if (next === RdbOpcode.moduleData) sink.moduleData(await passModuleData(rdb));
+      else if (next === RdbOpcode.keyMeta) await this.#passKeyMeta(sink);
+    }
+  }
+
+  /** A key; or an opcode, with what follows it where that is short. */
+  #next(): RdbKey | number {
+    const rdb = this.#rdb;
+    const { input } = rdb;
+    const { version } = this;
+    const type = input.byte();
+    switch (type) {
+      case RdbOpcode.expiryMs:
+        this.#expiresAt(Number(input.view.getBigInt64(input.pass(8), true)));
+        return type;
+      case RdbOpcode.expirySeconds:
+        this.#expiresAt(1000 * input.view.getInt32(input.pass(4), true));
+        return type;
+      case RdbOpcode.database:
+        this.#database = rdb.length();
+        return type;
+      case RdbOpcode.aux:
+        rdb.passString();
+        rdb.passString();
+        return type;
+      case RdbOpcode.frequency:
+        input.pass(1);
+        return type;
+      case RdbOpcode.idle:
+      case RdbOpcode.sizes:
+      case RdbOpcode.slotInfo:
+        rdb.passLengths(type === RdbOpcode.idle ? 1 : type === RdbOpcode.sizes ? 2 : 3);
+        return type;
+      case RdbOpcode.keyMeta:
+      case RdbOpcode.library:
+      case RdbOpcode.moduleData:
+      case RdbOpcode.end:
+        return type;
+      default:
+        if (!isTypeRead(type, version)) throw input.damaged(`${type} is no type that Kvorum reads`);
+        const name = rdb.string();
+        return { database: this.#database, name, expireAtMs: this.#expireAtMs, type, version };
+    }
+  }
+
+  #expiresAt(timeMs: number): void {
+    this.#expireAtMs = Math.max(1, Math.min(EXPIRY_MS_MAX, timeMs));
+  }
+
+  async #passKeyMeta(sink: RdbSink): Promise<void> {
+    const rdb = this.#rdb;
+    const { input } = rdb;
+    if (this.version === RDB_VERSION_VALKEY) {
+      const advice = "save it anew when they have arrived";
+      throw input.refusal(`was saved while slots were on their way to its node: ${advice}`);
+    }
+    if (this.version < FIRST_VERSION_WITH_KEY_META) throw input.damaged("an opcode is unknown");
+    for (let left = await input.take(() => rdb.length()); left > 0; left--) {
+      await input.take(() => input.pass(META_CLASS_BYTES));
+      await passModuleValues(rdb);
+    }
+    sink.moduleData("metadata of keys");
+  }
+
+  async #readChecksum(): Promise<boolean> {
+    const { input } = this.#rdb;
+    const { high, low } = input.endSum();
+    if (this.version < FIRST_VERSION_WITH_CHECKSUM) return false;
+    const at = await input.take(() => input.pass(RDB_CHECKSUM_BYTES));
+    const [saidLow, saidHigh] = [input.view.getInt32(at, true), input.view.getInt32(at + 4, true)];
+    if (saidLow === 0 && saidHigh === 0) return false;
+    if (saidLow !== low || saidHigh !== high)
+      throw input.refusal("is damaged: its checksum is wrong");
+    return true;
+  }
+}

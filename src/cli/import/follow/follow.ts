@@ -1,0 +1,214 @@
+// `kvorum import --follow`, from the first copy to the word that clients may go over.
+import { once } from "node:events";
+import { setTimeout as pause } from "node:timers/promises";
+import { DbError } from "../../../base/errors.ts";
+import type { ImportPlan, TargetPlan } from "../context.ts";
+import { keysIn, transfer } from "../import.ts";
+import { keysText } from "../import-progress.ts";
+import { Journal } from "../replay/journal.ts";
+import { release } from "../replay/release.ts";
+import { Report } from "../report.ts";
+import { nameOf, type Survey, surveySource, surveyTarget } from "../survey.ts";
+import { EventFollower } from "./event-follower.ts";
+import type { Follower } from "./follower.ts";
+import { Replica } from "./replica.ts";
+
+/** Without a write for so long, writers count as stopped. */
+const QUIET_MS = 1_000;
+const LOOK_MS = 50;
+const TELL_MS = 10_000;
+const ANEW = "--replace --delete copies all anew";
+
+/** How following ends. */
+export interface Ending {
+  /** False: when somebody presses Enter. */
+  readonly isWanted: boolean;
+  readonly compares: boolean;
+}
+
+/** Follows until clients may go over. @returns Whether they may: all came, and is the same. */
+export async function follow(plan: ImportPlan, ending: Ending): Promise<boolean> {
+  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  const report = new Report(plan.signal);
+  const journal = new Journal(plan, report);
+  try {
+    const hasPosition = await takePosition(plan, journal, source, target);
+    report.line.say(
+      `from ${source.title} at ${nameOf(plan.source)} to ${target.title} at ${nameOf(plan.target)}`,
+    );
+    const isEnding = hasPosition && journal.course.stage === "ending" && !plan.deletes;
+    if (!isEnding) {
+      const follower = await followerOf(plan, journal, report, source, hasPosition);
+      if (!(await runUntilOver(plan, follower, report, ending))) return false;
+      if (!follower.isHeld) return true;
+    }
+    await release(journal, plan, report);
+    return true;
+  } finally {
+    report.line.end();
+    journal.close();
+  }
+}
+
+/** Ends an import without its source. @returns What to tell. */
+export async function detach(plan: TargetPlan): Promise<string> {
+  const target = await surveyTarget(plan.target);
+  const report = new Report(plan.signal);
+  const journal = new Journal(plan, report);
+  try {
+    if (!(await journal.isThere())) {
+      const where = plan.database === null ? " (one of a single database: add its --db)" : "";
+      const to = `${target.title} at ${nameOf(plan.target)}`;
+      throw new DbError("REFUSED", `${to} has no import that is not finished${where}`);
+    }
+    if (!(await journal.takeOver())) journal.course.hasTimedFields = true;
+    const { stage } = journal.course;
+    await release(journal, plan, report);
+    if (stage === "loading") return "Kvorum has only a part of the data. Its keys expire again.";
+    if (stage === "broken") return "Kvorum lacks a command that has failed. Its keys expire again.";
+    return "Kvorum has what Redis had when the import stopped. Its keys expire again.";
+  } finally {
+    report.line.end();
+    journal.close();
+  }
+}
+
+/** @returns Whether there is one. @throws DbError `REFUSED` when it may not begin. */
+async function takePosition(
+  plan: ImportPlan,
+  journal: Journal,
+  source: Survey,
+  target: Survey,
+): Promise<boolean> {
+  const from = `${source.title} at ${nameOf(plan.source)}`;
+  const to = `${target.title} at ${nameOf(plan.target)}`;
+  if (source.isPart) {
+    const advice = "import each master by itself, without --follow";
+    throw new DbError(
+      "REFUSED",
+      `${from} is a node of a Redis Cluster, which cannot be followed: ${advice}`,
+    );
+  }
+  const held = keysIn(plan, target);
+  if (plan.deletes && held > 0 && keysIn(plan, source) === 0) {
+    throw new DbError("REFUSED", `${from} has no keys: nothing is deleted`);
+  }
+  const hasPosition = await journal.takeOver();
+  if (plan.deletes) return hasPosition;
+  if (!hasPosition && held > 0) {
+    const advice = "--replace --delete deletes them, and Kvorum becomes what Redis is";
+    throw new DbError("REFUSED", `${to} has ${keysText(held)} already: ${advice}`);
+  }
+  if (hasPosition && (journal.course.stage === "broken" || journal.course.stream === "")) {
+    const what =
+      journal.course.stream === ""
+        ? "of a file that is not finished"
+        : "in which a command has failed";
+    throw new DbError("REFUSED", `${to} has an import ${what}: ${ANEW}`);
+  }
+  return hasPosition;
+}
+
+async function followerOf(
+  plan: ImportPlan,
+  journal: Journal,
+  report: Report,
+  source: Survey,
+  hasPosition: boolean,
+): Promise<Follower> {
+  const replica = new Replica(plan, journal, report, { hasPosition, keys: keysIn(plan, source) });
+  const refusal = await replica.connect();
+  if (refusal === null) return replica;
+  replica.stop();
+  if (hasPosition && !plan.deletes)
+    throw new DbError("REFUSED", `PSYNC is refused now: ${refusal}. ${ANEW}`);
+  report.line.say(`PSYNC is refused (${refusal}): following by events of keys`);
+  const follower = new EventFollower(plan, report, source);
+  await follower.requireEvents();
+  return follower;
+}
+
+/** @returns Whether both are the same at the end. */
+async function runUntilOver(
+  plan: ImportPlan,
+  follower: Follower,
+  report: Report,
+  ending: Ending,
+): Promise<boolean> {
+  const over = new AbortController();
+  const signal = AbortSignal.any([plan.signal, over.signal]);
+  const running = follower.run();
+  const going = goOver({ ...plan, signal }, follower, report, ending);
+  try {
+    await Promise.race([running, going]);
+    return await going;
+  } finally {
+    over.abort();
+    follower.stop();
+    await Promise.allSettled([running]);
+  }
+}
+
+async function goOver(
+  plan: ImportPlan,
+  follower: Follower,
+  report: Report,
+  ending: Ending,
+): Promise<boolean> {
+  const { signal } = plan;
+  while (follower.lag === null) await pause(LOOK_MS, undefined, { signal });
+  if (!ending.isWanted) await askedForEnd(follower, report, signal);
+  for (let mayMend = true; ;) {
+    const writes = await quiet(follower, report, signal);
+    await follower.complete();
+    report.line.say("Nothing is written to Redis, and Kvorum has all that was.");
+    const isSame = !ending.compares || (await compare(plan, follower, report));
+    await follower.catchUp();
+    if (follower.writes.count !== writes)
+      report.line.say("Redis was written to meanwhile: once more");
+    else if (isSame || !mayMend || !(await follower.mend())) return isSame && report.isWhole;
+    else mayMend = false;
+  }
+}
+
+/** For ever where there is no terminal. */
+async function askedForEnd(follower: Follower, report: Report, signal: AbortSignal): Promise<void> {
+  const { stdin } = process;
+  const flags = follower.isHeld ? "--finish" : "--finish --replace --delete";
+  const how = stdin.isTTY
+    ? "press Enter"
+    : `${follower.isHeld ? "" : "end this, and "}run the same with ${flags} instead of --follow`;
+  report.line.say(`Kvorum follows. To go over: stop what writes to Redis, then ${how}.`);
+  try {
+    await (stdin.isTTY ? once(stdin, "data", { signal }) : once(signal, "abort"));
+    signal.throwIfAborted();
+  } finally {
+    if (stdin.isTTY) stdin.pause();
+  }
+}
+
+/** Waits until nobody writes, and Kvorum has all. @returns How many writes there were. */
+async function quiet(follower: Follower, report: Report, signal: AbortSignal): Promise<number> {
+  await follower.catchUp();
+  for (let toldMs = -Infinity; ;) {
+    const { count } = follower.writes;
+    await pause(QUIET_MS, undefined, { signal });
+    await follower.catchUp();
+    if (follower.writes.count === count) return count;
+    if (performance.now() - toldMs < TELL_MS) continue;
+    toldMs = performance.now();
+    report.line.say(`Redis is still written to (${follower.writes.last}): stop what writes to it`);
+  }
+}
+
+async function compare(plan: ImportPlan, follower: Follower, report: Report): Promise<boolean> {
+  const { status } = report;
+  // The comparison has a line of its own.
+  report.status = () => ({ facts: [], share: null });
+  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  const { isHeld } = follower;
+  const catchUp = (): Promise<void> => follower.catchUp();
+  const isSame = await transfer({ ...plan, onlyCompares: true, isHeld, catchUp }, source, target);
+  report.status = status;
+  return isSame;
+}

@@ -1,0 +1,300 @@
+// Follows a Redis as one of its replicas: a copy of all data, then its commands; after a break it
+// goes on by the offset that stands in Kvorum.
+import { setTimeout as pause } from "node:timers/promises";
+import { DbError } from "../../../base/errors.ts";
+import { bytesText } from "../../../base/sizes.ts";
+import { RDB_END_MARK_BYTES } from "../../../commands/introspection/rdb-file-format.ts";
+import { type ImportPlan, isPassing, patiently } from "../context.ts";
+import { loadKeys } from "../files/key-loader.ts";
+import { RdbFile } from "../files/rdb-file.ts";
+import { countText, keysText } from "../import-progress.ts";
+import { Link, Refusal } from "../link.ts";
+import { CommandReader } from "../replay/command-reader.ts";
+import type { Journal } from "../replay/journal.ts";
+import { type Failure, Replay } from "../replay/replay.ts";
+import { Translator } from "../replay/translator.ts";
+import type { Report } from "../report.ts";
+import type { Follower, Writes } from "./follower.ts";
+import { LagMeter, offsetOf } from "./lag-meter.ts";
+import { takeExpiries } from "./late-expiries.ts";
+import { SourceLost, SourceSocket } from "./source-socket.ts";
+
+const ACKNOWLEDGE_MS = 100;
+const LOOK_MS = 5;
+const RECONNECT_MS = 200;
+/** Valkey sends the newest format that this release of its own reads. */
+const VALKEY_RELEASE = "9.0.0";
+const ANEW = "--replace --delete copies all anew";
+
+/** What Redis has answered to PSYNC. */
+interface Session {
+  readonly socket: SourceSocket;
+  /** Its id of the stream. */
+  readonly stream: string;
+  /** Where the stream goes on behind a copy of all data; null: there is no copy. */
+  readonly copyOffset: number | null;
+}
+
+/** How it begins. */
+export interface ReplicaStart {
+  /** Whether the journal has a position. */
+  readonly hasPosition: boolean;
+  /** How many keys Redis has, about. */
+  readonly keys: number;
+}
+
+/** A {@link Follower} by PSYNC. */
+export class Replica implements Follower {
+  readonly isHeld = true;
+  readonly #plan: ImportPlan;
+  readonly #journal: Journal;
+  readonly #report: Report;
+  readonly #source: Link;
+  readonly #keys: number;
+  #hasPosition: boolean;
+  #session: Session | null = null;
+  #meter: LagMeter | null = null;
+  #translator: Translator | null = null;
+  #writesBefore = 0;
+  #isStopped = false;
+
+  constructor(plan: ImportPlan, journal: Journal, report: Report, start: ReplicaStart) {
+    this.#plan = plan;
+    this.#journal = journal;
+    this.#report = report;
+    this.#source = new Link("Redis", plan.source, 0);
+    this.#hasPosition = start.hasPosition;
+    this.#keys = start.keys;
+  }
+
+  get writes(): Writes {
+    const translator = this.#translator;
+    const last = translator?.lastWrite.toUpperCase() ?? "";
+    return { count: this.#writesBefore + (translator?.writes ?? 0), last };
+  }
+
+  get lag(): string | null {
+    return this.#translator === null
+      ? null
+      : (this.#meter?.textAt(this.#journal.point.offset) ?? null);
+  }
+
+  /** Asks for the stream. @returns Why Redis does not give it; null: it does. */
+  async connect(): Promise<string | null> {
+    try {
+      await patiently(this.#report, async () => {
+        // Proxies hang up on what they do not know.
+        await this.#ask().catch((error: unknown) => {
+          const isMute = error instanceof SourceLost && !this.#hasPosition;
+          throw isMute ? new Refusal("Redis", "nothing, it hangs up") : error;
+        });
+      });
+      return null;
+    } catch (error) {
+      if (error instanceof Refusal && !isPassing(error)) return error.message;
+      throw error;
+    }
+  }
+
+  async run(): Promise<void> {
+    for (let isFirst = true; !this.#isStopped; isFirst = false) {
+      try {
+        await this.#follow(
+          this.#session ?? (await patiently(this.#report, () => this.#ask())),
+          isFirst,
+        );
+      } catch (error) {
+        if (this.#isStopped) return;
+        if (!(error instanceof SourceLost)) throw error;
+        this.#report.onWait(error.message);
+        await pause(RECONNECT_MS, undefined, { signal: this.#plan.signal });
+      }
+    }
+  }
+
+  async catchUp(): Promise<void> {
+    const { signal } = this.#plan;
+    for (;;) {
+      const { stream, offset } = await patiently(this.#report, () => offsetOf(this.#source));
+      const translator = this.#translator;
+      const isFollowed = (): boolean =>
+        translator !== null &&
+        translator === this.#translator &&
+        stream === this.#journal.course.stream;
+      while (isFollowed() && this.#journal.point.offset < offset)
+        await pause(LOOK_MS, undefined, { signal });
+      if (isFollowed()) return;
+      await pause(RECONNECT_MS, undefined, { signal });
+    }
+  }
+
+  async complete(): Promise<void> {
+    if (this.#journal.course.hasLateExpiries) await takeExpiries(this.#plan, this.#report);
+  }
+
+  async mend(): Promise<boolean> {
+    return false;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#session?.socket.close();
+    this.#source.close();
+  }
+
+  async #ask(): Promise<Session> {
+    const socket = await SourceSocket.open(this.#plan.source);
+    const hangUp = (): void => socket.close();
+    this.#plan.signal.addEventListener("abort", hangUp);
+    try {
+      // Who does not know them does without.
+      await socket.ask("REPLCONF", "capa", "eof", "capa", "psync2");
+      await socket.ask("REPLCONF", "version", VALKEY_RELEASE);
+      const { course, point } = this.#journal;
+      const goesOn = this.#hasPosition && course.stage === "following";
+      const line = await socket.ask(
+        "PSYNC",
+        ...(goesOn ? [course.stream, String(point.offset + 1)] : ["?", "-1"]),
+      );
+      const [word, stream = course.stream, offset] = line.split(" ");
+      if (word !== "+FULLRESYNC" && !(goesOn && word === "+CONTINUE"))
+        throw new Refusal("Redis", line.slice(1));
+      this.#session = { socket, stream, copyOffset: word === "+CONTINUE" ? null : Number(offset) };
+      return this.#session;
+    } catch (error) {
+      socket.close();
+      throw error;
+    } finally {
+      this.#plan.signal.removeEventListener("abort", hangUp);
+    }
+  }
+
+  /** Until the connection ends. */
+  async #follow({ socket, stream, copyOffset }: Session, isFirst: boolean): Promise<void> {
+    const journal = this.#journal;
+    const report = this.#report;
+    const meter = new LagMeter(this.#source);
+    this.#meter = meter;
+    // Behind a copy that came without a file, Redis waits for the first of these.
+    const acknowledging = setInterval(() => {
+      socket.send("REPLCONF", "ACK", String(this.#translator === null ? 0 : journal.point.offset));
+    }, ACKNOWLEDGE_MS);
+    try {
+      if (copyOffset === null) this.#goOn(stream);
+      else await this.#copy(socket, stream, copyOffset, isFirst);
+      const replay = new Replay(journal, this.#plan, report, (failure) => this.#fail(failure));
+      const reader = new CommandReader(socket.input);
+      const translator = new Translator(reader, journal.point, this.#plan, report, journal.course);
+      this.#translator = translator;
+      report.line.move();
+      report.status = () => ({
+        facts: [`following: ${this.lag}`, `${countText(report.counts.commands)} commands`],
+        share: null,
+      });
+      for (let batch = await translator.next(); batch !== null; batch = await translator.next()) {
+        await replay.apply(batch);
+      }
+    } finally {
+      clearInterval(acknowledging);
+      meter.close();
+      socket.close();
+      this.#writesBefore = this.writes.count;
+      this.#session = null;
+      this.#translator = null;
+    }
+  }
+
+  #goOn(stream: string): void {
+    const journal = this.#journal;
+    // The new master vouches for what lies before the point; some lanes have more than that.
+    if (stream !== journal.course.stream && journal.isUneven) {
+      throw new DbError("REFUSED", `Redis has another master since the import was killed: ${ANEW}`);
+    }
+    journal.course.stream = stream;
+    this.#report.line.say(`going on at offset ${countText(journal.point.offset)}`);
+  }
+
+  async #copy(
+    socket: SourceSocket,
+    stream: string,
+    offset: number,
+    isFirst: boolean,
+  ): Promise<void> {
+    const journal = this.#journal;
+    const report = this.#report;
+    const { input } = socket;
+    this.#requireConsent(stream, isFirst);
+    report.status = () => ({ facts: ["waiting for Redis to save its data"], share: null });
+    const head = await socket.line();
+    const mark = head.startsWith("$EOF:") ? head.slice(5) : null;
+    if (mark === null && !/^\$\d+$/.test(head)) throw new SourceLost(head);
+    const start = input.offset;
+    const file = await RdbFile.open(input);
+    if (this.#hasPosition || this.#plan.deletes) await journal.wipe();
+    journal.course = { stream, stage: "loading", hasTimedFields: true, hasLateExpiries: false };
+    await journal.restart({
+      offset,
+      database: Math.max(0, Number(file.facts.get("repl-stream-db") ?? 0)),
+    });
+    this.#hasPosition = true;
+    report.clear();
+    this.#showCopy(() => input.offset - start);
+    const hasTimedFields = await loadKeys(
+      file,
+      { ...this.#plan, existing: "replace" },
+      report,
+      true,
+    );
+    const isWhole =
+      mark === null
+        ? input.offset - start === Number(head.slice(1))
+        : (await input.take(() => input.text(RDB_END_MARK_BYTES))) === mark;
+    if (!isWhole) throw input.damaged("the copy does not end where it should");
+    journal.course = { ...journal.course, stage: "following", hasTimedFields };
+    await journal.store();
+    report.line.say(report.summary);
+  }
+
+  /** A copy takes the place of all that Kvorum has: by itself only one of the same data. */
+  #requireConsent(stream: string, isFirst: boolean): void {
+    const { course } = this.#journal;
+    if (!this.#hasPosition || course.stage !== "following") return;
+    if (stream === course.stream) {
+      const advice = "a greater repl-backlog-size there bridges longer breaks";
+      this.#report.line.say(
+        `Redis no longer has what came since the break (${advice}): copying anew`,
+      );
+    } else if (!isFirst || !this.#plan.deletes) {
+      const why = "it was started anew, is another one, or has had no replica for long";
+      const choice = `${ANEW}; kvorum import --detach keeps what has come`;
+      throw new DbError(
+        "REFUSED",
+        `Redis cannot go on where Kvorum is: ${why}. Nothing is deleted. ${choice}`,
+      );
+    }
+  }
+
+  #showCopy(bytes: () => number): void {
+    const { counts, line } = this.#report;
+    const sinceSeconds = line.seconds;
+    this.#report.status = () => {
+      const all = Math.max(1, this.#keys, counts.copied);
+      const share = counts.copied / all;
+      const done = `copied ${countText(counts.copied)} of ${keysText(all)}`;
+      return { facts: [done, ...line.timeLeft(share, sinceSeconds), bytesText(bytes())], share };
+    };
+  }
+
+  async #fail({ command, error, isPassed }: Failure): Promise<never> {
+    let advice = "Kvorum has all before it, and the import goes on there when it is run again";
+    if (isPassed) {
+      this.#journal.course.stage = "broken";
+      await this.#journal.store();
+      advice = `They differ from here on: ${ANEW}`;
+    }
+    throw new DbError(
+      "DIVERGED",
+      `${command} has run in Redis and fails here: ${error.message}. ${advice}`,
+    );
+  }
+}

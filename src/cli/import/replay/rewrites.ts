@@ -1,0 +1,215 @@
+// Commands that Kvorum gets in other words than the source has sent: those with expiries, which are
+// held, and those of streams with words that only a replica takes.
+import { FOOTER_BYTES } from "../../../commands/introspection/rdb-format.ts";
+import { EXPIRY_MS_MAX, resolveExpiry } from "../../../commands/keys/expiry.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { CommandBuffer } from "../command-buffer.ts";
+import type { Word } from "../link.ts";
+import { hasTimedFields, held, withHeldFields } from "./held-expiries.ts";
+
+/** What is noted of the expiries that have come. */
+export interface ExpiryFacts {
+  /** Fields of hashes have some. */
+  hasTimedFields: boolean;
+  /** Some counted from when they came, as releases before 7.0 send them: they are too late. */
+  hasLateExpiries: boolean;
+}
+
+/** Adds one command in the place of another; false: that one goes as it is. */
+export type Rewrite = (args: Args, out: CommandBuffer, facts: ExpiryFacts) => boolean;
+
+/** How an amount of time counts. */
+interface Unit {
+  readonly ms: number;
+  readonly isRelative: boolean;
+}
+
+const EX: Unit = { ms: 1000, isRelative: true };
+const PX: Unit = { ms: 1, isRelative: true };
+const EXAT: Unit = { ms: 1000, isRelative: false };
+const PXAT: Unit = { ms: 1, isRelative: false };
+const INT64_MAX_TEXT = "9223372036854775807";
+
+/** XNACK SILENT: the last delivery does not count. */
+const GIVE_BACK_SILENTLY = `for at = 2, #ARGV do
+  local found = redis.call('XPENDING', KEYS[1], ARGV[1], ARGV[at], ARGV[at], 1)[1]
+  if found then redis.call('XCLAIM', KEYS[1], ARGV[1], '', 0, ARGV[at], 'TIME', 0,
+    'RETRYCOUNT', math.max(0, found[4] - 1), 'JUSTID') end
+end`;
+
+/** The held time for an argument; what is no number stays none, for Kvorum to refuse. */
+function timeAt(args: Args, index: number, unit: Unit, facts: ExpiryFacts): string {
+  facts.hasLateExpiries ||= unit.isRelative;
+  const timeMs = resolveExpiry(args, index, unit.ms, unit.isRelative ? Date.now() : 0);
+  return String(held(Math.max(1, Math.min(EXPIRY_MS_MAX, timeMs))));
+}
+
+function unitAt(args: Args, index: number): Unit | null {
+  if (args.is(index, "PXAT")) return PXAT;
+  if (args.is(index, "EX")) return EX;
+  if (args.is(index, "PX")) return PX;
+  return args.is(index, "EXAT") ? EXAT : null;
+}
+
+function copy(args: Args, out: CommandBuffer, from: number, end: number): void {
+  for (let at = from; at < end; at++) out.argument(args, at);
+}
+
+function wordsOf(args: Args, from: number, end: number = args.count): Word[] {
+  return Array.from({ length: Math.max(0, end - from) }, (_, at) => args.look(from + at));
+}
+
+/** Of a command whose options, from an argument on and before FIELDS, may have an expiry. */
+function withOption(firstOption: (args: Args) => number, isOfFields = false): Rewrite {
+  return (args, out, facts) => {
+    for (let at = firstOption(args); at + 1 < args.count && !args.is(at, "FIELDS"); at++) {
+      const unit = unitAt(args, at);
+      // A value to compare with may be any word.
+      if (unit === null && args.text(at).toUpperCase().startsWith("IF")) at++;
+      if (unit === null) continue;
+      facts.hasTimedFields ||= isOfFields;
+      copy(args, out.begin(args.count), 0, at);
+      out.word("PXAT").word(timeAt(args, at + 1, unit, facts));
+      copy(args, out, at + 2, args.count);
+      return true;
+    }
+    return false;
+  };
+}
+
+/** Conditions such as GT were met, or it would not have been sent. */
+function expire(unit: Unit): Rewrite {
+  return (args, out, facts) => {
+    if (args.count < 3) return false;
+    out
+      .begin(3)
+      .word("PEXPIREAT")
+      .argument(args, 1)
+      .word(timeAt(args, 2, unit, facts));
+    return true;
+  };
+}
+
+function expireFields(unit: Unit): Rewrite {
+  return (args, out, facts) => {
+    if (args.count < 3) return false;
+    facts.hasTimedFields = true;
+    out
+      .begin(args.count)
+      .word("HPEXPIREAT")
+      .argument(args, 1)
+      .word(timeAt(args, 2, unit, facts));
+    copy(args, out, 3, args.count);
+    return true;
+  };
+}
+
+function setExpiring(unit: Unit): Rewrite {
+  return (args, out, facts) => {
+    if (args.count !== 4) return false;
+    out.begin(5).word("SET").argument(args, 1).argument(args, 3);
+    out.word("PXAT").word(timeAt(args, 2, unit, facts));
+    return true;
+  };
+}
+
+const restore: Rewrite = (args, out, facts) => {
+  if (args.count < 4 || args.length(3) <= FOOTER_BYTES) return false;
+  let isAbsolute = false;
+  for (let at = 4; at < args.count; at++) isAbsolute ||= args.is(at, "ABSTTL");
+  const time = args.is(2, "0") ? "0" : timeAt(args, 2, isAbsolute ? PXAT : PX, facts);
+  let payload = args.look(3);
+  const end = payload.length - FOOTER_BYTES;
+  const version = args.view.getUint16(args.offset(3) + end, true);
+  if (hasTimedFields(payload[0]!, version)) {
+    facts.hasTimedFields = true;
+    payload = withHeldFields(payload.subarray(0, end), version) ?? payload;
+  }
+  out.add("RESTORE", args.look(1), time, payload, "ABSTTL", "REPLACE");
+  return true;
+};
+
+/** XADD and XTRIM without what says nothing here: the source has made its trimming exact. */
+const trim: Rewrite = (args, out) => {
+  // An id, as most often.
+  if (args.count < 3 || args.bytes[args.offset(2)]! <= 0x39) return false;
+  const words = wordsOf(args, 0, 2);
+  let isAbout = false;
+  let at = 2;
+  for (let length = 1; at < args.count; at += length) {
+    const isTrim = args.is(at, "MAXLEN") || args.is(at, "MINID");
+    const isLimit = args.is(at, "LIMIT");
+    isAbout ||= isTrim && args.is(at + 1, "~");
+    if (isTrim) length = args.is(at + 1, "~") || args.is(at + 1, "=") ? 3 : 2;
+    else if (isLimit || args.is(at, "IDMPAUTO")) length = 2;
+    else if (args.is(at, "IDMP")) length = 3;
+    else if (args.is(at, "KEEPREF") || args.is(at, "NOMKSTREAM")) length = 1;
+    else break;
+    if (isTrim || (isLimit && isAbout))
+      words.push(...wordsOf(args, at, Math.min(args.count, at + length)));
+  }
+  out.addWords(words.concat(wordsOf(args, at)));
+  return true;
+};
+
+/** Entries that were given back belong to a consumer without a name, as after RESTORE. */
+const giveBack: Rewrite = (args, out) => {
+  const end = args.count > 6 && args.is(4, "IDS") ? 6 + Number(args.text(5)) : NaN;
+  if (!(end <= args.count)) return false;
+  const [key, group, ids] = [args.look(1), args.look(2), wordsOf(args, 6, end)];
+  const options = wordsOf(args, end);
+  if (args.is(3, "SILENT") && options.length === 0) {
+    out.addWords(["EVAL", GIVE_BACK_SILENTLY, "1", key, group, ...ids]);
+    return true;
+  }
+  const count = args.is(3, "FATAL") ? ["RETRYCOUNT", INT64_MAX_TEXT] : [];
+  out.addWords([
+    "XCLAIM",
+    key,
+    group,
+    "",
+    "0",
+    ...ids,
+    "TIME",
+    "0",
+    "JUSTID",
+    ...count,
+    ...options,
+  ]);
+  return true;
+};
+
+/** By the name of the command, in small letters. */
+export const rewrites: ReadonlyMap<string, Rewrite> = new Map([
+  ["set", withOption(() => 3)],
+  ["getex", withOption(() => 2)],
+  ["increx", withOption(() => 2)],
+  ["msetex", withOption((args) => 2 + 2 * Math.max(0, Number(args.text(1))))],
+  ["hsetex", withOption(() => 2, true)],
+  ["hgetex", withOption(() => 2, true)],
+  ["setex", setExpiring(EX)],
+  ["psetex", setExpiring(PX)],
+  ["expire", expire(EX)],
+  ["pexpire", expire(PX)],
+  ["expireat", expire(EXAT)],
+  ["pexpireat", expire(PXAT)],
+  ["hexpire", expireFields(EX)],
+  ["hpexpire", expireFields(PX)],
+  ["hexpireat", expireFields(EXAT)],
+  ["hpexpireat", expireFields(PXAT)],
+  ["restore", restore],
+  ["restore-asking", restore],
+  ["xadd", trim],
+  ["xtrim", trim],
+  ["xnack", giveBack],
+]);
+
+/** The held expiry of a SET: Unix ms; 0: none; null: the key keeps the one it has. */
+export function expiryOfSet(args: Args, facts: ExpiryFacts): number | null {
+  for (let at = 3; at < args.count; at++) {
+    if (args.is(at, "KEEPTTL")) return null;
+    const unit = at + 1 < args.count ? unitAt(args, at) : null;
+    if (unit !== null) return Number(timeAt(args, at + 1, unit, facts));
+  }
+  return 0;
+}

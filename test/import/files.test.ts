@@ -1,0 +1,263 @@
+// `kvorum import` of files: those of all releases, large values, flags, and what is refused.
+import { randomBytes } from "node:crypto";
+import {
+  appendFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import { type Argument, encode, type RespConnection } from "../support/resp-connection.ts";
+import { FAR_MS } from "./all-types.ts";
+import { contentsOf } from "./contents.ts";
+import { releases, unpack } from "./fixtures/releases.ts";
+import { Importer, losingProxy } from "./importer.ts";
+
+const lab = new Lab();
+let kvorum: KvorumServer;
+let target: RespConnection;
+let importer: Importer;
+
+beforeAll(async () => {
+  kvorum = await KvorumServer.start(lab, { fsync: "no" });
+  target = await kvorum.connect();
+  importer = new Importer(lab, kvorum.port);
+});
+
+const empty = (): Promise<unknown> => target.pipeline([["FLUSHALL"], ["FUNCTION", "FLUSH"]]);
+beforeEach(empty);
+afterAll(() => lab.close());
+
+function expectedIn(folder: string): Record<string, string> {
+  return JSON.parse(readFileSync(join(folder, "contents.json"), "utf8")) as Record<string, string>;
+}
+
+function appendOnlyIn(folder: string): string {
+  return join(
+    folder,
+    existsSync(join(folder, "appendonlydir")) ? "appendonlydir" : "appendonly.aof",
+  );
+}
+
+function fileOf(bytes: Uint8Array): string {
+  const path = join(lab.freshFolder("file"), "file");
+  writeFileSync(path, bytes);
+  return path;
+}
+
+function commandsFile(...commands: readonly Argument[][]): string {
+  return fileOf(Buffer.concat(commands.map(encode)));
+}
+
+test.each(releases)("all types of %s come from each of its files", async (release) => {
+  const folder = unpack(lab, release);
+  const [mixed, commands] = [join(folder, "mixed"), join(folder, "commands")];
+  const foreign = {
+    "redis-8.6.2": [/"vectors": type vectorset/],
+    "redis-8.8.0": [/"array": (type array|Kvorum does not have this command)/],
+  }[release];
+  const paths = [
+    [mixed, join(mixed, "dump.rdb")],
+    [mixed, appendOnlyIn(mixed)],
+    [commands, appendOnlyIn(commands)],
+  ] as const;
+  for (const [from, path] of paths) {
+    await empty();
+    const [code, output] = await importer.run(path);
+    expect(await contentsOf(target), `${path}\n${output}`).toEqual(expectedIn(from));
+    const isWhole = foreign === undefined || (from === commands && release === "redis-8.6.2");
+    expect(code).toBe(isWhole ? 0 : 1);
+    for (const pattern of isWhole ? [/All has come over/] : foreign)
+      expect(output).toMatch(pattern);
+  }
+});
+
+describe("flags", () => {
+  let folder: string;
+  let expected: Record<string, string>;
+  const kinds = ["dump.rdb", "appendonlydir"];
+
+  beforeAll(() => {
+    folder = join(unpack(lab, "redis-7.4.7"), "mixed");
+    expected = expectedIn(folder);
+  });
+
+  test.each(kinds)("%s: --keep, --replace, --delete and --compare", async (name) => {
+    const path = join(folder, name);
+    await target.pipeline([
+      ["SET", "list:moved", "mine"],
+      ["SET", "plain", "mine"],
+      ["SET", "own", 1],
+    ]);
+    const own = await contentsOf(target);
+    expect((await importer.run(path))[1]).toMatch(/has 3 keys already: --replace .* --keep /);
+    await importer.run(path, "--keep");
+    expect(await contentsOf(target)).toEqual({ ...expected, ...own });
+    await importer.run(path, "--replace");
+    expect(await contentsOf(target)).toEqual({ ...own, ...expected });
+    const [code, output] = await importer.run(path, "--compare");
+    expect([code, output.match(/^differs: .*/gm)]).toEqual([1, ['differs: "own": only in Kvorum']]);
+    expect((await importer.run(path, "--replace", "--delete"))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual(expected);
+  });
+
+  test.each(kinds)("%s: --db has keys that were moved there", async (name) => {
+    expect((await importer.run(join(folder, name), "--db", "3"))[0]).toBe(0);
+    const keys = Object.keys(await contentsOf(target)).toSorted();
+    expect(keys).toEqual(["3 hash:copied", "3 int64", "3 other", "library first"]);
+  });
+
+  test("standard input takes both kinds, and the mark that redis-cli --rdb leaves", async () => {
+    const marked = Buffer.concat([readFileSync(join(folder, "dump.rdb")), Buffer.alloc(40, "a1")]);
+    expect((await importer.pipe(fileOf(marked)))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual(expected);
+    await empty();
+    const old = join(unpack(lab, "redis-6.2.6"), "mixed");
+    expect((await importer.pipe(appendOnlyIn(old)))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual(expectedIn(old));
+  });
+});
+
+describe("what is refused changes nothing", () => {
+  let folder: string;
+  let dump: Buffer;
+
+  beforeAll(() => {
+    folder = join(unpack(lab, "redis-7.4.7"), "mixed");
+    dump = readFileSync(join(folder, "dump.rdb"));
+  });
+
+  const refusalOf = async (path: string): Promise<string> => {
+    const [code, output] = await importer.run(path);
+    expect([code, await contentsOf(target)]).toEqual([1, {}]);
+    return output;
+  };
+
+  test.each<[string, () => Uint8Array, RegExp]>([
+    ["cut", () => dump.subarray(0, -20), /file is cut: .* Nothing was changed \[BAD_FILE\]/],
+    [
+      "damaged",
+      () => Buffer.from(dump).fill("D", dump.indexOf("database"), dump.indexOf("atabase")),
+      /checksum is wrong/,
+    ],
+    ["longer", () => Buffer.concat([dump, dump]), /more follows behind its end/],
+    ["newer", () => Buffer.from(dump).fill("15", 7, 9), /newer release, RDB version 15/],
+    ["of a newer Valkey", () => Buffer.from(dump).fill("VALKEY081", 0, 9), /RDB version 81/],
+    ["packed", () => gzipSync(dump), /gunzip -c FILE \| kvorum import -/],
+    ["foreign", () => Buffer.from("name,value\n"), /is neither an RDB file nor/],
+    ["empty", () => Buffer.alloc(0), /has no keys/],
+  ])("a file that is %s", async (_, bytes, pattern) => {
+    expect(await refusalOf(fileOf(bytes()))).toMatch(pattern);
+  });
+
+  test("an append-only folder that is not whole", async () => {
+    const path = join(folder, "appendonlydir");
+    const increment = join(
+      path,
+      readdirSync(path).find((name) => name.includes("incr"))!,
+    );
+    expect(await refusalOf(folder)).toMatch(/has no manifest .*appendonlydir/);
+    appendFileSync(increment, encode(["MULTI"]));
+    expect(await refusalOf(path)).toMatch(/incr.aof is cut: .* redis-check-aof --fix/);
+    rmSync(increment);
+    expect(await refusalOf(path)).toMatch(/incr.aof is missing, which the manifest names/);
+    expect(await refusalOf(join(folder, "none"))).toMatch(/there is no file/);
+  });
+
+  test("but standard input, which says what was done", async () => {
+    const [code, output] = await importer.pipe(fileOf(dump.subarray(0, -20)));
+    const count = Number(/is cut: .* while it was read: (\d+) keys copied/.exec(output)![1]);
+    const keys = Object.keys(await contentsOf(target)).filter((key) => !key.startsWith("library"));
+    expect([code, keys.length]).toEqual([1, count]);
+  });
+});
+
+test("commands that cannot run are named, and the others run", async () => {
+  const path = commandsFile(
+    ["INCR", "a"],
+    ["JSON.SET", "first", "$", 1],
+    ["JSON.SET", "second", "$", 1],
+    ["LPUSH", "a", "secret"],
+    ["GETSET", "a"],
+    ["SELECT", 20],
+    ["SET", "far", 1],
+    ["SELECT", 0],
+    ["INCR", "a"],
+  );
+  const [code, output] = await importer.run(path);
+  expect(output.match(/^not copied: .*/gm)).toEqual([
+    expect.stringMatching(/JSON.SET "first": Kvorum does not have this command; others/),
+    expect.stringMatching(/keys of database 20/),
+    expect.stringMatching(/LPUSH "a": Kvorum says: WRONGTYPE/),
+    expect.stringMatching(/GETSET "a": Kvorum says: ERR wrong number/),
+  ]);
+  expect([code, await contentsOf(target)]).toEqual([1, { "0 a": 'string -1 "2"' }]);
+});
+
+test("a SET that is longer than an argument may be", async () => {
+  const path = commandsFile(
+    ["SET", "long", Buffer.alloc(65 << 20, "ab"), "PXAT", FAR_MS],
+    ["APPEND", "long", "c"],
+  );
+  expect((await importer.run(path))[0]).toBe(0);
+  const replies = await target.pipeline([
+    ["STRLEN", "long"],
+    ["GETRANGE", "long", -3, -1],
+    ["PEXPIRETIME", "long"],
+  ]);
+  expect(replies.map(({ text }) => text)).toEqual([`${(65 << 20) + 1}`, "abc", `${FAR_MS}`]);
+});
+
+test("a Kvorum that is full is waited for", async () => {
+  const folder = join(unpack(lab, "redis-7.4.7"), "mixed");
+  await target.pipeline([
+    ["SET", "filling", Buffer.alloc(3_000_000)],
+    ["CONFIG", "SET", "maxmemory", 2_000_000],
+  ]);
+  const program = importer.launch(join(folder, "dump.rdb"), "--keep");
+  await program.seen(/waiting: Kvorum says: OOM/);
+  await target.pipeline([
+    ["DEL", "filling"],
+    ["CONFIG", "SET", "maxmemory", 0],
+  ]);
+  expect((await program.end()).code).toBe(0);
+  expect(await contentsOf(target)).toEqual(expectedIn(folder));
+});
+
+test.skipIf(!isInstalled("redis-server"))(
+  "large values of the installed Redis reach a divided cluster, though answers get lost",
+  async () => {
+    const redis = await RedisServer.start(lab);
+    const source = await redis.connect();
+    const words = Array.from({ length: 12_000 }, (_, at) => `${at}`.padStart(200, "m"));
+    await source.pipeline([
+      ["SET", "random", randomBytes(17 << 20), "PXAT", FAR_MS],
+      ["SET", "compressed", Buffer.alloc(17 << 20, randomBytes(5_000))],
+      ["RPUSH", "list", ...words],
+      ["SADD", "set", ...words],
+      ["ZADD", "zset", "-inf", "least", ...words.flatMap((word, at) => [at / 7, word])],
+      ["HSET", "hash", ...words.flatMap((word, at) => [at, word])],
+      ...words.map((word, at) => ["XADD", "stream", `${at + 1}-1`, "word", word]),
+      ["XGROUP", "CREATE", "stream", "group", 0],
+      ["XREADGROUP", "GROUP", "group", "ann", "COUNT", 5, "STREAMS", "stream", ">"],
+      // It stays pending.
+      ["XDEL", "stream", "2-1", "12000-1"],
+      ["PEXPIREAT", "stream", FAR_MS],
+      ["MSET", ...words.slice(0, 30).flatMap((word) => [word, 1])],
+      ["SAVE"],
+    ]);
+    const divided = await KvorumServer.start(lab, { fsync: "no", shards: 3 });
+    const proxy = await losingProxy(divided.port);
+    const [code, output] = await new Importer(lab, proxy.port).run(join(redis.folder, "dump.rdb"));
+    expect(output).toContain("37 keys copied");
+    expect([code, await divided.with(contentsOf)]).toEqual([0, await contentsOf(source)]);
+    expect(proxy.losses()).toBeGreaterThan(3);
+  },
+);

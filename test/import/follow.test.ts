@@ -1,0 +1,249 @@
+// `kvorum import --follow` beside a real Redis; REDIS_SERVER names another one than the PATH has.
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { redisProgram } from "../../bench/servers/redis.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import type { Program } from "../support/program.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import type { Argument, RespConnection } from "../support/resp-connection.ts";
+import { change, FAR_MS, fill } from "./all-types.ts";
+import { contentsOf } from "./contents.ts";
+import { Importer, losingProxy, outcomeOf } from "./importer.ts";
+
+const OVER = "Redis and Kvorum have the same data. Clients may go over to Kvorum.";
+const FOLLOWS = /Kvorum follows/;
+const PATIENT = { timeout: 60_000 };
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+let redis: RedisServer;
+let source: RespConnection;
+let url: string;
+let kvorum: KvorumServer;
+let target: RespConnection;
+let importer: Importer;
+
+async function startKvorum(shards: number): Promise<void> {
+  kvorum = await KvorumServer.start(lab, { fsync: "no", shards });
+  target = await kvorum.connect();
+  importer = new Importer(lab, kvorum.port);
+}
+
+async function startRedis(...flags: readonly string[]): Promise<void> {
+  const own = await RedisServer.start(
+    lab,
+    ["--repl-diskless-sync-delay", "0", ...flags],
+    redisProgram,
+  );
+  onTestFinished(() => own.stop());
+  redis = own;
+  source = await redis.connect();
+  url = `redis://127.0.0.1:${redis.port}`;
+}
+
+async function following(...flags: readonly string[]): Promise<Program> {
+  const program = importer.launch(url, "--follow", ...flags);
+  await program.seen(FOLLOWS);
+  return program;
+}
+
+/** Waits until Kvorum has all that was written. */
+async function arrived(): Promise<void> {
+  const { text } = await source.call("INCR", "arrived");
+  await expect.poll(async () => (await target.call("GET", "arrived")).text, PATIENT).toBe(text);
+}
+
+async function expectFinish(...flags: readonly string[]): Promise<string> {
+  const [code, output] = await importer.run(url, "--finish", ...flags);
+  expect(output).toContain(OVER);
+  expect([code, await contentsOf(target)]).toEqual([0, await contentsOf(source)]);
+  return output;
+}
+
+/** Writes without a pause, until what it gives is called. */
+async function keepWriting(
+  commands: (round: number) => Argument[][],
+): Promise<() => Promise<void>> {
+  const connection = await redis.connect();
+  const state = { isStopped: false };
+  const writing = (async () => {
+    for (let round = 0; !state.isStopped; round++) {
+      await connection.pipeline(commands(round));
+      await pause(2);
+    }
+  })();
+  return () => {
+    state.isStopped = true;
+    return writing;
+  };
+}
+
+const isThere = isInstalled(redisProgram);
+
+beforeEach(() => target.pipeline([["FLUSHALL"], ["FUNCTION", "FLUSH"]]));
+
+describe.skipIf(!isThere).each([1, 3])("into %i shards", (shards) => {
+  beforeAll(() => startKvorum(shards));
+  afterAll(() => kvorum.kill());
+
+  test("all types and changes come, also of keys that would have expired in a break", async () => {
+    await startRedis("--repl-diskless-sync", shards === 1 ? "yes" : "no");
+    await fill(source, false);
+    await source.call("SET", "copied in time", 1, "PX", 60_000);
+    const program = await following();
+    program.signal("SIGINT");
+    expect(await outcomeOf(program)).toEqual([130, expect.stringContaining("must not go over")]);
+    await source.call("PEXPIREAT", "copied in time", FAR_MS);
+    await change(source);
+    await source.call("SWAPDB", 0, 7);
+    expect(await expectFinish()).toContain("going on at offset");
+  });
+
+  test("killed again and again, and with answers that get lost, nothing runs twice", async () => {
+    await startRedis("--repl-backlog-size", "64mb");
+    const proxy = await losingProxy(kvorum.port);
+    const stop = await keepWriting((round) => [
+      ...Array.from({ length: 10 }, (_, at) => ["INCR", `count:${at}`]),
+      ["RPUSH", "list", round],
+      round % 7 === 0 ? ["RPOPLPUSH", "list", `list:${round % 5}`] : ["PING"],
+      ["SELECT", round % 3],
+    ]);
+    for (let kills = 0; kills < 6; kills++) {
+      const program = await following(...(kills % 2 === 0 ? [] : ["-p", String(proxy.port)]));
+      await pause(100 + 50 * kills);
+      await program.kill();
+      expect(program.output.includes("going on at offset")).toBe(kills > 0);
+    }
+    const first = await following();
+    const last = importer.launch(url, "--finish");
+    expect(await outcomeOf(first)).toEqual([1, expect.stringContaining("[TAKEN_OVER]")]);
+    await last.seen(/Redis is still written to/);
+    await stop();
+    expect(await outcomeOf(last)).toEqual([0, expect.stringContaining(OVER)]);
+    await target.call("SELECT", 0);
+    expect(await contentsOf(target)).toEqual(await contentsOf(source));
+    expect(proxy.losses()).toBeGreaterThan(0);
+  });
+
+  test("a key that is too large to be lent is written beside commands over shards", async () => {
+    await startRedis();
+    await source.call("SETRANGE", "large", 17 << 20, "x");
+    await following();
+    const keys = Array.from({ length: 10 }, (_, at) => [`key:${at}`, at]).flat();
+    await source.pipeline([
+      ["INCR", "n"],
+      ["APPEND", "large", "y"],
+      ["MSET", ...keys],
+      ["INCR", "n"],
+    ]);
+    await arrived();
+    expect(await target.ask("GETRANGE", "large", -2, -1)).toContain("xy");
+    expect(await target.ask("MGET", "n", "key:9")).toBe(await source.ask("MGET", "n", "key:9"));
+  });
+});
+
+describe.skipIf(!isThere)("what goes wrong", () => {
+  beforeAll(() => startKvorum(1));
+
+  test("a break is bridged, and one that is too long for the backlog is a new copy", async () => {
+    await startRedis("--repl-backlog-size", "16kb");
+    await source.call("SET", "gone", 1);
+    const program = await following();
+    await source.pipeline([
+      ["CLIENT", "KILL", "TYPE", "replica"],
+      ["INCR", "n"],
+    ]);
+    await program.seen(/going on at offset/);
+    await arrived();
+    await program.kill();
+    await source.call("DEL", "gone");
+    for (let at = 0; at < 100; at++) await source.call("SET", "filling", Buffer.alloc(10_000));
+    expect(await expectFinish()).toContain("repl-backlog-size");
+  });
+
+  test("another Redis does not take the place of what has come; --detach keeps it", async () => {
+    await startRedis();
+    await source.call("SET", "timed", 1);
+    await source.call("PEXPIREAT", "timed", FAR_MS);
+    await (await following()).kill();
+    expect((await importer.run(url, "--compare"))[0]).toBe(0);
+    expect((await importer.run(url, "--replace"))[1]).toContain(
+      "has an import that is not finished",
+    );
+    await startRedis();
+    expect(await importer.run(url, "--follow")).toEqual([
+      1,
+      expect.stringContaining("Nothing is deleted"),
+    ]);
+    expect((await importer.run("--detach"))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual({ "0 timed": `string ${FAR_MS} "1"` });
+    expect((await importer.run(url, "--follow"))[1]).toContain("has 1 key already");
+  });
+
+  test("a command that fails here ends it, and a second run does not hide that", async () => {
+    await startRedis();
+    const program = await following();
+    await target.call("SET", "queue", "in the way");
+    await source.call("LPUSH", "queue", 1);
+    const text = 'LPUSH "queue" has run in Redis and fails here: Kvorum says: WRONGTYPE';
+    expect(await outcomeOf(program)).toEqual([1, expect.stringContaining(text)]);
+    expect((await importer.run(url, "--finish"))[1]).toContain("in which a command has failed");
+    await expectFinish("--replace", "--delete");
+  });
+
+  test("a difference keeps clients from going over", async () => {
+    await startRedis();
+    await source.call("SET", "key", 1);
+    await following();
+    await target.call("SET", "key", 2);
+    const [code, output] = await importer.run(url, "--finish");
+    expect([code, output]).toEqual([
+      1,
+      expect.stringMatching(/differs: "key"[^]*must not go over/),
+    ]);
+  });
+
+  test("--db follows one database", async () => {
+    await startRedis();
+    await source.pipeline([
+      ["SET", "other", 1],
+      ["SELECT", 2],
+      ["MSET", "a", 1, "b", 2],
+    ]);
+    await target.call("SET", "own", 1);
+    await following("--db", "2");
+    await source.pipeline([
+      ["SELECT", 0],
+      ["FLUSHALL"],
+      ["SET", "other", 2],
+      ["SELECT", 2],
+      ["MSET", "c", 1, "d", 1],
+      ["MOVE", "d", 0],
+    ]);
+    expect((await importer.run(`${url}/2`, "--finish"))[0]).toBe(0);
+    expect(Object.keys(await contentsOf(target))).toEqual(["2 c", "0 own"]);
+  });
+
+  test("where PSYNC is refused, events of keys are followed", async () => {
+    await startRedis("--rename-command", "PSYNC", "");
+    await fill(source, false);
+    expect((await importer.run(url, "--follow"))[1]).toContain("set notify-keyspace-events to EA");
+    await source.call("CONFIG", "SET", "notify-keyspace-events", "EA");
+    const program = await following();
+    await source.pipeline([
+      ["DEL", "plain"],
+      ["RENAME", "bits", "moved"],
+    ]);
+    await arrived();
+    expect((await target.call("EXISTS", "plain", "bits", "moved")).text).toBe("1");
+    await source.pipeline([
+      ["CLIENT", "KILL", "TYPE", "pubsub"],
+      ["SET", "missed", 1],
+    ]);
+    await expect.poll(async () => (await target.call("GET", "missed")).text, PATIENT).toBe("1");
+    await program.kill();
+    await expectFinish("--replace", "--delete");
+  });
+});

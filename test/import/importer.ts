@@ -1,0 +1,72 @@
+// `kvorum import` as a process, and a way to Kvorum that breaks.
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { onTestFinished } from "vitest";
+import { kvorumPath } from "../support/kvorum-server.ts";
+import type { Lab } from "../support/lab.ts";
+import type { Program } from "../support/program.ts";
+
+/** Imports into the Kvorum at a port. */
+export class Importer {
+  readonly #lab: Lab;
+  readonly #port: number;
+
+  constructor(lab: Lab, port: number) {
+    this.#lab = lab;
+    this.#port = port;
+  }
+
+  /** One that ends with the test. */
+  launch(...args: readonly string[]): Program {
+    const program = this.#lab.start(process.execPath, this.#words(args));
+    onTestFinished(async () => void (await program.kill()));
+    return program;
+  }
+
+  /** Runs one to its end: its exit code and what it wrote. */
+  run(...args: readonly string[]): Promise<[number | null, string]> {
+    return outcomeOf(this.launch(...args));
+  }
+
+  /** The same with a file as standard input, through a pipe. */
+  pipe(path: string, ...flags: readonly string[]): Promise<[number | null, string]> {
+    const words = [process.execPath, ...this.#words(["-", ...flags])];
+    return outcomeOf(this.#lab.start("sh", ["-c", 'cat "$0" | "$@"', path, ...words]));
+  }
+
+  #words(args: readonly string[]): string[] {
+    return [kvorumPath, "import", "-p", String(this.#port), ...args];
+  }
+}
+
+/** Waits for its end. */
+export async function outcomeOf(program: Program): Promise<[number | null, string]> {
+  const { code } = await program.end();
+  return [code, program.output];
+}
+
+/** Passes connections on to a port, and loses the answer to every third transaction. */
+export async function losingProxy(port: number): Promise<{ port: number; losses: () => number }> {
+  let [transactions, losses] = [0, 0];
+  const server = createServer((client) => {
+    const upstream = connect(port, "127.0.0.1");
+    let isDoomed = false;
+    client.on("data", (bytes: Buffer) => {
+      if (bytes.subarray(-6).toString() === "EXEC\r\n") isDoomed = ++transactions % 3 === 0;
+      upstream.write(bytes);
+    });
+    upstream.on("data", (bytes: Buffer) => {
+      if (!isDoomed) client.write(bytes);
+      else if (!client.destroyed) {
+        losses++;
+        client.destroy();
+      }
+    });
+    // What was sent still arrives, as after a real break.
+    client.on("error", () => {}).on("close", () => upstream.end());
+    upstream.on("error", () => {}).on("close", () => client.destroy());
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close());
+  return { port: (server.address() as AddressInfo).port, losses: () => losses };
+}
