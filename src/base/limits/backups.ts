@@ -10,6 +10,7 @@ export type BackupLimit =
   | "backupBaseMsMax"
   | "backupMomentMsMax"
   | "backupNotesMax"
+  | "historyChangesMax"
   | "restoredTokenMs";
 
 const HOUR_MS = 3_600_000;
@@ -63,6 +64,12 @@ export const backups: Record<BackupLimit, Limit> = {
     unit: "number",
     protects: "what all nodes share: a cluster knows of so many folders with its backups",
     beyond: "it forgets the one whose newest moment is the oldest",
+  },
+  historyChangesMax: {
+    value: 100_000,
+    unit: "number",
+    protects: "the memory of `kvorum backup --history`, which keeps so many changes of a shard",
+    beyond: "it shows the first ones, and says with which `--since` to go on",
   },
   restoredTokenMs: {
     value: HOUR_MS,

@@ -1,0 +1,217 @@
+// Sees what the entries of one shard do to one key, while they are applied. What other shards add
+// to that is the matter of `history.ts`.
+import { limits } from "../base/limits/limits.ts";
+import { slotOf } from "../base/slot.ts";
+import type { CommandContext, CommandObserver, DataCommand } from "../commands/command.ts";
+import { CommandId } from "../commands/ids.ts";
+import { borrowCommand } from "../commands/log/borrow.ts";
+import { evictKeysCommand } from "../commands/log/evict-keys.ts";
+import { expireKeysCommand } from "../commands/log/expire-keys.ts";
+import { onceCommand, stampedOnceCommand } from "../commands/log/once.ts";
+import { effectsCommand } from "../commands/log/steps.ts";
+import { execCommand, innerCommandId } from "../commands/log/transaction.ts";
+import type { Applier } from "../replica/apply/applier.ts";
+import { eventRules } from "../replica/notifications/event-rules.ts";
+import { SeenKey } from "../replica/notifications/seen-key.ts";
+import type { Args } from "../resp/args.ts";
+import { argsOf } from "../resp/argument-words.ts";
+import type { Reply } from "../resp/reply.ts";
+import { type Excerpt, excerptOf, sketchOf, type ValueSketch } from "./value-sketch.ts";
+
+/** Words of a command that are kept. */
+const WORDS = 8;
+const WHOLE_DATABASES: ReadonlySet<number> = new Set([
+  CommandId.flushall,
+  CommandId.flushdb,
+  CommandId.swapdb,
+]);
+
+/** Something that has happened to a key. */
+export interface KeyChange {
+  /** Order time, Unix ms. */
+  readonly timeMs: number;
+  readonly shard: number;
+  /** Rises with each move of the key's slot. */
+  readonly moves: number;
+  /**
+   * `found`: so it is where the backup begins to know. `returned`: by an operation on keys of
+   * several shards, whose commands are in the log of its home.
+   */
+  readonly kind: "found" | "command" | "expired" | "evicted" | "moved" | "returned";
+  /** The first words of a command, and how many follow. */
+  readonly words: readonly Excerpt[];
+  readonly moreWords: number;
+  readonly within: "transaction" | "script" | null;
+  /** Afterwards; null: there is no key. */
+  readonly value: ValueSketch | null;
+}
+
+/** What one operation did to the key while that was lent to this shard. */
+export interface LentChanges {
+  readonly changes: readonly KeyChange[];
+  /** It empties or swaps databases, and only the lender knows whether the key was in one. */
+  readonly isGuess: boolean;
+}
+
+/** Times between which a shard has had the key's slot. */
+export interface Span {
+  readonly fromMs: number;
+  toMs: number;
+}
+
+export class KeyWatcher implements CommandObserver {
+  readonly changes: KeyChange[] = [];
+  readonly lent: LentChanges[] = [];
+  readonly spans: Span[] = [];
+  /** From this time on changes are left out: there are too many. */
+  fullAtMs: number = Infinity;
+  readonly #applier: Applier;
+  readonly #database: number;
+  readonly #key: Args;
+  readonly #slot: number;
+  readonly #endMs: number;
+  #within: KeyChange["within"] = null;
+  /** Commands that have run so far: one that holds others is not told itself. */
+  #runs = 0;
+  /** What the operation that runs has done on the workbench. */
+  #benched: KeyChange[] = [];
+  #flush: KeyChange | null = null;
+  #isUndone = false;
+
+  /** Watches from the present state, which is that of `fromMs`, for entries up to `toMs`. */
+  constructor(applier: Applier, database: number, key: Uint8Array, { fromMs, toMs }: Span) {
+    this.#applier = applier;
+    this.#database = database;
+    this.#key = argsOf([key]);
+    this.#slot = slotOf(this.#key.view, 0, key.length);
+    this.#endMs = toMs;
+    applier.observe(this);
+    if (!this.#isHere) return;
+    applier.keyspace.nowMs = applier.timeMs;
+    this.spans.push({ fromMs, toMs });
+    this.changes.push({ ...this.#change("found", applier.context), timeMs: fromMs });
+  }
+
+  run(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void {
+    const outer = this.#within;
+    this.#within = withinOf(command, args) ?? outer;
+    if (context.keyspace === this.#applier.keyspace) this.#runHere(command, context, args, reply);
+    else this.#runOnBench(command, context, args, reply);
+    this.#within = outer;
+  }
+
+  missed(): void {}
+
+  replaced(): void {}
+
+  get #isHere(): boolean {
+    return this.#applier.keyspace.ownership.has(this.#slot);
+  }
+
+  #runHere(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void {
+    const [wasHere, runs] = [this.#isHere, ++this.#runs];
+    let hasChanged = false;
+    if (wasHere) hasChanged = this.#apply(command, context, args, reply);
+    else command.apply(context, args, reply);
+    if (wasHere !== this.#isHere) this.#noteMove(context);
+    else if (command === borrowCommand) this.#endBorrow(context, hasChanged);
+    else if (hasChanged && runs === this.#runs) this.#add(this.#changeBy(command, context, args));
+  }
+
+  /** Who looks for a key there that the operation does not name changes its outcome. */
+  #runOnBench(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void {
+    if (!this.#isWrittenBy(command, context, args)) command.apply(context, args, reply);
+    else if (this.#apply(command, context, args, reply)) {
+      this.#benched.push(this.#changeBy(command, context, args));
+    }
+    if (WHOLE_DATABASES.has(command.id)) {
+      this.#flush = { ...this.#change("command", null), ...wordsOf(command, args) };
+    }
+    this.#isUndone ||= this.#applier.context.workbench.usesUndeclared;
+  }
+
+  /** Runs a command; returns whether it has changed the key. */
+  #apply(command: DataCommand, context: CommandContext, args: Args, reply: Reply): boolean {
+    const { keyspace } = context;
+    const seen = new SeenKey(context, this.#key, 0, this.#database);
+    const [{ version }, { writes }] = [seen, keyspace];
+    // All steps of a transaction give the same version.
+    const isAgain = this.#within !== null && this.#isWrittenBy(command, context, args);
+    command.apply(context, args, reply);
+    return seen.version !== version || (isAgain && version !== 0 && keyspace.writes !== writes);
+  }
+
+  #isWrittenBy(command: DataCommand, context: CommandContext, args: Args): boolean {
+    const keys = eventRules.get(command.id)?.keys(context, args) ?? [];
+    return keys.some(
+      ({ database, name }) =>
+        database === this.#database && Buffer.compare(name, this.#key.look(0)) === 0,
+    );
+  }
+
+  #noteMove(context: CommandContext): void {
+    const timeMs = this.#applier.orderMs;
+    if (!this.#isHere) {
+      this.spans.at(-1)!.toMs = timeMs;
+      return;
+    }
+    this.spans.push({ fromMs: timeMs, toMs: this.#endMs });
+    this.#add(this.#change("moved", context));
+  }
+
+  #endBorrow(context: CommandContext, hasChanged: boolean): void {
+    const [benched, flush] = this.#isUndone ? [[], null] : [this.#benched, this.#flush];
+    [this.#benched, this.#flush, this.#isUndone] = [[], null, false];
+    if (hasChanged && benched.length === 0) {
+      const { value, ...unknown } = this.#change("returned", context);
+      this.#add({ ...(flush ?? unknown), value });
+    } else if (this.#isHere) for (const change of benched) this.#add(change);
+    else if (benched.length > 0 || flush !== null) {
+      const isGuess = benched.length === 0;
+      if (this.#hasRoom()) this.lent.push({ changes: isGuess ? [flush!] : benched, isGuess });
+    }
+  }
+
+  #changeBy(command: DataCommand, context: CommandContext, args: Args): KeyChange {
+    if (command === expireKeysCommand) return this.#change("expired", context);
+    if (command === evictKeysCommand) return this.#change("evicted", context);
+    if (command.id === CommandId.returnKeys) return this.#change("returned", context);
+    return { ...this.#change("command", context), ...wordsOf(command, args) };
+  }
+
+  /** @param context Where the key is; null: nobody knows. */
+  #change(kind: KeyChange["kind"], context: CommandContext | null): KeyChange {
+    const { orderMs: timeMs, keyspace } = this.#applier;
+    const { ownership } = keyspace;
+    const value = context && sketchOf(context, this.#database, this.#key);
+    const place = { timeMs, shard: ownership.shard, moves: ownership.movesOf(this.#slot) };
+    return { ...place, kind, words: [], moreWords: 0, within: this.#within, value };
+  }
+
+  #add(change: KeyChange): void {
+    if (this.#hasRoom()) this.changes.push(change);
+  }
+
+  #hasRoom(): boolean {
+    const timeMs = this.#applier.orderMs;
+    const isFull = this.changes.length + this.lent.length >= limits.historyChangesMax;
+    // Whole milliseconds, so that `--since` goes on where this ends.
+    if (isFull) this.fullAtMs = Math.min(this.fullAtMs, timeMs + 1);
+    return timeMs < this.fullAtMs;
+  }
+}
+
+/** What a command makes of those in it; null: nothing. */
+function withinOf(command: DataCommand, args: Args): KeyChange["within"] {
+  if (command === effectsCommand) return "script";
+  const holdsOne = [borrowCommand, onceCommand, stampedOnceCommand].includes(command);
+  return (holdsOne ? innerCommandId(args) : command.id) === execCommand.id ? "transaction" : null;
+}
+
+function wordsOf({ name }: DataCommand, args: Args): Pick<KeyChange, "words" | "moreWords"> {
+  const words = [{ text: name.split("|")[0]!.toUpperCase(), isCut: false }];
+  for (let index = 1; index < Math.min(args.count, WORDS); index++) {
+    words.push(excerptOf(args.bytes, args.offset(index), args.length(index)));
+  }
+  return { words, moreWords: args.count - words.length };
+}

@@ -1,0 +1,100 @@
+// A short form of a key's value, for people: its type, its size and its beginning.
+import type { CommandContext } from "../commands/command.ts";
+import { Stream } from "../commands/streams/stream.ts";
+import { NO_EXPIRY, RecordType } from "../keyspace/keyspace.ts";
+import type { Args } from "../resp/args.ts";
+
+/** What is kept of a word, and how many elements of a value. */
+const WORD_BYTES = 40;
+const ELEMENTS = 3;
+
+/** The beginning of some bytes. */
+export interface Excerpt {
+  /** One character for each byte. */
+  readonly text: string;
+  readonly isCut: boolean;
+}
+
+export interface ValueSketch {
+  /** As `TYPE` says it. */
+  readonly type: string;
+  /** Bytes of a string; elements of all others. */
+  readonly size: number;
+  /** The first ones; a field has its value behind it, and a member its score. */
+  readonly elements: readonly (readonly Excerpt[])[];
+  /** Unix ms; null: never. */
+  readonly expireAtMs: number | null;
+}
+
+/** In memory of its own. */
+export function excerptOf(bytes: Uint8Array, offset: number, length: number): Excerpt {
+  const kept = Buffer.from(bytes.buffer, bytes.byteOffset + offset, Math.min(length, WORD_BYTES));
+  return { text: kept.toString("latin1"), isCut: length > WORD_BYTES };
+}
+
+/** Of the key that is the only word of `key`; null: there is none, or its time has come. */
+export function sketchOf(context: CommandContext, database: number, key: Args): ValueSketch | null {
+  const { keyspace } = context;
+  const place = [database, key.bytes, key.view, key.offset(0), key.length(0)] as const;
+  const ref = keyspace.peek(database, key.view, key.offset(0), key.length(0));
+  if (ref === 0) return null;
+  const atMs = keyspace.expireAtOf(ref);
+  const sketch = (type: string, size: number, elements: Excerpt[][]): ValueSketch => {
+    return { type, size, elements, expireAtMs: atMs === NO_EXPIRY ? null : atMs };
+  };
+  switch (keyspace.typeOf(ref)) {
+    case RecordType.list: {
+      const list = keyspace.lists.get(0);
+      list.open(...place, ref);
+      const read = (): Excerpt[] => [excerptOf(list.bytes, list.elementOffset, list.elementLength)];
+      return sketch("list", list.count, firstOf(list, read));
+    }
+    case RecordType.set: {
+      const set = keyspace.sets.get(0);
+      set.open(...place, ref);
+      const read = (): Excerpt[] => [excerptOf(set.bytes, set.memberOffset, set.memberLength)];
+      return sketch("set", set.count, firstOf(set, read));
+    }
+    case RecordType.zset: {
+      const set = keyspace.sortedSets.get(0);
+      set.open(...place, ref);
+      const read = (): Excerpt[] => [
+        excerptOf(set.bytes, set.memberOffset, set.memberLength),
+        { text: String(set.score), isCut: false },
+      ];
+      return sketch("zset", set.count, firstOf(set, read));
+    }
+    case RecordType.hash: {
+      const hash = keyspace.hashes.get(0);
+      hash.open(...place, ref);
+      hash.hideExpired();
+      const read = (): Excerpt[] => [
+        excerptOf(hash.bytes, hash.fieldOffset, hash.fieldLength),
+        excerptOf(hash.bytes, hash.valueOffset, hash.valueLength),
+      ];
+      return sketch("hash", hash.count, firstOf(hash, read));
+    }
+    case RecordType.stream:
+      return sketch("stream", lengthOfStream(context, database, key, ref), []);
+    default: {
+      const [at, length] = [keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref)];
+      return sketch("string", length, [[excerptOf(keyspace.bytesOf(ref), at, length)]]);
+    }
+  }
+}
+
+function firstOf(value: { first(): boolean; next(): boolean }, read: () => Excerpt[]): Excerpt[][] {
+  const elements: Excerpt[][] = [];
+  for (let more = value.first(); more && elements.length < ELEMENTS; more = value.next()) {
+    elements.push(read());
+  }
+  return elements;
+}
+
+function lengthOfStream(context: CommandContext, database: number, key: Args, ref: number): number {
+  const [stream, selected] = [new Stream(), context.database];
+  context.database = database;
+  stream.open(context, key, 0, ref);
+  context.database = selected;
+  return stream.length;
+}

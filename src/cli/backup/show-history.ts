@@ -1,0 +1,143 @@
+// `kvorum backup --history KEY`: a line for each change of a key, or the same as JSON.
+import type { BackupFolder } from "../../backup/folder.ts";
+import { type History, type HistoryHost, historyOf } from "../../backup/history.ts";
+import type { KeyChange } from "../../backup/key-watcher.ts";
+import { timeText } from "../../backup/timeline.ts";
+import type { Excerpt, ValueSketch } from "../../backup/value-sketch.ts";
+import { bytesText } from "../../base/sizes.ts";
+import { keepAlive } from "../../platform/system/process-hold.ts";
+import { tell } from "../act.ts";
+import { quoted } from "../console/reply-format.ts";
+import { keyText } from "../import/context.ts";
+import { Progress } from "../progress.ts";
+import { type FolderFlags, restoreHost } from "./shelf.ts";
+import { withWorkFolder } from "./work-folder.ts";
+
+/** What commander makes of the flags. */
+export interface HistoryFlags extends FolderFlags {
+  readonly since?: number;
+  readonly db?: number;
+  readonly work?: string;
+}
+
+const PLAIN_WORD = /^[\w!#-&(-/:-@[\]^{-~]+$/;
+const ELEMENT_NAMES: Readonly<Record<string, readonly [string, string]>> = {
+  list: ["element", "elements"],
+  set: ["member", "members"],
+  zset: ["member", "members"],
+  hash: ["field", "fields"],
+  stream: ["entry", "entries"],
+};
+
+/** Prints it. @returns Whether no moment is damaged. */
+export async function showHistory(
+  folder: BackupFolder,
+  name: string,
+  flags: HistoryFlags,
+): Promise<boolean> {
+  const progress = new Progress();
+  const host: HistoryHost = {
+    ...restoreHost(),
+    withFolder: (use) => withWorkFolder(flags.work, use),
+    onProgress: (done) => progress.show("reading the backup", done),
+  };
+  const wish = { database: flags.db ?? 0, key: Buffer.from(name), sinceMs: flags.since ?? 0 };
+  const history = await keepAlive(historyOf(host, folder, wish)).finally(() => progress.end());
+  const facts = { key: name, database: wish.database, ...factsOf(history) };
+  tell(flags, facts, [keyText(wish.database, wish.key), ...linesOf(history)].join("\n"));
+  return history.damage.length === 0;
+}
+
+/** A shard that has all its log knows the key from before there was one. */
+function beginningText(fromMs: number): string | null {
+  return fromMs === 0 ? null : timeText(fromMs);
+}
+
+function shownOf({ changes }: History): KeyChange[] {
+  return changes.filter(({ timeMs }) => timeMs > 0);
+}
+
+function linesOf(history: History): string[] {
+  const { spans, nextMs, damage } = history;
+  const lines: string[] = [];
+  for (const change of shownOf(history)) {
+    const { kind, timeMs, value } = change;
+    const before = kind === "found" ? spans.findLast(({ toMs }) => toMs < timeMs) : undefined;
+    if (before !== undefined) {
+      lines.push(`  gap: nothing is known from ${timeText(before.toMs)} to ${timeText(timeMs)}`);
+    }
+    lines.push(`${timeText(timeMs)}  ${whatText(change)}  ->  ${valueText(value)}`);
+  }
+  const [first, last] = [spans[0], spans.at(-1)];
+  if (first === undefined || last === undefined) lines.push("the backup knows nothing of its slot");
+  else {
+    const count = history.changes.filter(({ kind }) => kind !== "found" && kind !== "moved").length;
+    const from = beginningText(first.fromMs) ?? "the beginning of the cluster";
+    const gaps = spans.length === 1 ? "" : `, with ${many(spans.length - 1, ["gap", "gaps"])}`;
+    lines.push(
+      `${many(count, ["change", "changes"])} from ${from} to ${timeText(last.toMs)}${gaps}`,
+    );
+  }
+  if (nextMs !== null) lines.push(`more may follow: go on with --since ${timeText(nextMs)}`);
+  return [...lines, ...damage.map(({ message }) => `damaged: ${message}`)];
+}
+
+function whatText({ kind, words, moreWords, within, shard, value }: KeyChange): string {
+  if (kind === "found") return "(as it was then)";
+  if (kind === "moved") return `(moved to shard ${shard})`;
+  if (kind === "evicted") return "(evicted)";
+  if (kind === "expired") return value === null ? "(expired)" : "(fields expired)";
+  if (kind === "returned") return "(a command on keys of several shards)";
+  const more = moreWords === 0 ? "" : ` ... ${moreWords} more`;
+  return `${words.map(wordText).join(" ")}${more}${within === null ? "" : ` (in a ${within})`}`;
+}
+
+function wordText(word: Excerpt): string {
+  return PLAIN_WORD.test(word.text) && !word.isCut ? word.text : quotedText(word);
+}
+
+function quotedText({ text, isCut }: Excerpt): string {
+  return `${quoted(Buffer.from(text, "latin1"))}${isCut ? "..." : ""}`;
+}
+
+function valueText(value: ValueSketch | null): string {
+  if (value === null) return "no key";
+  const { type, size, elements, expireAtMs } = value;
+  const expiry = expireAtMs === null ? "" : `, until ${expiryText(expireAtMs)}`;
+  if (type === "string") {
+    const word = elements[0]![0]!;
+    return `${quotedText(word)}${word.isCut ? ` (${bytesText(size)})` : ""}${expiry}`;
+  }
+  const shown = elements.map((element) => element.map(wordText).join("="));
+  const some = shown.length === 0 ? "" : `: ${shown.join(" ")}${size > shown.length ? " ..." : ""}`;
+  return `${type} of ${many(size, ELEMENT_NAMES[type]!)}${some}${expiry}`;
+}
+
+/** Expiries may lie beyond all dates. */
+function expiryText(atMs: number): string {
+  return Number.isNaN(new Date(atMs).getTime()) ? `${atMs} ms` : timeText(atMs);
+}
+
+function many(count: number, [one, more]: readonly [string, string]): string {
+  return `${count.toLocaleString("en-US")} ${count === 1 ? one : more}`;
+}
+
+function factsOf(history: History): object {
+  const plain = ({ text, isCut }: Excerpt): string =>
+    `${Buffer.from(text, "latin1").toString()}${isCut ? "..." : ""}`;
+  const changes = shownOf(history).map((change) => {
+    const { timeMs, shard, kind, words, moreWords, within, value } = change;
+    const command = kind === "command" ? { command: words.map(plain), moreWords, within } : {};
+    const after = value && { ...value, elements: value.elements.map((each) => each.map(plain)) };
+    return Object.assign({ time: timeText(timeMs), timeMs, shard, kind }, command, {
+      value: after,
+    });
+  });
+  const { spans, nextMs, damage } = history;
+  return {
+    known: spans.map(({ fromMs, toMs }) => ({ from: beginningText(fromMs), to: timeText(toMs) })),
+    changes,
+    next: nextMs === null ? null : timeText(nextMs),
+    damage: damage.map(({ message }) => message),
+  };
+}

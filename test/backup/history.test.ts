@@ -1,0 +1,125 @@
+// `kvorum backup --history`: what happened to a key, out of the logs of all shards.
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, expect, it } from "vitest";
+import { divide } from "../support/divided.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { allTypes, backUp, run, say, succeed } from "./tools.ts";
+
+const NOTHING = "(as it was then)  ->  no key";
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+/** The lines between the name and the sum, without their times. */
+async function linesOf(folder: string, key: string, ...flags: (string | number)[]) {
+  const output = await succeed(lab, "backup", folder, "--history", key, ...flags);
+  const lines = output.trimEnd().split("\n").slice(1, -1);
+  return lines.map((line) => line.replace(/^\S+Z {2}/, "").replaceAll(/\d{4}-\S+Z/g, "T"));
+}
+
+it("tells commands, transactions, scripts, expiry, eviction and flushes", async () => {
+  const server = await KvorumServer.start(lab, { fsync: "no", shards: 1, engine: "memory" });
+  const client = await server.connect();
+  const folder = lab.freshFolder("backup");
+  await say(client, "SET k 1", "SET k 2 NX", "SET other 1", "SELECT 2", "SET k far", "SELECT 0");
+  await say(client, "MULTI", "INCR k", "INCR other", "INCR k", "SUNIONSTORE x none", "EXEC");
+  await client.call("EVAL", "return redis.call('APPEND', KEYS[1], 'a b')", 1, "k");
+  await say(client, "PEXPIRE k 30");
+  while ((await client.call("INFO", "stats")).text.includes("expired_keys:0")) await pause(20);
+  const sinceMs = Date.now() + 1;
+  await pause(5);
+  await say(client, "RENAME other k", "SWAPDB 0 2", "FLUSHALL", "RPUSH k a b c d e f g h");
+  await say(client, "CONFIG SET maxmemory-policy allkeys-random maxmemory 1");
+  while ((await client.call("EXISTS", "k")).text === "1") await client.call("SET", "more", 1);
+  await backUp(lab, server, folder);
+  const later = [
+    'RENAME other k  ->  "2"',
+    'SWAPDB 0 2  ->  "far"',
+    "FLUSHALL  ->  no key",
+    "RPUSH k a b c d e f ... 2 more  ->  list of 8 elements: a b c ...",
+    "(evicted)  ->  no key",
+  ];
+  expect(await linesOf(folder, "k")).toEqual([
+    NOTHING,
+    'SET k 1  ->  "1"',
+    'INCR k (in a transaction)  ->  "2"',
+    'INCR k (in a transaction)  ->  "3"',
+    'APPEND k "a b" (in a script)  ->  "3a b"',
+    'PEXPIRE k 30  ->  "3a b", until T',
+    "(expired)  ->  no key",
+    ...later,
+  ]);
+  expect(await linesOf(folder, "k", "--since", sinceMs)).toEqual([NOTHING, ...later]);
+  const json = await succeed(lab, "backup", folder, "--history", "k", "--db", 2, "--json");
+  expect(JSON.parse(json)).toMatchObject({
+    changes: [
+      { kind: "found", value: null },
+      { kind: "command", command: ["SET", "k", "far"], value: { type: "string", size: 3 } },
+      { command: ["SWAPDB", "0", "2"], value: { elements: [["2"]] } },
+      { command: ["FLUSHALL"], value: null },
+    ],
+  });
+  const late = await run(lab, "backup", folder, "--history", "k", "--since", "2999-01-01");
+  expect(late.output).toContain("NO_MOMENT");
+});
+
+it("follows keys through moves, and commands over several shards", async () => {
+  const server = await KvorumServer.start(lab, { fsync: "no", shards: 1, engine: "memory" });
+  const client = await server.connect();
+  const folder = lab.freshFolder("backup");
+  // One in each third of the slots.
+  await say(client, "MSET a 1 b 1 c 1");
+  await backUp(lab, server, folder);
+  await divide(server.port, 3);
+  await say(client, "MSET a 2 b 2 c 2", "MULTI", "INCR a", "INCR b", "INCR c", "INCR a", "EXEC");
+  await say(client, "INCR b", "FLUSHDB", "FLUSHALL", "SET c 9");
+  await backUp(lab, server, folder);
+  let moves = 0;
+  const inTransaction = (key: string, value: number): string =>
+    `INCR ${key} (in a transaction)  ->  "${value}"`;
+  const flush = "FLUSHDB  ->  no key";
+  for (const [key, rest] of Object.entries({
+    a: [inTransaction("a", 3), inTransaction("a", 4), flush],
+    b: [inTransaction("b", 3), 'INCR b  ->  "4"', flush],
+    c: [inTransaction("c", 3), flush, 'SET c 9  ->  "9"'],
+  })) {
+    const lines = await linesOf(folder, key);
+    const others = lines.filter((line) => !/^\(moved to shard [23]\) {2}-> {2}"1"$/.test(line));
+    moves += lines.length - others.length;
+    const sets = ['MSET a 1 b 1 c 1  ->  "1"', 'MSET a 2 b 2 c 2  ->  "2"'];
+    expect(others).toEqual([NOTHING, ...sets, ...rest]);
+  }
+  expect(moves).toBe(2);
+});
+
+it.each(["memory", "disk"] as const)("goes over bases and says gaps, in %s", async (engine) => {
+  const server = await KvorumServer.start(lab, { fsync: "no", shards: 1, engine });
+  const client = await server.connect();
+  const folder = lab.freshFolder("backup");
+  await say(client, ...allTypes(""), "HSET hash age 31");
+  await backUp(lab, server, folder);
+  await say(client, "HSET hash age 32");
+  await backUp(lab, server, folder);
+  await say(client, "HSET hash age 33");
+  // The log goes by whole files.
+  for (let at = 0; at < 70; at++) await client.call("SET", "filler", Buffer.alloc(2 ** 20));
+  await say(client, "DEL filler", "SAVE", "HDEL hash name");
+  await backUp(lab, server, folder);
+  const hash = (age: number): string => `hash of 2 fields: name=ann age=${age}, until T`;
+  const behind = [
+    "  gap: nothing is known from T to T",
+    `(as it was then)  ->  ${hash(33)}`,
+    "HDEL hash name  ->  hash of 1 field: age=33, until T",
+  ];
+  const before = [31, 32].map((age) => `HSET hash age ${age}  ->  ${hash(age)}`);
+  expect((await linesOf(folder, "hash")).slice(3)).toEqual([...before, ...behind]);
+  expect((await linesOf(folder, "stream")).at(-1)).toContain("stream of 2 entries");
+  expect((await linesOf(folder, "zset")).at(-1)).toMatch(/zset of 2 members: .*a=1\.5/);
+  rmSync(join(folder, "moments", "00000002.json"));
+  const { code, output } = await run(lab, "backup", folder, "--history", "hash");
+  expect(output).toMatch(/age 31[^]*gap[^]*HDEL[^]*damaged: .*00000002\.json/);
+  expect(code).toBe(1);
+});
