@@ -108,6 +108,37 @@ describe.skipIf(!isInstalled("redis-server"))("a real Redis", () => {
     expect(mended).toContain("Redis and Kvorum have the same data.");
   });
 
+  test("--compare finds the least difference in each type", async () => {
+    const changes: Argument[][] = [
+      ["APPEND", "s", "x"],
+      ["LMOVE", "l", "l", "LEFT", "RIGHT"],
+      ["SADD", "m", "c"],
+      ["HSET", "h", "a", 2, "b", 1],
+      ["HPEXPIREAT", "f", FAR_MS, "FIELDS", 1, "a"],
+      ["ZINCRBY", "z", 1e-9, "b"],
+      ["PEXPIREAT", "t", FAR_MS + 5_000],
+    ];
+    await fill(
+      ["SELECT", 4],
+      ["SET", "s", 1],
+      ["RPUSH", "l", 1, 2],
+      ["SADD", "m", "a", "b"],
+      ["HSET", "h", "a", 1, "b", 2],
+      ["HSET", "f", "a", 1],
+      ["ZADD", "z", 0.1, "a", 0.2, "b"],
+      ["SET", "t", 1, "PXAT", FAR_MS],
+      ["PFADD", "counted there", 1, 2],
+    );
+    expect((await run(url, "--db", "4"))[0]).toBe(0);
+    await fill(["PFCOUNT", "counted there"]);
+    await target.pipeline([["SELECT", 4], ...changes]);
+    const [, output] = await run(url, "--db", "4", "--compare");
+    const named = [...output.matchAll(/^differs: database 4, "(.*)"/gm)].map(([, key]) => key!);
+    expect(named.toSorted()).toEqual(["f", "h", "l", "m", "s", "t", "z"]);
+    await fill(["FLUSHDB"], ["SELECT", 0]);
+    await target.pipeline([["SELECT", 4], ["FLUSHDB"], ["SELECT", 0]]);
+  });
+
   test("the documented way back brings all keys to Redis", async () => {
     const page = readFileSync(join(repository, "docs", "moving-from-redis.md"), "utf8");
     const script = /```bash\n(from=.*?)```/s

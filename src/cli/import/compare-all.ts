@@ -5,7 +5,8 @@ import { isOnlyInTarget } from "./copy-all.ts";
 import { countText, ImportProgress, type ImportSize } from "./import-progress.ts";
 import { type ImportPlan, keyText, withContext } from "./context.ts";
 import { isPositionKey } from "./replay/lanes.ts";
-import { walk } from "./walk.ts";
+import { doubtfulKeys, surplusKeys } from "./sift.ts";
+import { visitAll } from "./walk.ts";
 
 function columnsOf({ sourceName }: ImportPlan): Column[] {
   const own = `KEYS IN ${sourceName.toUpperCase()}`;
@@ -37,19 +38,27 @@ export async function compareAll(
         isSame = false;
       };
       await withContext(plan, database, progress, async (context) => {
-        await walk(context, context.source, async (key, bytes) => {
-          const difference = await differenceOf(context, key, bytes, (what) => {
-            progress.say(`left behind: ${keyText(database, key)}: ${what}`);
-          });
-          if (difference !== null) {
-            differs(key, difference);
-            counts.different++;
-          }
+        const count = (key: Buffer, bytes: number): void => {
           counts.all++;
           progress.add(key, bytes);
-        });
+        };
+        await visitAll(
+          context,
+          context.source,
+          doubtfulKeys(context, count),
+          async (key, bytes) => {
+            const difference = await differenceOf(context, key, bytes, (what) => {
+              progress.say(`left behind: ${keyText(database, key)}: ${what}`);
+            });
+            if (difference !== null) {
+              differs(key, difference);
+              counts.different++;
+            }
+            count(key, bytes);
+          },
+        );
         if (allowsMore) return;
-        await walk(context, context.target, async (key) => {
+        await visitAll(context, context.target, surplusKeys(context), async (key) => {
           if (isPositionKey(key) || !(await isOnlyInTarget(context, key))) return;
           differs(key, "only in Kvorum");
           counts.more++;

@@ -3,7 +3,8 @@ import { copyKey } from "./copy-key.ts";
 import { countText, ImportProgress, type ImportSize, keysText } from "./import-progress.ts";
 import { expiryOf, type Link } from "./link.ts";
 import { type ImportPlan, keyText, withContext, patiently, type ImportContext } from "./context.ts";
-import { walk } from "./walk.ts";
+import { surplusKeys } from "./sift.ts";
+import { scan, visitAll } from "./walk.ts";
 import { numberOf } from "../replies.ts";
 
 /**
@@ -23,7 +24,7 @@ export async function copyAll(
   try {
     for (const database of databases) {
       await withContext(plan, database, progress, (context) =>
-        walk(context, context.source, async (key, bytes) => {
+        visitAll(context, context.source, scan(context.source, context), async (key, bytes) => {
           const outcome = await copyKey(context, key, bytes, keeps);
           counts[outcome.kind]++;
           if (outcome.kind === "failed") {
@@ -43,16 +44,17 @@ export async function copyAll(
 /** Deletes what Kvorum has and Redis has not. */
 export async function deleteOthers(plan: ImportPlan, databases: readonly number[]): Promise<void> {
   const progress = new ImportProgress("looked at", { keys: 0, bytes: 0 });
+  const count = (key: Buffer): void => progress.add(key, 0);
   let deleted = 0;
   try {
     for (const database of databases) {
       await withContext(plan, database, progress, (context) =>
-        walk(context, context.target, async (key) => {
+        visitAll(context, context.target, surplusKeys(context, count), async (key) => {
           if (await isOnlyInTarget(context, key)) {
             await patiently(context, () => context.target.ask("UNLINK", key));
             deleted++;
           }
-          progress.add(key, 0);
+          count(key);
         }),
       );
     }

@@ -51,6 +51,7 @@ export class Link {
   readonly #broke = (error: Error): never => {
     throw new DbError("DISCONNECTED", `the connection to ${this.name} broke: ${error.message}`);
   };
+  #isClosed = false;
   #client: RespClient | null = null;
   #opening: Promise<RespClient> | null = null;
 
@@ -107,7 +108,9 @@ export class Link {
     }
   }
 
+  /** For good: a connection that is being made would keep the process alive. */
   close(): void {
+    this.#isClosed = true;
     this.#client?.close();
   }
 
@@ -126,6 +129,7 @@ export class Link {
       throw new Refusal(this.name, reply.text);
     }
     this.#client = client;
+    if (this.#isClosed) client.close();
     return client;
   }
 }

@@ -147,7 +147,7 @@ export const valueTypes: ReadonlyMap<string, ValueType> = new Map([
 ]);
 
 /** Releases write the same score with more digits or fewer. NaN: there is none. */
-function scoreOf(text: string): number {
+export function scoreOf(text: string): number {
   if (text === "") return Number.NaN;
   return text.endsWith("inf") ? Number(text.replace("inf", "Infinity")) : Number(text);
 }

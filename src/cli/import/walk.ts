@@ -15,12 +15,7 @@ const KEY_BYTES_MAX = 8 * 1024 * 1024;
 /** What is done with a key. @param bytes About what it takes in memory; 0 when nobody knows. */
 export type Visit = (key: Buffer, bytes: number) => Promise<void>;
 
-/** Visits every key of `link`'s database that is there all the time; a few may come twice. */
-export function walk(context: ImportContext, link: Link, visit: Visit): Promise<void> {
-  return visitAll(context, scan(link, context), visit, link);
-}
-
-/** The keys of a database, page by page. @param options Of SCAN. */
+/** Every key that is there all the time, page by page; a few may come twice. */
 export async function* scan(
   link: Link,
   patience: Patience,
@@ -39,9 +34,9 @@ export async function* scan(
 /** Visits some keys of `link`'s database. */
 export async function visitAll(
   context: ImportContext,
+  link: Link,
   pages: AsyncIterable<readonly Buffer[]> | Iterable<readonly Buffer[]>,
   visit: Visit,
-  link: Link = context.source,
 ): Promise<void> {
   const pool = new WeightedPool();
   try {

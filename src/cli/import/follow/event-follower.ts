@@ -138,7 +138,10 @@ export class EventFollower implements Follower {
 
   async #listen(): Promise<void> {
     while (!this.#isStopped) {
-      const socket = await patiently(this.#report, () => SourceSocket.open(this.#plan.source));
+      const socket = await patiently(this.#report, async () =>
+        this.#isStopped ? null : SourceSocket.open(this.#plan.source),
+      );
+      if (socket === null) return;
       try {
         if (this.#isStopped) return;
         socket.send("PSUBSCRIBE", this.#pattern);
@@ -236,7 +239,7 @@ export class EventFollower implements Follower {
 
   async #copySome(database: number, names: ReadonlySet<string>): Promise<void> {
     const context = this.#contextOf(database);
-    await visitAll(context, namesOf(names), async (key, bytes) => {
+    await visitAll(context, context.source, namesOf(names), async (key, bytes) => {
       const outcome = await copyKey(context, key, bytes, false);
       if (outcome.kind === "gone")
         await patiently(context, () => context.target.ask("UNLINK", key));

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../../base/errors.ts";
-import type { ImportPlan, TargetPlan } from "../context.ts";
+import { type ImportPlan, patiently, type TargetPlan } from "../context.ts";
 import { keysIn, transfer } from "../import.ts";
 import { keysText } from "../import-progress.ts";
 import { Journal } from "../replay/journal.ts";
@@ -205,7 +205,8 @@ async function compare(plan: ImportPlan, follower: Follower, report: Report): Pr
   const { status } = report;
   // The comparison has a line of its own.
   report.status = () => ({ facts: [], share: null });
-  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  const source = await patiently(report, () => surveySource(plan.source));
+  const target = await patiently(report, () => surveyTarget(plan.target));
   const { isHeld } = follower;
   const catchUp = (): Promise<void> => follower.catchUp();
   const isSame = await transfer({ ...plan, onlyCompares: true, isHeld, catchUp }, source, target);

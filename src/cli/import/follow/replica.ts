@@ -99,10 +99,9 @@ export class Replica implements Follower {
   async run(): Promise<void> {
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
       try {
-        await this.#follow(
-          this.#session ?? (await patiently(this.#report, () => this.#ask())),
-          isFirst,
-        );
+        const session = this.#session ?? (await patiently(this.#report, () => this.#ask()));
+        if (this.#isStopped) return session.socket.close();
+        await this.#follow(session, isFirst);
       } catch (error) {
         if (this.#isStopped) return;
         if (!(error instanceof SourceLost)) throw error;
@@ -143,6 +142,7 @@ export class Replica implements Follower {
   }
 
   async #ask(): Promise<Session> {
+    if (this.#isStopped) throw new DbError("CLOSED", "the import has ended");
     const socket = await SourceSocket.open(this.#plan.source);
     const hangUp = (): void => socket.close();
     this.#plan.signal.addEventListener("abort", hangUp);
