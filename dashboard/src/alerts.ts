@@ -1,5 +1,5 @@
 // What an operator should know, in plain words, from the state of the cluster.
-import { lagText, many, size } from "./format.ts";
+import { lagText, many, size, span } from "./format.ts";
 import type { StateReport } from "../../src/server/report/types.ts";
 import { errorCodeOf } from "../../src/resp/error-replies.ts";
 
@@ -15,9 +15,10 @@ const MEMORY_PART_MAX = 0.9;
 
 /** All there is to say, the worst first. */
 export function alertsOf(state: StateReport): Alert[] {
-  return [...shardAlerts(state), ...nodeAlerts(state), ...machineAlerts(state)].toSorted(
-    (left, right) => LEVELS.indexOf(left.level) - LEVELS.indexOf(right.level),
-  );
+  const kinds = [shardAlerts, nodeAlerts, machineAlerts, backupAlerts];
+  return kinds
+    .flatMap((kind) => kind(state))
+    .toSorted((left, right) => LEVELS.indexOf(left.level) - LEVELS.indexOf(right.level));
 }
 
 const LEVELS: readonly Alert["level"][] = ["bad", "warning", "hint"];
@@ -93,6 +94,16 @@ function nodeAlerts({ cluster: { nodes } }: StateReport): Alert[] {
     });
   }
   return alerts;
+}
+
+/** Who has no backup at all may want none. */
+function backupAlerts({ backups: [newest] }: StateReport): Alert[] {
+  if (newest?.isOld !== true) return [];
+  const title = `The newest backup is ${span(newest.ageMs / 1000)} old`;
+  const advice = newest.follows
+    ? `kvorum backup --follow has stopped, or gets nothing: look at ${newest.where}.`
+    : `Take one: the last went to ${newest.where}.`;
+  return [{ level: "warning", title, advice }];
 }
 
 function machineAlerts({ snapshot, memory, loopBusyRatio, writeRefusal }: StateReport): Alert[] {

@@ -79,6 +79,18 @@ groups:
         annotations:
           summary: "the last snapshot of {{ $labels.instance }} failed"
           runbook: docs/troubleshooting.md#the-disk-is-full
+      # By the node that knows the newest moment. A cluster without any backup has no such metric.
+      - alert: KvorumBackupOld
+        expr: >-
+          min by (job) (kvorum_backup_age_seconds) > 26 * 3600
+          or min by (job) (kvorum_backup_age_seconds) > 600
+          and min by (job) (kvorum_backup_age_seconds{mode="follow"})
+          == min by (job) (kvorum_backup_age_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "the newest backup is {{ $value | humanizeDuration }} old"
+          runbook: docs/troubleshooting.md#the-backup-is-old
       - alert: KvorumMemoryNearLimit
         expr: >-
           kvorum_data_bytes{state="live"} > on (instance) (0.9 * kvorum_data_limit_bytes)

@@ -104,7 +104,7 @@ export class Backup {
 
   /** Tells the cluster how far its backup is; of no matter to the backup itself. */
   report(moment: Moment, where: string): Promise<void> {
-    return this.#nodes.report(this.folder.label.name, moment.timeMs, where);
+    return this.#nodes.report(this.folder.label.name, moment.timeMs, where, this.#host.follows);
   }
 
   async close(): Promise<void> {

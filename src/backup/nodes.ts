@@ -67,8 +67,8 @@ export class SourceNode {
     return this.#ask("ENTRIES", shard, from, last);
   }
 
-  async note(name: string, timeMs: number, where: string): Promise<void> {
-    await this.#ask("NOTE", name, timeMs, where);
+  async note(name: string, timeMs: number, where: string, follows: boolean): Promise<void> {
+    await this.#ask("NOTE", name, timeMs, where, ...(follows ? ["FOLLOWS"] : []));
   }
 
   async keep(shard: number, index: number): Promise<void> {
@@ -153,8 +153,8 @@ export class SourceNodes {
   }
 
   /** Tells the node that has made the last cut of a moment. */
-  report(name: string, timeMs: number, where: string): Promise<void> {
-    return this.#given!.note(name, timeMs, where);
+  report(name: string, timeMs: number, where: string, follows: boolean): Promise<void> {
+    return this.#given!.note(name, timeMs, where, follows);
   }
 
   noteFailure(id: number): void {

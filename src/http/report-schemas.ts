@@ -128,6 +128,17 @@ export const stateSchema: z.ZodType<StateReport> = z
       lastBytes: z.number(),
       isLastOk: z.boolean(),
     }),
+    backups: z
+      .array(
+        z.object({
+          where: z.string().describe("Machine and folder"),
+          timeMs: z.number().describe("Its newest moment, as far as it has told"),
+          ageMs: z.number(),
+          follows: z.boolean().describe("Taken with `--follow`, which tells once a minute"),
+          isOld: z.boolean().describe("A newer moment is overdue"),
+        }),
+      )
+      .describe("Backups of the cluster, the newest first"),
     cpuSeconds: z.number(),
     hits: z.number(),
     misses: z.number(),

@@ -29,8 +29,8 @@ test("the health check works on a volume that takes no sockets", async () => {
   await server.stop();
 });
 
-test("the unit for systemd 247 has no specifier of later versions", () => {
-  const unit = readFileSync(join(repository, "deploy", "kvorum.service"), "utf8");
+test.each(["kvorum", "kvorum-backup"])("the unit %s has no specifier of later systemds", (name) => {
+  const unit = readFileSync(join(repository, "deploy", `${name}.service`), "utf8");
   expect(unit).toContain("systemd 247");
   // %d came with 251, %D with 254, %y and %Y with 255; older ones refuse the whole line.
   expect(unit).not.toMatch(/%[dDyY]/);

@@ -37,6 +37,7 @@ function stateOf(...nodes: NodeReport[]): StateReport {
     loopBusyRatio: 0,
     memory: { dataBytes: 0, maxBytes: 0 },
     snapshot: { isLastOk: true },
+    backups: [],
   } as unknown as StateReport;
 }
 

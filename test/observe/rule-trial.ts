@@ -10,8 +10,8 @@ const FOLDER = join(repository, "deploy", "prometheus");
 export const RULES: string = join(FOLDER, "kvorum-alerts.yml");
 export const CONFIG: string = join(FOLDER, "prometheus.yml");
 const SCRAPE_MS_MAX = 5_000;
-/** What rules on shards look at. All else, such as stalls, depends on the machine under a test. */
-const IS_ON_SHARDS = /^kvorum_(raft|shards|copies|balance)_/;
+/** Of shards and backups. All else, such as stalls, depends on the machine under a test. */
+const IS_TRIED = /^kvorum_(raft|shards|copies|balance|backup)_/;
 
 /** Values by series, of all nodes at one time. */
 export type Scrape = ReadonlyMap<string, string>;
@@ -32,7 +32,7 @@ export async function scrape(urls: readonly string[]): Promise<Scrape> {
       series.set(`up{${target}}`, text === null ? "0" : "1");
       for (const line of (text ?? "").split("\n")) {
         const [, name, labels = "", value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
-        if (name === undefined || !IS_ON_SHARDS.test(name)) continue;
+        if (name === undefined || !IS_TRIED.test(name)) continue;
         series.set(`${name}{${labels}${labels === "" ? "" : ","}${target}}`, value!);
       }
     }),

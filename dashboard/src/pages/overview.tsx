@@ -3,6 +3,7 @@ import { alertsOf, type Alert } from "../alerts.ts";
 import { count, many, size, span } from "../format.ts";
 import type { StateReport, Totals } from "../../../src/server/report/types.ts";
 import { history, link, state } from "../live.ts";
+import { Backups } from "../parts/backups.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { NodeTable, ShardTable } from "../parts/cluster-tables.tsx";
@@ -32,6 +33,7 @@ export function Overview() {
         </header>
         <ShardTable cluster={now.cluster} />
       </section>
+      <Backups backups={now.backups} />
     </div>
   );
 }

@@ -1,7 +1,7 @@
 // `kvorum status` as text and JSON: a table of nodes, and what an operator should know or do.
-import type { StatusReport } from "../../server/report/types.ts";
+import type { BackupReport, StatusReport } from "../../server/report/types.ts";
 import { type AskedNode, startWords } from "./cluster-status.ts";
-import { transferWords, uniqueTransfers } from "./transfer-words.ts";
+import { durationText, transferWords, uniqueTransfers } from "./transfer-words.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, lagText, textTable } from "../text-table.ts";
 
@@ -34,7 +34,7 @@ export function statusText(nodes: Cluster): string {
   if (nodes.every(({ report }) => (report?.diskBytes ?? null) === null)) hidden.add("DISK");
   const isShown = (_: unknown, at: number): boolean => !hidden.has(COLUMNS[at]!.heading);
   const rows = nodes.map((node) => rowOf(node, leader).filter(isShown));
-  const advice = adviceOn(nodes).map((sentence) => `  ${sentence}`);
+  const advice = [...adviceOn(nodes), ...backupWords(nodes)].map((sentence) => `  ${sentence}`);
   return [...textTable(COLUMNS.filter(isShown), rows), "", ...advice].join("\n");
 }
 
@@ -286,6 +286,22 @@ function certificateWords(nodes: Cluster): string[] {
   });
 }
 
+/** By the leader's word, or any other; undefined: nobody of this release answers. */
+function backupsOf(nodes: Cluster): readonly BackupReport[] | undefined {
+  return leaderOf(nodes)?.backups ?? nodes.find(({ report }) => report?.backups)?.report?.backups;
+}
+
+/** Of the newest one. Whether the cluster is healthy does not depend on it. */
+function backupWords(nodes: Cluster): string[] {
+  const backups = backupsOf(nodes);
+  if (backups === undefined) return [];
+  if (backups.length === 0) return ["no backup yet: kvorum backup DIR takes one"];
+  const { where, timeMs, ageMs, follows, isOld } = backups[0]!;
+  const reach = `up to ${new Date(timeMs).toISOString()} (${durationText(ageMs)} ago) in ${where}`;
+  if (!isOld) return [`backup: ${reach}${follows ? ", with --follow" : ""}`];
+  return [`the newest backup is old, ${reach}: ${follows ? "--follow has stopped" : "take one"}`];
+}
+
 /** One sentence for all that say the same: most often one node is the reason for the others. */
 function refusalWords(nodes: Cluster): string[] {
   const idsBy = new Map<string, number[]>();
@@ -325,6 +341,7 @@ export function statusJson(nodes: Cluster): string {
     term: leader?.term ?? null,
     voters: leader?.voters ?? null,
     advice: adviceOn(nodes),
+    backups: backupsOf(nodes) ?? [],
     nodes: nodes.map((node) => nodeJson(node, leader)),
     ...(leader === null || leader.shards.length === 0 ? {} : { shards: leader.shards }),
   };
@@ -335,7 +352,7 @@ function nodeJson(node: AskedNode, leader: StatusReport | null): object {
   const { address, name, nodeId, zone, report, failure, start, isHeard } = node;
   const who = { address, name, nodeId, zone, online: report !== null || isHeard };
   if (report === null) return { ...who, failure, start, lag: null, lagBytes: null, lagMs: null };
-  const { peerTls: _a, nodes: _b, shards: _c, ...facts } = report;
+  const { peerTls: _a, nodes: _b, shards: _c, backups: _d, ...facts } = report;
   const lag = leader === null ? null : Math.max(0, leader.lastIndex - report.appliedIndex);
   const { lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
   return { ...who, ...facts, lag, lagBytes, lagMs };

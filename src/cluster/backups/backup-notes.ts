@@ -10,6 +10,8 @@ export interface BackupNote {
   readonly timeMs: number;
   /** Machine and folder, for people. */
   readonly where: string;
+  /** It goes on, and will tell of the next moment soon. */
+  readonly follows?: boolean;
 }
 
 /** A note as the shared data have it: one character for each byte. */

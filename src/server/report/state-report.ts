@@ -13,6 +13,7 @@ import {
 import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
+import { backupReports } from "./backup-report.ts";
 import { slotCount } from "./shard-sums.ts";
 import { STAGES } from "../../replica/operations/stage-times.ts";
 import { LatencyHistogram } from "../../observe/latency-histogram.ts";
@@ -36,7 +37,8 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
 }
 
 /** What this node says of itself to `kvorum status`, and in INFO's own section. */
-export function statusReport({ node, backend }: RespServer): StatusReport {
+export function statusReport(server: RespServer): StatusReport {
+  const { node, backend } = server;
   const { identity, report } = node;
   const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];
   const { retriedWriteBytes: _a, leaseMs: _b, ...progress } = report.progress();
@@ -61,6 +63,7 @@ export function statusReport({ node, backend }: RespServer): StatusReport {
     transfers: report.transfers(),
     certificateEndMs: ends.length === 0 ? null : Math.min(...ends),
     peerTls: peerTlsOf(certificates),
+    backups: backupReports(server),
     nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind }) => {
       return { id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind };
     }),
@@ -135,6 +138,7 @@ export function stateReport(server: RespServer): StateReport {
       lastBytes: snapshots.lastBytes,
       isLastOk: snapshots.lastOk,
     },
+    backups: backupReports(server),
     cpuSeconds: process.cpuUserSeconds + process.cpuSystemSeconds,
     hits: keyspace.hits,
     misses: keyspace.misses,

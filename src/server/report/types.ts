@@ -100,6 +100,19 @@ export interface TransferReport {
   readonly attempt: number;
 }
 
+/** A folder with backups of the cluster, by its own word. */
+export interface BackupReport {
+  /** Machine and folder. */
+  readonly where: string;
+  /** Of the newest moment that it has told of, in Unix ms; and how long ago that is. */
+  readonly timeMs: number;
+  readonly ageMs: number;
+  /** It was taken with `--follow`, and tells once a minute for as long as that runs. */
+  readonly follows: boolean;
+  /** A newer moment is overdue. That matters of the newest backup: others may be given up. */
+  readonly isOld: boolean;
+}
+
 /** How the slots are divided, and how far the cluster is from its plan. */
 export interface DivisionReport {
   /** From when on slots move, in Unix ms; 0: they do; `Infinity`, in JSON null: not known yet. */
@@ -198,6 +211,8 @@ export interface StateReport extends Pick<
   readonly snapshot: Readonly<
     Record<"lastAtMs" | "lastBytes", number> & Record<"isRunning" | "isLastOk", boolean>
   >;
+  /** The newest first. */
+  readonly backups: readonly BackupReport[];
   readonly cpuSeconds: number;
   readonly expiredKeys: number;
   readonly evictedKeys: number;
@@ -236,6 +251,8 @@ export interface StatusReport extends LogProgress {
   readonly certificateEndMs: number | null;
   /** Null: an earlier release does not say. */
   readonly peerTls: PeerTls | null;
+  /** The newest first; missing at earlier releases, which take none. */
+  readonly backups?: readonly BackupReport[];
   /** Empty at the first release, which tells no more than indexes. */
   readonly nodes: readonly Pick<
     NodeReport,

@@ -16,6 +16,7 @@ import type { Feature, Part } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
+import { backupReports } from "../../report/backup-report.ts";
 
 const NOT_BEGUN = "ERR KV.BACKUP BEGIN comes first";
 const EARLIER_NODES = "TRYAGAIN backups need all nodes on this release: finish the upgrade first";
@@ -101,10 +102,15 @@ function note(session: Session, args: Args, reply: Reply): void {
     reply.error(NOT_AN_INTEGER);
     return;
   }
+  const follows = args.count > 5;
+  if (follows && (args.count > 6 || !args.is(5, "FOLLOWS"))) {
+    reply.error(SYNTAX_ERROR);
+    return;
+  }
   const where = Buffer.from(word(args, 4), "latin1").toString();
   const { systemData } = session.server;
   answerWith(session, async () => {
-    await systemData.set(BACKUP_PREFIX + name, encodeNote({ timeMs, where }));
+    await systemData.set(BACKUP_PREFIX + name, encodeNote({ timeMs, where, follows }));
     // Each backup into a new folder has a name of its own.
     const notes = systemData.entries(BACKUP_PREFIX);
     notes.sort(([, left], [, right]) => decodeNote(right).timeMs - decodeNote(left).timeMs);
@@ -206,7 +212,7 @@ const commands = container(
       ...COMMON,
       name: "note",
       summary: "Tells the cluster of the newest moment of a backup, and where that is.",
-      syntax: "name time:integer where",
+      syntax: "name time:integer where [FOLLOWS]",
       run: note,
     },
   ],
@@ -215,6 +221,22 @@ const commands = container(
 export const backupsFeature: Feature = {
   parts: [Backups],
   commands,
+  metricsAfter: {
+    kvorum_snapshot_ok: [
+      {
+        name: "kvorum_backup_age_seconds",
+        type: "gauge",
+        help:
+          "Age of the newest moment that a backup has told the cluster of; missing without one. " +
+          "`mode`: `follow`, which tells once a minute, or `once`.",
+        labels: ["mode"],
+        read: (server, samples) => {
+          const [newest] = backupReports(server);
+          if (newest) samples.add(newest.ageMs / 1000, newest.follows ? "follow" : "once");
+        },
+      },
+    ],
+  },
   attach: (server, cluster) => {
     server.get(Backups).cluster = cluster;
   },

@@ -1,0 +1,98 @@
+// A backup as a service: its unit, and how status, metrics, alerts and the dashboard show its age.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, it } from "vitest";
+import { chromiumPath, openBrowser, openTab } from "../dashboard/browser.ts";
+import { type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
+import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
+import { Lab, repository } from "../support/lab.ts";
+import { isInstalled } from "../support/redis-server.ts";
+import { backUp, say, succeed } from "./tools.ts";
+
+const HTTP_PORT_DISTANCE = 2_000;
+const MINUTE_MS = 60_000;
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+const start = (): Promise<KvorumServer> => KvorumServer.start(lab, { fsync: "no", http: true });
+const urlOf = ({ port }: KvorumServer): string => `http://127.0.0.1:${port + HTTP_PORT_DISTANCE}`;
+const statusOf = ({ port }: KvorumServer, ...flags: string[]): Promise<string> =>
+  succeed(lab, "status", "-p", port, ...flags);
+
+/** As a backup would have, so long ago. */
+function note(server: KvorumServer, minutes: number, rest = ""): Promise<void> {
+  const timeMs = Date.now() - minutes * MINUTE_MS;
+  return server.with((client) => say(client, `KV.BACKUP NOTE b ${timeMs} vault:/prod${rest}`));
+}
+
+it("the unit's command follows, as a user with one right, and the cluster knows", async () => {
+  const server = await start();
+  expect(await statusOf(server)).toContain("no backup yet");
+  expect([...(await scrape([urlOf(server)])).keys()].join()).not.toContain("backup");
+  await server.with((client) => say(client, "ACL SETUSER backup on >secret +kv.backup", "SET a 1"));
+  const [credentials, folder] = [lab.freshFolder("credentials"), lab.freshFolder("säfe")];
+  await succeed(lab, "backup", "--new-key", join(credentials, "backup.key"));
+  const unit = readFileSync(join(repository, "deploy", "kvorum-backup.service"), "utf8");
+  const words = /^ExecStart=\/usr\/bin\/env kvorum (.*)$/m
+    .exec(unit)![1]!
+    .replace("/var/lib/kvorum-backup", folder)
+    .replace(/\$\{CREDENTIALS_DIRECTORY\}/, credentials)
+    .replace("$BACKUP_FLAGS", `-p ${server.port} --user backup --keep 14d`)
+    .split(" ");
+  const service = lab.start(process.execPath, [kvorumPath, ...words], {
+    KVORUM_CLI_AUTH: "secret",
+  });
+  await service.seen(/following: every second/);
+  await expect
+    .poll(() => statusOf(server), { timeout: MINUTE_MS })
+    .toMatch(/backup: up to \S+Z \(\d+ s ago\) in \S+:\S+säfe-\d+, with --follow\n/);
+  expect((await service.terminate()).code).toBe(0);
+  const timeMs = await backUp(lab, server, lab.freshFolder("other"));
+  expect(JSON.parse(await statusOf(server, "--json"))).toMatchObject({
+    backups: [{ timeMs, follows: false, isOld: false }, { follows: true }],
+  });
+  await note(server, 60, " FOLLOWS");
+  expect(await statusOf(server)).not.toContain("is old");
+});
+
+it.skipIf(!isInstalled("promtool"))("the alert and the status say when it is old", async () => {
+  const server = await start();
+  const scrapes: Scrape[] = [await scrape([urlOf(server)])];
+  const said: string[] = [];
+  for (const [minutes, rest] of [
+    [2, " FOLLOWS"],
+    [11, " FOLLOWS"],
+    [25 * 60, ""],
+    [27 * 60, ""],
+  ] as const) {
+    await note(server, minutes, rest);
+    scrapes.push(await scrape([urlOf(server)]));
+    said.push((await statusOf(server)).trimEnd().split("\n").at(-1)!);
+  }
+  expect(said.map((line) => line.includes("is old"))).toEqual([false, true, false, true]);
+  expect(said[1]).toContain("(11 min ago) in vault:/prod: --follow has stopped");
+  // A node that is cut off knows of an earlier one alone.
+  const behind = ['kvorum_backup_age_seconds{mode="follow",job="kvorum"}', "99999"] as const;
+  scrapes.push(new Map([...scrapes[3]!, behind]));
+  const phases = scrapes.map((each) => ({ scrape: each, minutes: 3 }));
+  const old = ["KvorumBackupOld"];
+  const expected = { 170: [], 350: [], 530: old, 710: [], 890: old, 1070: [] };
+  expect(await tryRules(lab.freshFolder("rules"), phases, expected)).toContain("SUCCESS");
+});
+
+it.skipIf(chromiumPath === undefined)("the dashboard shows them, and warns", async () => {
+  const [server, browser] = await Promise.all([start(), openBrowser()]);
+  try {
+    const { page, problems } = await openTab(browser, urlOf(server));
+    const panel = page.getByRole("region", { name: "Backups" });
+    await panel.getByText("none yet").waitFor();
+    expect(await page.locator(".health.warning").count()).toBe(0);
+    await note(server, 11, " FOLLOWS");
+    await panel.getByRole("row", { name: /vault:\/prod .* 11 min.* every second/ }).waitFor();
+    await page.getByText(/The newest backup is 11 min.* old/).waitFor();
+    expect(problems).toEqual([]);
+  } finally {
+    await browser.close();
+  }
+});
