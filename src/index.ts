@@ -14,6 +14,7 @@ export type { Channels, SubscribeOptions, Subscription } from "./client/subscrip
 export type { Transaction, TransactionOptions } from "./client/transaction.ts";
 export type { BytesReply, Reply, Word } from "./client/values.ts";
 export type { WaitOptions } from "./client/wait-for.ts";
+export type { Watch, WatchOptions } from "./client/watch.ts";
 export type { EmbeddedDatabase } from "./embedded/embedded-database.ts";
 export { type ListenOptions, open, type OpenOptions } from "./embedded/open.ts";
 export { release as version } from "./embedded/release.ts";

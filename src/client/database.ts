@@ -9,6 +9,7 @@ import type { Script, ScriptOptions } from "./script.ts";
 import type { Channels, SubscribeOptions, Subscription } from "./subscription.ts";
 import type { Transaction, TransactionOptions } from "./transaction.ts";
 import type { BytesReply, Reply, Word } from "./values.ts";
+import type { Watch, WatchOptions } from "./watch.ts";
 
 /** How {@link Database.set} writes. */
 export interface SetOptions {
@@ -161,6 +162,32 @@ export interface Database extends AsyncDisposable {
    *   when no node has been there for `retryMs`.
    */
   subscribe(channels: Channels, options?: SubscribeOptions): Subscription;
+  /**
+   * The text of a key now, and whenever it is another one; null while there is no such key. States
+   * between may be skipped, the last one never is.
+   *
+   * @example
+   * for await (const text of db.watch("settings")) apply(text);
+   * @throws The loop throws what `get` would, and `UNREACHABLE` when no node has been there for
+   *   `retryMs`.
+   */
+  watch(key: string | Uint8Array, options?: WatchOptions): Watch<string | null>;
+  /**
+   * The texts of several keys, read at one moment as by `mget`, whenever any is another one.
+   *
+   * @example
+   * for await (const [price, currency] of db.watch(["price", "currency"])) show(price, currency);
+   */
+  watch<const Keys extends readonly (string | Uint8Array)[]>(
+    keys: Keys,
+    options?: WatchOptions,
+  ): Watch<{ -readonly [At in keyof Keys]: string | null }>;
+  /** As `watch`, with bytes. */
+  watchBytes(key: string | Uint8Array, options?: WatchOptions): Watch<Buffer | null>;
+  watchBytes<const Keys extends readonly (string | Uint8Array)[]>(
+    keys: Keys,
+    options?: WatchOptions,
+  ): Watch<{ -readonly [At in keyof Keys]: Buffer | null }>;
   /**
    * A lock that is renewed until it is released. Its `fence` is greater than that of every holder
    * before: what the lock protects can refuse a holder that was overtaken.

@@ -12,6 +12,7 @@ import { type Channels, type SubscribeOptions, Subscription } from "./subscripti
 import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
 import type { BytesReply, Reply, Value, Word } from "./values.ts";
 import { waitFor } from "./wait-for.ts";
+import { type Watch, Watches, type WatchOptions } from "./watch.ts";
 
 type Key = string | Uint8Array;
 
@@ -56,10 +57,12 @@ export class LinkDatabase implements Database {
   protected readonly link: Link;
   readonly #atomic: AtomicBatches;
   readonly #subscriptions = new Set<Subscription>();
+  readonly #watches: Watches;
 
   constructor(link: Link) {
     this.link = link;
     this.#atomic = new AtomicBatches(link);
+    this.#watches = new Watches(link);
   }
 
   get(key: Key): Promise<string | null> {
@@ -192,12 +195,21 @@ export class LinkDatabase implements Database {
     return new Subscription(this.link, channels, options, this.#subscriptions);
   }
 
+  watch<T>(keys: Key | readonly Key[], options: WatchOptions = NO_OPTIONS): Watch<T> {
+    return this.#watches.watch(keys, false, options);
+  }
+
+  watchBytes<T>(keys: Key | readonly Key[], options: WatchOptions = NO_OPTIONS): Watch<T> {
+    return this.#watches.watch(keys, true, options);
+  }
+
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
     return takeLock(this.link, name, options);
   }
 
   close(): Promise<void> {
     for (const subscription of this.#subscriptions) void subscription.return();
+    this.#watches.close();
     const batches = this.#atomic.whenOver();
     return batches === null ? this.link.close() : batches.then(() => this.link.close());
   }

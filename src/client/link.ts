@@ -6,6 +6,7 @@ import type { Random } from "../platform/random.ts";
 import type { ChannelNames } from "../server/local-listener.ts";
 import type { Message } from "./message.ts";
 import type { Value, Word } from "./values.ts";
+import type { OnVoid, TrackedReads } from "./copies/tracked-reads.ts";
 
 /** A command: its name and its arguments. */
 export type Command = readonly Word[];
@@ -74,6 +75,8 @@ export interface Link {
   session(): Promise<LinkSession>;
   /** Resolves when every message that is published from then on will come. */
   listen(names: ChannelNames, take: (message: Message) => void): Promise<Listening>;
+  /** Reads on a connection of their own, whose keys are watched until they next change. */
+  track(onVoid: OnVoid): TrackedReads;
   /** The process stays alive while it waits for something that only this link can bring. */
   keepAlive<T>(waiting: Promise<T>): Promise<T>;
   /** Waits; the process stays alive meanwhile. */

@@ -25,11 +25,15 @@ import { redirectionIn, SlotPlaces } from "./slot-places.ts";
 import { errorFrom, type Value } from "./values.ts";
 import { Broken, type Place, Wire } from "./wire.ts";
 import { isSplitOf, NODE_STOPS, TOO_MANY_CLIENTS } from "../resp/error-replies.ts";
+import { type OnVoid, TrackedReads } from "./copies/tracked-reads.ts";
+import { TrackingSockets } from "./copies/tracking-sockets.ts";
 
 const RETRY_MS = 10_000;
 /** Pause before the first repetition; it doubles. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 500;
+/** Between two connections for tracked reads, however many of these want one. */
+const TRACK_AGAIN_MS = 100;
 /** So old near reads may be. */
 const NEAR_MS = 2_000;
 /** A node whose disk was full is asked again after so long. */
@@ -156,6 +160,19 @@ export class RemoteLink implements Link {
 
   listen(names: ChannelNames, take: (message: Message) => void): Promise<Listening> {
     return this.#retry(Repeat.read, () => this.#listening.listen(names, take));
+  }
+
+  track(onVoid: OnVoid): TrackedReads {
+    const sockets = new TrackingSockets(this.#target, this.#options, this.#turn);
+    let isFirst = true;
+    return new TrackedReads({
+      connect: async () => {
+        if (!isFirst) await pause(TRACK_AGAIN_MS);
+        isFirst = false;
+        return sockets.connect(onVoid, limits.silenceMsMax);
+      },
+      repeat: (read) => this.#retry(Repeat.read, read),
+    });
   }
 
   async close(): Promise<void> {

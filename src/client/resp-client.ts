@@ -38,21 +38,22 @@ export class RespClient {
   onPush: (push: ReplyValue) => void = () => {};
   /** Hears once that the connection is gone. */
   onEnd: () => void = () => {};
+  /** See {@link connect}. */
+  answerMsMax: number;
   readonly #socket: ClientSocket;
   readonly #reader = new ReplyReader();
   readonly #waiters = new Fifo<Waiter>();
-  readonly #answerMsMax: number;
   #failure: Error | null = null;
 
   private constructor(socket: ClientSocket, address: ClientAddress, answerMsMax: number) {
     this.#socket = socket;
-    this.#answerMsMax = answerMsMax;
+    this.answerMsMax = answerMsMax;
     socket.setNoDelay(true);
     socket.on("data", (bytes: Buffer) => this.#onData(bytes));
     socket.on("error", (error) => this.#fail(wantsCertificate(error, address.tls) ?? error));
     socket.on("timeout", () => {
       if (this.#waiters.length === 0) return;
-      this.#fail(new DbError("DISCONNECTED", `no answer within ${answerMsMax / 1000} s`));
+      this.#fail(new DbError("DISCONNECTED", `no answer within ${this.answerMsMax / 1000} s`));
       socket.destroy();
     });
     socket.on("close", () => void this.#explainEnd(address));
@@ -108,7 +109,7 @@ export class RespClient {
       this.#waiters.push({ resolve, reject });
       this.#socket.write(encodeCommand(words));
       // Its silence, from now on.
-      this.#socket.setTimeout(this.#answerMsMax);
+      this.#socket.setTimeout(this.answerMsMax);
     });
   }
 
@@ -126,7 +127,7 @@ export class RespClient {
       const waiter = { resolve: take, reject };
       for (let left = count; left > 0; left--) this.#waiters.push(waiter);
       this.#socket.write(bytes);
-      this.#socket.setTimeout(this.#answerMsMax);
+      this.#socket.setTimeout(this.answerMsMax);
     });
   }
 

@@ -10,7 +10,6 @@ import { wrongArity } from "../commands/errors.ts";
 import type { CommandContext, DataCommand } from "../commands/command.ts";
 import { isValueDamage } from "../keyspace/memory/value-log/value-log.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
-import type { Random } from "../platform/random.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
 import type { ReplyTarget } from "../replica/reply-target.ts";
 import { Args } from "../resp/args.ts";
@@ -25,6 +24,7 @@ import { OpenCalls } from "./open-calls.ts";
 import { ValueReply } from "./value-reply.ts";
 import { WordBuffer } from "./word-buffer.ts";
 import type { Failure } from "../replica/outcome.ts";
+import { type OnVoid, startTracking, TrackedReads } from "../client/copies/tracked-reads.ts";
 
 const DATABASE = 0;
 
@@ -32,7 +32,7 @@ const DATABASE = 0;
 export class NodeLink implements Link, ReplyTarget {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: Link["random"];
   readonly keepAlive: Link["keepAlive"] = keepAlive;
   readonly protocol = 2;
   readonly isUnordered = true;
@@ -58,7 +58,7 @@ export class NodeLink implements Link, ReplyTarget {
 
   constructor(
     server: RespServer,
-    random: Random,
+    random: Link["random"],
     sessionId: number,
     closeNode: () => Promise<void>,
   ) {
@@ -230,6 +230,26 @@ export class NodeLink implements Link, ReplyTarget {
       throw this.#ended ?? (isRefusal ? errorFrom(error.message) : error);
     }
     return { ended, close: () => client.close() };
+  }
+
+  track(onVoid: OnVoid): TrackedReads {
+    return new TrackedReads({
+      connect: async () => {
+        if (this.#ended !== null) throw this.#ended;
+        const client = this.#newClient();
+        await startTracking(client, [], (keys) => {
+          if (!client.open) this.#sessions.delete(client);
+          onVoid(keys);
+        });
+        return client;
+      },
+      // Somebody has ended the session, or the node: a new one tells which.
+      repeat: (read) =>
+        read().catch((error: unknown) => {
+          if (error instanceof DbError) throw error;
+          throw this.#ended ?? new DbError("DISCONNECTED", "the session was ended", {}, error);
+        }),
+    });
   }
 
   pause(ms: number): Promise<void> {

@@ -9,7 +9,8 @@ export type LibraryLimit =
   | "tokenRetryMsMax"
   | "idleSessionsKept"
   | "idleSessionMsMax"
-  | "lockLookMs";
+  | "lockLookMs"
+  | "watchAgeMsMax";
 
 /** What each of them says of itself. */
 export const library: Record<LibraryLimit, Limit> = {
@@ -56,5 +57,11 @@ export const library: Record<LibraryLimit, Limit> = {
     unit: "ms",
     protects: "the node, from those who wait for a lock",
     beyond: "the first of them in a program looks again",
+  },
+  watchAgeMsMax: {
+    value: 10_000,
+    unit: "ms",
+    protects: "`db.watch`, from a node that hears of no changes",
+    beyond: "the keys are read again; `maxAgeMs` gives another time",
   },
 };

@@ -1,13 +1,13 @@
 // Reads that are answered from copies in this process. The server tells when one is void, over the
 // connection that has read it (`CLIENT TRACKING`): without that connection there are no copies.
 import { DbError } from "../../base/errors.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { ConnectOptions, Target } from "../connect.ts";
 import { isNotNow, type Link, Repeat } from "../link.ts";
-import type { ClientTls } from "../../platform/system/client-socket.ts";
-import { RespClient } from "../resp-client.ts";
-import { errorFrom } from "../values.ts";
+import type { RespClient } from "../resp-client.ts";
+import { Broken } from "../wire.ts";
 import { Copies } from "./copies.ts";
+import type { OnVoid } from "./tracked-reads.ts";
+import { TrackingSockets } from "./tracking-sockets.ts";
 
 type Key = string | Uint8Array;
 
@@ -40,16 +40,13 @@ const AGAIN_MS = 500;
 
 export class CopyingReads implements CachedReads {
   readonly #link: Link;
-  readonly #target: Target;
-  readonly #options: ConnectOptions;
+  readonly #sockets: TrackingSockets;
   readonly #copies: Copies;
   /** Reads on their way. What one brings is no copy when its key changes meanwhile. */
   readonly #readings = new Map<string, Promise<Buffer | null>>();
   #connection: RespClient | null = null;
   #connecting: Promise<void> | null = null;
   #againMs = 0;
-  /** Which address is asked. */
-  #turn = 0;
   #isClosed = false;
 
   constructor(link: Link, target: Target, options: ConnectOptions, cache: CacheOptions) {
@@ -59,8 +56,7 @@ export class CopyingReads implements CachedReads {
       throw new DbError("BAD_CALL", `cache.${name} is a number above 0, not ${String(value)}`);
     }
     this.#link = link;
-    this.#target = target;
-    this.#options = options;
+    this.#sockets = new TrackingSockets(target, options);
     this.#copies = new Copies(bytes, maxAgeMs);
   }
 
@@ -69,9 +65,8 @@ export class CopyingReads implements CachedReads {
     try {
       await this.#connect();
     } catch (error) {
-      if (error instanceof DbError && error.code !== "CONNECT_FAILED" && !isNotNow(error)) {
-        throw error;
-      }
+      if (!(error instanceof Broken)) throw error;
+      if (error.refusal !== null && !isNotNow(error.refusal)) throw error.refusal;
     }
   }
 
@@ -158,55 +153,13 @@ export class CopyingReads implements CachedReads {
   }
 
   async #begin(): Promise<void> {
-    const { addresses, user = "", password = "", database, isEncrypted } = this.#target;
-    const address = addresses[this.#turn++ % addresses.length]!;
-    const tls = isEncrypted ? tlsOf(this.#options) : null;
-    const login = { user: password === "" ? "" : user, password };
-    const connection = await RespClient.connect({ ...address, ...login, tls }, SILENCE_MS);
-    const start = [
-      ["HELLO", "3"],
-      ["SELECT", String(database)],
-      ["CLIENT", "TRACKING", "ON"],
-    ];
-    try {
-      connection.onPush = (push) => this.#onPush(push);
-      for (const [name, ...words] of start) {
-        const reply = await connection.call(name!, ...words);
-        if (reply.kind === "error") throw errorFrom(reply.text);
-      }
-    } catch (error) {
-      connection.close();
-      throw error;
-    }
-    if (this.#isClosed || !connection.open) {
-      connection.close();
-      return;
-    }
-    connection.onEnd = () => {
-      this.#connection = null;
-      this.forget(null);
+    const onVoid: OnVoid = (keys) => {
+      if (this.#connection?.open === false) this.#connection = null;
+      this.forget(keys && keys.map((key) => key.toString()));
     };
-    this.#connection = connection;
-    this.#beat(connection);
-  }
-
-  /** Nothing may come for long: only questions tell whether the node is still there. */
-  #beat(connection: RespClient): void {
-    this.#link.scheduler.after(SILENCE_MS, () => {
-      if (!connection.open) return;
-      connection.call("PING").then(
-        () => this.#beat(connection),
-        () => connection.close(),
-      );
-    });
-  }
-
-  /** `invalidate` with names of keys, or with nothing for all. */
-  #onPush(push: ReplyValue): void {
-    const [kind, names] = "items" in push ? push.items : [];
-    if (kind?.kind !== "bulk" || kind.bytes.toString() !== "invalidate") return;
-    if (names === undefined || !("items" in names)) this.forget(null);
-    else this.forget(names.items.map((name) => ("bytes" in name ? name.bytes.toString() : "")));
+    const connection = await this.#sockets.connect(onVoid, SILENCE_MS);
+    if (this.#isClosed) connection.close();
+    else if (connection.open) this.#connection = connection;
   }
 }
 
@@ -217,16 +170,4 @@ export function nameOf(key: Key): string | null {
   // Half a character is sent as U+FFFD, and so is read what is no text: others have the same name.
   const isPlain = !name.includes("\ufffd") && !/\p{Surrogate}/u.test(name);
   return isPlain && Buffer.byteLength(name) <= NAME_BYTES_MAX ? name : null;
-}
-
-function tlsOf({ tls }: ConnectOptions): ClientTls {
-  const bytes = (given: string | Buffer | undefined): Buffer | undefined =>
-    given === undefined ? undefined : Buffer.from(given);
-  return {
-    ca: bytes(tls?.ca),
-    cert: bytes(tls?.cert),
-    key: bytes(tls?.key),
-    servername: tls?.servername,
-    rejectUnauthorized: true,
-  };
 }

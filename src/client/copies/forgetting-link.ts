@@ -6,6 +6,7 @@ import { type Command, type Link, type LinkSession, type Listening, Repeat } fro
 import type { Message } from "../message.ts";
 import type { Value } from "../values.ts";
 import { type CopyingReads, nameOf } from "./copying-reads.ts";
+import type { OnVoid, TrackedReads } from "./tracked-reads.ts";
 
 /** They may change keys that they do not name. */
 const OF_ALL_KEYS = /^(?:FLUSHALL|FLUSHDB|SWAPDB|EVAL|EVALSHA|FCALL)$/i;
@@ -46,6 +47,10 @@ export class ForgettingLink implements Link {
 
   listen(names: ChannelNames, take: (message: Message) => void): Promise<Listening> {
     return this.#link.listen(names, take);
+  }
+
+  track(onVoid: OnVoid): TrackedReads {
+    return this.#link.track(onVoid);
   }
 
   keepAlive<T>(waiting: Promise<T>): Promise<T> {

@@ -1,0 +1,321 @@
+// Watching keys: in the process and over a socket, in one shard and in several, while nodes fail.
+import { execFile } from "node:child_process";
+import { getEventListeners } from "node:events";
+import { createServer, connect as dial, type Socket } from "node:net";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, expectTypeOf, test } from "vitest";
+import {
+  connect,
+  type Database,
+  type EmbeddedDatabase,
+  open,
+  type Watch,
+} from "../../src/index.ts";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { divide } from "../support/divided.ts";
+import { Lab, repository } from "../support/lab.ts";
+
+const lab = new Lab();
+/** What comes then has come because the server has told of it. */
+const TOLD = { maxAgeMs: Infinity };
+const SOON = { timeout: 30_000 };
+
+afterAll(() => lab.close());
+
+function urlOf(...ports: readonly number[]): string {
+  return `kvorum://${ports.map((port) => `127.0.0.1:${port}`).join(",")}`;
+}
+
+async function next<T>(watch: Watch<T>): Promise<T | undefined> {
+  return (await watch.next()).value;
+}
+
+/** Runs a loop, and keeps all that it gets. */
+function follow<T>(watch: Watch<T>): { readonly seen: T[]; readonly ended: Promise<void> } {
+  const seen: T[] = [];
+  const run = async (): Promise<void> => {
+    for await (const value of watch) seen.push(value);
+  };
+  return { seen, ended: run() };
+}
+
+async function counted(owner: Database, section: string, field: string): Promise<number> {
+  const info = String(await owner.command("INFO", section));
+  return Number(new RegExp(`${field}(\\d+)`).exec(info)?.[1] ?? 0);
+}
+
+describe.each([
+  ["open()", 1],
+  ["connect()", 1],
+  ["open()", 3],
+  ["connect()", 3],
+])("%s, %i shards", (kind, shards) => {
+  let owner: EmbeddedDatabase;
+  let db: Database;
+  const tracking = (): Promise<number> => counted(owner, "clients", "tracking_clients:");
+  const gets = (): Promise<number> => counted(owner, "commandstats", "cmdstat_get:calls=");
+
+  beforeAll(async () => {
+    owner = await open(":memory:", { listen: { port: 0 } });
+    if (shards > 1) await divide(owner.port!, shards);
+    db = kind === "open()" ? owner : await connect(urlOf(owner.port!));
+  });
+
+  afterAll(async () => {
+    await db.close();
+    await owner.close();
+  });
+
+  test("the value now, and after each kind of change", async () => {
+    await using watch = db.watch("a", TOLD);
+    expectTypeOf(watch).toEqualTypeOf<Watch<string | null>>();
+    expect(await next(watch)).toBeNull();
+    const steps: readonly (readonly [command: string, value: string | null])[] = [
+      ["SET a 1", "1"],
+      ["INCR a", "2"],
+      ["DEL a", null],
+      ["MSET a x b y", "x"],
+      ["RENAME b a", "y"],
+      ["FLUSHALL", null],
+      ["EVAL return(redis.call('set','a','z')) 1 a", "z"],
+      ["SWAPDB 0 1", null],
+      ["SWAPDB 0 1", "z"],
+      ["PEXPIRE a 30", null],
+    ];
+    for (const [command, value] of steps) {
+      const coming = next(watch);
+      await owner.command(...command.split(" "));
+      expect([command, await coming]).toEqual([command, value]);
+    }
+  });
+
+  test("the same value does not come again", async () => {
+    await owner.set("same", "1");
+    const watch = db.watch("same", TOLD);
+    const { seen, ended } = follow(watch);
+    await expect.poll(() => seen).toEqual(["1"]);
+    const before = await gets();
+    await owner.set("same", "1", { ttlMs: 60_000 });
+    await expect.poll(gets).toBe(before + 1);
+    await owner.set("same", "");
+    await expect.poll(() => seen).toEqual(["1", ""]);
+    await watch.return();
+    await ended;
+  });
+
+  test("who is slow gets the latest, and nothing is read meanwhile", async () => {
+    await using watch = db.watch("slow", TOLD);
+    await next(watch);
+    const before = await gets();
+    for (let count = 0; count < 100; count++) await owner.incr("slow");
+    expect(await gets()).toBe(before);
+    expect(await next(watch)).toBe("100");
+  });
+
+  test("several keys are of one moment, and the last state comes", async () => {
+    await owner.mset({ a: 0, b: 0, c: 0 });
+    const watch = db.watch(["a", "b", "c", "a"], TOLD);
+    type Text = string | null;
+    expectTypeOf(watch).toEqualTypeOf<Watch<[Text, Text, Text, Text]>>();
+    const { seen, ended } = follow(watch);
+    for (let at = 1; at <= 100; at++) await owner.mset({ a: at, b: at, c: at });
+    await expect.poll(() => seen.at(-1)).toEqual(["100", "100", "100", "100"]);
+    expect(seen.filter((values) => new Set(values).size > 1)).toEqual([]);
+    const counts = seen.map(([first]) => Number(first));
+    expect(counts).toEqual([...new Set(counts)].toSorted((left, right) => left - right));
+    await owner.del("b");
+    await expect.poll(() => seen.at(-1)).toEqual(["100", null, "100", "100"]);
+    await watch.return();
+    await ended;
+  });
+
+  test("keys and values may be any bytes, and the program may change its own", async () => {
+    const key = Buffer.from([0xff, 0]);
+    await owner.set(key, Buffer.from([1]));
+    await using watch = db.watchBytes([key, "größe"], TOLD);
+    (await next(watch))![0]!.fill(0xfe);
+    await owner.set(key, Buffer.from([0xfe]));
+    expect(await next(watch)).toEqual([Buffer.from([0xfe]), null]);
+    await owner.set("größe", "1");
+    expect(await next(watch)).toEqual([Buffer.from([0xfe]), Buffer.from("1")]);
+  });
+
+  test("calls of next that do not wait for each other are answered in turn", async () => {
+    await using watch = db.watch("turns", TOLD);
+    const [first, second] = [next(watch), next(watch)];
+    expect(await first).toBeNull();
+    await owner.set("turns", "1");
+    expect(await second).toBe("1");
+  });
+
+  test("it goes on when its connection is ended", async () => {
+    await using watch = db.watch("killed", TOLD);
+    await next(watch);
+    for (const value of ["1", "2"]) {
+      const coming = next(watch);
+      const list = String(await owner.command("CLIENT", "LIST"));
+      await owner.command("CLIENT", "KILL", "ID", /^id=(\d+) .* flags=\w*t/m.exec(list)![1]!);
+      await owner.set("killed", value);
+      expect(await coming).toBe(value);
+    }
+  });
+
+  test("break, a signal and an error end it, and nothing stays", async () => {
+    const controller = new AbortController();
+    const { signal } = controller;
+    for await (const _ of db.watch("end", { signal })) {
+      expect(await tracking()).toBe(1);
+      break;
+    }
+    expect(getEventListeners(signal, "abort")).toEqual([]);
+    const waiting = follow(db.watch("end", { signal }));
+    await expect.poll(() => waiting.seen).toEqual([null]);
+    controller.abort(new Error("enough"));
+    await expect(waiting.ended).rejects.toThrow("enough");
+    await expect(db.watch("end", { signal }).next()).rejects.toThrow("enough");
+    await owner.list("list").push("x");
+    const wrong = db.watch("list");
+    await expect(wrong.next()).rejects.toMatchObject({ code: "WRONGTYPE" });
+    expect(await wrong.next()).toEqual({ done: true, value: undefined });
+    await expect.poll(tracking).toBe(0);
+  });
+
+  test("what is no key or no time is refused, and no keys are an empty list", async () => {
+    expect(() => db.watch(null as never)).toThrow("not null");
+    expect(() => db.watch("a", { maxAgeMs: Number.NaN })).toThrow("a number above 0");
+    await using none = db.watch([]);
+    expect(await next(none)).toEqual([]);
+  });
+
+  test("10,000 share a connection, and those of one key a read", async () => {
+    const keys = Array.from({ length: 5_000 }, (_, at) => `many:${at}`);
+    const own = keys.map((key) => db.watch(key, TOLD));
+    const alike = keys.map(() => db.watch("one", TOLD));
+    await Promise.all([...own, ...alike].map(next));
+    expect(await tracking()).toBe(1);
+    const [coming, comingAlike] = [Promise.all(own.map(next)), Promise.all(alike.map(next))];
+    const before = await gets();
+    await owner.set("one", "1");
+    expect(new Set(await comingAlike)).toEqual(new Set(["1"]));
+    expect(await gets()).toBe(before + 1);
+    await owner.mset(Object.fromEntries(keys.map((key) => [key, key])));
+    expect(await coming).toEqual(keys);
+    await Promise.all([...own, ...alike].map((watch) => watch.return()));
+    await expect.poll(tracking).toBe(0);
+  });
+
+  test("close ends the loops, also one whose read is under way", async () => {
+    const waiting = follow(db.watch("closed"));
+    await expect.poll(() => waiting.seen).toEqual([null]);
+    const reading = db.watch("closed").next();
+    await Promise.resolve();
+    await db.close();
+    await waiting.ended;
+    expect((await reading).done).toBe(true);
+    await expect(db.watch("closed").next()).rejects.toMatchObject({ code: "CLOSED" });
+  });
+});
+
+test("an expiry is seen on a virtual clock", async () => {
+  await using db = await open(":memory:", { clock: "virtual" });
+  await db.set("code", "1234", { ttlMs: 60_000 });
+  await using watch = db.watch("code", TOLD);
+  expect(await next(watch)).toBe("1234");
+  await db.advance(60_000);
+  expect(await next(watch)).toBeNull();
+});
+
+test("the user and the database of the URL hold, and a missing right is told", async () => {
+  await using owner = await open(":memory:", { listen: { port: 0 } });
+  const url = (login: string): string => `kvorum://${login}@127.0.0.1:${owner.port}/2`;
+  await owner.command("ACL", "SETUSER", "ann", "on", ">p", "~a*", "+@all");
+  await using db = await connect(url("ann:p"));
+  await db.set("a", "in 2");
+  await using watch = db.watch("a", { maxAgeMs: 50 });
+  expect(await next(watch)).toBe("in 2");
+  await expect(db.watch("b").next()).rejects.toMatchObject({ code: "NOPERM" });
+  await owner.command("ACL", "SETUSER", "ann", "resetkeys", "-client|tracking");
+  await expect(watch.next()).rejects.toThrow("No permissions to access a key");
+  await expect(db.watch("a").next()).rejects.toThrow("'client|tracking'");
+  await owner.command("ACL", "SETUSER", "bob", "on", "nopass", "+@all");
+  await using bob = await connect(url("bob"));
+  await expect(bob.get("a")).rejects.toMatchObject({ code: "NOPERM" });
+  await expect(bob.watch("a").next()).rejects.toMatchObject({ code: "NOPERM" });
+});
+
+test("a change that nobody tells of comes late; a server that is gone is an error", async () => {
+  await using owner = await open(":memory:", { listen: { port: 0 } });
+  const sockets = new Set<Socket>();
+  const proxy = createServer((near) => {
+    const far = dial(owner.port!, "127.0.0.1");
+    for (const socket of [near, far]) sockets.add(socket.on("error", () => {}));
+    near.pipe(far);
+    far.on("data", (bytes: Buffer) => {
+      const text = bytes.toString("latin1");
+      near.write(text.replaceAll("invalidate", "not-wanted"), "latin1");
+    });
+  });
+  await new Promise<void>((resolve) => void proxy.listen(0, "127.0.0.1", resolve));
+  const { port } = proxy.address() as { port: number };
+  await using db = await connect(urlOf(port), { retryMs: 300 });
+  await using deaf = db.watch("late", TOLD);
+  await using watch = db.watch("late", { maxAgeMs: 200 });
+  await Promise.all([next(deaf), next(watch)]);
+  const never = next(deaf);
+  await owner.set("late", "1");
+  expect(await next(watch)).toBe("1");
+  expect(await Promise.race([never, pause(10, "nothing")])).toBe("nothing");
+  proxy.close();
+  for (const socket of sockets) socket.destroy();
+  await expect(never).rejects.toMatchObject({ code: "UNREACHABLE" });
+});
+
+test.each(["open", "connect"])("%s: a program lives as long as it waits", async (kind) => {
+  await using owner = await open(":memory:", { listen: { port: 0 } });
+  const program = `
+    import { ${kind} } from ${JSON.stringify(join(repository, "dist", "index.js"))};
+    const db = await ${kind}("${kind === "open" ? ":memory:" : urlOf(owner.port!)}");
+    setTimeout(() => db.set("a", "late"), 300).unref();
+    for await (const text of db.watch("a")) if (text !== null) { console.log(text); break; }
+    ${kind === "open" ? "" : "await db.close();"}
+  `;
+  const args = ["--input-type=module", "--eval", program];
+  const { stdout } = await promisify(execFile)(process.execPath, args, SOON);
+  expect(stdout).toBe("late\n");
+});
+
+test("divided, it outlives a leader that dies and a node that stands still", async () => {
+  const cluster = await ProcessCluster.start(lab);
+  const leader = await cluster.leader();
+  await divide(cluster.nodes[leader]!.port, 3);
+  const places = [0, 1, 2].map((at) => (leader + at) % 3);
+  const ports = places.map((at) => cluster.nodes[at]!.port);
+  await using watching = await connect(urlOf(...ports), { retryMs: 30_000 });
+  await using writing = await connect(urlOf(ports[2]!), { retryMs: 30_000 });
+  const write = (at: string): Promise<unknown> =>
+    writing.once(`write number ${at} of the test`, "MSET", "a", at, "b", at, "c", at);
+  const { seen } = follow(watching.watch(["a", "b", "c"], TOLD));
+  await write("1");
+  await expect.poll(() => seen.at(-1), SOON).toEqual(["1", "1", "1"]);
+  await cluster.kill(leader);
+  await write("2");
+  await expect.poll(() => seen.at(-1), SOON).toEqual(["2", "2", "2"]);
+
+  await cluster.restart(leader);
+  await cluster.untilCaughtUp(leader);
+  const list = (at: number): Promise<string> => cluster.ask(at, "INFO", "clients");
+  const infos = await Promise.all(places.map(list));
+  const asked = infos.findIndex((info) => info.includes("tracking_clients:1"));
+  const standing = cluster.nodes[places[asked]!]!.program;
+  await using other = await connect(urlOf(ports[(asked + 1) % 3]!), { retryMs: 30_000 });
+  standing.signal("SIGSTOP");
+  try {
+    await other.once("the last write of the test", "MSET", "a", "3", "b", "3", "c", "3");
+    await expect.poll(() => seen.at(-1), SOON).toEqual(["3", "3", "3"]);
+  } finally {
+    standing.signal("SIGCONT");
+  }
+  expect(seen.filter((values) => new Set(values).size > 1)).toEqual([]);
+});
