@@ -14,9 +14,8 @@ test("the silence of a node that stands still is counted, as INFO's lag", async 
   await cluster.world.advance(2 * HEARTBEAT_MS);
   cluster.world.host(silent.name).suspend();
   await cluster.world.advance(4_000);
-  for (const { id, isOnline, silentMs } of reporter.nodes()) {
-    expect(isOnline).toBe(true);
-    if (id === nodeId) expect(silentMs).toBeGreaterThanOrEqual(3_900);
-    else expect(silentMs).toBeLessThan(1.2 * HEARTBEAT_MS);
-  }
+  const nodes = reporter.nodes();
+  expect(nodes.map(({ isOnline }) => isOnline)).toEqual([true, true, true]);
+  expect(nodes.filter(({ silentMs }) => silentMs > 1.2 * HEARTBEAT_MS)).toHaveLength(1);
+  expect(nodes.find(({ id }) => id === nodeId)!.silentMs).toBeGreaterThanOrEqual(3_900);
 });
