@@ -83,7 +83,7 @@ export class KvorumNode {
   /** For clients that wait for keys, whatever shard has them. */
   readonly signals: KeySignals = new KeySignals();
   /** Of states that other nodes need. */
-  readonly transferTurns: TransferTurns = new TransferTurns(() => this.isSaving);
+  readonly transferTurns: TransferTurns = new TransferTurns();
   /** Shards that this node reaches through their leaders. */
   readonly farShards: FarShards;
   /** What changes in shards, for nodes that have no copy of them. */

@@ -42,7 +42,7 @@ class Sender {
       clock: { monotonicMs: () => this.nowMs },
       nodeId: 1,
       countsFrom: 0,
-      turns: new TransferTurns(() => false),
+      turns: new TransferTurns(),
       stream: () => this.#stream(),
       stateBytes: () => 1_000,
       versionOf: () => version,

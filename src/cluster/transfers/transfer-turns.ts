@@ -17,12 +17,6 @@ export class TransferTurns {
   /** In the order in which they came. */
   readonly #waiting = new Set<TurnTaker>();
   readonly #running = new Set<TurnTaker>();
-  readonly #isSaving: () => boolean;
-
-  /** @param isSaving Whether this node saves a snapshot of its own. */
-  constructor(isSaving: () => boolean) {
-    this.#isSaving = isSaving;
-  }
 
   /** Its turn comes, now or with a later tick. */
   ask(taker: TurnTaker): void {
@@ -48,9 +42,9 @@ export class TransferTurns {
     next.begin();
   }
 
+  /** The node's own snapshots do not count: one may follow the other without end. */
   get #hasRoom(): boolean {
     const running = [...this.#running];
-    const count = running.length + (this.#isSaving() ? 1 : 0);
-    return count < limits.snapshotsMax && running.every(({ isSlow }) => isSlow);
+    return running.length < limits.snapshotsMax && running.every(({ isSlow }) => isSlow);
   }
 }

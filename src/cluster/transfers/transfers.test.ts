@@ -97,6 +97,24 @@ test("nodes that join at once get their data one by one, and know why they wait"
   expect(waited.length).toBeGreaterThanOrEqual(joining.length - 1);
 });
 
+test("a node that saves one snapshot after the other still sends its state", async () => {
+  changeLimits({ snapshotsMax: 1 });
+  const cluster = new SimCluster(3);
+  cluster.boot(1);
+  await cluster.untilLeader();
+  await fill(cluster, 1);
+  slowSnapshots(cluster, 1, 10);
+  const { node } = cluster.machine(1).node!;
+  const saveOn = async (): Promise<void> => {
+    while (!hasData(cluster, 2)) await node.saveSnapshot();
+  };
+  const saving = saveOn();
+  cluster.boot(2, { join: [1] });
+  await cluster.until("it has the data", () => hasData(cluster, 2), 5_000);
+  await cluster.world.settle(saving);
+  expect(told(cluster, 1, "snapshot sent")).toBe(1);
+});
+
 test("beside a slow transfer the next one begins", async () => {
   changeLimits({ transferSlowBytes: 1_000_000 });
   const cluster = new SimCluster(3);
