@@ -93,4 +93,12 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   moveNotKept: byTrial("fallen taker", 1, "each slot has one owner"),
   forgottenIsNew: byTrial("full tables", 3, ONCE),
   anyTimeTaken: byTrial("wrong clock", 4, "a wrong clock stays in its shards"),
+  answerWithoutOrder: {
+    seed: 9,
+    commands: 150,
+    load: "backup",
+    fault: "skew",
+    trial: "fallen taker",
+    rule: "a restored moment is a state that was",
+  },
 };

@@ -23,7 +23,8 @@ import type { WalSync } from "../../src/wal/wal-types.ts";
 /** Where clients connect to on every simulated machine. */
 export const CLIENT_PORT = 7_000;
 const PEER_PORT = 17_000;
-const DATA = "/data";
+/** Where each of them has its data. */
+export const DATA = "/data";
 const RELEASE = "0.0.0";
 const HAND_OVER_MS = 2_000;
 const DRAIN_MS = 500;

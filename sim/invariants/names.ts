@@ -46,6 +46,7 @@ export const INVARIANTS = [
   "nobody starves",
   "what cannot go on costs little",
   "an accepted act leaves all shards serving",
+  "a restored moment is a state that was",
 ] as const;
 
 /** Name of a rule. */

@@ -83,6 +83,7 @@ function planOf(
   return {
     ...plan,
     limits: Object.fromEntries(small),
+    backsUp: load === "" ? plan.backsUp : load === "backup",
     scriptsFail: plan.scriptsFail || load === "script error",
     ...(load !== "" && { onlyLoad: load, beyond: BEYOND_LOADS.filter((name) => name === load) }),
   };

@@ -25,9 +25,11 @@ import { judgeEnding } from "../invariants/endings.ts";
 import { checkEngines } from "../invariants/engines.ts";
 import { Watches } from "../invariants/watches.ts";
 import { CLIENT_PORT } from "../cluster/server.ts";
+import { BackupLoad } from "../load/backups.ts";
 import { LoadClient } from "../load/client.ts";
 import type { Workload } from "../load/workload.ts";
 import { playTrial } from "../trials/trials.ts";
+import { BackupRun } from "./backups.ts";
 import { printLimits } from "./limits.ts";
 import type { Plan } from "./plan.ts";
 import type { Without } from "./play.ts";
@@ -67,6 +69,7 @@ export class Run {
   readonly #meter: FailpointMeter;
   readonly #workloads: readonly Workload[];
   readonly #divider: Dividing | null;
+  readonly #backups: BackupRun | null;
   readonly #findings: RunFinding[] = [];
   #commands = 0;
   #clientNumber = 0;
@@ -116,6 +119,8 @@ export class Run {
     const onFault = (text: string): void => transcript.fault(text);
     this.#nemesis = new Nemesis(this.#stage, faults, more, plan.seed, onFault);
     this.#workloads = workloadsOf(plan);
+    const saved = this.#workloads.find((each) => each instanceof BackupLoad);
+    this.#backups = saved === undefined ? null : new BackupRun(this.#phase(saved.rule), saved);
     this.#divider = dividerOf(plan, this.#fleet, (text) => transcript.fault(text));
     transcript.nowMs = () => this.#world.nowMs;
   }
@@ -163,6 +168,7 @@ export class Run {
     this.#loading = true;
     this.#nemesis.start();
     this.#divider?.start();
+    this.#backups?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
     await this.#until(() => this.#idle, SAFETY_MS);
     this.#loading = false;
@@ -199,6 +205,7 @@ export class Run {
     await this.#until(() => this.#idle, READ_MS);
     if (this.#plan.returns) await returnUnderLoad(this.#phase("who is behind catches up"), client);
     await this.#must("everything is read", this.#readAll(client), READ_MS);
+    await this.#backups?.judge();
     if (this.#findings.length === 0) await this.#trial();
     const equal = await this.#until(() => this.#fleet.equal, EQUAL_MS);
     if (!equal) {

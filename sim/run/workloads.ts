@@ -1,6 +1,7 @@
 // The loads of a run, by its plan.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
+import { BackupLoad } from "../load/backups.ts";
 import { ScriptErrorLoad } from "../load/script-errors.ts";
 import type { Workload } from "../load/workload.ts";
 import { drawWorkloads, loadsBeyondLimits } from "../load/workloads.ts";
@@ -13,6 +14,7 @@ export function workloadsOf(plan: Plan): Workload[] {
   const random = new SimRandom(seed ^ 0x6c6f6164);
   const usual = drawWorkloads(random, skewMs, largePart, knobs.maxMemoryBytes > 0);
   const failing = plan.scriptsFail ? [new ScriptErrorLoad()] : [];
-  const all = [...usual, ...failing, ...loadsBeyondLimits(beyond)];
+  const saved = plan.backsUp ? [new BackupLoad()] : [];
+  const all = [...usual, ...failing, ...saved, ...loadsBeyondLimits(beyond)];
   return onlyLoad === "" ? all : all.filter(({ name }) => name === onlyLoad);
 }

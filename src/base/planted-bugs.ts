@@ -101,6 +101,8 @@ export const plantedBugs = {
   locksHaveNoNumbers: false,
   /** A shard follows the time of another one however far that is ahead. */
   anyTimeTaken: false,
+  /** The answer of another node does not bring its order time along. */
+  answerWithoutOrder: false,
   /** A lender whose disk is full does not take its keys back. */
   fullLenderRefuses: false,
   /** A taker keeps no record for its giver. */

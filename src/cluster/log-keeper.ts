@@ -43,6 +43,11 @@ export class LogKeeper {
     this.tick();
   }
 
+  /** From which index on a backup wants the entries of a shard; Infinity: none. */
+  wantedBy(name: string, shard: number): number {
+    return this.#backups.get(name)?.from.get(shard) ?? Infinity;
+  }
+
   /** A backup is there, and catching up. */
   onBackupReads(name: string): void {
     const needs = this.#backups.get(name);

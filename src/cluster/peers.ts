@@ -218,7 +218,7 @@ export class Peers {
     answer: ForwardAnswer,
   ): void {
     const { farShards, replicas, shards, system } = this.#node;
-    replicas.order.hear(orderMs);
+    if (!plantedBugs.answerWithoutOrder) replicas.order.hear(orderMs);
     const shard = farShards.onAnswer(from, request, answer);
     if (shard !== 0) (shards.get(shard) ?? system).replica.onAnswered();
   }

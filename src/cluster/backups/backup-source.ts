@@ -33,7 +33,9 @@ export class BackupSource {
     await this.release(id);
     if (isFresh) await this.#shardOf(id).upkeep.save();
     const shard = this.#shardOf(id);
-    this.keep(id, shard.snapshots.index + 1);
+    // What the backup lacks from before the snapshot it still wants.
+    const wanted = this.#cluster.node.shardSet.logKeeper.wantedBy(this.#name, id);
+    this.keep(id, Math.min(wanted, shard.snapshots.index + 1));
     const base = await HeldBase.of(this.#cluster.node.environment.disk, shard);
     this.#bases.set(id, base);
     if (this.#isClosed) await this.release(id);

@@ -33,7 +33,9 @@ export class SimNames {
     const parent = parentOf(clean);
     const isKnown = this.#directories.has(clean);
     if (isKnown && (parent === clean || this.has(clean))) return;
-    if (!this.#directories.has(parent)) throw systemError("ENOENT", path);
+    // One that was removed is remembered: a power cut may bring it back.
+    const hasParent = this.#directories.has(parent) && (parent.length <= 1 || this.has(parent));
+    if (!hasParent) throw systemError("ENOENT", path);
     if (!isKnown) this.#directories.set(clean, new Directory());
     this.#change(parent, [{ name: nameOf(clean), node: "directory" }]);
   }

@@ -1,0 +1,441 @@
+// Backups of simulated clusters: what they promise, what they fetch, and what they refuse.
+import { afterEach, describe, expect, test } from "vitest";
+import { Backup } from "../../src/backup/backup.ts";
+import { checkBackup } from "../../src/backup/check.ts";
+import { BackupFolder, LABEL_FILE, momentName } from "../../src/backup/folder.ts";
+import { bytesOf, filesOf, type Moment } from "../../src/backup/moment.ts";
+import { restore } from "../../src/backup/restore.ts";
+import type { Seal, Shelf } from "../../src/backup/stored-file.ts";
+import { keepSince, stretchesOf } from "../../src/backup/timeline.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { sealOf } from "../../src/cli/backup/key-seal.ts";
+import { readWhole, replaceFile } from "../../src/cluster/directory/small-file.ts";
+import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
+import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
+import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import type { ReplyValue } from "../../src/resp/reply-reader.ts";
+import { LocalClient } from "../../src/server/local-client.ts";
+import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { drawPlan } from "../run/plan.ts";
+import { connecting, isSettled, startRestored } from "./backup-machines.ts";
+import { Fleet } from "./fleet.ts";
+import type { Machine } from "./machine.ts";
+import type { ServerKnobs } from "./server.ts";
+
+const HOUR_MS = 3_600_000;
+const KEY = sealOf(Buffer.alloc(32, 1));
+const ON_DISK = { onDisk: "all", segmentBytes: 16 * 1024, snapshotLogBytes: 8 * 1024 } as const;
+/** Nothing of the log stays in memory, and its files are short. */
+const SHORT_LOG = { segmentBytes: 16 * 1024, cachedLogBytes: 100 };
+
+afterEach(() => changeLimits({}));
+
+function plain(reply: ReplyValue): unknown {
+  if ("items" in reply) return reply.items.map(plain);
+  if ("bytes" in reply) return reply.bytes.toString();
+  return "text" in reply ? reply.text : null;
+}
+
+/** A cluster, and a machine beside it with a folder for its backups. */
+class Site {
+  readonly world = new SimWorld(1);
+  readonly knobs: ServerKnobs;
+  readonly fleet: Fleet;
+  readonly process: SimProcess = this.world.host("backup").start();
+  shelf: Shelf = { disk: this.process.disk, directory: "/backup", seal: null };
+  #restores = 0;
+
+  private constructor(knobs: Partial<ServerKnobs>) {
+    const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
+    this.knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01, ...knobs };
+    const messages = new MessageFaults(new SimRandom(1));
+    const events = { onLine() {}, onGoing() {}, onEnding: () => expect.fail("a server ends") };
+    this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events);
+  }
+
+  static async of(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
+    const site = new Site(knobs);
+    await site.fleet.form(nodes, false);
+    await site.pass(500);
+    return site;
+  }
+
+  get nowMs(): number {
+    return Math.floor(this.world.clock.wallMs());
+  }
+
+  async pass(ms: number): Promise<void> {
+    await this.world.runUntil(() => false, ms);
+  }
+
+  async until(isDone: () => boolean): Promise<void> {
+    expect(await this.world.runUntil(isDone, 60_000)).toBe(true);
+  }
+
+  run<T>(work: Promise<T>): Promise<T> {
+    return this.world.settle(work, 120_000);
+  }
+
+  clientAt({ server }: Machine): LocalClient {
+    return new LocalClient(server!.resp, { remote: "test", user: "default" });
+  }
+
+  async askAt(machine: Machine, ...words: string[]): Promise<unknown> {
+    const client = this.clientAt(machine);
+    const reply = plain(await this.run(client.call(...words)));
+    client.close();
+    return reply;
+  }
+
+  ask(...words: string[]): Promise<unknown> {
+    return this.askAt(this.fleet.serving[0]!, ...words);
+  }
+
+  /** Values of a KiB each. */
+  async fill(from: number, to: number, letter: string): Promise<void> {
+    for (let at = from; at < to; at++) await this.ask("SET", `k${at}`, letter.repeat(1024));
+  }
+
+  /** Begins to divide the cluster anew. */
+  async spread(shards: number): Promise<void> {
+    const { sharding, system } = this.fleet.leader!.server!.cluster.node;
+    const { voters } = system.replica.raft.conf;
+    await this.run(sharding.change((plan) => spreadPlan(plan, shards, voters)));
+  }
+
+  open(follows = false): Promise<Backup> {
+    const { clock, scheduler, random } = this.process;
+    const connect = connecting(this.process, this.fleet.serving.at(-1)!.name);
+    const host = { clock, scheduler, random, connect, follows, patienceMs: 5_000 };
+    return this.run(Backup.open(host, this.shelf));
+  }
+
+  async backUp(): Promise<Moment> {
+    const backup = await this.open();
+    return this.run(backup.take().finally(() => backup.close()));
+  }
+
+  folder(): Promise<BackupFolder> {
+    return this.run(BackupFolder.open(this.shelf));
+  }
+
+  async restored(atMs: number | null, laterMs = 0, movesExpiries = false): Promise<Machine> {
+    const host = this.world.host(`restored${++this.#restores}`);
+    host.wallSkewMs = laterMs;
+    const wish = { atMs, movesExpiries };
+    const onEnd = ({ message }: Error): void => expect.fail(message);
+    const machine = await this.run(
+      startRestored(host, await this.folder(), wish, this.knobs, onEnd),
+    );
+    await this.until(() => machine.server?.resp.systemData.isKnown === true && isSettled(machine));
+    return machine;
+  }
+
+  /** What a time of the backup answers. */
+  async askOf(atMs: number | null, ...words: string[]): Promise<unknown> {
+    const machine = await this.restored(atMs);
+    return this.askAt(machine, ...words).finally(() => machine.kill());
+  }
+
+  async read(name: string): Promise<Buffer> {
+    const [directory, file] = this.#split(name);
+    return Buffer.from((await this.run(readWhole(this.shelf.disk, directory, file)))!);
+  }
+
+  /** Null: it goes. */
+  async write(name: string, bytes: Uint8Array | null): Promise<void> {
+    const [directory, file] = this.#split(name);
+    const { disk } = this.shelf;
+    await this.run(
+      bytes === null
+        ? disk.remove(`${directory}/${file}`)
+        : replaceFile(disk, directory, file, bytes),
+    );
+  }
+
+  #split(name: string): [directory: string, file: string] {
+    const path = `${this.shelf.directory}/${name}`;
+    return [path.slice(0, path.lastIndexOf("/")), path.slice(path.lastIndexOf("/") + 1)];
+  }
+}
+
+function newBytesOf(moment: Moment): number {
+  const own = `/${String(moment.number).padStart(8, "0")}`;
+  return bytesOf(filesOf(moment).filter(({ name }) => name.includes(own)));
+}
+
+describe("a moment", () => {
+  test("has the last answered write, though a follower is asked; and what was before it", async () => {
+    const site = await Site.of(3);
+    await site.ask("SET", "a", "1");
+    await site.ask("SAVE");
+    const beforeMs = site.nowMs;
+    await site.pass(5);
+    await site.askAt(site.fleet.leader!, "FLUSHALL");
+    await site.backUp();
+    await site.ask("SET", "a", "2");
+    expect(await site.askOf(null, "GET", "a")).toBeNull();
+    expect(await site.askOf(beforeMs, "GET", "a")).toBe("1");
+  });
+
+  test("is whole at every millisecond of transactions and moves, with clocks apart", async () => {
+    const site = await Site.of(3);
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    await site.ask("MSET", ...keys.flatMap((key) => [key, "0"]));
+    site.world.fabric.delayMs = { min: 0.3, max: 1 };
+    await site.spread(3);
+    await site.pass(8_000);
+    const backup = await site.open(true);
+    await site.run(backup.take());
+    for (const [at, { host }] of site.fleet.machines.entries()) host.wallSkewMs = 400 * at;
+    await site.spread(2);
+    const times = new Set<number>();
+    const { node } = site.fleet.machines[0]!.server!.cluster;
+    const giver = node.shards.get(3)!.replica.applier.keyspace.ownership;
+    for (let count = 1; count <= 3 || giver.count === 5461; count++) {
+      expect(count).toBeLessThan(200);
+      await site.ask("MSET", ...keys.flatMap((key) => [key, `${count}`]));
+      times.add(node.replicas.order.latestMs);
+    }
+    await site.run(backup.take());
+    const lastMs = [...times].at(-1)!;
+    const seen: number[] = [];
+    for (let atMs = lastMs - 14; atMs <= lastMs; atMs++) {
+      // Later than anything is remembered.
+      const machine = await site.restored(atMs, 20 * 60_000);
+      const values = (await site.askAt(machine, "MGET", ...keys)) as string[];
+      machine.kill();
+      expect(new Set(values).size).toBe(1);
+      seen.push(Number(values[0]));
+    }
+    expect(seen).toEqual(seen.toSorted((left, right) => left - right));
+    expect(seen.at(-1)).toBeGreaterThan(seen[0]!);
+  });
+
+  test("is taken at once behind a clock that was an hour ahead, and no key expires", async () => {
+    const site = await Site.of(3);
+    await site.ask("SET", "short", "1", "EX", "600");
+    const follower = site.fleet.machines.find((each) => each !== site.fleet.leader)!;
+    follower.host.wallSkewMs = HOUR_MS;
+    await site.askAt(follower, "KV.BACKUP", "CUT");
+    follower.host.wallSkewMs = 0;
+    const startedMs = site.nowMs;
+    await site.ask("SET", "a", "1");
+    const first = await site.backUp();
+    await site.ask("SET", "a", "2");
+    await site.backUp();
+    expect(site.nowMs - startedMs).toBeLessThan(2_000);
+    expect(first.timeMs - first.takenAtMs).toBeGreaterThan(HOUR_MS - 2_000);
+    expect(await site.askOf(first.timeMs, "MGET", "a", "short")).toEqual(["1", "1"]);
+    expect(await site.ask("MGET", "a", "short")).toEqual(["2", "1"]);
+  });
+});
+
+describe("a restored cluster", () => {
+  test.each(["none", "all"] as const)(
+    "lets keys expire, or gives them their time: %s on disk",
+    async (onDisk) => {
+      const site = await Site.of(1, { onDisk });
+      await site.ask("SET", "short", "1", "EX", "600");
+      await site.ask("SET", "gone", "1", "PX", "1");
+      await site.ask("HSET", "hash", "short", "1", "long", "2");
+      await site.ask("HEXPIRE", "hash", "600", "FIELDS", "1", "short");
+      await site.ask("SAVE");
+      await site.pass(10);
+      await site.backUp();
+      const late = await site.restored(null, HOUR_MS);
+      expect(await site.askAt(late, "MGET", "short", "gone")).toEqual([null, null]);
+      expect(await site.askAt(late, "HKEYS", "hash")).toEqual(["long"]);
+      const moved = await site.restored(null, HOUR_MS, true);
+      expect(await site.askAt(moved, "GET", "gone")).toBeNull();
+      expect(Number(await site.askAt(moved, "TTL", "short"))).toBeOneOf([599, 600]);
+      const [short, long] = (await site.askAt(
+        moved,
+        "HTTL",
+        "hash",
+        "FIELDS",
+        "2",
+        "short",
+        "long",
+      )) as string[];
+      expect([Math.round(Number(short) / 10), long]).toEqual([60, "-1"]);
+    },
+  );
+
+  test("knows the tokens of its time, hours later; WATCH works, and it is another cluster", async () => {
+    const site = await Site.of(1);
+    expect(await site.ask("KV.ONCE", "pay", "INCR", "paid")).toBe("1");
+    await site.backUp();
+    const machine = await site.restored(null, 5 * HOUR_MS);
+    expect(await site.askAt(machine, "KV.ONCE", "pay", "INCR", "paid")).toBe("1");
+    const client = site.clientAt(machine);
+    const ends = [];
+    for (const [key, isChanged] of [
+      ["paid", false],
+      ["paid", true],
+      ["none", false],
+      ["none", true],
+    ] as const) {
+      await site.run(client.call("WATCH", key));
+      if (isChanged) for (const name of ["INCR", "DEL"]) await site.askAt(machine, name, key);
+      await site.run(client.call("MULTI"));
+      ends.push(plain(await site.run(client.call("EXEC"))));
+    }
+    expect(ends).toEqual([[], null, [], null]);
+    site.fleet.machines.splice(0, 1, machine);
+    await expect(site.backUp()).rejects.toMatchObject({ code: "BACKUP_FOREIGN" });
+  });
+});
+
+describe("a later backup", () => {
+  test("fetches the log since the last one, from whatever node is left", async () => {
+    const site = await Site.of(3);
+    await site.fill(0, 100, "a");
+    for (const machine of site.fleet.machines) await site.askAt(machine, "SAVE");
+    const first = await site.backUp();
+    await site.fill(0, 1, "b");
+    site.fleet.machines[first.shards[0]!.nodeId - 1]!.kill();
+    const second = await site.backUp();
+    expect(newBytesOf(second)).toBeLessThan(newBytesOf(first) / 50);
+    expect(await site.askOf(null, "GETRANGE", "k0", "0", "0")).toBe("b");
+    expect((await site.run(stretchesOf(await site.folder()))).stretches).toHaveLength(1);
+  });
+
+  test("shares values on disk, and names the gap when the log was gone", async () => {
+    const site = await Site.of(1, { ...ON_DISK, ...SHORT_LOG });
+    await site.fill(0, 400, "a");
+    await site.ask("SAVE");
+    const first = await site.backUp();
+    await site.pass(100);
+    const gapMs = site.nowMs;
+    for (let round = 0; round < 100; round++)
+      await site.ask("SETRANGE", "small", "0", "b".repeat(1024));
+    await site.pass(2_000);
+    await site.ask("SAVE");
+    const second = await site.backUp();
+    expect(second.shards[0]!.isContinued).toBe(false);
+    expect(newBytesOf(second)).toBeLessThan(newBytesOf(first) / 4);
+    expect(await site.askOf(null, "STRLEN", "k399")).toBe("1024");
+    expect((await site.run(stretchesOf(await site.folder()))).stretches).toHaveLength(2);
+    await expect(site.restored(gapMs)).rejects.toMatchObject({ code: "NO_MOMENT" });
+  });
+
+  test("that follows has no gap behind snapshots, and keeps what it is told to", async () => {
+    changeLimits({ backupMomentMsMax: 300, backupLogBytesMin: 20_000 });
+    const site = await Site.of(1, { ...SHORT_LOG, snapshotLogBytes: 8 * 1024 });
+    const backup = await site.open(true);
+    const times: number[] = [];
+    for (const letter of "abcdefgh") {
+      await site.fill(0, 40, letter);
+      await site.pass(400);
+      times.push((await site.run(backup.take())).timeMs);
+    }
+    expect((await stretchesOf(backup.folder)).stretches).toHaveLength(1);
+    const files = (): Promise<string[]> => site.run(site.shelf.disk.list("/backup/shard-1"));
+    const before = (await files()).length;
+    expect(await site.run(keepSince(backup.folder, times[5]! - 100))).toBeGreaterThan(0);
+    expect((await files()).length).toBeLessThan(before);
+    expect(await site.askOf(times[5]! - 100, "GETRANGE", "k39", "0", "0")).toBe("f");
+    await expect(site.restored(times[0]!)).rejects.toMatchObject({ code: "NO_MOMENT" });
+    expect((await site.run(checkBackup(await site.folder()))).damage).toEqual([]);
+  });
+});
+
+test("files of values stay while they are held, and go when the reader has left", async () => {
+  const site = await Site.of(1, ON_DISK);
+  await site.fill(0, 100, "a");
+  await site.ask("SAVE");
+  const reader = site.clientAt(site.fleet.machines[0]!);
+  await site.run(reader.call("KV.BACKUP", "BEGIN", "test"));
+  await site.run(reader.call("KV.BACKUP", "HOLD", "1"));
+  const { disk } = site.fleet.machines[0]!.host.process!;
+  const [oldest] = await site.run(disk.list("/data/values/shard-1"));
+  const rewrite = async (): Promise<string[]> => {
+    await site.fill(0, 100, "b");
+    await site.pass(3_000);
+    for (let times = 0; times < 2; times++) await site.ask("SAVE");
+    return site.run(disk.list("/data/values/shard-1"));
+  };
+  expect(await rewrite()).toContain(oldest);
+  const head = await site.run(reader.call("KV.BACKUP", "READ", "1", "0", "0", "6"));
+  expect(plain(head)).toBe("KVSNAP");
+  reader.close();
+  expect(await rewrite()).not.toContain(oldest);
+});
+
+describe.each<[string, Seal | null]>([
+  ["in the clear", null],
+  ["sealed", KEY],
+])("a folder %s", (_name, seal) => {
+  test("refuses each file that is changed, cut, missing or another one, by name", async () => {
+    const site = await Site.of(1, ON_DISK);
+    site.shelf = { ...site.shelf, seal };
+    await site.fill(0, 30, "a");
+    await site.ask("SAVE");
+    const first = await site.backUp();
+    await site.ask("SET", "late", "1");
+    const second = await site.backUp();
+    const files = [first, second].flatMap(filesOf).map(({ name }) => name);
+    const names = [...files, momentName(1)];
+    expect(new Set(names.map((name) => name.split(".")[1]))).toEqual(
+      new Set(["snap", "values", "entries", "json"]),
+    );
+    const { disk, clock, scheduler, random } = site.process;
+    const on = { disk, clock, scheduler, random, cacheBytes: 1 };
+    const wish = { directory: "/to", atMs: null, nodes: 3, movesExpiries: false };
+    for (const [at, name] of names.entries()) {
+      const bytes = await site.read(name);
+      expect(bytes.includes("aaaaaaaa") && seal !== null).toBe(false);
+      const other = await site.read(
+        name.endsWith("json") ? momentName(2) : files[(at + 1) % files.length]!,
+      );
+      const changed = bytes.map((byte, place) => (place === bytes.length >> 1 ? byte ^ 4 : byte));
+      // Without the first moment's file, the folder looks as `--keep` might have left it.
+      const missing = name.endsWith("json") ? [] : [null];
+      for (const wrong of [changed, bytes.subarray(0, -5), other, ...missing]) {
+        await site.write(name, wrong);
+        const folder = await site.folder();
+        const error = { code: "BACKUP_DAMAGED", facts: { file: `/backup/${name}` } };
+        await expect(site.run(restore(on, folder, wish))).rejects.toMatchObject(error);
+        expect(await site.run(disk.list("/to"))).toEqual([]);
+        expect((await site.run(checkBackup(folder))).damage).toMatchObject([error]);
+      }
+      await site.write(name, bytes);
+    }
+    expect(await site.askOf(null, "GET", "late")).toBe("1");
+  });
+
+  test("is refused with another key, and when a later release has made it", async () => {
+    const site = await Site.of(1);
+    site.shelf = { ...site.shelf, seal };
+    await site.backUp();
+    for (const other of [seal === null ? KEY : null, sealOf(Buffer.alloc(32, 2))]) {
+      site.shelf = { ...site.shelf, seal: other };
+      await expect(site.folder()).rejects.toMatchObject({ code: "BACKUP_KEY" });
+      await expect(site.backUp()).rejects.toMatchObject({ code: "BACKUP_KEY" });
+    }
+    const label = String(await site.read(LABEL_FILE));
+    await site.write(LABEL_FILE, Buffer.from(label.replace('"format": 1', '"format": 2')));
+    await expect(site.folder()).rejects.toMatchObject({ code: "BACKUP_NEWER" });
+  });
+});
+
+test("a full target is named, and keeps the moments that it had", async () => {
+  const site = await Site.of(1);
+  await site.ask("SET", "a", "1");
+  await site.backUp();
+  await site.fill(0, 200, "a");
+  const { storage } = site.process.host;
+  storage.limitBytes = storage.usedBytes + 50_000;
+  await expect(site.backUp()).rejects.toMatchObject({ code: "NO_ROOM" });
+  expect(await site.run(site.shelf.disk.list("/backup/shard-1"))).toEqual(["00000001.entries"]);
+  expect(await site.askOf(null, "DBSIZE")).toBe("1");
+});
+
+test("a second backup to the same folder is refused while one runs", async () => {
+  const site = await Site.of(1);
+  await site.open(true);
+  await expect(site.open()).rejects.toMatchObject({ code: "BACKUP_BUSY" });
+});

@@ -1,0 +1,187 @@
+// A machine that takes backups beside all faults, and loses its power now and then. When all is
+// healed, times of its folder are restored on other machines, started, and read.
+import { Backup, type BackupHost } from "../../src/backup/backup.ts";
+import { checkBackup } from "../../src/backup/check.ts";
+import { BackupFolder } from "../../src/backup/folder.ts";
+import { mayPass } from "../../src/backup/nodes.ts";
+import { keepSince, stretchesOf, timeText } from "../../src/backup/timeline.ts";
+import { DbError } from "../../src/base/errors.ts";
+import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
+import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { connecting, isSettled, startRestored } from "../cluster/backup-machines.ts";
+import { CLIENT_PORT } from "../cluster/server.ts";
+import type { BackupLoad, Counts } from "../load/backups.ts";
+import { LoadClient } from "../load/client.ts";
+import type { ReturnStage } from "./return.ts";
+
+const FOLDER = "/backup";
+const PAUSE_MS_MAX = 600;
+/** A healed cluster is backed up, and a restored one answers, within this time. */
+const DONE_MS = 120_000;
+/** Restores of one run beside that of the newest moment: of moments, and of times between. */
+const RESTORES = 1;
+/** Longer than anything is remembered. */
+const LATER_MS = 20 * 60_000;
+
+/** A moment, with what was promised of it. */
+interface Taken {
+  readonly timeMs: number;
+  readonly least: Counts;
+  readonly most: Counts;
+}
+
+export class BackupRun {
+  readonly #stage: ReturnStage;
+  readonly #load: BackupLoad;
+  readonly #random: SimRandom;
+  readonly #host: SimHost;
+  readonly #follows: boolean;
+  /** `--keep`; Infinity: all stays. */
+  readonly #keepMs: number;
+  readonly #taken: Taken[] = [];
+  #isHealed = false;
+  /** A moment that began after the healing is there. */
+  #isDone = false;
+  #restores = 0;
+
+  constructor(stage: ReturnStage, load: BackupLoad) {
+    this.#stage = stage;
+    this.#load = load;
+    this.#random = new SimRandom(stage.plan.seed ^ 0x6261636b);
+    this.#host = stage.fleet.world.host("backup");
+    this.#follows = this.#random.chance(0.6);
+    this.#keepMs = this.#random.chance(0.3) ? this.#random.between(500, 10_000) : Infinity;
+  }
+
+  /** Takes moments from now on. */
+  start(): void {
+    const process = this.#host.start();
+    this.#work(process).catch((error: unknown) =>
+      this.#stage.found(`a backup ends: ${String(error)}`),
+    );
+    this.#stage.fleet.world.schedule(this.#random.between(200, 20_000), () => {
+      if (this.#isHealed) return;
+      this.#stage.act("the machine of the backup loses its power");
+      this.#host.powerCut();
+      this.start();
+    });
+  }
+
+  /** When all is healed, and clients have ended. */
+  async judge(): Promise<void> {
+    const { until, found, fleet, plan } = this.#stage;
+    this.#isHealed = true;
+    if (!(await until(() => this.#isDone, DONE_MS))) {
+      found(`no backup within ${DONE_MS} ms of a healed cluster: ${fleet.describe()}`);
+    }
+    // Nothing tells a backup that a value was damaged at its node.
+    const mayBeDamaged =
+      plan.knobs.onDisk !== "none" && fleet.machines.some(({ touched }) => touched);
+    if (this.#isDone && !mayBeDamaged) await this.#within("restoring", this.#restoreSome());
+    this.#host.kill();
+  }
+
+  async #work(process: SimProcess): Promise<void> {
+    const shelf = { disk: process.disk, directory: FOLDER, seal: null };
+    let backup: Backup | null = null;
+    while (!this.#isDone) {
+      const [least, isLast] = [[...this.#load.least], this.#isHealed];
+      try {
+        backup ??= await Backup.open(this.#hostOf(process), shelf);
+        const { timeMs } = await backup.take();
+        this.#taken.push({ timeMs, least, most: [...this.#load.sent] });
+        await keepSince(backup.folder, process.clock.wallMs() - this.#keepMs);
+        this.#isDone = isLast;
+      } catch (error) {
+        if (!mayPass(error) && !(error instanceof DbError && error.code === "CONNECT_FAILED"))
+          throw error;
+      }
+      if (this.#isDone || !this.#follows) {
+        await backup?.close();
+        backup = null;
+      }
+      await new Promise<void>((resolve) => {
+        process.scheduler.after(this.#random.between(1, PAUSE_MS_MAX), resolve);
+      });
+    }
+  }
+
+  #hostOf(process: SimProcess): BackupHost {
+    const { clock, scheduler, random } = process;
+    const { machines } = this.#stage.fleet;
+    const given = machines[this.#random.between(0, machines.length - 1)]!.name;
+    const connect = connecting(process, given);
+    const keeping = { baseMsMax: this.#keepMs / 2, patienceMs: 3_000 };
+    return { clock, scheduler, random, connect, follows: this.#follows, ...keeping };
+  }
+
+  async #restoreSome(): Promise<void> {
+    const folder = await BackupFolder.open({
+      disk: this.#host.process!.disk,
+      directory: FOLDER,
+      seal: null,
+    });
+    for (const { message } of (await checkBackup(folder)).damage) this.#stage.found(message);
+    const { stretches } = await stretchesOf(folder);
+    const isListed = (timeMs: number): boolean =>
+      stretches.some(({ fromMs, toMs }) => fromMs <= timeMs && timeMs <= toMs);
+    const moments = this.#taken.map(({ timeMs }) => timeMs);
+    const promised = this.#keepMs === Infinity ? moments : moments.slice(-1);
+    for (const timeMs of promised.filter((each) => !isListed(each))) {
+      this.#stage.found(`the moment ${timeText(timeMs)} is not listed`);
+    }
+    await this.#restore(folder, moments.at(-1)!);
+    // Steps of a transaction are in the milliseconds before its answer.
+    const between = this.#load.timesMs.map(
+      (timeMs) => Math.floor(timeMs) - this.#random.between(0, 3),
+    );
+    for (const times of [moments, between, between]) {
+      const listed = times.filter(isListed);
+      for (let left = Math.min(RESTORES, listed.length); left > 0; left--) {
+        await this.#restore(folder, listed[this.#random.between(0, listed.length - 1)]!);
+      }
+    }
+  }
+
+  async #restore(folder: BackupFolder, atMs: number): Promise<void> {
+    const { fleet, plan, found } = this.#stage;
+    const host = fleet.world.host(`restored${++this.#restores}`);
+    if (this.#random.chance(0.5)) host.wallSkewMs = LATER_MS;
+    const what = `restored ${timeText(atMs)}`;
+    const wish = { atMs, movesExpiries: this.#random.chance(0.5) };
+    const onEnd = ({ message }: Error): void => found(`${what} ends: ${message}`);
+    const machine = await startRestored(host, folder, wish, plan.knobs, onEnd);
+    const client = this.#clientOf(host);
+    const reply = (await client.askUntilAnswered(["MGET", ...this.#load.keys])).replies![0]!;
+    const before = this.#taken.findLast(({ timeMs }) => timeMs <= atMs);
+    const after = this.#taken.find(({ timeMs }) => timeMs >= atMs)!;
+    const least = before?.least ?? after.least.map(() => 0);
+    this.#load.judgeRestored(what, "items" in reply ? reply.items : [], least, after.most);
+    while (!isSettled(machine)) await client.sleep(100);
+    client.leave();
+    machine.kill();
+  }
+
+  #clientOf({ name }: SimHost): LoadClient {
+    return new LoadClient({
+      process: this.#host.process!,
+      random: this.#random,
+      servers: () => [{ host: name, port: CLIENT_PORT }],
+      nowMs: () => 0,
+      nextClientNumber: () => 0,
+      replyTimeoutMs: DONE_MS,
+      calm: () => null,
+    });
+  }
+
+  async #within(what: string, work: Promise<void>): Promise<void> {
+    let isOver = false;
+    void work
+      .catch((error: unknown) => this.#stage.found(`${what} fails: ${String(error)}`))
+      .finally(() => (isOver = true));
+    if (!(await this.#stage.until(() => isOver, DONE_MS))) {
+      this.#stage.found(`${what} number ${this.#restores} does not end`);
+    }
+  }
+}
