@@ -22,6 +22,7 @@ const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["cli", async () => (await import("./console/cli-command.ts")).addCliCommand],
   ["config", async () => (await import("./settings/config-command.ts")).addConfigCommand],
   ["import", async () => (await import("./import/import-command.ts")).addImportCommand],
+  ["export", async () => (await import("./backup/export-command.ts")).addExportCommand],
   ["node", async () => (await import("./cluster/node-command.ts")).addNodeCommand],
   ["shard", async () => (await import("./cluster/shard-command.ts")).addShardCommand],
   ["snapshot", async () => (await import("./snapshot-command.ts")).addSnapshotCommand],

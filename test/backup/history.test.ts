@@ -6,7 +6,7 @@ import { afterAll, expect, it } from "vitest";
 import { divide } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { allTypes, backUp, run, say, succeed } from "./tools.ts";
+import { allTypes, backUp, run, save, say, succeed } from "./tools.ts";
 
 const NOTHING = "(as it was then)  ->  no key";
 
@@ -106,7 +106,9 @@ it.each(["memory", "disk"] as const)("goes over bases and says gaps, in %s", asy
   await say(client, "HSET hash age 33");
   // The log goes by whole files.
   for (let at = 0; at < 70; at++) await client.call("SET", "filler", Buffer.alloc(2 ** 20));
-  await say(client, "DEL filler", "SAVE", "HDEL hash name");
+  await say(client, "DEL filler");
+  await save(client);
+  await say(client, "HDEL hash name");
   await backUp(lab, server, folder);
   const hash = (age: number): string => `hash of 2 fields: name=ann age=${age}, until T`;
   const behind = [

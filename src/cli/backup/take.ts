@@ -54,7 +54,8 @@ export async function takeBackup(directory: string, flags: TakeFlags): Promise<v
   await after?.finish(backup.completeNumber);
 }
 
-function hostOf(flags: TakeFlags, progress: Progress): BackupHost {
+/** This machine, for taking a backup. */
+export function hostOf(flags: TakeFlags, progress: Progress): BackupHost {
   const given = addressOf(flags);
   return {
     ...restoreHost(),

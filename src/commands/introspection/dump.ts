@@ -55,15 +55,13 @@ function dump(context: CommandContext, args: Args, reply: Reply): void {
     return;
   }
   const out = new PayloadWriter();
-  const isStream = context.keyspace.typeOf(ref) === RecordType.stream;
-  const write = isStream ? writeStream : writeValue;
-  out.end(write(context, args, ref, out, reader));
+  out.end(writeDumped(context, args, ref, out, reader));
   if (out.isFull) reply.error(TOO_LONG);
   else reply.bulk(out.bytes, out.view, 0, out.byteCount);
 }
 
-/** Returns the version of the format that the value needs. */
-function writeValue(
+/** Writes type and value of the key in argument 1; returns the version that DUMP gives that. */
+export function writeDumped(
   context: CommandContext,
   args: Args,
   ref: Ref,
@@ -82,6 +80,8 @@ function writeValue(
       );
       break;
     }
+    case RecordType.stream:
+      return writeStream(context, args, ref, out, reader);
     case RecordType.hash:
       return writeHash(openValue(keyspace.hashes, context, args, 1, ref), out, reader);
     case RecordType.zset: {

@@ -19,10 +19,27 @@ import { FOOTER_BYTES, LENGTH_14, LENGTH_32, LENGTH_64 } from "./rdb-format.ts";
 /** A length whose value is known later: always in four bytes. */
 const LATE_LENGTH_BYTES = 5;
 const ID_BYTES = 16;
+/** Bytes from which a writer with an outlet empties itself. */
+const PIECE_BYTES = 1024 * 1024;
 
-/** A payload that grows; what goes beyond 512 MiB is left out, and `isFull` says so. */
+/** Takes the bytes of a value while it is written, so that it may have any size. */
+export interface Outlet {
+  /** @param bytes Good only during the call. */
+  take(bytes: Uint8Array): void;
+  /**
+   * A value has at most one count that is known later, and its place may have gone by then. So this
+   * is written there, and set when the count is known: who writes the value twice has it right.
+   */
+  lateCount: number;
+}
+
+/** A payload that grows; without an outlet, what goes beyond 512 MiB is left out: `isFull`. */
 export class PayloadWriter {
   readonly #out = new OperationBuffer();
+  #outlet: Outlet | null = null;
+  /** Whether the outlet has taken some of the value. */
+  hasDrained = false;
+  #isPacking = false;
   isFull = false;
   /** Where the listpack that is open begins, and how many elements it has. */
   #packAt = 0;
@@ -41,6 +58,13 @@ export class PayloadWriter {
     return this.#out.length;
   }
 
+  /** Forgets what was written, and begins a value; its last bytes stay here. */
+  begin(outlet: Outlet): void {
+    this.#out.clear();
+    this.#outlet = outlet;
+    this.hasDrained = false;
+  }
+
   byte(value: number): void {
     if (!this.#hasRoom(1)) return;
     const at = this.#append(1);
@@ -57,6 +81,13 @@ export class PayloadWriter {
     this.#putLength(length);
     const at = this.#append(length);
     copyBytes(bytes, view, offset, out.bytes, out.view, at, length);
+  }
+
+  /** Bytes that are in this format already. */
+  raw(bytes: Uint8Array): void {
+    if (!this.#hasRoom(bytes.length)) return;
+    const at = this.#append(bytes.length);
+    this.#out.bytes.set(bytes, at);
   }
 
   double(value: number): void {
@@ -91,17 +122,21 @@ export class PayloadWriter {
 
   /** Leaves room for a count that is known later; returns its place, for {@link setLateCount}. */
   lateCount(): number {
-    return this.#append(LATE_LENGTH_BYTES);
+    const at = this.#append(LATE_LENGTH_BYTES);
+    this.#putLongLength(at, this.#outlet?.lateCount ?? 0);
+    return at;
   }
 
   setLateCount(at: number, value: number): void {
-    this.#out.bytes[at] = LENGTH_32;
-    this.#out.view.setUint32(at + 1, value);
+    if (this.hasDrained) this.#outlet!.lateCount = value;
+    else this.#putLongLength(at, value);
   }
 
   /** Begins a string that is a listpack. */
   beginPack(): void {
-    this.lateCount();
+    this.#drain();
+    this.#append(LATE_LENGTH_BYTES);
+    this.#isPacking = true;
     this.#packAt = this.#out.length;
     this.#packCount = 0;
     this.#out.skip(LISTPACK_HEADER_BYTES);
@@ -137,7 +172,8 @@ export class PayloadWriter {
     const packAt = this.#packAt;
     const at = this.#append(LISTPACK_END_BYTES);
     out.bytes[at] = LISTPACK_END;
-    this.setLateCount(packAt - LATE_LENGTH_BYTES, out.length - packAt);
+    this.#isPacking = false;
+    this.#putLongLength(packAt - LATE_LENGTH_BYTES, out.length - packAt);
     out.view.setUint32(packAt, out.length - packAt, true);
     out.view.setUint16(packAt + 4, Math.min(this.#packCount, LISTPACK_COUNT_UNKNOWN), true);
   }
@@ -158,9 +194,27 @@ export class PayloadWriter {
     return this.#out.length - byteCount;
   }
 
+  /** A listpack stays until its length is known. */
+  #drain(): void {
+    const out = this.#out;
+    if (this.#outlet === null || this.#isPacking || out.length < PIECE_BYTES) return;
+    this.#outlet.take(out.bytes.subarray(0, out.length));
+    this.hasDrained = true;
+    out.clear();
+  }
+
   #hasRoom(byteCount: number): boolean {
+    if (this.#outlet !== null) {
+      this.#drain();
+      return true;
+    }
     this.isFull ||= this.#out.length + byteCount + FOOTER_BYTES > limits.stringBytesMax;
     return !this.isFull;
+  }
+
+  #putLongLength(at: number, value: number): void {
+    this.#out.bytes[at] = LENGTH_32;
+    this.#out.view.setUint32(at + 1, value);
   }
 
   #putLength(value: number): void {
@@ -172,7 +226,7 @@ export class PayloadWriter {
       out.view.setUint16(at, (LENGTH_14 << 8) | value);
       size = 2;
     } else {
-      this.setLateCount(at, value);
+      this.#putLongLength(at, value);
       size = LATE_LENGTH_BYTES;
     }
     out.length = at + size;

@@ -9,7 +9,7 @@ export const RDB_VERSION_WRITTEN = 10;
 /** What it needs for streams in full: that of Redis 7.2. */
 export const RDB_VERSION_OF_STREAMS = 11;
 /** That of Redis 7.4 and 8.0. */
-const RDB_VERSION_REDIS8 = 12;
+export const RDB_VERSION_REDIS8 = 12;
 /** Newest version of Redis that RESTORE reads: that of 8.8. */
 export const RDB_VERSION_MAX = 14;
 /** That of Valkey 9, which counts by itself, and gives types from 22 on to forms of its own. */

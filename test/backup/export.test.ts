@@ -1,0 +1,144 @@
+// `kvorum export`: files that real servers load. REDIS8_SERVER and VALKEY9_SERVER name the programs
+// of those releases; without them only Kvorum's own import reads the versions that need them.
+import { execFile } from "node:child_process";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { inherited } from "../support/program.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import type { RespConnection } from "../support/resp-connection.ts";
+import { allTypes, backUp, contentsOf, launch, run, save, say, succeed } from "./tools.ts";
+
+const LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 7 end)";
+const DATABASES = [0, 15];
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+const freshFile = (): string => join(lab.freshFolder("export"), "dump.rdb");
+const headOf = (file: string): string => readFileSync(file).toString("latin1", 0, 9);
+
+/** Lets a server load the file, with all checks that it has. */
+async function load(file: string, command = "redis-server"): Promise<RespConnection> {
+  const place = ["--dir", dirname(file), "--dbfilename", basename(file)];
+  const redis = await RedisServer.start(lab, [...place, "--sanitize-dump-payload", "yes"], command);
+  return redis.connect();
+}
+
+/** Values of each type that are written in several pieces. */
+async function addLarge(client: RespConnection): Promise<void> {
+  const words = Array.from({ length: 2500 }, (_, at) => `${at}`.padEnd(1000, "x"));
+  await client.call("SET", "large:string", words.join(""));
+  await client.call("RPUSH", "large:list", ...words, "y".repeat(2 ** 21), "last");
+  await client.call("SADD", "large:set", ...words);
+  await client.call("ZADD", "large:zset", ...words.flatMap((word, at) => [at, word]));
+  await client.call("HSET", "large:hash", ...words.flatMap((word, at) => [at, word]));
+  await client.pipeline(words.map((word) => ["XADD", "large:stream", "*", "word", word]));
+}
+
+describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)("%s", (engine) => {
+  const work = lab.freshFolder("work");
+  let server: KvorumServer;
+  let client: RespConnection;
+  let contents: Record<string, string>;
+  const exporting = (file: string, ...flags: string[]): Promise<string> =>
+    succeed(lab, "export", file, "-p", server.port, "--work", work, ...flags);
+
+  beforeAll(async () => {
+    server = await KvorumServer.start(lab, { fsync: "no", shards: 3, engine });
+    client = await server.connect();
+    await say(client, ...allTypes(""), "SELECT 15", ...allTypes("far:"), "SELECT 0");
+    await say(client, ...Array.from({ length: 600 }, (_, at) => `SET {slot}${at} ${at}`));
+    await client.call("SET", "", "");
+    await client.call("FUNCTION", "LOAD", LIBRARY);
+    await addLarge(client);
+    await save(client);
+    contents = await contentsOf(client, DATABASES);
+  });
+  afterAll(() => server.stop());
+
+  it("has all types, sizes, databases and functions of all shards, for Redis 7.0", async () => {
+    const file = freshFile();
+    writeFileSync(file, "an earlier one");
+    expect(await exporting(file)).toMatch(/: 621 keys, .*\nversion 10: for Redis from 7\.0/);
+    const redis = await load(file);
+    expect(await contentsOf(redis, DATABASES)).toEqual(contents);
+    expect((await redis.call("FCALL", "hello", 0)).text).toBe("7");
+    expect(statSync(file).mode & 0o777).toBe(0o600);
+    expect([...readdirSync(work), ...readdirSync(dirname(file))]).toEqual(["dump.rdb"]);
+    expect(await succeed(lab, "status", "-p", server.port)).toContain("no backup yet");
+  });
+
+  it("takes a later version only where the data need it", async () => {
+    await say(client, "XREADGROUP GROUP readers ann STREAMS stream >");
+    await pause(5);
+    await say(client, "XREADGROUP GROUP readers ann STREAMS stream >");
+    const [of72, of74, ofValkey, of70] = [freshFile(), freshFile(), freshFile(), freshFile()];
+    if (engine === "memory") await exporting(of72);
+    await say(client, "HPEXPIREAT hash 4000000000000 FIELDS 1 age");
+    await exporting(of74);
+    expect(headOf(of74)).toBe("REDIS0012");
+    if (engine === "disk") return;
+    await exporting(ofValkey, "--for", "valkey9");
+    expect(await exporting(of70, "--for", "redis7")).toContain("fields of 1 hash have lost");
+    expect([of72, ofValkey, of70].map(headOf)).toEqual(["REDIS0011", "VALKEY080", "REDIS0010"]);
+    const other = await KvorumServer.start(lab, { fsync: "no" });
+    const { REDIS8_SERVER: redis8, VALKEY9_SERVER: valkey9 } = process.env;
+    for (const [file, command] of [
+      [of70, "redis-server"],
+      [of72, valkey9],
+      [of74, redis8],
+      [ofValkey, valkey9],
+    ] as const) {
+      if (command === undefined) await succeed(lab, "import", file, "-p", other.port, "--replace");
+      const reader = await (command === undefined ? other.connect() : load(file, command));
+      expect(await contentsOf(reader, DATABASES)).toEqual(contents);
+      expect((await reader.call("XPENDING", "stream", "readers")).items[0]!.text).toBe("2");
+      if (file === of70 || file === of72) continue;
+      const { items } = await reader.call("HPEXPIRETIME", "hash", "FIELDS", 2, "age", "name");
+      expect(items.map(({ text }) => text)).toEqual(["4000000000000", "-1"]);
+    }
+  });
+
+  if (engine === "disk") return;
+
+  it("writes a past time of a sealed backup to a pipe", async () => {
+    const [folder, key] = [lab.freshFolder("backup"), join(lab.freshFolder("key"), "key")];
+    await say(client, "SET short 1 PX 300");
+    const timeMs = Date.now() + 1;
+    await pause(300);
+    await say(client, "SET string later");
+    await succeed(lab, "backup", "--new-key", key);
+    await backUp(lab, server, folder, "--key-file", key);
+    const from = ["--from", folder, "--key-file", key, "--at", `${timeMs}`, "--for", "redis7"];
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      [kvorumPath, "export", "-", ...from],
+      { env: inherited, encoding: "buffer", maxBuffer: 2 ** 27 },
+    );
+    expect(stderr.toString()).toContain("1 key expired since");
+    const file = freshFile();
+    writeFileSync(file, stdout);
+    expect(await contentsOf(await load(file), DATABASES)).toEqual(contents);
+  });
+
+  it("leaves an earlier file as it is when it is stopped, or refused", async () => {
+    const file = freshFile();
+    writeFileSync(file, "an earlier one");
+    const program = launch(lab, "export", file, "-p", server.port, "--work", work);
+    while (readdirSync(work).length === 0) await pause(2);
+    program.signal("SIGTERM");
+    expect((await program.end()).code).toBe(143);
+    await say(client, "ACL SETUSER reader on >secret +@read ~*");
+    const login = ["-p", server.port, "--work", work, "--user", "reader", "-a", "secret"];
+    expect((await run(lab, "export", file, ...login)).output).toContain("kv.backup");
+    expect((await run(lab, "export", dirname(file), ...login)).output).toContain("no plain file");
+    expect((await run(lab, "export", file, ...login, "--at", "1m ago")).output).toContain("--from");
+    expect([...readdirSync(work), ...readdirSync(dirname(file))]).toEqual(["dump.rdb"]);
+    expect(readFileSync(file, "utf8")).toBe("an earlier one");
+  });
+});
