@@ -98,9 +98,9 @@ describe("flags", () => {
     ]);
     const own = await contentsOf(target);
     expect((await importer.run(path))[1]).toMatch(/has 3 keys already: --replace .* --keep /);
-    await importer.run(path, "--keep");
+    expect((await importer.run(path, "--keep"))[0]).toBe(0);
     expect(await contentsOf(target)).toEqual({ ...expected, ...own });
-    await importer.run(path, "--replace");
+    expect((await importer.run(path, "--replace"))[0]).toBe(0);
     expect(await contentsOf(target)).toEqual({ ...own, ...expected });
     const [code, output] = await importer.run(path, "--compare");
     expect([code, output.match(/^differs: .*/gm)]).toEqual([1, ['differs: "own": only in Kvorum']]);

@@ -205,6 +205,15 @@ describe.skipIf(!isThere)("what goes wrong", () => {
     ]);
   });
 
+  test("a user with the documented rights is enough", async () => {
+    await startRedis();
+    const rights = "~* +@read +select +info +time +psync +replconf".split(" ");
+    await source.call("ACL", "SETUSER", "mover", "on", ">secret", ...rights);
+    await fill(source, false);
+    url = url.replace("//", "//mover:secret@");
+    expect(await expectFinish()).not.toContain("PSYNC is refused");
+  });
+
   test("--db follows one database", async () => {
     await startRedis();
     await source.pipeline([

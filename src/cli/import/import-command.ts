@@ -52,7 +52,6 @@ Redis, run this again with --replace --delete, and point the clients at Kvorum. 
 up until then: --follow --replace --delete.`;
 const GO_ON =
   "Run it again with --keep to copy what is missing, or with --replace to copy all anew.";
-const FILE_ANEW = "Kvorum may have a part of the data: run it again with --replace --delete.";
 const NOT_OVER = `Clients must not go over yet: while Kvorum is a replica, its keys do not expire.
 Run it again to go on, or with --finish; kvorum import --detach ends it as it is.`;
 const SAME = "Redis and Kvorum have the same data.";
@@ -162,7 +161,9 @@ function taskOf(source: string | undefined, flags: ImportFlags, signal: AbortSig
     const ill = flags.compare ? DIFFERENT : "Not all has come over, see above.";
     const run: Task["run"] = async () =>
       (await importFiles(source, target)) ? [true, well] : [false, ill];
-    return { run, advice: FILE_ANEW };
+    // Only where Kvorum was empty may all of it go.
+    const how = target.existing === "refuse" ? " with --replace --delete" : "";
+    return { run, advice: `Kvorum may have a part of the data: run it again${how}.` };
   }
   const plan = planOf(source, flags, target);
   if (flags.follow || flags.finish) {

@@ -79,7 +79,7 @@ class FileImport {
       if (!isBadFile(error)) throw error;
       const done = `That showed only while it was read: ${this.#report.summary}`;
       const state = "All that stays in Kvorum, and may be damaged, too";
-      const advice = "import a whole file with --replace --delete";
+      const advice = "import a whole file with --replace";
       throw new DbError("BAD_FILE", `${error.message}. ${done}. ${state}: ${advice}`);
     }
     this.#report.line.say(`${this.#report.summary}, in ${this.#report.line.end()}`);
@@ -132,11 +132,8 @@ class FileImport {
           `${this.#name} has no keys that are still alive: nothing is deleted`,
         );
       }
-      const isSame = await transfer(
-        { ...plan, source: address, sourceName: "the file" },
-        source,
-        target,
-      );
+      const step = { ...plan, source: address, sourceName: "the file" };
+      const isSame = await transfer(step, source, target, plan.onlyCompares);
       return isSame && report.isWhole;
     });
   }
