@@ -112,6 +112,8 @@ describe.skipIf(!isThere).each([1, 3])("into %i shards", (shards) => {
     ]);
     for (let kills = 0; kills < 6; kills++) {
       const program = await following(...(kills % 2 === 0 ? [] : ["-p", String(proxy.port)]));
+      const losses = proxy.losses() + 2 * (kills % 2);
+      await expect.poll(proxy.losses, PATIENT).toBeGreaterThanOrEqual(losses);
       await pause(100 + 50 * kills);
       await program.kill();
       expect(program.output.includes("going on at offset")).toBe(kills > 0);
@@ -124,7 +126,6 @@ describe.skipIf(!isThere).each([1, 3])("into %i shards", (shards) => {
     expect(await outcomeOf(last)).toEqual([0, expect.stringContaining(OVER)]);
     await target.call("SELECT", 0);
     expect(await contentsOf(target)).toEqual(await contentsOf(source));
-    expect(proxy.losses()).toBeGreaterThan(0);
   });
 
   test("a key that is too large to be lent is written beside commands over shards", async () => {
