@@ -1,3 +1,4 @@
+// The queue of bytes that overflows into a file.
 import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 import { Spool } from "./spool.ts";
