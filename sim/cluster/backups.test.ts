@@ -71,7 +71,7 @@ class Site {
   }
 
   async until(isDone: () => boolean): Promise<void> {
-    expect(await this.world.runUntil(isDone, 60_000)).toBe(true);
+    if (!(await this.world.runUntil(isDone, 60_000))) throw new Error("not within a minute");
   }
 
   run<T>(work: Promise<T>): Promise<T> {
@@ -114,7 +114,11 @@ class Site {
 
   async backUp(): Promise<Moment> {
     const backup = await this.open();
-    return this.run(backup.take().finally(() => backup.close()));
+    try {
+      return await this.run(backup.take());
+    } finally {
+      await this.run(backup.close());
+    }
   }
 
   folder(): Promise<BackupFolder> {
@@ -167,7 +171,7 @@ function newBytesOf(moment: Moment): number {
 }
 
 describe("a moment", () => {
-  test("has the last answered write, though a follower is asked; and what was before it", async () => {
+  test("has the last answered write, though a follower is asked, and earlier times", async () => {
     const site = await Site.of(3);
     await site.ask("SET", "a", "1");
     await site.ask("SAVE");
@@ -264,7 +268,7 @@ describe("a restored cluster", () => {
     },
   );
 
-  test("knows the tokens of its time, hours later; WATCH works, and it is another cluster", async () => {
+  test("knows its tokens hours later; WATCH works, and it is another cluster", async () => {
     const site = await Site.of(1);
     expect(await site.ask("KV.ONCE", "pay", "INCR", "paid")).toBe("1");
     await site.backUp();

@@ -70,10 +70,10 @@ export class BackupRun {
 
   /** When all is healed, and clients have ended. */
   async judge(): Promise<void> {
-    const { until, found, fleet, plan } = this.#stage;
+    const { fleet, plan } = this.#stage;
     this.#isHealed = true;
-    if (!(await until(() => this.#isDone, DONE_MS))) {
-      found(`no backup within ${DONE_MS} ms of a healed cluster: ${fleet.describe()}`);
+    if (!(await this.#stage.until(() => this.#isDone, DONE_MS))) {
+      this.#stage.found(`no backup within ${DONE_MS} ms of a healed cluster: ${fleet.describe()}`);
     }
     // Nothing tells a backup that a value was damaged at its node.
     const mayBeDamaged =
@@ -145,12 +145,12 @@ export class BackupRun {
   }
 
   async #restore(folder: BackupFolder, atMs: number): Promise<void> {
-    const { fleet, plan, found } = this.#stage;
+    const { fleet, plan } = this.#stage;
     const host = fleet.world.host(`restored${++this.#restores}`);
     if (this.#random.chance(0.5)) host.wallSkewMs = LATER_MS;
     const what = `restored ${timeText(atMs)}`;
     const wish = { atMs, movesExpiries: this.#random.chance(0.5) };
-    const onEnd = ({ message }: Error): void => found(`${what} ends: ${message}`);
+    const onEnd = ({ message }: Error): void => this.#stage.found(`${what} ends: ${message}`);
     const machine = await startRestored(host, folder, wish, plan.knobs, onEnd);
     const client = this.#clientOf(host);
     const reply = (await client.askUntilAnswered(["MGET", ...this.#load.keys])).replies![0]!;

@@ -51,12 +51,15 @@ export async function renew(replay: Replay, { nowMs, voters, laterMs }: Renewal)
   if (ownership.shard === FIRST_SHARD) renewShared(applier, voters);
   // Who repeats a payment after the accident must not pay twice.
   await changeExpiries(replay, SYSTEM_DATABASE, () => nowMs + limits.restoredTokenMs);
-  const locks = laterMs > 0 ? [...ownership.locks] : [];
-  for (const lock of locks) ownership.unlock(lock);
-  for (let database = 0; laterMs > 0 && database < DATABASE_COUNT; database++) {
-    await changeExpiries(replay, database, (atMs) => atMs + laterMs);
+  if (laterMs > 0) {
+    // Keys that are lent or about to move get their time, too.
+    const locks = [...ownership.locks];
+    for (const lock of locks) ownership.unlock(lock);
+    for (let database = 0; database < DATABASE_COUNT; database++) {
+      await changeExpiries(replay, database, (atMs) => atMs + laterMs);
+    }
+    for (const lock of locks) ownership.lock(lock);
   }
-  for (const lock of locks) ownership.lock(lock);
   keyspace.store.settle();
   applier.skip(index, applier.appliedTerm);
 }

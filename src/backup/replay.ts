@@ -117,7 +117,8 @@ export class Replay {
     const { keyspace } = this.applier;
     while (keyspace.needsCleaning && keyspace.cleanStep(Infinity));
     const { cooler } = keyspace;
-    for (const from = cooler?.turns ?? 0; cooler !== null && cooler.turns - from <= 1;) {
+    if (cooler === null) return;
+    for (const from = cooler.turns; cooler.turns - from <= 1;) {
       const excessBytes = keyspace.stats().liveBytes - this.#host.cacheBytes;
       if (excessBytes <= 0) return;
       await cooler.cool(excessBytes);

@@ -19,7 +19,14 @@ import { bytesOf, filesOfBase, type Moment } from "./moment.ts";
 import { beginNode, copyFiles, endNode, fillFolder, metaFor, writeNode } from "./new-node.ts";
 import { renew } from "./renewal.ts";
 import { Replay, type ReplayHost } from "./replay.ts";
-import { momentReaching, newestMoment, noSuchTime, type Recipe, recipeOf } from "./timeline.ts";
+import {
+  filesOfRecipe,
+  momentReaching,
+  newestMoment,
+  noSuchTime,
+  type Recipe,
+  recipeOf,
+} from "./timeline.ts";
 
 /** What a restore stands on. */
 export interface RestoreHost extends Omit<ReplayHost, "onRead"> {
@@ -142,10 +149,7 @@ async function restoreShards(
   job: Job,
 ): Promise<{ readonly snapshots: SnapshotMeta[]; readonly keys: number }> {
   const { folder, recipes, timeMs, engine, voters, laterMs, directory } = job;
-  const files = [...recipes.values()].flatMap(({ base, entries }) => [
-    ...filesOfBase(base),
-    ...entries,
-  ]);
+  const files = [...recipes.values()].flatMap(filesOfRecipe);
   const allBytes = bytesOf(files);
   let [readBytes, keys] = [0, 0];
   const onRead = (bytes: number): void => host.onProgress?.((readBytes += bytes) / allBytes);

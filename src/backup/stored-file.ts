@@ -15,12 +15,14 @@ const LENGTH_BYTES = 4;
 /** A disk that is told late writes much at once, and holds up the log of a node beside it. */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 
+type SealPiece = (piece: Uint8Array) => Uint8Array;
+
 /** Keeps files from those who have no key, and shows each change of them. */
 export interface Seal {
   /** Tells one key from another, and nothing of it. */
   readonly keyCheck: string;
   /** For a new file: its first piece, and what seals the others, one after the other. */
-  begin(name: string): { readonly head: Uint8Array; seal(piece: Uint8Array): Uint8Array };
+  begin(name: string): { readonly head: Uint8Array; readonly seal: SealPiece };
   /** What opens the pieces behind that first one; null from it: not as it was sealed. */
   open(name: string, head: Uint8Array): (piece: Uint8Array) => Uint8Array | null;
 }
@@ -37,7 +39,7 @@ export class StoredWriter {
   readonly #name: string;
   readonly #file: DiskFile;
   readonly #hash: Hash = createHash("sha256");
-  #seal: ((piece: Uint8Array) => Uint8Array) | null = null;
+  #seal: SealPiece | null = null;
   #bytes = 0;
   #position = 0;
   #syncedPosition = 0;
@@ -149,7 +151,7 @@ export function damaged(path: string, what: string): DbError {
   return new DbError("BACKUP_DAMAGED", `${path} ${what}`, { file: path });
 }
 
-function sealed(bytes: Uint8Array, seal: (piece: Uint8Array) => Uint8Array): Uint8Array {
+function sealed(bytes: Uint8Array, seal: SealPiece): Uint8Array {
   const pieces: Uint8Array[] = [];
   for (let at = 0; at < bytes.length; at += PIECE_BYTES_MAX) {
     pieces.push(framed(seal(bytes.subarray(at, at + PIECE_BYTES_MAX))));

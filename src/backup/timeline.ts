@@ -1,7 +1,7 @@
 // Which times the moments of a folder can show, and from which files.
 import { DbError } from "../base/errors.ts";
 import type { BackupFolder } from "./folder.ts";
-import { type Base, type Moment, partOf, type StoredFile } from "./moment.ts";
+import { type Base, filesOfBase, type Moment, partOf, type StoredFile } from "./moment.ts";
 
 /** How the state of a shard at some time is made. */
 export interface Recipe {
@@ -18,6 +18,11 @@ export interface Stretch {
   readonly fromMs: number;
   readonly toMs: number;
   readonly moments: number;
+}
+
+/** The files that make a state. */
+export function filesOfRecipe({ base, entries }: Recipe): StoredFile[] {
+  return [...filesOfBase(base), ...entries];
 }
 
 /** The newest moment. @throws DbError `NO_MOMENT`, `BACKUP_DAMAGED`. */

@@ -2,10 +2,10 @@
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { Backup, type BackupHost } from "../../backup/backup.ts";
-import { bytesOf, filesOf, filesOfBase, type Moment } from "../../backup/moment.ts";
+import { bytesOf, filesOf, type Moment } from "../../backup/moment.ts";
 import { mayPass } from "../../backup/nodes.ts";
 import { recipesFor } from "../../backup/restore.ts";
-import { keepSince, timeText } from "../../backup/timeline.ts";
+import { filesOfRecipe, keepSince, timeText } from "../../backup/timeline.ts";
 import { DbError } from "../../base/errors.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { RespClient } from "../../client/resp-client.ts";
@@ -77,10 +77,7 @@ async function tellMoment(
   flags: TakeFlags,
 ): Promise<void> {
   const { recipes } = await recipesFor(folder, null);
-  const needed = [...recipes.values()].flatMap(({ base, entries }) => [
-    ...filesOfBase(base),
-    ...entries,
-  ]);
+  const needed = [...recipes.values()].flatMap(filesOfRecipe);
   const newBytes = bytesOf(filesOf(moment).filter(({ name }) => folder.isOf(name, moment.number)));
   const [time, shards] = [timeText(moment.timeMs), moment.shards.length];
   const sharedBytes = bytesOf(needed) - newBytes;

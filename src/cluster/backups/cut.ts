@@ -40,7 +40,8 @@ export async function makeCut(cluster: ClusterNode, level: number): Promise<Cut>
     "an operation takes the order time of its sender along",
   );
   const shards = planned.map((shard, at): ShardEnd => {
-    return { shard, ...places[at]!, nodes: copiesOf(cluster, shard) };
+    const { index, orderMs } = places[at]!;
+    return { shard, index, orderMs, nodes: copiesOf(cluster, shard) };
   });
   const addresses = membership.book.members.map(({ id, host, clientPort, clusterPort }) => {
     // Workers share the other one.

@@ -1,0 +1,27 @@
+// The bytes of an entry's header, with an order time and without.
+import { expect, test } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
+import {
+  emptyHeader,
+  ENTRY_HEADER_BYTES,
+  readEntryHeader,
+  writeEntryHeader,
+} from "./entry-header.ts";
+
+const TIME_MS = 1_766_491_387_250;
+const HEADER = { ...emptyHeader(), operations: 3, semantics: 5, seed1: 1, seed2: 2 };
+
+test.each([
+  [0, "0105000003000000TIMECEILING0100000002000000"],
+  [0x0123_89ab_cdef, "0205000003000000TIMEe803efcdab8923010100000002000000"],
+])("order time %i has the golden bytes", (orderMs, golden) => {
+  const header = { ...HEADER, timeMs: TIME_MS, ceilingMs: TIME_MS + 1000, orderMs };
+  const bytes = Buffer.alloc(ENTRY_HEADER_BYTES);
+  writeEntryHeader(viewOf(bytes), header);
+  const hexOf = (ms: number): string => Buffer.from(Float64Array.of(ms).buffer).toString("hex");
+  const times = golden.replace("TIME", hexOf(TIME_MS)).replace("CEILING", hexOf(TIME_MS + 1000));
+  expect(bytes.toString("hex")).toBe(times);
+  const read = { ...emptyHeader(), orderMs: 7 };
+  readEntryHeader(viewOf(bytes), read);
+  expect(read).toEqual(header);
+});

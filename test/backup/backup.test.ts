@@ -1,0 +1,151 @@
+// `kvorum backup` and `kvorum restore` as an operator runs them.
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test, vi } from "vitest";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { allTypes, backUp, contentsOf, launch, run, say, succeed } from "./tools.ts";
+
+const SOON = { timeout: 120_000, interval: 100 };
+const lab = new Lab();
+
+afterAll(() => lab.close());
+
+test("three nodes are restored with users and all types, beside the cluster that runs", async () => {
+  const old = await KvorumServer.start(lab, { shards: 3, engine: "disk" });
+  const connection = await old.connect();
+  await say(connection, ...allTypes("k:"), "ACL SETUSER ann on >secret ~* +@all", "SAVE");
+  await say(connection, "SET behind the-snapshot");
+  const [folder, to] = [lab.freshFolder("backup"), lab.freshFolder("restored")];
+  await backUp(lab, old, folder);
+  const contents = await contentsOf(connection);
+  expect(await succeed(lab, "restore", folder, "--to", to, "--nodes", 3)).toContain(
+    "3 shards, 8 keys",
+  );
+  const peers = [`127.0.0.1:${old.peerPort}`];
+  const flags = ["--join", ""];
+  const nodes: KvorumServer[] = [];
+  for (const id of [1, 2, 3]) {
+    const data = join(to, `node-${id}`);
+    nodes.push(await KvorumServer.prepare(lab, { data, flags, shards: 1, nodes: 1 }));
+    peers.push(`127.0.0.1:${nodes.at(-1)!.peerPort}`);
+  }
+  // The old cluster is named, too, as by an operator who has kept his settings.
+  flags[1] = peers.join(",");
+  await Promise.all(nodes.map((node) => node.restart()));
+  const restored = await nodes[2]!.connect();
+  await vi.waitUntil(
+    async () => (await restored.call("AUTH", "ann", "secret")).text === "OK",
+    SOON,
+  );
+  expect(await contentsOf(restored)).toEqual(contents);
+  await say(restored, "SET behind other");
+  await nodes[0]!.program.kill();
+  await vi.waitUntil(async () => (await restored.call("GET", "behind")).text === "other", SOON);
+  expect(await contentsOf(connection)).toEqual(contents);
+  await Promise.all([old, nodes[1]!, nodes[2]!].map((node) => node.stop()));
+  expect(await run(lab, "check", join(to, "node-2"))).toMatchObject({ code: 0 });
+});
+
+test("a sealed backup follows through a restart; its copy has the time before an accident", async () => {
+  const server = await KvorumServer.start(lab);
+  const [folder, far] = [lab.freshFolder("backup"), lab.freshFolder("far")];
+  const keyFile = join(lab.freshFolder("key"), "key");
+  await succeed(lab, "backup", "--new-key", keyFile);
+  // It fails once.
+  const after = `test -e ${far}/tried || { touch ${far}/tried; exit 1; }; cp --parents {} ${far}`;
+  const sealed = ["--key-file", keyFile];
+  const follower = launch(
+    lab,
+    "backup",
+    folder,
+    "-p",
+    server.port,
+    "--follow",
+    ...sealed,
+    "--after",
+    after,
+  );
+  await follower.seen(/following/);
+  await say(await server.connect(), "SET a very-secret");
+  await server.program.kill();
+  await server.restart();
+  const beforeMs = Date.now();
+  await say(await server.connect(), "FLUSHALL");
+  const reaches = async (): Promise<boolean> => {
+    const listed = await succeed(lab, "backup", folder, "--list", "--json", ...sealed);
+    const { stretches } = JSON.parse(listed) as { stretches: { toMs: number }[] };
+    return stretches.length === 1 && stretches[0]!.toMs > beforeMs + 1000;
+  };
+  await vi.waitUntil(reaches, SOON);
+  expect(await follower.terminate()).toMatchObject({ code: 0 });
+  expect(follower.output).toContain("--after ended with 1");
+  for (const name of readdirSync(join(far, "shard-1"))) {
+    expect(readFileSync(join(far, "shard-1", name)).includes("very-secret")).toBe(false);
+  }
+  expect(await succeed(lab, "backup", far, "--check", ...sealed)).toContain("all is whole");
+  const data = lab.freshFolder("restored");
+  expect((await run(lab, "restore", far, "--to", data)).output).toContain("[BACKUP_KEY]");
+  await succeed(
+    lab,
+    "restore",
+    far,
+    "--to",
+    data,
+    "--at",
+    new Date(beforeMs).toISOString(),
+    ...sealed,
+  );
+  const restored = await KvorumServer.start(lab, { data });
+  expect(await (await restored.connect()).ask("GET", "a")).toBe('"very-secret"');
+  await Promise.all([server.stop(), restored.stop()]);
+});
+
+test("no ETag of the undone time comes again, and new ones work", async () => {
+  const old = await KvorumServer.start(lab, { http: true });
+  const urlOf = ({ port }: KvorumServer): string => `http://127.0.0.1:${port + 2000}/v1/keys/a`;
+  const put = (server: KvorumServer, tag?: string): Promise<Response> =>
+    fetch(urlOf(server), {
+      method: "PUT",
+      body: "text",
+      headers: tag === undefined ? {} : { "if-match": tag },
+    });
+  const folder = lab.freshFolder("backup");
+  await backUp(lab, old, folder);
+  const tagsOf = async (server: KvorumServer): Promise<string[]> => {
+    const tags: string[] = [];
+    while (tags.length < 10) {
+      expect((await put(server, tags.at(-1))).ok).toBe(true);
+      tags.push((await fetch(urlOf(server))).headers.get("etag")!);
+    }
+    return tags;
+  };
+  const undone = await tagsOf(old);
+  const data = lab.freshFolder("restored");
+  await succeed(lab, "restore", folder, "--to", data);
+  const restored = await KvorumServer.start(lab, { data, http: true });
+  const tags = await tagsOf(restored);
+  expect(new Set([...undone, ...tags]).size).toBe(20);
+  expect((await put(restored, tags[0])).status).toBe(412);
+  await Promise.all([old.stop(), restored.stop()]);
+});
+
+test("what is somebody else's, or not finished, is refused by name", async () => {
+  const server = await KvorumServer.start(lab);
+  const [folder, used] = [lab.freshFolder("backup"), lab.freshFolder("used")];
+  writeFileSync(join(used, "unfinished.restore"), "");
+  await backUp(lab, server, folder);
+  const none = join(lab.folder, "none");
+  const refusals: [string, ...(string | number)[]][] = [
+    ["NOT_EMPTY", "backup", used, "-p", server.port],
+    ["NOT_EMPTY", "restore", folder, "--to", server.data],
+    ["NO_BACKUP", "restore", used, "--to", none],
+    ["NO_MOMENT", "restore", folder, "--to", none, "--at", "1d ago"],
+    ["RESTORE_UNFINISHED", "server", "--data", used, "--port", 0],
+  ];
+  for (const [code, ...args] of refusals) {
+    expect(await run(lab, ...args)).toEqual({ code: 1, output: expect.stringContaining(code) });
+  }
+  expect([readdirSync(used), existsSync(none)]).toEqual([["unfinished.restore"], false]);
+  await server.stop();
+});

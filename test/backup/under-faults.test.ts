@@ -1,0 +1,75 @@
+// Backups of three real nodes with three shards, beside transactions, kills and moves. Each is
+// restored and compared with what its clients had been answered.
+import { rmSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, expect, test } from "vitest";
+import { connect, open } from "../../src/index.ts";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { Lab } from "../support/lab.ts";
+import { spread } from "../support/shards.ts";
+import { succeed } from "./tools.ts";
+
+const MINUTES = Number(process.env["KVORUM_BACKUP_MINUTES"] ?? 0);
+const EVERY_MS = MINUTES > 0 ? 20_000 : 0;
+const ROUNDS = MINUTES > 0 ? 3 * MINUTES : 2;
+const WRITERS = [0, 1, 2, 3];
+const BALLAST = Array.from({ length: 2_000 }, (_, at) => `ballast:${at}`);
+const lab = new Lab();
+
+afterAll(() => lab.close());
+
+/** They are raised together. */
+function keysOf(writer: number): string[] {
+  return ["a", "b", "c", "d"].map((letter) => `${letter}:${writer}`);
+}
+
+test("each backup is a state that was", { timeout: (MINUTES + 10) * 60_000 }, async () => {
+  const cluster = await ProcessCluster.start(lab, 3);
+  const ports = cluster.nodes.map(({ port }) => port);
+  await using db = await connect(`kvorum://${ports.map((port) => `127.0.0.1:${port}`).join()}`);
+  await Promise.all(BALLAST.map((key) => db.set(key, key.repeat(100))));
+  await spread(ports[0]!, 3);
+  const [answered, sent] = [WRITERS.map(() => 0), WRITERS.map(() => 0)];
+  const writing = { isWanted: true };
+  const writers = WRITERS.map(async (writer) => {
+    while (writing.isWanted) {
+      sent[writer]!++;
+      const raises = keysOf(writer).map((key) => ["INCR", key]);
+      const [end] = await Promise.allSettled([db.batch(raises, { atomic: true })]);
+      if (end.status === "fulfilled") answered[writer]!++;
+      await pause(10);
+    }
+  });
+  const folder = lab.freshFolder("backup");
+  for (let round = 0; round < ROUNDS; round++) {
+    const due = pause(EVERY_MS);
+    const [asked, killed] = [round % 3, (round + 1 + (round % 2)) % 3];
+    const from = (round * 3571) % 12_000;
+    await cluster.ask(asked, "KV.SHARD", "MOVE", `${(round % 3) + 1}`, `${from}-${from + 4000}`);
+    if (round % 4 === 1) await cluster.ask(killed, "BGSAVE");
+    const least = [...answered];
+    const taking = succeed(lab, "backup", folder, "-p", ports[asked]!);
+    await pause((round * 173) % 600);
+    await cluster.kill(killed);
+    await taking;
+    const most = [...sent];
+    await cluster.restart(killed);
+    const data = lab.freshFolder("restored");
+    await succeed(lab, "restore", folder, "--to", data);
+    const copy = await open(data);
+    for (const writer of WRITERS) {
+      const counts = (await copy.mget(keysOf(writer))).map(Number);
+      expect(new Set(counts).size).toBe(1);
+      expect(counts[0]).toBeGreaterThanOrEqual(least[writer]!);
+      expect(counts[0]).toBeLessThanOrEqual(most[writer]!);
+    }
+    expect(await copy.mget(BALLAST)).toEqual(BALLAST.map((key) => key.repeat(100)));
+    await copy.close();
+    rmSync(data, { recursive: true });
+    await due;
+  }
+  writing.isWanted = false;
+  await Promise.all(writers);
+  expect(Math.min(...answered)).toBeGreaterThan(ROUNDS);
+  expect(await succeed(lab, "backup", folder, "--check")).toContain("all is whole");
+});
