@@ -6,6 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { divide } from "../support/divided.ts";
 import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { inherited } from "../support/program.ts";
@@ -108,11 +109,12 @@ describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)(
 
   it("writes a past time of a sealed backup to a pipe", async () => {
     const [folder, key] = [lab.freshFolder("backup"), join(lab.freshFolder("key"), "key")];
-    await say(client, "SET short 1 PX 300");
-    const timeMs = Date.now() + 1;
-    await pause(300);
-    await say(client, "SET string later");
     await succeed(lab, "backup", "--new-key", key);
+    await backUp(lab, server, folder, "--key-file", key);
+    await say(client, "SET short 1 PX 2000");
+    const timeMs = Date.now() + 1;
+    await pause(2000);
+    await say(client, "SET string later");
     await backUp(lab, server, folder, "--key-file", key);
     const from = ["--from", folder, "--key-file", key, "--at", `${timeMs}`, "--for", "redis7"];
     const { stdout, stderr } = await promisify(execFile)(
@@ -141,4 +143,20 @@ describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)(
     expect([...readdirSync(work), ...readdirSync(dirname(file))]).toEqual(["dump.rdb"]);
     expect(readFileSync(file, "utf8")).toBe("an earlier one");
   });
+});
+
+it("has each key once while slots move, whatever password the cluster has", async () => {
+  const server = await KvorumServer.start(lab, { fsync: "no", shards: 1 });
+  const client = await server.connect();
+  await say(client, ...Array.from({ length: 3000 }, (_, at) => `SET key:${at} ${at}`));
+  const fromMs = Date.now();
+  await divide(server.port, 3);
+  const spanMs = Date.now() - fromMs;
+  await say(client, "ACL SETUSER default resetpass >secret");
+  const folder = lab.freshFolder("backup");
+  const lastMs = await backUp(lab, server, folder, "-a", "secret");
+  for (const at of [fromMs + Math.round(0.6 * spanMs), lastMs]) {
+    const told = await succeed(lab, "export", freshFile(), "--from", folder, "--at", at, "--json");
+    expect(JSON.parse(told)).toMatchObject({ keys: 3000, timeMs: at });
+  }
 });

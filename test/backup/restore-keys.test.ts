@@ -31,6 +31,8 @@ describe.each(["memory", "disk"] as const)("keys of three shards, in %s", (engin
     await client.call("SET", "u[1]:long", "x".repeat(9 * 2 ** 20));
     before = await contentsOf(client, [0, 3]);
     await succeed(lab, "backup", "--new-key", key);
+    // A first backup reaches back to the last snapshots alone, and one may come at any time.
+    await backUp(lab, server, folder, "--key-file", key);
     await say(client, "SET u[1]:short 1 PX 3000", "SET session 1 PX 3000");
     const expiresMs = Date.now() + 3000;
     timeMs = Date.now() + 1;

@@ -1,18 +1,15 @@
 // The keys with a prefix in one database, on their way from a private copy of a backup into a
 // cluster that runs. Each key is copied as `kvorum import` does it: it appears whole, in one step.
-import { type ClientAddress, textOf } from "../../client/resp-client.ts";
+import type { ClientAddress } from "../../client/resp-client.ts";
 import { NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
 import { type ImportContext, patiently } from "../import/context.ts";
 import { copyKey } from "../import/copy-key.ts";
-import { bytesOf, Link, Refusal, type Word } from "../import/link.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { Link, Refusal, type Word } from "../import/link.ts";
+import { PAGE_KEYS, scan, visitAll } from "../import/walk.ts";
+import { numberOf } from "../replies.ts";
 import { type KeyChoice, keyOf, type PrivateCopy } from "./private-copy.ts";
-
-/** So much is under way at a time. */
-const BATCH_KEYS = 1000;
-const BATCH_BYTES = 16 * 1024 * 1024;
 
 /** What all databases of one restore share. */
 export interface ReturnJob {
@@ -79,7 +76,8 @@ export class KeyReturn {
       if (atMs === NO_EXPIRY || atMs <= Date.now()) counts.expired++;
     }
     await this.#withLinks(copy, async (context) => {
-      for await (const keys of this.#scan(context)) {
+      const literal = this.#job.prefix.toString().replaceAll(/[*?[\]\\]/g, "\\$&");
+      for await (const keys of scan(context.target, context, "MATCH", `${literal}*`)) {
         const found = await Promise.all(keys.map((key) => context.source.ask("EXISTS", key)));
         for (const [at, key] of keys.entries()) {
           if (numberOf(found[at]) === 1) counts.present++;
@@ -100,7 +98,7 @@ export class KeyReturn {
     if (this.counts.past === 0) return;
     let seen = 0;
     await this.#withLinks(copy, async (context) => {
-      const copyOne = async ({ key, bytes }: Sized): Promise<void> => {
+      const copyOne = async (key: Buffer, bytes: number): Promise<void> => {
         const outcome = await copyKey(context, key, bytes, false);
         if (outcome.kind === "failed") onRefused(key, outcome.reason);
         else this.counts[outcome.kind === "gone" ? "expired" : "restored"]++;
@@ -108,13 +106,11 @@ export class KeyReturn {
       const waiting: Buffer[] = [];
       const copyWaiting = async (): Promise<void> => {
         seen += waiting.length;
-        for (const batch of await batchesOf(context.source, waiting.splice(0))) {
-          await Promise.all(batch.map(copyOne));
-          onBatch();
-        }
+        await visitAll(context, context.source, [waiting.splice(0)], copyOne);
+        onBatch();
       };
       await copy.walk(this.database, this.#isChosen, async ({ keys }) => {
-        if (waiting.push(...keys) >= BATCH_KEYS) await copyWaiting();
+        if (waiting.push(...keys) >= PAGE_KEYS) await copyWaiting();
       });
       await copyWaiting();
     });
@@ -128,7 +124,7 @@ export class KeyReturn {
     const context = this.#contextOf(target, target);
     try {
       while (this.#newer.length > 0) {
-        const keys = this.#newer.splice(-BATCH_KEYS);
+        const keys = this.#newer.splice(-PAGE_KEYS);
         await patiently(context, () => Promise.all(keys.map((key) => target.ask("UNLINK", key))));
         this.counts.deleted += keys.length;
       }
@@ -140,18 +136,6 @@ export class KeyReturn {
   #hasPrefix(key: Buffer): boolean {
     const { prefix } = this.#job;
     return key.length >= prefix.length && prefix.compare(key, 0, prefix.length) === 0;
-  }
-
-  async *#scan(context: ImportContext): AsyncGenerator<Buffer[], void> {
-    const literal = this.#job.prefix.toString("latin1").replaceAll(/[*?[\]\\]/g, "\\$&");
-    const options = ["MATCH", Buffer.from(`${literal}*`, "latin1"), "COUNT", String(BATCH_KEYS)];
-    let cursor = "0";
-    do {
-      const words = ["SCAN", cursor, ...options];
-      const [next, keys] = itemsOf(await patiently(context, () => context.target.send(words)));
-      yield itemsOf(keys).map(bytesOf);
-      cursor = textOf(next);
-    } while (cursor !== "0");
   }
 
   async #withLinks(
@@ -173,26 +157,4 @@ export class KeyReturn {
     const { signal, onWait } = this.#job;
     return { source, target, signal, onWait, onPage: () => {} };
   }
-}
-
-interface Sized {
-  readonly key: Buffer;
-  readonly bytes: number;
-}
-
-/** Many small keys, or few large ones. */
-async function batchesOf(source: Link, keys: readonly Buffer[]): Promise<Sized[][]> {
-  const sizes = await Promise.all(keys.map((key) => source.ask("MEMORY", "USAGE", key)));
-  const batches: Sized[][] = [];
-  let taken = Infinity;
-  for (const [at, key] of keys.entries()) {
-    const bytes = sizes[at]!.kind === "nil" ? 0 : numberOf(sizes[at]);
-    taken += bytes;
-    if (taken > BATCH_BYTES) {
-      batches.push([]);
-      taken = bytes;
-    }
-    batches.at(-1)!.push({ key, bytes });
-  }
-  return batches;
 }

@@ -44,7 +44,7 @@ function makeFolder(parent: string, advice: string): string {
   try {
     return mkdtempSync(join(parent, "kvorum-work-"));
   } catch (error) {
-    const text = `cannot make a folder in ${parent} (${codeOf(error)}): ${advice}`;
+    const text = `cannot make a folder in ${parent} (${String(codeOf(error))}): ${advice}`;
     throw new DbError("NOT_WRITABLE", text, { directory: parent });
   }
 }
