@@ -80,8 +80,11 @@ describe.each(["memory", "disk"] as const)("keys of three shards, in %s", (engin
   it("tells expired keys from those that never were, and moves their expiries", async () => {
     expect((await run(lab, ...restoring("nobody"), "-y")).output).toMatch(/no key.*NO_KEYS/);
     expect((await run(lab, ...restoring("session"), "-y")).output).toMatch(/expired.*NO_KEYS/);
-    await succeed(lab, ...restoring("session"), "-y", "--expiries", "moved");
-    expect(Number((await client.call("PTTL", "session")).text)).toBeGreaterThan(0);
+    const keptMs = Number(before["0 u[1]:timed"]!.split(" ")[1]);
+    const passedMs = Date.now() - timeMs;
+    await succeed(lab, ...restoring("u[1]:timed"), "-y", "--expiries", "moved");
+    const movedMs = Number((await client.call("PEXPIRETIME", "u[1]:timed")).text);
+    expect(movedMs).toBeGreaterThan(keptMs + passedMs);
   });
 
   it("names the keys that the cluster refuses, and deletes none then", async () => {
