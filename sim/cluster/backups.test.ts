@@ -347,6 +347,23 @@ describe("a later backup", () => {
   });
 });
 
+test("a moment that grows behind the end of a shard lists all of its times", async () => {
+  const site = await Site.of(1);
+  const { shards } = site.fleet.machines[0]!.server!.cluster.node;
+  await site.spread(2);
+  await site.until(() => shards.size === 2);
+  const backup = await site.open(true);
+  await site.run(backup.take());
+  await site.spread(1);
+  await site.until(() => shards.size === 1);
+  const first = await site.run(backup.take());
+  await site.pass(1_000);
+  const grown = await site.run(backup.take());
+  expect(grown.number).toBe(first.number);
+  const { stretches } = await stretchesOf(backup.folder);
+  expect(stretches.at(-1)).toMatchObject({ fromMs: first.timeMs, toMs: grown.timeMs });
+});
+
 test("files of values stay while they are held, and go when the reader has left", async () => {
   const site = await Site.of(1, ON_DISK);
   await site.fill(0, 100, "a");

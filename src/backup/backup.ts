@@ -40,8 +40,8 @@ interface Draft {
   readonly number: number;
   readonly before: Moment | null;
   readonly parts: Map<number, PartDraft>;
-  /** Monotonic; null: it is not in the folder yet. */
-  committedMs: number | null;
+  /** When it came into the folder, monotonic, and with which order time; null: not yet. */
+  first: { readonly atMs: number; readonly timeMs: number } | null;
 }
 
 export class Backup {
@@ -117,7 +117,7 @@ export class Backup {
   async #grow(): Promise<Moment | null> {
     const draft = this.#draft;
     if (draft === null) return null;
-    const ageMs = this.#host.clock.monotonicMs() - draft.committedMs!;
+    const ageMs = this.#host.clock.monotonicMs() - draft.first!.atMs;
     try {
       const cut = ageMs < limits.backupMomentMsMax ? await this.#nodes.cut() : null;
       if (cut !== null && (await this.#readOn(draft, cut))) return await this.#commit(draft, cut);
@@ -143,7 +143,7 @@ export class Backup {
     // Behind a damaged moment the backup begins anew.
     const found = last === 0 ? null : await momentOrDamage(this.folder, last);
     const before = found instanceof DbError ? null : found;
-    const draft: Draft = { number: last + 1, before, parts: new Map(), committedMs: null };
+    const draft: Draft = { number: last + 1, before, parts: new Map(), first: null };
     this.#draft = draft;
     const cut = await persist(
       this.#host,
@@ -260,13 +260,14 @@ export class Backup {
     const moment = {
       number: draft.number,
       timeMs,
+      firstMs: draft.first?.timeMs ?? timeMs,
       takenAtMs: clock.wallMs(),
       level,
       hashSeed,
       shards,
     };
     await this.folder.commit(moment);
-    draft.committedMs ??= clock.monotonicMs();
+    draft.first ??= { atMs: clock.monotonicMs(), timeMs };
     return moment;
   }
 

@@ -56,6 +56,8 @@ export interface Moment {
   readonly number: number;
   /** Order time, Unix ms. */
   readonly timeMs: number;
+  /** Its time before it grew: it has had the same shards since. */
+  readonly firstMs: number;
   /** By the clock of who took it: a node's wrong clock may have pulled order time ahead. */
   readonly takenAtMs: number;
   /** Of the cluster: an earlier release cannot apply its entries. */

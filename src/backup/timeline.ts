@@ -100,7 +100,7 @@ export async function stretchesOf(
     }
     // Nobody knows when a shard ended that only the moment before has.
     const hasLost = before?.shards.some(({ shard }) => !fromMs.has(shard)) === true;
-    const beginMs = Math.max(hasLost ? moment.timeMs : 0, ...fromMs.values());
+    const beginMs = Math.max(hasLost ? moment.firstMs : 0, ...fromMs.values());
     const firstMs = Math.max(beginMs, (before?.timeMs ?? -1) + 1);
     before = moment;
     if (beginMs > moment.timeMs) continue;
