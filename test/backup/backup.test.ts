@@ -11,7 +11,7 @@ const lab = new Lab();
 
 afterAll(() => lab.close());
 
-test("three nodes are restored with users and all types, beside the cluster that runs", async () => {
+test("three nodes are restored with users and all types, beside their original", async () => {
   const old = await KvorumServer.start(lab, { shards: 3, engine: "disk" });
   const connection = await old.connect();
   await say(connection, ...allTypes("k:"), "ACL SETUSER ann on >secret ~* +@all", "SAVE");
@@ -47,7 +47,7 @@ test("three nodes are restored with users and all types, beside the cluster that
   expect(await run(lab, "check", join(to, "node-2"))).toMatchObject({ code: 0 });
 });
 
-test("a sealed backup follows through a restart; its copy has the time before an accident", async () => {
+test("a sealed backup follows through a restart; its copy undoes an accident", async () => {
   const server = await KvorumServer.start(lab);
   const [folder, far] = [lab.freshFolder("backup"), lab.freshFolder("far")];
   const keyFile = join(lab.freshFolder("key"), "key");
