@@ -1,0 +1,116 @@
+// What a backup costs a node with the engine on disk, and how long a restore takes until the first
+// GET. `npm run build && npx tsx bench/backup.ts --help`.
+import { randomBytes } from "node:crypto";
+import { readdirSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { performance } from "node:perf_hooks";
+import { setTimeout as pause } from "node:timers/promises";
+import { Command } from "commander";
+import { RespClient } from "./load/resp-client.ts";
+import { Children, until } from "./servers/children.ts";
+import { kvorumPath, startKvorumNode } from "./servers/kvorum.ts";
+import { answersPing, ask } from "./servers/resp-control.ts";
+import { quantile } from "./stats.ts";
+
+const GB = 1e9;
+/** Keys of one command, and commands at once, while the node is filled. */
+const FILL_KEYS = 128;
+const FILLERS = 4;
+/** Each writes a key, and then waits a millisecond. */
+const WRITERS = 4;
+const CALM_MS = 10_000;
+
+const flags = new Command("backup")
+  .option("--gigabytes <n>", "of values", Number, 10)
+  .option("--value-bytes <n>", "of each", Number, 4_000)
+  .parse()
+  .opts<{ readonly gigabytes: number; readonly valueBytes: number }>();
+const KEYS = Math.round((flags.gigabytes * GB) / flags.valueBytes);
+const VALUE = randomBytes(flags.valueBytes / 2).toString("hex");
+
+/** Writes every `step`th key. */
+async function fill(port: number, step: number): Promise<void> {
+  let next = 0;
+  const work = async (): Promise<void> => {
+    const client = await RespClient.open(port);
+    while (next < KEYS) {
+      const words = ["MSET"];
+      for (; words.length < 2 * FILL_KEYS && next < KEYS; next += step) words.push(`k${next}`, VALUE);
+      // A cache that is full refuses writes for a moment.
+      while ((await client.send(...words)) !== "OK") await pause(10);
+    }
+    client.close();
+  };
+  await Promise.all(Array.from({ length: FILLERS }, work));
+}
+
+/** Of all files in a folder. */
+function bytesIn(folder: string): number {
+  const names = readdirSync(folder, { recursive: true, encoding: "utf8" });
+  const sizes = names.map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size);
+  return sizes.reduce((sum: number, size) => sum + (size ?? 0), 0);
+}
+
+/** How long writes take while something goes on, as a text. */
+async function writesBeside(port: number, work: Promise<unknown>): Promise<string> {
+  const state = { isOver: false };
+  const tookMs: number[] = [];
+  const write = async (writer: number): Promise<void> => {
+    const client = await RespClient.open(port);
+    for (let count = 0; !state.isOver; count++, await pause(1)) {
+      const startMs = performance.now();
+      await client.ask("SET", `load:${writer}:${count % 1000}`, VALUE.slice(0, 100));
+      tookMs.push(performance.now() - startMs);
+    }
+    client.close();
+  };
+  const writers = Array.from({ length: WRITERS }, (_, writer) => write(writer));
+  await Promise.all([work.finally(() => (state.isOver = true)), ...writers]);
+  const [p99, most] = [0.99, 1].map((part) => quantile(tookMs, part).toFixed(1));
+  return `${tookMs.length} writes, p99 ${p99} ms, longest ${most} ms`;
+}
+
+async function measure(children: Children): Promise<void> {
+  const say = (text: string): void => void process.stdout.write(`${text}\n`);
+  const tool = async (...words: string[]): Promise<{ seconds: number; newBytes: number }> => {
+    const child = children.start(kvorumPath, [...words, "--json"]);
+    await child.ended;
+    if (!child.log().startsWith("{")) throw new Error(child.log());
+    return JSON.parse(child.log()) as { seconds: number; newBytes: number };
+  };
+  const node = await startKvorumNode({ children, standIn: null }, "always", ["--engine", "disk", "--maxmemory", "1gb"]);
+  const { port } = node;
+  await until("kvorum starts", [node.child], () => answersPing(port));
+  await fill(port, 1);
+  await pause(CALM_MS);
+  say(`${KEYS} values of ${flags.valueBytes} bytes`);
+  say(`without a backup: ${await writesBeside(port, pause(CALM_MS))}`);
+  const folder = join(children.folder, "backup");
+  const before = bytesIn(node.folder);
+  const taking = tool("backup", folder, "-p", `${port}`);
+  const beside = await writesBeside(port, taking);
+  const grown = (100 * (bytesIn(node.folder) - before)) / before;
+  const first = await taking;
+  say(`first backup: ${(first.newBytes / GB).toFixed(2)} GB in ${first.seconds.toFixed(1)} s`);
+  say(`  beside it: ${beside}; the node's folder has grown by ${grown.toFixed(2)} %`);
+  await fill(port, 100);
+  await pause(CALM_MS);
+  const second = await tool("backup", folder, "-p", `${port}`);
+  say(`after 1 % has changed: ${((100 * second.newBytes) / first.newBytes).toFixed(2)} % of the first`);
+  await node.kill();
+  rmSync(node.folder, { recursive: true });
+  const startMs = performance.now();
+  const { seconds } = await tool("restore", folder, "--to", node.folder);
+  node.start();
+  await until("kvorum starts", [node.child], () => answersPing(port));
+  if ((await ask(port, "GET", `k${KEYS - 1}`)) !== VALUE) throw new Error("a value is not restored");
+  const allSeconds = (performance.now() - startMs) / 1000;
+  say(`restore: ${seconds.toFixed(1)} s; to the first GET ${allSeconds.toFixed(1)} s`);
+}
+
+const children = new Children();
+try {
+  await measure(children);
+} finally {
+  await children.close();
+}
