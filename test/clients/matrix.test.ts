@@ -111,7 +111,11 @@ describe.each(Object.entries(WAYS))("%s", (_, options) => {
   });
 
   test("Valkey GLIDE: values and messages", async () => {
-    const addresses = [{ host: "127.0.0.1", port }];
+    // It wants the master among its addresses, and on a busy machine another node may lead by now.
+    const asking = new Redis(url);
+    const [role, , masterPort] = (await asking.call("ROLE")) as [string, string, number];
+    asking.disconnect();
+    const addresses = [{ host: "127.0.0.1", port: role === "master" ? port : masterPort }];
     const client = await GlideClient.createClient({ addresses });
     const mode = GlideClientConfiguration.PubSubChannelModes.Exact;
     const channelsAndPatterns = { [mode]: new Set(["glide:news"]) };

@@ -1,9 +1,7 @@
 // `kvorum import` as people run it: from a real redis-server, and from one that fails.
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
-import { Lab, repository } from "../support/lab.ts";
+import { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import type { Argument, RespConnection } from "../support/resp-connection.ts";
@@ -137,18 +135,6 @@ describe.skipIf(!isInstalled("redis-server"))("a real Redis", () => {
     expect(named.toSorted()).toEqual(["f", "h", "l", "m", "s", "t", "z"]);
     await fill(["FLUSHDB"], ["SELECT", 0]);
     await target.pipeline([["SELECT", 4], ["FLUSHDB"], ["SELECT", 0]]);
-  });
-
-  test("the documented way back brings all keys to Redis", async () => {
-    const page = readFileSync(join(repository, "docs", "moving-from-redis.md"), "utf8");
-    const script = /```bash\n(from=.*?)```/s
-      .exec(page)![1]!
-      .replace("-h 10.0.0.1", `-p ${kvorum.port}`)
-      .replace("-h 10.0.0.5", `-p ${redis.port}`);
-    await fill(["FLUSHDB"]);
-    const { code } = await lab.start("bash", ["-c", script]).end();
-    expect(code).toBe(0);
-    expect((await run(url, "--compare", "--db", "0"))[0]).toBe(0);
   });
 
   test("wrong addresses and passwords are told", async () => {

@@ -9,7 +9,8 @@ function failure(code: string, path: string): Error {
 
 /** A disk on which nothing can be made, or only no lock be taken. */
 function diskWith(makes: string | null, locks: string): Disk {
-  const disk: Pick<Disk, "makeDirectory" | "syncDirectory" | "lock"> = {
+  const disk: Pick<Disk, "makeDirectory" | "syncDirectory" | "list" | "lock"> = {
+    list: async () => [],
     makeDirectory: async (path) => {
       if (makes !== null) throw failure(makes, path);
     },
