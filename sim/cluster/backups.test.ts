@@ -6,7 +6,7 @@ import { BackupFolder, LABEL_FILE, momentName } from "../../src/backup/folder.ts
 import { bytesOf, filesOf, type Moment } from "../../src/backup/moment.ts";
 import { restore } from "../../src/backup/restore.ts";
 import type { Seal, Shelf } from "../../src/backup/stored-file.ts";
-import { keepSince, stretchesOf } from "../../src/backup/timeline.ts";
+import { keepLast, stretchesOf } from "../../src/backup/timeline.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { sealOf } from "../../src/cli/backup/key-seal.ts";
 import { readWhole, replaceFile } from "../../src/cluster/directory/small-file.ts";
@@ -339,7 +339,10 @@ describe("a later backup", () => {
     expect((await stretchesOf(backup.folder)).stretches).toHaveLength(1);
     const files = (): Promise<string[]> => site.run(site.shelf.disk.list("/backup/shard-1"));
     const before = (await files()).length;
-    expect(await site.run(keepSince(backup.folder, times[5]! - 100))).toBeGreaterThan(0);
+    // A clock that has leapt removes nothing.
+    expect(await site.run(keepLast(backup.folder, HOUR_MS, site.nowMs + 2 * HOUR_MS))).toBe(0);
+    const spanMs = site.nowMs - times[5]! + 100;
+    expect(await site.run(keepLast(backup.folder, spanMs, site.nowMs))).toBeGreaterThan(0);
     expect((await files()).length).toBeLessThan(before);
     expect(await site.askOf(times[5]! - 100, "GETRANGE", "k39", "0", "0")).toBe("f");
     await expect(site.restored(times[0]!)).rejects.toMatchObject({ code: "NO_MOMENT" });
@@ -428,6 +431,18 @@ describe.each<[string, Seal | null]>([
     expect(await site.askOf(null, "GET", "late")).toBe("1");
   });
 
+  test("builds no moment on a file that is cut", async () => {
+    const site = await Site.of(1, ON_DISK);
+    site.shelf = { ...site.shelf, seal };
+    await site.fill(0, 30, "a");
+    await site.ask("SAVE");
+    const { name } = filesOf(await site.backUp()).find((file) => file.name.endsWith(".values"))!;
+    expect((await site.backUp()).shards[0]!.base).toBeNull();
+    await site.write(name, (await site.read(name)).subarray(0, -1));
+    await site.backUp();
+    expect(await site.askOf(null, "STRLEN", "k29")).toBe("1024");
+  });
+
   test("is refused with another key, and when a later release has made it", async () => {
     const site = await Site.of(1);
     site.shelf = { ...site.shelf, seal };
@@ -441,6 +456,44 @@ describe.each<[string, Seal | null]>([
     await site.write(LABEL_FILE, Buffer.from(label.replace('"format": 1', '"format": 2')));
     await expect(site.folder()).rejects.toMatchObject({ code: "BACKUP_NEWER" });
   });
+});
+
+test("a base that has come is not fetched again when its node falls", async () => {
+  const site = await Site.of(3, { segmentBytes: 1024 * 1024 });
+  await site.fill(0, 100, "a");
+  await site.spread(2);
+  await site.pass(5_000);
+  for (const machine of site.fleet.machines) await site.askAt(machine, "SAVE");
+  changeLimits({ backupPieceBytes: 1024 });
+  const backup = await site.open();
+  const taking = backup.take();
+  const { storage } = site.process.host;
+  await site.until(() =>
+    storage.names.list("/backup/shard-2").some((name) => name.endsWith(".snap")),
+  );
+  const [fetched] = storage.names.list("/backup/shard-1").filter((name) => name.endsWith(".snap"));
+  const file = storage.names.find(`/backup/shard-1/${fetched}`);
+  const { size } = file;
+  for (const machine of site.fleet.machines) machine.kill();
+  for (const machine of site.fleet.machines) machine.start();
+  let isAnew = false;
+  const ended = Promise.allSettled([taking]);
+  let isOver = false;
+  void ended.then(() => (isOver = true));
+  await site.until(() => (isAnew ||= file.size < size) || isOver);
+  expect(isAnew).toBe(false);
+  await taking;
+  expect(await site.askOf(null, "DBSIZE")).toBe("100");
+});
+
+test("a check beside `--keep` takes what has gone for no damage", async () => {
+  changeLimits({ backupBaseMsMax: 1 });
+  const site = await Site.of(1);
+  for (let count = 0; count < 3; count++) await site.backUp();
+  const [reader, backup] = [await site.folder(), await site.open()];
+  await site.run(reader.moment(1));
+  expect(await site.run(keepLast(backup.folder, 0, site.nowMs))).toBe(2);
+  expect((await site.run(checkBackup(reader))).damage).toEqual([]);
 });
 
 test("a full target is named, and keeps the moments that it had", async () => {

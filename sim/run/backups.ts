@@ -4,7 +4,7 @@ import { Backup, type BackupHost } from "../../src/backup/backup.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { BackupFolder } from "../../src/backup/folder.ts";
 import { mayPass } from "../../src/backup/nodes.ts";
-import { keepSince, stretchesOf, timeText } from "../../src/backup/timeline.ts";
+import { keepLast, stretchesOf, timeText } from "../../src/backup/timeline.ts";
 import { DbError } from "../../src/base/errors.ts";
 import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
@@ -91,7 +91,7 @@ export class BackupRun {
         backup ??= await Backup.open(this.#hostOf(process), shelf);
         const { timeMs } = await backup.take();
         this.#taken.push({ timeMs, least, most: [...this.#load.sent] });
-        await keepSince(backup.folder, process.clock.wallMs() - this.#keepMs);
+        await keepLast(backup.folder, this.#keepMs, process.clock.wallMs());
         this.#isDone = isLast;
       } catch (error) {
         if (!mayPass(error) && !(error instanceof DbError && error.code === "CONNECT_FAILED"))

@@ -3,7 +3,7 @@ import { codeOf, DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { Cut, ShardEnd } from "../cluster/backups/backup-types.ts";
 import { newClusterId } from "../cluster/directory/identity.ts";
-import type { Clock, Scheduler } from "../platform/clock.ts";
+import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { BackupFolder } from "./folder.ts";
@@ -11,7 +11,7 @@ import { bytesOf, filesOf, type Moment, partOf } from "./moment.ts";
 import { type Connect, mayPass, notNow, SourceNodes } from "./nodes.ts";
 import { PartDraft, type ShardPast } from "./part-draft.ts";
 import type { Shelf } from "./stored-file.ts";
-import { momentOrDamage, recipeOf, timeText } from "./timeline.ts";
+import { filesOfRecipe, momentOrDamage, recipeOf, timeText } from "./timeline.ts";
 
 const RETRY_MS = 250;
 /** Attempts that fetch something and then fail are not repeated without end. */
@@ -49,6 +49,8 @@ export class Backup {
   readonly #host: BackupHost;
   readonly #nodes: SourceNodes;
   #draft: Draft | null = null;
+  /** It has seen that the files are there on which it builds. */
+  #hasTaken = false;
   #bytes = 0;
   #allBytes = 0;
   /** When an attempt last came further. */
@@ -151,9 +153,13 @@ export class Backup {
       () => this.#fill(draft),
     );
     const moment = await this.#commit(draft, cut);
-    // Of attempts, and of a backup that was killed.
-    const named = new Set(filesOf(moment).map(({ name }) => name));
-    await this.folder.removeFiles((name, number) => number >= draft.number && !named.has(name));
+    if (!this.#hasTaken || moment.shards.some(({ base }) => base !== null)) {
+      // Of attempts, and of a backup that was killed.
+      const named = new Set(filesOf(moment).map(({ name }) => name));
+      await this.folder.removeFiles((name, number) => number >= draft.number && !named.has(name));
+    }
+    this.#hasTaken = true;
+    this.#nodes.forgetFailures();
     if (!this.#host.follows) await this.#endDraft();
     return moment;
   }
@@ -163,6 +169,7 @@ export class Backup {
     for (;;) {
       const cut = await this.#nodes.cut();
       this.#requireFit(draft, cut);
+      for (const end of cut.shards) await this.#leaveLost(draft, end);
       let isBehindBases = true;
       for (const end of cut.shards) {
         if (!(await this.#atPart(draft, end, (part) => part.reach(end)))) isBehindBases = false;
@@ -171,8 +178,37 @@ export class Backup {
       for (const end of cut.shards) {
         await this.#atPart(draft, end, (part) => part.keepLog(this.#host.follows));
       }
-      for (const end of cut.shards) await this.#atPart(draft, end, (part) => part.fetchBase());
+      await this.#fetchBases(draft, cut);
       return cut;
+    }
+  }
+
+  /** A part whose node is lost goes on at another one; it begins anew if its base has not come. */
+  async #leaveLost({ parts }: Draft, end: ShardEnd): Promise<void> {
+    const part = parts.get(end.shard);
+    if (part === undefined || part.node.isOpen) return;
+    if (part.needsNode) {
+      parts.delete(end.shard);
+      await part.close();
+    } else part.node = await this.#nodes.withCopy(end, this.folder.label.name, 0);
+  }
+
+  /** That may take hours: nodes that are not read from hear meanwhile that the backup is there. */
+  async #fetchBases(draft: Draft, { shards }: Cut): Promise<void> {
+    const { scheduler, follows } = this.#host;
+    let timer: Timer | null = null;
+    const remind = (): void => {
+      timer = scheduler.after(limits.catchUpPauseMsMax / 3, () => {
+        // A node that is lost is found so with the next moment.
+        void Promise.allSettled([...draft.parts.values()].map((part) => part.keepLog(true)));
+        remind();
+      });
+    };
+    if (follows) remind();
+    try {
+      for (const end of shards) await this.#atPart(draft, end, (part) => part.fetchBase());
+    } finally {
+      (timer as Timer | null)?.cancel();
     }
   }
 
@@ -199,11 +235,10 @@ export class Backup {
     try {
       if (part === undefined) {
         const { past, needsBase } = await this.#pastOf(draft, shard);
-        const node = await this.#nodes.withCopy(
-          end,
-          this.folder.label.name,
-          past?.part.nodeId ?? 0,
-        );
+        // Files of values are shared with the last base only at its node.
+        const sharesValues = needsBase && past?.base.values !== null;
+        const wanted = (sharesValues ? past?.base : past?.part)?.nodeId ?? 0;
+        const node = await this.#nodes.withCopy(end, this.folder.label.name, wanted);
         const { folder } = this;
         part = new PartDraft(
           { folder, number: draft.number, shard, past, onBytes: this.#onBytes },
@@ -219,8 +254,10 @@ export class Backup {
     } catch (error) {
       if (part === undefined || !mayPass(error)) throw error;
       this.#nodes.noteFailure(part.node.id);
-      draft.parts.delete(shard);
-      await part.close();
+      if (part.node.isOpen) {
+        draft.parts.delete(shard);
+        await part.close();
+      }
       throw notNow(`shard ${shard} at node ${part.node.id}: ${error.message}`);
     }
   }
@@ -238,12 +275,15 @@ export class Backup {
         throw error;
       },
     );
-    if (recipe === null || !(await this.folder.hasAll(recipe))) return anew;
+    if (recipe === null) return anew;
     const { base, moment, entries } = recipe;
     const { clock, baseMsMax = Infinity } = this.#host;
     const isOld = clock.wallMs() - moment.takenAtMs > Math.min(baseMsMax, limits.backupBaseMsMax);
     const logBytesMax = Math.max(limits.backupLogBytesMin, base.snapshot?.bytes ?? 0);
-    return { past: { part, base }, needsBase: isOld || bytesOf(entries.slice(1)) > logBytesMax };
+    const needsBase = isOld || bytesOf(entries.slice(1)) > logBytesMax;
+    const mayLack = needsBase || !this.#hasTaken;
+    if (mayLack && !(await this.folder.hasAll(filesOfRecipe(recipe)))) return anew;
+    return { past: { part, base }, needsBase };
   }
 
   readonly #onBytes = (coming: number, come: number): void => {

@@ -19,25 +19,31 @@ export async function checkBackup(
   folder: BackupFolder,
   onProgress: (done: number) => void = () => {},
 ): Promise<BackupCheck> {
-  const damage: DbError[] = [];
-  const files = new Map<string, StoredFile>();
+  /** With the last moment that needs what is damaged. */
+  const found: [DbError, number][] = [];
+  const files = new Map<string, [StoredFile, number]>();
   const { numbers } = folder;
   for (let number = numbers[0] ?? 1; number <= (numbers.at(-1) ?? 0); number++) {
     const moment = await momentOrDamage(folder, number);
-    if (moment instanceof DbError) damage.push(moment);
-    else for (const file of filesOf(moment)) files.set(file.name, file);
+    if (moment instanceof DbError) found.push([moment, number]);
+    else for (const file of filesOf(moment)) files.set(file.name, [file, number]);
   }
-  const bytes = bytesOf([...files.values()]);
+  const bytes = bytesOf([...files.values()].map(([file]) => file));
   let readBytes = 0;
-  for (const file of files.values()) {
+  for (const [file, number] of files.values()) {
     try {
       for await (const { length } of readStored(folder, file)) {
         onProgress((readBytes += length) / bytes);
       }
     } catch (error) {
       if (!(error instanceof DbError) || error.code !== "BACKUP_DAMAGED") throw error;
-      damage.push(error);
+      found.push([error, number]);
     }
   }
+  // `--keep` may have removed the oldest ones meanwhile.
+  await folder.list();
+  const damage = found.flatMap(([error, number]) =>
+    number < (folder.numbers[0] ?? 0) ? [] : [error],
+  );
   return { moments: numbers.length, files: files.size, bytes, damage };
 }

@@ -5,13 +5,22 @@ import { readWhole, replaceFile } from "../cluster/directory/small-file.ts";
 import { clusterName } from "../cluster/names.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
-import { filesOf, filesOfBase, type Moment, type StoredFile } from "./moment.ts";
-import { damaged, readSmall, type Seal, sealWhole, sha256Of, type Shelf } from "./stored-file.ts";
-import type { Recipe } from "./timeline.ts";
+import { filesOfBase, type Moment, partOf, type StoredFile } from "./moment.ts";
+import {
+  damaged,
+  isLongEnough,
+  readSmall,
+  type Seal,
+  sealWhole,
+  sha256Of,
+  type Shelf,
+} from "./stored-file.ts";
 
 /** Name of the file that says what a folder is. */
 export const LABEL_FILE = "kvorum-backup.json";
 const FORMAT = 1;
+/** More than follow one base. */
+const CACHED_MOMENTS_MAX = 2048;
 const MOMENTS = "moments";
 const MOMENT_NAME = /^(\d{8,})\.json$/;
 const SHARD_FOLDER = /^shard-\d+$/;
@@ -57,7 +66,7 @@ export class BackupFolder implements Shelf {
       throw new DbError("NO_BACKUP", `${shelf.directory} holds no backup: no ${LABEL_FILE} there`);
     }
     const folder = new BackupFolder(shelf, label);
-    await folder.#list();
+    await folder.list();
     return folder;
   }
 
@@ -81,7 +90,7 @@ export class BackupFolder implements Shelf {
       if (known === null) await replaceFile(disk, directory, LABEL_FILE, encodeLabel(label));
       await makeDirectories(disk, `${directory}/${MOMENTS}`);
       const folder = new BackupFolder(shelf, label);
-      await folder.#list();
+      await folder.list();
       folder.#lock = lock;
       return folder;
     } catch (error) {
@@ -109,21 +118,20 @@ export class BackupFolder implements Shelf {
     if (!isWhole) throw damaged(path, "is changed or cut");
     if (clusterId !== this.label.clusterId) throw damaged(path, "is of another cluster");
     if (moment.number !== number) throw damaged(path, "is the file of another moment");
-    this.#moments.set(number, moment);
+    this.#remember(moment);
     return moment;
   }
 
   /** Whether the file of a moment is there, also after a {@link commit} that has failed. */
   async has(number: number): Promise<boolean> {
-    if (!this.#numbers.includes(number)) await this.#list();
+    if (!this.#numbers.includes(number)) await this.list();
     return this.#numbers.includes(number);
   }
 
-  /** Whether the files that make a shard are there: nothing is built on what has been deleted. */
-  async hasAll({ shard, base, entries }: Recipe): Promise<boolean> {
-    const names = new Set(await this.disk.list(`${this.directory}/shard-${shard}`));
-    const isThere = ({ name }: StoredFile): boolean => names.has(name.slice(name.indexOf("/") + 1));
-    return filesOfBase(base).every(isThere) && entries.every(isThere);
+  /** Whether files are there, and long enough: nothing is built on what is deleted or cut. */
+  async hasAll(files: readonly StoredFile[]): Promise<boolean> {
+    for (const file of files) if (!(await isLongEnough(this, file))) return false;
+    return true;
   }
 
   /** Whether a file was fetched for a moment, and not for an earlier one. */
@@ -144,7 +152,7 @@ export class BackupFolder implements Shelf {
     const name = momentName(moment.number);
     const bytes = sealWhole(this, name, Buffer.from(`${JSON.stringify(file, null, 1)}\n`));
     await replaceFile(disk, `${directory}/${MOMENTS}`, name.slice(MOMENTS.length + 1), bytes);
-    this.#moments.set(moment.number, moment);
+    this.#remember(moment);
     if (isNew) this.#numbers.push(moment.number);
   }
 
@@ -152,11 +160,8 @@ export class BackupFolder implements Shelf {
   async removeBefore(number: number): Promise<number> {
     const gone = this.#numbers.filter((each) => each < number);
     if (gone.length === 0) return 0;
+    const named = await this.#sharedFrom(number);
     this.#numbers = this.#numbers.slice(gone.length);
-    const named = new Set<string>();
-    for (const each of this.#numbers) {
-      for (const { name } of filesOf(await this.moment(each))) named.add(name);
-    }
     for (const each of gone) {
       await this.disk.remove(`${this.directory}/${momentName(each)}`);
       this.#moments.delete(each);
@@ -182,7 +187,30 @@ export class BackupFolder implements Shelf {
     await this.#lock?.release();
   }
 
-  async #list(): Promise<void> {
+  #remember(moment: Moment): void {
+    this.#moments.set(moment.number, moment);
+    if (this.#moments.size > CACHED_MOMENTS_MAX)
+      this.#moments.delete(this.#moments.keys().next().value!);
+  }
+
+  /** What moments from one on may have of earlier ones: a base shares with the one before it. */
+  async #sharedFrom(number: number): Promise<ReadonlySet<string>> {
+    const shared = new Set<string>();
+    const open = new Set((await this.moment(number)).shards.map(({ shard }) => shard));
+    for (const each of this.#numbers.filter((other) => other >= number)) {
+      const moment = await this.moment(each);
+      for (const shard of open) {
+        const base = partOf(moment, shard)?.base;
+        for (const { name } of base ? filesOfBase(base) : []) shared.add(name);
+        if (base !== null) open.delete(shard);
+      }
+      if (open.size === 0) break;
+    }
+    return shared;
+  }
+
+  /** Looks anew which moments there are. */
+  async list(): Promise<void> {
     const names = await this.disk.list(`${this.directory}/${MOMENTS}`);
     const numbers = names.flatMap((name) => Number(MOMENT_NAME.exec(name)?.[1] ?? 0) || []);
     this.#numbers = numbers.toSorted((left, right) => left - right);

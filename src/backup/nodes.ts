@@ -161,6 +161,10 @@ export class SourceNodes {
     this.#failed.set(id, ++this.#failures);
   }
 
+  forgetFailures(): void {
+    this.#failed.clear();
+  }
+
   /** What the nodes hold goes with the connections. */
   close(): void {
     this.#given?.close();

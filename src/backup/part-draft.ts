@@ -1,5 +1,6 @@
 // What a moment will have of one shard, while it is being fetched from one node.
 import { viewOf } from "../base/bytes.ts";
+import { invariant } from "../base/invariant.ts";
 import type { HeldFiles, ShardEnd } from "../cluster/backups/backup-types.ts";
 import { type Frame, FrameReader } from "../cluster/backups/entry-frames.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
@@ -34,7 +35,8 @@ export function orderOf({ type, data }: Frame): number | null {
 }
 
 export class PartDraft {
-  readonly node: SourceNode;
+  /** Another one may take its place, unless it {@link needsNode}. */
+  node: SourceNode;
   readonly #place: PartPlace;
   readonly #folder: BackupFolder;
   /** Null: the part needs no base. */
@@ -57,6 +59,11 @@ export class PartDraft {
     this.#isContinued = place.past !== null;
   }
 
+  /** Its node holds a base that has not come yet. */
+  get needsNode(): boolean {
+    return this.#holds > 0 && this.#base === null;
+  }
+
   /** Lets the node hold a base. Only a cut that is made afterwards is sure to lie behind it. */
   async hold(): Promise<void> {
     // The log behind an old snapshot may have been moved, and cannot be read back then.
@@ -72,8 +79,8 @@ export class PartDraft {
     this.#isContinued = false;
     await this.close();
     if (wasContinued && this.#held !== null) return this.reach(end);
-    if (this.#holds > 1) throw notNow(`node ${this.node.id} does not keep its log`);
     this.#base = null;
+    if (this.#holds > 1) throw notNow(`node ${this.node.id} does not keep its log`);
     await this.hold();
     return false;
   }
@@ -87,7 +94,8 @@ export class PartDraft {
       if (bytes === null) return false;
       const reader = new FrameReader(`what node ${this.node.id} has sent`);
       for (const frame of reader.add(bytes)) {
-        if (frame.index !== this.#index++) throw notNow(`node ${this.node.id} leaves entries out`);
+        invariant(frame.index === this.#index, "a node leaves no entry out");
+        this.#index++;
         if (frame.index === known?.lastIndex && frame.checksum !== known.lastChecksum) return false;
         // A copy that was given a snapshot may still have entries that never held.
         if (frame.index === last && orderOf(frame) !== orderMs) return false;

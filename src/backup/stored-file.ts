@@ -21,6 +21,8 @@ type SealPiece = (piece: Uint8Array) => Uint8Array;
 export interface Seal {
   /** Tells one key from another, and nothing of it. */
   readonly keyCheck: string;
+  /** A sealed piece is so much longer. */
+  readonly extraBytes: number;
   /** For a new file: its first piece, and what seals the others, one after the other. */
   begin(name: string): { readonly head: Uint8Array; readonly seal: SealPiece };
   /** What opens the pieces behind that first one; null from it: not as it was sealed. */
@@ -116,6 +118,32 @@ export async function* readStored(shelf: Shelf, stored: StoredFile): AsyncGenera
   }
   if (left > 0) throw damaged(path, `is cut: ${left} bytes are missing`);
   if (hash.digest("hex") !== stored.sha256) throw damaged(path, "is changed, or another file");
+}
+
+/** Whether a file is there, and not cut. Its contents are not looked at. */
+export async function isLongEnough(shelf: Shelf, { name, bytes }: StoredFile): Promise<boolean> {
+  const path = `${shelf.directory}/${name}`;
+  const file = await shelf.disk.open(path, { mode: "read" }).catch((error: unknown) => {
+    if (codeOf(error) === "ENOENT") return null;
+    throw error;
+  });
+  if (file === null) return false;
+  try {
+    const size = await file.size();
+    if (shelf.seal === null) return size >= bytes;
+    const head = new Uint8Array(LENGTH_BYTES);
+    let sealedBytes = 0;
+    for (let at = 0; sealedBytes < bytes;) {
+      if ((await file.read(head, 0, LENGTH_BYTES, at)) < LENGTH_BYTES) return false;
+      const length = viewOf(head).getUint32(0, true);
+      if (length === 0 || at + LENGTH_BYTES + length > size) return false;
+      if (at > 0) sealedBytes += length - shelf.seal.extraBytes;
+      at += LENGTH_BYTES + length;
+    }
+    return true;
+  } finally {
+    await file.close();
+  }
 }
 
 /** The bytes of a small file that is written whole. */

@@ -125,17 +125,26 @@ export async function noSuchTime(folder: BackupFolder, timeMs: number): Promise<
 }
 
 /**
- * Removes the moments that no time since `sinceMs` needs; the newest always stays.
+ * Removes the moments that no time of a last span needs; the newest always stays. This machine's
+ * clock and order time must agree that one is old: either may have leapt.
  *
- * @param sinceMs By the clock of who takes them.
  * @returns How many have gone.
  */
-export async function keepSince(folder: BackupFolder, sinceMs: number): Promise<number> {
-  let oldest = await newestMoment(folder);
-  // One that was taken before shows the beginning of that time.
-  while (oldest.takenAtMs > sinceMs && oldest.number > folder.numbers[0]!) {
-    oldest = await folder.moment(oldest.number - 1);
+export async function keepLast(
+  folder: BackupFolder,
+  spanMs: number,
+  nowMs: number,
+): Promise<number> {
+  const newest = await newestMoment(folder);
+  // The last one that was taken before shows the beginning of the span.
+  let oldest: Moment | null = null;
+  for (const each of folder.numbers) {
+    const moment = await momentOrDamage(folder, each);
+    if (moment instanceof DbError) continue;
+    if (Math.min(nowMs - moment.takenAtMs, newest.timeMs - moment.timeMs) < spanMs) break;
+    oldest = moment;
   }
+  if (oldest === null) return 0;
   let number = oldest.number;
   for (const { shard } of oldest.shards) {
     const recipe = await recipeOf(folder, oldest, shard, oldest.timeMs);

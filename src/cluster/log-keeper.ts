@@ -48,11 +48,15 @@ export class LogKeeper {
     return this.#backups.get(name)?.from.get(shard) ?? Infinity;
   }
 
-  /** A backup is there, and catching up. */
+  /** A backup is there. It catches up while it wants what snapshots have let the log forget. */
   onBackupReads(name: string): void {
     const needs = this.#backups.get(name);
-    if (needs === undefined || needs.from.size === 0) return;
-    needs.seenMs = this.#servedMs = this.#node.environment.clock.monotonicMs();
+    if (needs === undefined) return;
+    const { environment, shards } = this.#node;
+    needs.seenMs = environment.clock.monotonicMs();
+    for (const [shard, index] of needs.from) {
+      if (index <= (shards.get(shard)?.snapshots.index ?? 0)) this.#servedMs = needs.seenMs;
+    }
   }
 
   /** With the node's tick. */

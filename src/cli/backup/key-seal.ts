@@ -44,6 +44,7 @@ export function sealOf(key: Uint8Array): Seal {
     Buffer.from(hkdfSync("sha256", key, salt, use, KEY_BYTES));
   return {
     keyCheck: derived(MAGIC, "key check").toString("hex", 0, 8),
+    extraBytes: TAG_BYTES,
     begin(name) {
       const head = Buffer.concat([MAGIC, randomBytes(SALT_BYTES)]);
       const [own, nextNonce] = [derived(head, name), counting()];

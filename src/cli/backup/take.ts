@@ -5,7 +5,7 @@ import { Backup, type BackupHost } from "../../backup/backup.ts";
 import { bytesOf, filesOf, type Moment } from "../../backup/moment.ts";
 import { mayPass } from "../../backup/nodes.ts";
 import { recipesFor } from "../../backup/restore.ts";
-import { filesOfRecipe, keepSince, timeText } from "../../backup/timeline.ts";
+import { filesOfRecipe, keepLast, timeText } from "../../backup/timeline.ts";
 import { DbError } from "../../base/errors.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { RespClient } from "../../client/resp-client.ts";
@@ -21,7 +21,7 @@ const PATIENCE_MS = 30_000;
 /** A node that saves a snapshot first says nothing meanwhile. */
 const SILENCE_MS_MAX = 120_000;
 const FOLLOW_MS = 1000;
-/** Old moments are looked for so often: all that stay are read for that. */
+/** Old moments are looked for so often: all files are listed for that. */
 const KEEP_EVERY_MS = 600_000;
 
 /** What commander makes of the flags. */
@@ -39,6 +39,8 @@ export async function takeBackup(directory: string, flags: TakeFlags): Promise<v
   const backup = await keepAlive(Backup.open(hostOf(flags, progress), shelfOf(directory, flags)));
   const after = flags.after === undefined ? null : new AfterCommand(flags.after, backup.folder);
   try {
+    // First, too: the disk may be full of what is to go.
+    await removeOld(backup, flags);
     const first = await keepAlive(backup.take());
     progress.end();
     await tellMoment(backup, first, (performance.now() - startedMs) / 1000, flags);
@@ -89,15 +91,20 @@ async function tellMoment(
 }
 
 /** Tells the cluster, and removes what `--keep` does not ask for. */
-async function tidyUp(backup: Backup, moment: Moment, { keep }: Partial<TakeFlags>): Promise<void> {
+async function tidyUp(backup: Backup, moment: Moment, flags: Partial<TakeFlags>): Promise<void> {
   try {
     await backup.report(moment, `${hostname()}:${backup.folder.directory}`);
   } catch (error) {
     if (!(error instanceof DbError)) throw error;
     warn(`the backup is whole, but the cluster has not heard of it: ${error.message}`);
   }
+  await removeOld(backup, flags);
+}
+
+async function removeOld({ folder }: Backup, { keep }: Partial<TakeFlags>): Promise<void> {
+  if (keep === undefined || folder.numbers.length === 0) return;
   try {
-    if (keep !== undefined) await keepSince(backup.folder, Date.now() - keep);
+    await keepLast(folder, keep, Date.now());
   } catch (error) {
     if (!(error instanceof DbError) || error.code !== "BACKUP_DAMAGED") throw error;
     warn(`nothing old is removed while a moment that shall stay is damaged: ${error.message}`);

@@ -2,7 +2,7 @@
 // reads them. Nothing of it is on disk: a node that ends holds nothing any more.
 import { codeOf, DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { nameOf } from "../../keyspace/memory/value-log/value-files.ts";
+import { type HeldValueFiles, nameOf } from "../../keyspace/memory/value-log/value-files.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import type { Shard } from "../shard.ts";
 import { type HeldFiles, type HeldValues, SNAPSHOT_FILE } from "./backup-types.ts";
@@ -40,21 +40,28 @@ export class HeldBase {
       const files = { snapshot: null, values: shard.values === null ? null : [] };
       return new HeldBase(disk, shard, null, files, () => {});
     }
-    const held = shard.values?.hold() ?? null;
-    const letValuesGo = (): void => held?.release();
+    // A snapshot of the same index may take its place until it is open, and name more values.
+    const early = shard.values?.hold();
+    let held: HeldValueFiles | undefined;
+    let file: DiskFile | undefined;
     try {
-      const values: HeldValues[] = [];
-      for (const { number, file, settledBytes } of held?.files ?? []) {
-        values.push({ number, bytes: await file.size(), settledBytes });
-      }
-      const file = await disk.open(newest.path, { mode: "read" });
+      file = await disk.open(newest.path, { mode: "read" });
+      held = shard.values?.hold();
       const snapshot = { index: newest.index, bytes: await file.size() };
+      const values: HeldValues[] = [];
+      for (const { number, file: each, settledBytes } of held?.files ?? []) {
+        values.push({ number, bytes: await each.size(), settledBytes });
+      }
       failpoints.reached?.("backup.base.held");
-      return new HeldBase(disk, shard, file, { snapshot, values: held && values }, letValuesGo);
+      const files = { snapshot, values: held === undefined ? null : values };
+      return new HeldBase(disk, shard, file, files, () => held?.release());
     } catch (error) {
-      letValuesGo();
+      held?.release();
+      await file?.close();
       const isReplaced = codeOf(error) === "ENOENT" || shard.values?.isClosed === true;
       throw isReplaced ? notNow("the snapshot has just been replaced") : error;
+    } finally {
+      early?.release();
     }
   }
 

@@ -108,9 +108,11 @@ function note(session: Session, args: Args, reply: Reply): void {
     return;
   }
   const where = Buffer.from(word(args, 4), "latin1").toString();
-  const { systemData } = session.server;
+  const { systemData, clock } = session.server;
   answerWith(session, async () => {
-    await systemData.set(BACKUP_PREFIX + name, encodeNote({ timeMs, where, follows }));
+    // A moment of the future would never be old.
+    const known = { timeMs: Math.min(timeMs, Math.floor(clock.wallMs())), where, follows };
+    await systemData.set(BACKUP_PREFIX + name, encodeNote(known));
     // Each backup into a new folder has a name of its own.
     const notes = systemData.entries(BACKUP_PREFIX);
     notes.sort(([, left], [, right]) => decodeNote(right).timeMs - decodeNote(left).timeMs);
