@@ -201,6 +201,28 @@ test("commands that cannot run are named, and the others run", async () => {
   expect([code, await contentsOf(target)]).toEqual([1, { "0 a": 'string -1 "2"' }]);
 });
 
+test("commands whose answer got lost do not count as done", async () => {
+  const proxy = await losingProxy(kvorum.port, "LPUSH");
+  const path = commandsFile(["INCR", "a"], ["LPUSH", "a", 1]);
+  const outcome = await importer.run(path, "-p", String(proxy.port));
+  expect(outcome).toEqual([1, expect.stringMatching(/not checked: .* --compare/)]);
+});
+
+test("SORT finds the weights of its moment, in whatever shards they are", async () => {
+  const names = Array.from({ length: 12 }, (_, at) => `${at}`);
+  const path = commandsFile(
+    ["RPUSH", "{l}", ...names],
+    ...names.map((name, at) => ["SET", `weight:${name}`, -at]),
+    ["SORT", "{l}", "BY", "weight:*", "STORE", "{l}sorted"],
+    ...names.map((name, at) => ["SET", `weight:${name}`, at]),
+  );
+  const divided = await KvorumServer.start(lab, { fsync: "no", shards: 3 });
+  expect((await new Importer(lab, divided.port).run(path))[0]).toBe(0);
+  const { items } = await divided.with((each) => each.call("LRANGE", "{l}sorted", 0, -1));
+  expect(items.map(({ text }) => text)).toEqual(names.toReversed());
+  await divided.kill();
+});
+
 test("a SET that is longer than an argument may be", async () => {
   const path = commandsFile(
     ["SET", "long", Buffer.alloc(65 << 20, "ab"), "PXAT", FAR_MS],

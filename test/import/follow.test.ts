@@ -9,7 +9,7 @@ import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import type { Argument, RespConnection } from "../support/resp-connection.ts";
 import { change, FAR_MS, fill } from "./all-types.ts";
 import { contentsOf } from "./contents.ts";
-import { Importer, losingProxy, outcomeOf } from "./importer.ts";
+import { Importer, losingProxy, outcomeOf, stallingProxy } from "./importer.ts";
 
 const OVER = "Redis and Kvorum have the same data. Clients may go over to Kvorum.";
 const FOLLOWS = /Kvorum follows/;
@@ -78,6 +78,19 @@ async function keepWriting(
     state.isStopped = true;
     return writing;
   };
+}
+
+/** Runs an import, and kills it when it sends a word to Kvorum. */
+async function killAt(word: string, ...args: readonly string[]): Promise<void> {
+  const proxy = await stallingProxy(kvorum.port, word);
+  const program = importer.launch(...args, "-p", proxy.port);
+  await proxy.stalled;
+  await program.kill();
+}
+
+/** Exit code 1, and a text. */
+function failure(text: string): unknown {
+  return [1, expect.stringContaining(text)];
 }
 
 const isThere = isInstalled(redisProgram);
@@ -257,3 +270,134 @@ describe.skipIf(!isThere)("what goes wrong", () => {
     await expectFinish("--replace", "--delete");
   });
 });
+
+describe.skipIf(!isThere)("an import that was superseded", () => {
+  beforeAll(() => startKvorum(1));
+
+  test("does not empty Kvorum for a new copy", async () => {
+    await startRedis("--repl-backlog-size", "16kb");
+    const program = await following();
+    program.signal("SIGSTOP");
+    await source.call("CLIENT", "KILL", "TYPE", "replica");
+    for (let at = 0; at < 100; at++) await source.call("SET", "filling", Buffer.alloc(10_000));
+    await expectFinish();
+    await target.call("SET", "live", 1);
+    program.signal("SIGCONT");
+    expect(await outcomeOf(program)).toEqual(failure("[TAKEN_OVER]"));
+    expect((await target.call("GET", "live")).text).toBe("1");
+  });
+
+  test("follows no more events", async () => {
+    await startRedis("--rename-command", "PSYNC", "", "--notify-keyspace-events", "EA");
+    await source.call("SET", "key", 1);
+    const program = await following();
+    expect(await importer.run(url, "--finish")).toEqual(failure("--replace --delete"));
+    await arrived();
+    await expectFinish("--replace", "--delete");
+    await source.call("DEL", "key");
+    await expect.poll(() => program.output, { timeout: 10_000 }).toContain("[TAKEN_OVER]");
+    expect((await target.call("GET", "key")).text).toBe("1");
+  });
+
+  test("loads no more keys", async () => {
+    await startRedis();
+    await source.call("FUNCTION", "LOAD", libraryOf("first"));
+    await source.call("SET", "timed", 1, "PXAT", FAR_MS);
+    const proxy = await stallingProxy(kvorum.port, "FUNCTION");
+    const program = importer.launch(url, "--follow", "-p", proxy.port);
+    await proxy.stalled;
+    expect(await importer.run("--detach")).toEqual([0, expect.stringContaining("only a part")]);
+    proxy.open();
+    expect(await outcomeOf(program)).toEqual(failure("[TAKEN_OVER]"));
+    expect(await contentsOf(target)).toEqual({});
+  });
+
+  test("by a plain one that was broken off cannot go on", async () => {
+    await startRedis();
+    await (await following()).kill();
+    await source.call("INCR", "n");
+    await killAt("SCAN", url, "--replace", "--delete");
+    expect(await importer.run(url, "--finish", "--quick")).toEqual(failure("cannot go on"));
+    expect((await importer.run(url, "--replace", "--delete"))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual(await contentsOf(source));
+  });
+
+  test("may have left held expiries: --detach sets them, but not of one that runs", async () => {
+    await startRedis();
+    const program = await following("--db", "2");
+    expect(await importer.run("--detach")).toEqual(failure("kvorum import --detach --db 2"));
+    await program.kill();
+    await target.pipeline([["FLUSHALL"], ["SET", "timed", 1, "PXAT", 5e13 + FAR_MS]]);
+    expect((await importer.run("--detach"))[0]).toBe(0);
+    expect(await contentsOf(target)).toEqual({ "0 timed": `string ${FAR_MS} "1"` });
+  });
+});
+
+describe.skipIf(!isThere)("clients are not told to go over", () => {
+  beforeAll(() => startKvorum(1));
+
+  test("after a break while expiries were set", async () => {
+    await startRedis();
+    await source.call("SET", "timed", 1, "PXAT", FAR_MS);
+    await killAt("PEXPIREAT", url, "--finish");
+    await source.call("SET", "late", 1);
+    expect(await importer.run(url, "--finish")).toEqual(failure("not compared"));
+    expect(await contentsOf(target)).toEqual({ "0 timed": `string ${FAR_MS} "1"` });
+  });
+
+  test("after a --detach of a part was broken off", async () => {
+    await startRedis();
+    await source.call("SET", "lost", 1);
+    await killAt("lost", url, "--follow");
+    await killAt("SCAN", "--detach");
+    expect(await importer.run(url, "--finish")).toEqual(failure("only a part of the data"));
+  });
+
+  test("when an earlier run has left out keys", async () => {
+    await startRedis("--databases", "20");
+    await source.pipeline([
+      ["SELECT", 17],
+      ["SET", "far", 1],
+    ]);
+    await (await following()).kill();
+    expect(await importer.run(url, "--finish", "--quick")).toEqual(failure("of database 17"));
+  });
+
+  test("while a library is missing that an earlier run has left out", async () => {
+    await startRedis();
+    await source.call("FUNCTION", "LOAD", libraryOf("wanted"));
+    await target.call("FUNCTION", "LOAD", libraryOf("hindering"));
+    await (await following()).kill();
+    expect(await importer.run(url, "--finish")).toEqual(failure("not copied: library wanted"));
+    await target.pipeline([
+      ["FUNCTION", "FLUSH"],
+      ["FUNCTION", "LOAD", libraryOf("wanted")],
+    ]);
+    await expectFinish();
+  });
+
+  test("when a command has failed whose answer got lost", async () => {
+    await startRedis();
+    const proxy = await losingProxy(kvorum.port, "LPUSH");
+    await following("-p", String(proxy.port));
+    await target.call("SET", "queue", "in the way");
+    await source.call("LPUSH", "queue", 1);
+    await arrived();
+    expect(await importer.run(url, "--finish", "--quick")).toEqual(failure('differs: "queue"'));
+  });
+
+  test("but without a doubt, --quick does not compare", async () => {
+    await startRedis();
+    await following();
+    await arrived();
+    await expect
+      .poll(() => target.ask("GET", "kvorum-import:position"), PATIENT)
+      .toMatch(/isOpen\W+false/);
+    const [code, output] = await importer.run(url, "--finish", "--quick");
+    expect([code, output]).toEqual([0, expect.not.stringContaining("DIFFERENT")]);
+  });
+});
+
+function libraryOf(name: string): string {
+  return `#!lua name=${name}\nredis.register_function("one", function() return 1 end)`;
+}

@@ -1,5 +1,5 @@
 // `kvorum import` as a process, and a way to Kvorum that breaks.
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { onTestFinished } from "vitest";
 import { kvorumPath } from "../support/kvorum-server.ts";
@@ -45,14 +45,50 @@ export async function outcomeOf(program: Program): Promise<[number | null, strin
   return [code, program.output];
 }
 
-/** Passes connections on to a port, and loses the answer to every third transaction. */
-export async function losingProxy(port: number): Promise<{ port: number; losses: () => number }> {
+/** Passes connections on to a port, and keeps back the first command with a word until `open`. */
+export async function stallingProxy(
+  port: number,
+  word: string,
+): Promise<{ port: string; stalled: Promise<unknown>; open: () => void }> {
+  const events = new EventEmitter();
+  const stalled = once(events, "stalled");
+  let isFirst = true;
+  const server = createServer((client) => {
+    const upstream = connect(port, "127.0.0.1");
+    client.on("data", (bytes: Buffer) => {
+      if (isFirst && bytes.includes(word)) {
+        isFirst = false;
+        upstream.cork();
+        events.once("open", () => upstream.uncork()).emit("stalled");
+      }
+      upstream.write(bytes);
+    });
+    upstream.pipe(client);
+    client.on("error", () => {}).on("close", () => upstream.destroy());
+    upstream.on("error", () => {}).on("close", () => client.destroy());
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close());
+  const open = (): void => void events.emit("open");
+  return { port: String((server.address() as AddressInfo).port), stalled, open };
+}
+
+/**
+ * Passes connections on to a port, and loses the answer to every third transaction.
+ *
+ * @param word To those with this word instead.
+ */
+export async function losingProxy(
+  port: number,
+  word?: string,
+): Promise<{ port: number; losses: () => number }> {
   let [transactions, losses] = [0, 0];
   const server = createServer((client) => {
     const upstream = connect(port, "127.0.0.1");
     let isDoomed = false;
     client.on("data", (bytes: Buffer) => {
-      if (bytes.subarray(-6).toString() === "EXEC\r\n") isDoomed = ++transactions % 3 === 0;
+      if (word !== undefined) isDoomed = bytes.includes(word);
+      else if (bytes.subarray(-6).toString() === "EXEC\r\n") isDoomed = ++transactions % 3 === 0;
       upstream.write(bytes);
     });
     upstream.on("data", (bytes: Buffer) => {

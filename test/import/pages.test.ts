@@ -1,8 +1,9 @@
 // Values that an import takes apart, because they are large or packed in a form that is not known:
 // nothing of them may be lost. Both servers are Kvorums, which have all types and expiring fields.
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { differenceOf } from "../../src/cli/import/compare-key.ts";
 import { copyKey } from "../../src/cli/import/copy-key.ts";
+import { Draft } from "../../src/cli/import/draft.ts";
 import { Link } from "../../src/cli/import/link.ts";
 import type { ImportContext } from "../../src/cli/import/context.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -112,6 +113,27 @@ test("streams with groups, consumers and what they have not acknowledged", async
   expect(right).toEqual(left);
   await make(["XACK", "stream", "group", "2-1"]);
   expect(await differenceOf(context, Buffer.from("stream"), 0)).toBe("other groups of the stream");
+});
+
+test.each<[string, number, string, Argument[]]>([
+  ["RPUSH", 2, "lost list", ["RPUSH", "lost list", ...elements]],
+  ["XGROUP", 1, "lost stream", ["XADD", "lost stream", "1-1", "a", 1]],
+  ["SETRANGE", 1, "lost string", ["SETRANGE", "lost string", 17 << 20, "x"]],
+  ["RENAME", 1, "lost at last", ["SET", "lost at last", 1]],
+])("a draft that is evicted before %s %i is not published", async (word, times, name, command) => {
+  const { target } = context;
+  const key = Buffer.from(name);
+  await make(command);
+  await target.ask("SET", key, "old");
+  const send = target.send.bind(target);
+  let seen = 0;
+  const spy = vi.spyOn(target, "send").mockImplementation(async (words) => {
+    if (words[0] === word && ++seen === times) await send(["DEL", new Draft(target, key).name]);
+    return send(words);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await copyKey(context, key, HUGE, false)).toMatchObject({ kind: "failed" });
+  expect(await target.ask("GET", key)).toMatchObject({ bytes: Buffer.from("old") });
 });
 
 test("a key that is there stays when it shall", async () => {

@@ -4,7 +4,6 @@ import { differenceOf } from "./compare-key.ts";
 import { isOnlyInTarget } from "./copy-all.ts";
 import { countText, ImportProgress, type ImportSize } from "./import-progress.ts";
 import { type ImportPlan, keyText, withContext } from "./context.ts";
-import { isPositionKey } from "./replay/lanes.ts";
 import { doubtfulKeys, surplusKeys } from "./sift.ts";
 import { visitAll } from "./walk.ts";
 
@@ -59,7 +58,7 @@ export async function compareAll(
         );
         if (allowsMore) return;
         await visitAll(context, context.target, surplusKeys(context), async (key) => {
-          if (isPositionKey(key) || !(await isOnlyInTarget(context, key))) return;
+          if (!(await isOnlyInTarget(context, key))) return;
           differs(key, "only in Kvorum");
           counts.more++;
         });

@@ -4,14 +4,14 @@ import { quoted } from "../console/reply-format.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { ImportProgress } from "./import-progress.ts";
-import { Link } from "./link.ts";
+import { Link, type LinkAddress } from "./link.ts";
 import type { Page } from "./pages.ts";
 import { DbError } from "../../base/errors.ts";
 import { setTimeout as pause } from "node:timers/promises";
 
 /** What to do with Kvorum, wherever the data come from. */
 export interface TargetPlan {
-  readonly target: ClientAddress;
+  readonly target: LinkAddress;
   /** Null: all. */
   readonly database: number | null;
   /** Keys that both have: taken from Redis, left as they are, or a reason not to begin. */

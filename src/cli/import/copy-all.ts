@@ -3,6 +3,7 @@ import { copyKey } from "./copy-key.ts";
 import { countText, ImportProgress, type ImportSize, keysText } from "./import-progress.ts";
 import { expiryOf, type Link } from "./link.ts";
 import { type ImportPlan, keyText, withContext, patiently, type ImportContext } from "./context.ts";
+import { isPositionKey } from "./replay/lanes.ts";
 import { surplusKeys } from "./sift.ts";
 import { scan, visitAll } from "./walk.ts";
 import { numberOf } from "../replies.ts";
@@ -64,12 +65,12 @@ export async function deleteOthers(plan: ImportPlan, databases: readonly number[
   }
 }
 
-/** Whether Kvorum has a key that Redis does not have. */
+/** Whether Kvorum has a key that Redis does not have, other than a position. */
 export async function isOnlyInTarget(context: ImportContext, key: Buffer): Promise<boolean> {
   const has = async (link: Link): Promise<boolean> =>
     numberOf(await patiently(context, () => link.ask("EXISTS", key))) === 1;
   const { source, target } = context;
-  if (await has(source)) return false;
+  if (isPositionKey(key) || (await has(source))) return false;
   await context.catchUp?.();
   if (!target.isHeld) return has(target);
   // A source that is a replica hides an expired key before it deletes it.

@@ -1,7 +1,7 @@
 // One key from Redis to Kvorum: as Redis packs it where that is small and understood, else in
 // pages.
 import { textOf } from "../../client/resp-client.ts";
-import { Draft } from "./draft.ts";
+import { Draft, lostDraft } from "./draft.ts";
 import { expiryOf, Refusal, type Link } from "./link.ts";
 import { isRefusal, patiently, type ImportContext } from "./context.ts";
 import { STRING_PAGE_BYTES } from "./pages.ts";
@@ -99,15 +99,22 @@ async function copyInPages(
   await draft.discard();
   try {
     const step = await stepFor(source, key, type.count, bytes);
+    let count: number | null = 0;
     for await (const page of type.pages(source, key, step)) {
       context.signal.throwIfAborted();
-      await type.write(target, draft.name, page);
+      if (page.elements.length === 0) continue;
+      const added = await type.write(target, draft.name, page);
+      count = count === null || added === null ? null : count + added;
+      if (typeName === "hash")
+        for (const [, , time] of page.elements) draft.noteField(Number(time ?? 0));
       context.onPage(key, page);
       await draft.limitLife();
     }
     await type.copyRest?.(source, key, target, draft.name);
     const expireAt = await expiryOf(source, key);
     if (expireAt === null) return { kind: "gone" };
+    if (count !== null && numberOf(await target.ask(type.count, draft.name)) !== count)
+      throw lostDraft();
     return { kind: (await draft.publish(expireAt, keeps)) ? "copied" : "kept" };
   } finally {
     await draft.discard();

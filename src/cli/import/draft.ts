@@ -1,5 +1,6 @@
 // A value that comes in parts: it is put together under another name, and appears in one step.
 import { viewOf } from "../../base/bytes.ts";
+import { DbError } from "../../base/errors.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { textOf } from "../../client/resp-client.ts";
 import { isRefusal } from "./context.ts";
@@ -32,12 +33,28 @@ function findTags(): Int32Array {
   return found;
 }
 
+/** For a draft that does not have all that was written to it. */
+export function lostDraft(): DbError {
+  return new DbError(
+    "REFUSED",
+    "a part of it was evicted or deleted in Kvorum while it was copied",
+  );
+}
+
+function isDue(timeMs: number | null): boolean {
+  return timeMs !== null && timeMs > 0 && timeMs <= Date.now();
+}
+
 /** The place of a key's value until it is whole. */
 export class Draft {
   /** In the slot of the key: there it can be renamed, whatever its size. */
   readonly name: Buffer;
   readonly #link: Link;
   readonly #key: Buffer;
+  #isThere = false;
+  #isRenameSent = false;
+  /** When the last field of a hash expires, and the hash with it; null: it has no fields. */
+  #fieldsEndMs: number | null = null;
 
   constructor(link: Link, key: Buffer) {
     const tag = tagOf(slotOf(viewOf(key), 0, key.length));
@@ -46,9 +63,21 @@ export class Draft {
     this.#key = key;
   }
 
-  /** Behind each part. */
+  /** Of each field of a hash. @param expireAtMs Unix ms; 0: never. */
+  noteField(expireAtMs: number): void {
+    this.#fieldsEndMs = Math.max(this.#fieldsEndMs ?? 0, expireAtMs === 0 ? Infinity : expireAtMs);
+  }
+
+  /** Behind each part. @throws DbError `REFUSED` when earlier parts are lost. */
   async limitLife(): Promise<void> {
-    await this.#link.ask("PEXPIRE", this.name, String(DRAFT_MS), "NX");
+    const replies = await Promise.all([
+      this.#link.ask("PEXPIRE", this.name, String(DRAFT_MS), "NX"),
+      this.#link.ask("EXISTS", this.name),
+    ]);
+    const [isNew, isThere = false] = replies.map((reply) => textOf(reply) === "1");
+    // One that was there has its expiry: this part has made another. A string is as long even so.
+    if (isThere ? isNew === true && this.#isThere : !isDue(this.#fieldsEndMs)) throw lostDraft();
+    this.#isThere = isThere;
   }
 
   /**
@@ -57,18 +86,23 @@ export class Draft {
    * @param expireAtMs Unix ms; 0: never.
    * @param keeps Whether a key that is there stays as it is.
    * @returns False when it has stayed.
+   * @throws DbError `REFUSED` when it is lost.
    */
   async publish(expireAtMs: number, keeps: boolean): Promise<boolean> {
     const link = this.#link;
     if (expireAtMs === 0) await link.ask("PERSIST", this.name);
     else await link.ask("PEXPIREAT", this.name, String(expireAtMs));
+    const isRepeated = this.#isRenameSent;
+    this.#isRenameSent = true;
     try {
       return textOf(await link.ask(keeps ? "RENAMENX" : "RENAME", this.name, this.#key)) !== "0";
     } catch (error) {
-      // Its time has come, or it was renamed by a call whose answer got lost.
       const isGone = isRefusal(error) && textOf(await link.ask("EXISTS", this.name)) === "0";
       if (!isGone) throw error;
-      return true;
+      if (isDue(expireAtMs) || isDue(this.#fieldsEndMs)) return true;
+      // It was renamed by a call whose answer got lost.
+      if (isRepeated && textOf(await link.ask("EXISTS", this.#key)) === "1") return true;
+      throw lostDraft();
     }
   }
 

@@ -6,6 +6,8 @@ import { copyAll, deleteOthers } from "./copy-all.ts";
 import { keysText } from "./import-progress.ts";
 import { FAR_DATABASE, type ImportPlan, isWanted, type TargetPlan } from "./context.ts";
 import { Journal } from "./replay/journal.ts";
+import { release } from "./replay/release.ts";
+import { Report } from "./report.ts";
 import { nameOf, runIdOf, type Survey, surveySource, surveyTarget } from "./survey.ts";
 
 /** Runs it and tells about it. @returns Whether all keys came over and are the same. */
@@ -22,7 +24,31 @@ export async function runImport(plan: ImportPlan): Promise<boolean> {
   }
   const isHeld = await requireRoom(plan, target, plan.sourceName);
   process.stdout.write(`from ${from} to ${target.title} at ${nameOf(plan.target)}\n`);
-  return transfer({ ...plan, isHeld: isHeld && plan.onlyCompares }, source, target);
+  return superseding({ ...plan, isHeld: isHeld && plan.onlyCompares }, (own) =>
+    transfer(own, source, target),
+  );
+}
+
+/** Runs a copy that may take the place of an import that is not finished: none goes on from it. */
+export async function superseding(
+  plan: ImportPlan,
+  copy: (plan: ImportPlan) => Promise<boolean>,
+): Promise<boolean> {
+  if (!plan.deletes || plan.onlyCompares) return copy(plan);
+  const report = new Report(plan.signal);
+  const journal = new Journal(plan, report);
+  try {
+    if ((await journal.look()) === null) return await copy(plan);
+    await journal.takeOver();
+    await journal.claim();
+    const isWell = await copy({ ...plan, target: journal.target });
+    // A key that could not be copied is still the predecessor's.
+    await (isWell ? journal.remove() : release(journal, plan, report));
+    return isWell;
+  } finally {
+    report.line.end();
+    journal.close();
+  }
 }
 
 /** How many keys a server has in the databases that are wanted. */
@@ -41,8 +67,9 @@ export async function requireRoom(
 ): Promise<boolean> {
   const to = `${target.title} at ${nameOf(plan.target)}`;
   const journal = new Journal(plan, { signal: plan.signal, onWait: () => {} });
-  const isUnderWay =
-    keysIn(plan, target) > 0 && (await journal.isThere().finally(() => journal.close()));
+  const look = async (): Promise<boolean> =>
+    plan.onlyCompares ? journal.isThere() : (await journal.look()) !== null;
+  const isUnderWay = target.keys.size > 0 && (await look().finally(() => journal.close()));
   if (plan.onlyCompares) return isUnderWay;
   if (isUnderWay && !plan.deletes) {
     const choice = "--replace --delete begins anew; kvorum import --detach keeps what has come";

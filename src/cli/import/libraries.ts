@@ -32,6 +32,7 @@ export async function loadLibrary(
     report.counts.libraries++;
   } catch (error) {
     if (!isRefusal(error)) throw error;
+    report.missingLibraries.add(name);
     report.miss(`library ${name}: ${error.message}`);
   }
 }

@@ -12,6 +12,12 @@ import { errorCodeOf } from "../../resp/error-replies.ts";
 /** A word of a command. */
 export type Word = string | Uint8Array;
 
+/** Where a link goes. */
+export interface LinkAddress extends ClientAddress {
+  /** Is awaited before anything is sent there, and throws when nothing may be any more. */
+  readonly fence?: () => Promise<void>;
+}
+
 /** Sends commands; resolves with their replies, errors among them. */
 export type Pipeline = (commands: CommandBuffer) => Promise<ReplyValue[]>;
 
@@ -45,7 +51,7 @@ export class Link {
   readonly name: string;
   /** Whether its expiries are held; they are told as they will be. */
   readonly isHeld: boolean;
-  readonly #address: ClientAddress;
+  readonly #address: LinkAddress;
   readonly #database: number;
   readonly #missing = new Set<string>();
   readonly #broke = (error: Error): never => {
@@ -55,7 +61,7 @@ export class Link {
   #client: RespClient | null = null;
   #opening: Promise<RespClient> | null = null;
 
-  constructor(name: string, address: ClientAddress, database: number, isHeld = false) {
+  constructor(name: string, address: LinkAddress, database: number, isHeld = false) {
     this.name = name;
     this.isHeld = isHeld;
     this.#address = address;
@@ -75,6 +81,7 @@ export class Link {
       throw new DbError("REFUSED", `a piece of ${bytesText(long.length)}; Kvorum takes ${limit}`);
     }
     const client = this.#client?.open === true ? this.#client : await this.#connect();
+    await this.#address.fence?.();
     const reply = await client.send(words).catch(this.#broke);
     if (reply.kind === "error") throw new Refusal(this.name, reply.text);
     return reply;
@@ -83,8 +90,11 @@ export class Link {
   /** The present connection, which is not made anew: what WATCH has seen holds for one alone. */
   async pipeline(): Promise<Pipeline> {
     const client = this.#client?.open === true ? this.#client : await this.#connect();
-    return async ({ bytes, count }) =>
-      count === 0 ? [] : client.sendEncoded(bytes, count).catch(this.#broke);
+    return async ({ bytes, count }) => {
+      if (count === 0) return [];
+      await this.#address.fence?.();
+      return client.sendEncoded(bytes, count).catch(this.#broke);
+    };
   }
 
   /** Sends many commands at once. @throws As {@link ask}, for the first that fails. */

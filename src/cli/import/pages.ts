@@ -2,7 +2,7 @@
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { textOf } from "../../client/resp-client.ts";
 import { bytesOf, type Link, type Word } from "./link.ts";
-import { itemsOf } from "../replies.ts";
+import { itemsOf, numberOf } from "../replies.ts";
 
 /** An element in the words that make it: member and score, field and value. */
 export type Element = readonly Buffer[];
@@ -24,7 +24,8 @@ export interface ValueType {
   readonly isIndexed: boolean;
   /** @param step About how many elements a page has; for strings, bytes. */
   readonly pages: (link: Link, key: Buffer, step: number) => AsyncGenerator<Page, void>;
-  readonly write: (link: Link, key: Buffer, page: Page) => Promise<unknown>;
+  /** @returns By how much the count has grown; null: fields may expire meanwhile. */
+  readonly write: (link: Link, key: Buffer, page: Page) => Promise<number | null>;
   /** Whether a key has these elements, where they belong. */
   readonly has: (link: Link, key: Buffer, page: Page) => Promise<boolean>;
   /** Copies what a value has beside its elements. */
@@ -74,26 +75,32 @@ export async function* pagesByCursor(
   } while (cursor !== "0");
 }
 
-/** Adds elements by a command that takes many, in commands of some megabytes. */
+/**
+ * Adds elements by a command that takes many, in commands of some megabytes.
+ *
+ * @returns The sum of the replies.
+ */
 export async function addAll(
   link: Link,
   command: string,
   key: Buffer,
   elements: readonly Element[],
-): Promise<void> {
+): Promise<number> {
+  let sum = 0;
   let words: Word[] = [];
   let bytes = 0;
   for (const element of elements) {
-    const length = element.reduce((sum, word) => sum + word.length, 0);
+    const length = element.reduce((total, word) => total + word.length, 0);
     if (bytes > 0 && bytes + length > COMMAND_BYTES) {
-      await link.send([command, key, ...words]);
+      sum += numberOf(await link.send([command, key, ...words]));
       words = [];
       bytes = 0;
     }
     words.push(...element);
     bytes += length + 1;
   }
-  if (words.length > 0) await link.send([command, key, ...words]);
+  if (words.length > 0) sum += numberOf(await link.send([command, key, ...words]));
+  return sum;
 }
 
 /** Whether a reply is an array of exactly these strings. */

@@ -16,6 +16,8 @@ export class Report implements Patience {
   readonly counts: Record<Counted, number> = { ...NOTHING };
   /** False: something of the data has not come over. */
   isWhole = true;
+  /** Names of those that Kvorum has refused. */
+  readonly missingLibraries: Set<string> = new Set();
   readonly #told = new Set<string>();
 
   constructor(signal: AbortSignal) {
@@ -39,6 +41,7 @@ export class Report implements Patience {
   clear(): void {
     Object.assign(this.counts, NOTHING);
     this.isWhole = true;
+    this.missingLibraries.clear();
     this.#told.clear();
   }
 

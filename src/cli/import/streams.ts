@@ -19,8 +19,8 @@ export const streams: ValueType = {
   count: "XLEN",
   isIndexed: false,
   pages: (link, key, step) => entries(link, key, step, "-", "+"),
-  write: (link, key, { elements }) =>
-    Promise.all(elements.map((entry) => link.ask("XADD", key, ...entry))),
+  write: async (link, key, { elements }) =>
+    (await Promise.all(elements.map((entry) => link.ask("XADD", key, ...entry)))).length,
   async has(link, key, { elements }) {
     const [first, last] = [textOfId(elements[0]), textOfId(elements.at(-1))];
     const found: Element[] = [];

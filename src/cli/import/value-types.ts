@@ -21,11 +21,12 @@ const strings: ValueType = {
       const part = bytesOf(await link.ask("GETRANGE", key, start, end));
       return { elements: [[part]], length: part.length };
     }),
-  write: (link, key, { start, elements }) => {
+  write: async (link, key, { start, elements }) => {
     const part = elements[0]![0]!;
     // The first part makes the key, even when it is empty.
-    if (start === 0) return link.ask("SET", key, part);
-    return link.ask("SETRANGE", key, String(start), part);
+    if (start === 0) await link.ask("SET", key, part);
+    else await link.ask("SETRANGE", key, String(start), part);
+    return part.length;
   },
   has: async (link, key, { start, end, elements }) => {
     const reply = await link.ask("GETRANGE", key, String(start), String(end));
@@ -48,7 +49,8 @@ const lists: ValueType = {
       const elements = itemsOf(await link.ask("LRANGE", key, start, end)).map(bytesOf);
       return { elements: elements.map((element) => [element]), length: elements.length };
     }),
-  write: (link, key, { elements }) => addAll(link, "RPUSH", key, elements),
+  write: (link, key, { elements }) =>
+    addAll(link, "RPUSH", key, elements).then(() => elements.length),
   has: async (link, key, { start, end, elements }) => {
     const reply = await link.ask("LRANGE", key, String(start), String(end));
     return isListOf(reply, elements.flat());
@@ -102,11 +104,12 @@ const hashes: ValueType = {
   },
   async write(link, key, { elements }) {
     const plain = elements.map(([field, value]) => [field!, value!]);
-    await addAll(link, "HSET", key, plain);
+    const added = await addAll(link, "HSET", key, plain);
     const timed = elements.filter((field) => field.length > 2);
     await Promise.all(
       timed.map(([field, , time]) => link.ask("HPEXPIREAT", key, time!, "FIELDS", "1", field!)),
     );
+    return timed.length === 0 ? added : null;
   },
   async has(link, key, { elements }) {
     const names = elements.map(([field]) => field!);

@@ -3,7 +3,7 @@ import { DbError } from "../../../base/errors.ts";
 import { bytesText } from "../../../base/sizes.ts";
 import { patiently, type TargetPlan } from "../context.ts";
 import { countText, keysText } from "../import-progress.ts";
-import { keysIn, requireRoom, transfer } from "../import.ts";
+import { keysIn, requireRoom, superseding, transfer } from "../import.ts";
 import { librariesOf, loadLibrary } from "../libraries.ts";
 import { Link } from "../link.ts";
 import { CommandReader } from "../replay/command-reader.ts";
@@ -133,7 +133,9 @@ class FileImport {
         );
       }
       const step = { ...plan, source: address, sourceName: "the file" };
-      const isSame = await transfer(step, source, target, plan.onlyCompares);
+      const isSame = await superseding(step, (each) =>
+        transfer(each, source, target, plan.onlyCompares),
+      );
       return isSame && report.isWhole;
     });
   }
@@ -153,12 +155,17 @@ class FileImport {
     try {
       await journal.restart(journal.point);
       try {
-        await this.#replay(input, file, journal, plan);
+        await this.#replay(input, file, journal, { ...plan, target: journal.target });
       } catch (error) {
         if (isBadFile(error)) await release(journal, plan, report);
         throw error;
       }
       await release(journal, plan, report);
+      if (journal.course.isInDoubt) {
+        report.isWhole = false;
+        const why = "an answer of Kvorum got lost, and commands may have failed unseen";
+        report.line.say(`not checked: ${why}; run it again with --compare`);
+      }
     } finally {
       journal.close();
     }

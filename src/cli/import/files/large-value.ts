@@ -129,6 +129,7 @@ export class LargeValue {
     words.range(name.bytes, name.view, name.offset, name.length);
     if (record !== RecordType.hash) return record === RecordType.zset ? 2 : 1;
     words.range(value.bytes, value.view, value.offset, value.length);
+    this.#draft.noteField(expireAt === NO_EXPIRY ? 0 : this.#timeOf(expireAt));
     if (expireAt !== NO_EXPIRY) {
       this.#counter = null;
       expiries.begin(6).word("HPEXPIREAT").word(this.#draft.name);

@@ -33,6 +33,7 @@ const SETTING = "notify-keyspace-events";
 /** A {@link Follower} by key events. */
 export class EventFollower implements Follower {
   readonly isHeld = false;
+  isInDoubt = false;
   writes: Writes = { count: 0, last: "" };
   readonly #plan: ImportPlan;
   readonly #report: Report;
@@ -247,6 +248,7 @@ export class EventFollower implements Follower {
       else {
         const text = keyText(database, key);
         // It may come with its next change: the comparison tells.
+        this.isInDoubt = true;
         this.#report.sayOnce(`not copied: ${text}: ${outcome.reason}`, text);
       }
     });

@@ -5,7 +5,7 @@ import { DbError } from "../../../base/errors.ts";
 import { type ImportPlan, patiently, type TargetPlan } from "../context.ts";
 import { keysIn, transfer } from "../import.ts";
 import { keysText } from "../import-progress.ts";
-import { Journal } from "../replay/journal.ts";
+import { type Course, Journal } from "../replay/journal.ts";
 import { release } from "../replay/release.ts";
 import { Report } from "../report.ts";
 import { nameOf, type Survey, surveySource, surveyTarget } from "../survey.ts";
@@ -18,6 +18,14 @@ const QUIET_MS = 1_000;
 const LOOK_MS = 50;
 const TELL_MS = 10_000;
 const ANEW = "--replace --delete copies all anew";
+
+/** What Kvorum has of an import that has ended in a stage. */
+const LEFT: Readonly<Record<Course["stage"], string>> = {
+  copying: "Kvorum may have only a part of the data",
+  loading: "Kvorum has only a part of the data",
+  broken: "Kvorum lacks a command that has failed",
+  following: "Kvorum has what Redis had when the import stopped",
+};
 
 /** How following ends. */
 export interface Ending {
@@ -36,13 +44,22 @@ export async function follow(plan: ImportPlan, ending: Ending): Promise<boolean>
     report.line.say(
       `from ${source.title} at ${nameOf(plan.source)} to ${target.title} at ${nameOf(plan.target)}`,
     );
-    const isEnding = hasPosition && journal.course.stage === "ending" && !plan.deletes;
-    if (!isEnding) {
-      const follower = await followerOf(plan, journal, report, source, hasPosition);
-      if (!(await runUntilOver(plan, follower, report, ending))) return false;
-      if (!follower.isHeld) return true;
+    if (journal.course.isEnding) {
+      // Keys expire already, so that Redis's commands cannot follow; and it may have had more.
+      await release(journal, plan, report);
+      const state = "the import was stopped at its end, and cannot follow again";
+      const choice = `--compare in place of --follow or --finish tells what differs; ${ANEW}`;
+      throw new DbError("REFUSED", `not compared: ${state}. ${leftOf(journal.course)} ${choice}`);
     }
-    await release(journal, plan, report);
+    const fenced = { ...plan, target: journal.target };
+    const follower = await followerOf(fenced, journal, report, source).catch(
+      async (error: unknown) => {
+        if (!hasPosition) await journal.remove();
+        throw error;
+      },
+    );
+    if (!(await runUntilOver(fenced, follower, report, ending))) return false;
+    await (follower.isHeld ? release(journal, plan, report) : journal.remove());
     return true;
   } finally {
     report.line.end();
@@ -56,24 +73,29 @@ export async function detach(plan: TargetPlan): Promise<string> {
   const report = new Report(plan.signal);
   const journal = new Journal(plan, report);
   try {
-    if (!(await journal.isThere())) {
-      const where = plan.database === null ? " (one of a single database: add its --db)" : "";
-      const to = `${target.title} at ${nameOf(plan.target)}`;
-      throw new DbError("REFUSED", `${to} has no import that is not finished${where}`);
-    }
-    if (!(await journal.takeOver())) journal.course.hasTimedFields = true;
-    const { stage } = journal.course;
+    const isThere = (await journal.look()) !== null;
+    if (!(await journal.takeOver())) await journal.claim();
     await release(journal, plan, report);
-    if (stage === "loading") return "Kvorum has only a part of the data. Its keys expire again.";
-    if (stage === "broken") return "Kvorum lacks a command that has failed. Its keys expire again.";
-    return "Kvorum has what Redis had when the import stopped. Its keys expire again.";
+    if (isThere) return leftOf(journal.course);
+    const to = `${target.title} at ${nameOf(plan.target)}`;
+    return `${to} has no import that is not finished. Expiries that one has left held are set.`;
   } finally {
     report.line.end();
     journal.close();
   }
 }
 
-/** @returns Whether there is one. @throws DbError `REFUSED` when it may not begin. */
+function leftOf({ stage, isInDoubt }: Course): string {
+  const doubt = stage === "following" && isInDoubt ? ", unless keys or commands have failed" : "";
+  return `${LEFT[stage]}${doubt}. Its keys expire again.`;
+}
+
+/**
+ * Takes over the position, or makes one: from here on another import can take over from this one.
+ *
+ * @returns Whether there was one.
+ * @throws DbError `REFUSED` when it may not begin.
+ */
 async function takePosition(
   plan: ImportPlan,
   journal: Journal,
@@ -93,20 +115,30 @@ async function takePosition(
   if (plan.deletes && held > 0 && keysIn(plan, source) === 0) {
     throw new DbError("REFUSED", `${from} has no keys: nothing is deleted`);
   }
+  const requireStart = (course: Course | null): void => {
+    const obstacle = plan.deletes ? null : obstacleOf(course, held);
+    if (obstacle !== null) throw new DbError("REFUSED", `${to} has ${obstacle}`);
+  };
+  // One that is refused leaves the import alone that runs.
+  const seen = await journal.look();
+  requireStart(seen);
   const hasPosition = await journal.takeOver();
-  if (plan.deletes) return hasPosition;
-  if (!hasPosition && held > 0) {
+  requireStart(hasPosition ? journal.course : null);
+  if (!hasPosition || (plan.deletes && journal.course.isEnding)) await journal.claim();
+  return seen !== null;
+}
+
+/** What stands against following without deleting; null: nothing. @param held Keys in Kvorum. */
+function obstacleOf(course: Course | null, held: number): string | null {
+  if (course === null) {
     const advice = "--replace --delete deletes them, and Kvorum becomes what Redis is";
-    throw new DbError("REFUSED", `${to} has ${keysText(held)} already: ${advice}`);
+    return held === 0 ? null : `${keysText(held)} already: ${advice}`;
   }
-  if (hasPosition && (journal.course.stage === "broken" || journal.course.stream === "")) {
-    const what =
-      journal.course.stream === ""
-        ? "of a file that is not finished"
-        : "in which a command has failed";
-    throw new DbError("REFUSED", `${to} has an import ${what}: ${ANEW}`);
-  }
-  return hasPosition;
+  if (course.isEnding) return null;
+  if (course.stage === "broken") return `an import in which a command has failed: ${ANEW}`;
+  // Its position is a key, too.
+  if (course.stage === "copying") return held <= 1 ? null : `an import that cannot go on: ${ANEW}`;
+  return course.stream === "" ? `an import of a file that is not finished: ${ANEW}` : null;
 }
 
 async function followerOf(
@@ -114,8 +146,8 @@ async function followerOf(
   journal: Journal,
   report: Report,
   source: Survey,
-  hasPosition: boolean,
 ): Promise<Follower> {
+  const hasPosition = journal.course.stage !== "copying";
   const replica = new Replica(plan, journal, report, { hasPosition, keys: keysIn(plan, source) });
   const refusal = await replica.connect();
   if (refusal === null) return replica;
@@ -125,6 +157,7 @@ async function followerOf(
   report.line.say(`PSYNC is refused (${refusal}): following by events of keys`);
   const follower = new EventFollower(plan, report, source);
   await follower.requireEvents();
+  await journal.claim();
   return follower;
 }
 
@@ -162,7 +195,10 @@ async function goOver(
     const writes = await quiet(follower, report, signal);
     await follower.complete();
     report.line.say("Nothing is written to Redis, and Kvorum has all that was.");
-    const isSame = !ending.compares || (await compare(plan, follower, report));
+    const isInDoubt = follower.isInDoubt || !report.isWhole;
+    if (isInDoubt && !ending.compares)
+      report.line.say("Keys or commands may have failed: comparing in spite of --quick");
+    const isSame = !(ending.compares || isInDoubt) || (await compare(plan, follower, report));
     await follower.catchUp();
     if (follower.writes.count !== writes)
       report.line.say("Redis was written to meanwhile: once more");
@@ -175,9 +211,7 @@ async function goOver(
 async function askedForEnd(follower: Follower, report: Report, signal: AbortSignal): Promise<void> {
   const { stdin } = process;
   const flags = follower.isHeld ? "--finish" : "--finish --replace --delete";
-  const how = stdin.isTTY
-    ? "press Enter"
-    : `${follower.isHeld ? "" : "end this, and "}run the same with ${flags} instead of --follow`;
+  const how = stdin.isTTY ? "press Enter" : `run the same with ${flags} instead of --follow`;
   report.line.say(`Kvorum follows. To go over: stop what writes to Redis, then ${how}.`);
   try {
     await (stdin.isTTY ? once(stdin, "data", { signal }) : once(signal, "abort"));

@@ -8,9 +8,11 @@ import { type ImportPlan, isPassing, patiently } from "../context.ts";
 import { loadKeys } from "../files/key-loader.ts";
 import { RdbFile } from "../files/rdb-file.ts";
 import { countText, keysText } from "../import-progress.ts";
+import { librariesOf } from "../libraries.ts";
 import { Link, Refusal } from "../link.ts";
+import type { Batch } from "../replay/batch.ts";
 import { CommandReader } from "../replay/command-reader.ts";
-import type { Journal } from "../replay/journal.ts";
+import { type Journal, newCourse } from "../replay/journal.ts";
 import { type Failure, Replay } from "../replay/replay.ts";
 import { Translator } from "../replay/translator.ts";
 import type { Report } from "../report.ts";
@@ -21,6 +23,8 @@ import { SourceLost, SourceSocket } from "./source-socket.ts";
 
 const ACKNOWLEDGE_MS = 100;
 const LOOK_MS = 5;
+/** After so long without a command, the journal is settled. */
+const IDLE_MS = 200;
 const RECONNECT_MS = 200;
 /** Valkey sends the newest format that this release of its own reads. */
 const VALKEY_RELEASE = "9.0.0";
@@ -37,7 +41,7 @@ interface Session {
 
 /** How it begins. */
 export interface ReplicaStart {
-  /** Whether the journal has a position. */
+  /** Whether the journal has a position in a stream. */
   readonly hasPosition: boolean;
   /** How many keys Redis has, about. */
   readonly keys: number;
@@ -71,6 +75,10 @@ export class Replica implements Follower {
     const translator = this.#translator;
     const last = translator?.lastWrite.toUpperCase() ?? "";
     return { count: this.#writesBefore + (translator?.writes ?? 0), last };
+  }
+
+  get isInDoubt(): boolean {
+    return this.#journal.course.isInDoubt;
   }
 
   get lag(): string | null {
@@ -129,6 +137,16 @@ export class Replica implements Follower {
 
   async complete(): Promise<void> {
     if (this.#journal.course.hasLateExpiries) await takeExpiries(this.#plan, this.#report);
+    const { missingLibraries } = this.#journal.course;
+    if (missingLibraries.length === 0) return;
+    // The comparison is of keys alone.
+    const link = new Link("Kvorum", this.#plan.target, 0);
+    const present = await patiently(this.#report, () => librariesOf(link)).finally(() =>
+      link.close(),
+    );
+    for (const name of missingLibraries) {
+      if (!present.has(name)) this.#report.miss(`library ${name}: Kvorum has refused it`, name);
+    }
   }
 
   async mend(): Promise<boolean> {
@@ -191,7 +209,8 @@ export class Replica implements Follower {
         facts: [`following: ${this.lag}`, `${countText(report.counts.commands)} commands`],
         share: null,
       });
-      for (let batch = await translator.next(); batch !== null; batch = await translator.next()) {
+      for (let batch; (batch = await this.#next(translator)) !== null;) {
+        journal.course.isInDoubt ||= !report.isWhole;
         await replay.apply(batch);
       }
     } finally {
@@ -202,6 +221,20 @@ export class Replica implements Follower {
       this.#session = null;
       this.#translator = null;
     }
+  }
+
+  /** Before a pause or an end, the journal is settled. */
+  async #next(translator: Translator): Promise<Batch | null> {
+    const next = translator.next();
+    const goesOn = await Promise.race([
+      next.then(
+        () => !this.#plan.signal.aborted,
+        () => false,
+      ),
+      pause(IDLE_MS, false, { ref: false }),
+    ]);
+    if (!goesOn) await this.#journal.settle();
+    return next;
   }
 
   #goOn(stream: string): void {
@@ -230,12 +263,9 @@ export class Replica implements Follower {
     if (mark === null && !/^\$\d+$/.test(head)) throw new SourceLost(head);
     const start = input.offset;
     const file = await RdbFile.open(input);
-    if (this.#hasPosition || this.#plan.deletes) await journal.wipe();
-    journal.course = { stream, stage: "loading", hasTimedFields: true, hasLateExpiries: false };
-    await journal.restart({
-      offset,
-      database: Math.max(0, Number(file.facts.get("repl-stream-db") ?? 0)),
-    });
+    journal.course = { ...newCourse(stream, "loading"), hasTimedFields: true };
+    const database = Math.max(0, Number(file.facts.get("repl-stream-db") ?? 0));
+    await journal.restart({ offset, database }, this.#hasPosition || this.#plan.deletes);
     this.#hasPosition = true;
     report.clear();
     this.#showCopy(() => input.offset - start);
@@ -250,7 +280,13 @@ export class Replica implements Follower {
         ? input.offset - start === Number(head.slice(1))
         : (await input.take(() => input.text(RDB_END_MARK_BYTES))) === mark;
     if (!isWhole) throw input.damaged("the copy does not end where it should");
-    journal.course = { ...journal.course, stage: "following", hasTimedFields };
+    journal.course = {
+      ...journal.course,
+      stage: "following",
+      hasTimedFields,
+      isInDoubt: !report.isWhole,
+      missingLibraries: [...report.missingLibraries],
+    };
     await journal.store();
     report.line.say(report.summary);
   }

@@ -1,28 +1,41 @@
 // How far Kvorum is in a source's stream. That stands in Kvorum itself, in a key for each lane, and
 // is written by the transaction that applies commands: wherever the import is killed, and whatever
-// answer gets lost, none runs twice.
+// answer gets lost, none runs twice. Who has written the keys last is the only one that may write.
+import { randomUUID } from "node:crypto";
 import { DbError } from "../../../base/errors.ts";
 import { textOf } from "../../../client/resp-client.ts";
+import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
 import type { ReplyValue } from "../../../resp/reply-reader.ts";
 import { itemsOf } from "../../replies.ts";
 import { CommandBuffer } from "../command-buffer.ts";
 import { type Patience, patiently, type TargetPlan } from "../context.ts";
-import { Link, Refusal } from "../link.ts";
+import { Link, type LinkAddress, Refusal } from "../link.ts";
 import type { Point } from "./batch.ts";
 import { Lanes, POSITION_KEY } from "./lanes.ts";
+import { Lease } from "./lease.ts";
 import type { ExpiryFacts } from "./rewrites.ts";
 
 /** What holds for all lanes. */
 export interface Course extends ExpiryFacts {
   /** The source's id of its stream; empty for a file. */
   stream: string;
-  /** `broken`: a command has failed. `ending`: expiries are being released. */
-  stage: "loading" | "following" | "broken" | "ending";
+  /** `copying`: there is no point to go on from. `broken`: a command has failed. */
+  stage: "copying" | "loading" | "following" | "broken";
+  /** Expiries are being released: no command may follow. */
+  isEnding: boolean;
+  /** A key was left out, or nobody has seen whether some commands failed. */
+  isInDoubt: boolean;
+  /** Names of those that Kvorum has refused. */
+  missingLibraries: readonly string[];
 }
 
-/** What the key of a lane holds, as JSON. */
+/** What the key of a lane holds, as JSON. Behind it stand ids of imports: the last one owns it. */
 interface Position extends Course {
   readonly format: typeof FORMAT;
+  /** The only one that is imported; null: all are. */
+  readonly database: number | null;
+  /** It was written with commands, whose replies may never have been seen. */
+  readonly isOpen: boolean;
   /** All lanes have all commands before this point. */
   readonly point: Point;
   /** This one has its own up to here. */
@@ -37,26 +50,41 @@ type Texts = ReadonlyMap<string, string | null>;
 const FORMAT = 1;
 const START: Point = { offset: 0, database: 0 };
 
+/** A course at its beginning. */
+export function newCourse(stream: string, stage: Course["stage"]): Course {
+  const expiries = { hasTimedFields: false, hasLateExpiries: false };
+  return { stream, stage, isEnding: false, isInDoubt: false, missingLibraries: [], ...expiries };
+}
+
 /** All calls wait for a Kvorum that is away. */
 export class Journal {
   /** Is stored with the next transaction. */
-  course: Course = { stream: "", stage: "loading", hasTimedFields: false, hasLateExpiries: false };
+  course: Course = newCourse("", "loading");
   /** All commands before it are applied. */
   point: Point = START;
   lanes: Lanes = new Lanes([]);
   /** The database of its keys. */
   readonly home: number;
+  /** Kvorum, for all else that this import sends: that ends when another one takes over. */
+  readonly target: LinkAddress;
+  readonly #id = ` ${randomUUID()}`;
+  readonly #lease = new Lease(async () => {
+    const [text] = await this.#read([POSITION_KEY]);
+    if (text?.endsWith(this.#id) !== true) throw takenOver();
+  });
   readonly #plan: TargetPlan;
   readonly #patience: Patience;
   readonly #links: Link[] = [];
   /** What its keys hold. */
   readonly #texts = new Map<string, string | null>();
   #laneOffsets: number[] = [0];
+  #isOpen = false;
 
   constructor(plan: TargetPlan, patience: Patience) {
     this.#plan = plan;
     this.#patience = patience;
     this.home = plan.database ?? 0;
+    this.target = { ...plan.target, fence: this.#lease.hold };
   }
 
   /** Whether some lanes have commands behind {@link point}, as after a kill. */
@@ -79,6 +107,34 @@ export class Journal {
   }
 
   /**
+   * Looks at the position, and leaves it to its owner.
+   *
+   * @returns Null: there is none.
+   * @throws DbError `REFUSED` when an import with another `--db` is in the way.
+   */
+  async look(): Promise<Course | null> {
+    const own = this.#plan.database;
+    const reads = new CommandBuffer();
+    for (let database = 0; database < DATABASE_COUNT; database++)
+      reads.add("SELECT", String(database)).add("MGET", POSITION_KEY);
+    reads.add("SELECT", String(this.home));
+    const replies = await patiently(this.#patience, () => this.link(0).sendAll(reads));
+    const texts = replies.filter(({ kind }) => kind === "array").flatMap(textsOf);
+    for (const { database } of texts.flatMap((text) => positionOf(text) ?? [])) {
+      if (database === own || (database !== null && own !== null)) continue;
+      const [what, flag] =
+        database === null ? ["all databases", ""] : [`database ${database}`, ` --db ${database}`];
+      const choice = `go on with that one, or end it: kvorum import --detach${flag}`;
+      throw new DbError(
+        "REFUSED",
+        `Kvorum has an import of ${what} that is not finished: ${choice}`,
+      );
+    }
+    const text = texts[this.home] ?? null;
+    return text === null ? null : (positionOf(text) ?? newCourse("", "copying"));
+  }
+
+  /**
    * Takes the position that is there. Whoever has written it can write no more, nor can what he has
    * sent before he was killed.
    *
@@ -95,9 +151,13 @@ export class Journal {
       positions.push(position);
     }
     const { stream, point } = positions.reduce((a, b) => (b.point.offset > a.point.offset ? b : a));
+    const isOpen = first.isOpen || positions.some((each) => each.laneOffset > first.point.offset);
     this.course = {
       stream,
       stage: first.stage,
+      isEnding: first.isEnding,
+      isInDoubt: isOpen || positions.some((each) => each.isInDoubt),
+      missingLibraries: first.missingLibraries,
       hasTimedFields: positions.some((each) => each.hasTimedFields),
       hasLateExpiries: positions.some((each) => each.hasLateExpiries),
     };
@@ -107,22 +167,34 @@ export class Journal {
     return true;
   }
 
-  /** Deletes all keys of the databases that are wanted, and with them its own. */
-  async wipe(): Promise<void> {
-    const command = this.#plan.database === null ? "FLUSHALL" : "FLUSHDB";
-    await patiently(this.#patience, () => this.link(0).ask(command));
-    this.#texts.clear();
+  /** Stores a position that nobody can go on from, also in place of one that was taken over. */
+  async claim(): Promise<void> {
+    // Whoever was here before may have held expiries of fields.
+    this.course = { ...newCourse("", "copying"), hasTimedFields: true };
+    await this.store();
   }
 
-  /** Stores a point for all lanes, which are laid out as the shards are now. */
-  async restart(point: Point): Promise<void> {
+  /**
+   * Stores a point for all lanes, which are laid out as the shards are now.
+   *
+   * @param wipes Whether the same transaction deletes all keys of the databases that are wanted.
+   */
+  async restart(point: Point, wipes = false): Promise<void> {
     const lanes = await patiently(this.#patience, () => Lanes.read(this.link(0)));
     const keys = lanes.all.map((lane) => lanes.keyOf(lane));
+    // What is left of a position that has lost a part; the first key tells who owns all.
+    for (const key of keys.slice(1))
+      if (!this.#texts.has(key)) this.#texts.set(key, (await this.#read([key]))[0] ?? null);
     const next = new Map<string, string | null>([...this.#texts.keys()].map((key) => [key, null]));
     for (const [lane, key] of keys.entries()) {
-      next.set(key, this.#textOf(point, point.offset, lane === 0 ? lanes : null));
+      next.set(key, this.#textOf(point, point.offset, lane === 0 ? lanes : null, false));
     }
-    await this.#swap(0, new CommandBuffer().add("MULTI"), next);
+    const commands = new CommandBuffer().add("MULTI");
+    if (wipes) {
+      await this.#lease.hold();
+      commands.add(this.#plan.database === null ? "FLUSHALL" : "FLUSHDB");
+    }
+    requireSuccess(this.link(0), (await this.#swap(0, commands, next)) ?? []);
     this.point = point;
     this.lanes = lanes;
     this.#laneOffsets = keys.map(() => point.offset);
@@ -143,7 +215,7 @@ export class Journal {
    * @param commands MULTI first, and the database of the journal selected at the end.
    * @param point All lanes have all before it, when this has run.
    * @param offset Up to where these lanes have theirs then.
-   * @returns Their replies; none where the answer got lost.
+   * @returns Their replies; none where the answer got lost, and the course is in doubt then.
    * @throws Refusal when it has not run.
    */
   async commit(
@@ -153,22 +225,30 @@ export class Journal {
     offset: number,
   ): Promise<readonly ReplyValue[]> {
     const offsets = lanes.map((lane) => Math.max(offset, this.offsetOf(lane)));
+    const hasCommands = commands.count > 1;
+    this.#isOpen = hasCommands;
     const next = new Map<string, string>();
     for (const [at, lane] of lanes.entries()) {
       next.set(
         this.lanes.keyOf(lane),
-        this.#textOf(point, offsets[at]!, lane === 0 ? this.lanes : null),
+        this.#textOf(point, offsets[at]!, lane === 0 ? this.lanes : null, hasCommands),
       );
     }
     const replies = await this.#swap(lanes[0]!, commands, next);
     for (const [at, lane] of lanes.entries()) this.#laneOffsets[lane] = offsets[at]!;
-    return replies;
+    this.course.isInDoubt ||= replies === null && hasCommands;
+    return replies ?? [];
   }
 
   /** Stores a point, and the course, without a command. */
   async store(point: Point = this.point): Promise<void> {
     await this.commit([0], new CommandBuffer().add("MULTI"), point, point.offset);
     this.point = point;
+  }
+
+  /** Stores that all replies were seen, so that a successor need not doubt them. */
+  async settle(): Promise<void> {
+    if (this.#isOpen) await this.store();
   }
 
   /** Deletes its keys. */
@@ -181,29 +261,47 @@ export class Journal {
     for (const link of Object.values(this.#links)) link.close();
   }
 
-  #textOf(point: Point, laneOffset: number, lanes: Lanes | null): string {
-    const position: Position = { format: FORMAT, ...this.course, point, laneOffset };
-    return JSON.stringify(lanes === null ? position : { ...position, slots: lanes.slots });
+  #textOf(point: Point, laneOffset: number, lanes: Lanes | null, isOpen: boolean): string {
+    const { database } = this.#plan;
+    const position: Position = {
+      format: FORMAT,
+      ...this.course,
+      database,
+      isOpen,
+      point,
+      laneOffset,
+    };
+    return (
+      JSON.stringify(lanes === null ? position : { ...position, slots: lanes.slots }) + this.#id
+    );
   }
 
   async #read(keys: readonly string[]): Promise<(string | null)[]> {
     return textsOf(await patiently(this.#patience, () => this.link(0).ask("MGET", ...keys)));
   }
 
-  /** Changes a key without changing what it says, and reads it. */
+  /** Makes a key its own without changing what it says, and reads it. */
   async #seize(key: string): Promise<Position | null> {
     if ((await this.#read([key]))[0] === null) return null;
     // No condition: that could fail for ever beside an import that is busy.
-    await patiently(this.#patience, () => this.link(0).ask("APPEND", key, " "));
+    await patiently(this.#patience, () => this.link(0).ask("APPEND", key, this.#id));
+    this.#lease.noteHandover();
     const [text = null] = await this.#read([key]);
+    if (text?.endsWith(this.#id) !== true) throw takenOver();
     this.#texts.set(key, text);
-    return text?.startsWith(`{"format":${FORMAT},`) === true
-      ? (JSON.parse(text) as Position)
-      : null;
+    return positionOf(text);
   }
 
-  /** Ends a transaction with new values of keys, and has it run where they have the old ones. */
-  async #swap(lane: number, commands: CommandBuffer, next: Texts): Promise<readonly ReplyValue[]> {
+  /**
+   * Ends a transaction with new values of keys, and has it run where they have the old ones.
+   *
+   * @returns Null: it has run, and the answer got lost.
+   */
+  async #swap(
+    lane: number,
+    commands: CommandBuffer,
+    next: Texts,
+  ): Promise<readonly ReplyValue[] | null> {
     const keys = [...next.keys()];
     const count = commands.count - 1;
     for (const [key, text] of next)
@@ -221,7 +319,7 @@ export class Journal {
       const send = await link.pipeline();
       for (;;) {
         const found = textsOf(lastOf(link, await send(look)));
-        if (isSent && are(found, next)) return [];
+        if (isSent && are(found, next)) return null;
         if (!are(found, this.#texts)) throw takenOver();
         isSent = true;
         const reply = lastOf(link, await send(commands));
@@ -240,9 +338,18 @@ function textsOf(reply: ReplyValue): (string | null)[] {
   return itemsOf(reply).map((item) => (item.kind === "nil" ? null : textOf(item)));
 }
 
+function positionOf(text: string | null): Position | null {
+  if (text?.startsWith(`{"format":${FORMAT},`) !== true) return null;
+  return JSON.parse(text.slice(0, text.lastIndexOf("}") + 1)) as Position;
+}
+
 /** @throws Refusal for the first error: the others follow from it. */
-function lastOf(link: Link, replies: readonly ReplyValue[]): ReplyValue {
+function requireSuccess(link: Link, replies: readonly ReplyValue[]): void {
   for (const reply of replies) if (reply.kind === "error") throw new Refusal(link.name, reply.text);
+}
+
+function lastOf(link: Link, replies: readonly ReplyValue[]): ReplyValue {
+  requireSuccess(link, replies);
   return replies.at(-1)!;
 }
 

@@ -17,7 +17,7 @@ const HASHES_MAX = 64;
 
 /** May be broken off and run again. */
 export async function release(journal: Journal, plan: TargetPlan, report: Report): Promise<void> {
-  journal.course.stage = "ending";
+  journal.course.isEnding = true;
   await journal.store();
   let count = 0;
   report.status = () => ({
@@ -26,7 +26,7 @@ export async function release(journal: Journal, plan: TargetPlan, report: Report
   });
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (!isWanted(plan, database)) continue;
-    const link = new Link("Kvorum", plan.target, database);
+    const link = new Link("Kvorum", journal.target, database);
     try {
       for await (const keys of scan(link, report)) {
         await patiently(report, () => releaseKeys(link, keys));

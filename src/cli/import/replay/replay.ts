@@ -68,7 +68,7 @@ export class Replay {
       lone !== null &&
       !journal.lanes.all.some((lane) => journal.offsetOf(lane) >= lone.end.offset)
     ) {
-      const link = new Link("Kvorum", this.#plan.target, this.#placeOf(lone.end.database));
+      const link = new Link("Kvorum", journal.target, this.#placeOf(lone.end.database));
       try {
         await patiently(this.#report, () => lone.run(link));
         this.#report.counts.commands++;

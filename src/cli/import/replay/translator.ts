@@ -2,6 +2,7 @@
 // which slots they touch.
 import { slotOf } from "../../../base/slot.ts";
 import type { DataCommand, KeySpecification } from "../../../commands/command.ts";
+import { isOfOtherKeys } from "../../../commands/log/operation-keys.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../../commands/table.ts";
 import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -118,7 +119,8 @@ export class Translator {
       }
       commands.addEncoded(args.bytes, args.view, this.#reader.start, this.#reader.input.at);
     }
-    this.#addSlots(SCRIPTS.has(name) ? null : (command?.keys ?? FIRST_KEY));
+    const isOfAny = SCRIPTS.has(name) || (command !== undefined && isOfOtherKeys(command, args));
+    this.#addSlots(isOfAny ? null : (command?.keys ?? FIRST_KEY));
     return null;
   }
 
