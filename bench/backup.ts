@@ -35,7 +35,8 @@ async function fill(port: number, step: number): Promise<void> {
     const client = await RespClient.open(port);
     while (next < KEYS) {
       const words = ["MSET"];
-      for (; words.length < 2 * FILL_KEYS && next < KEYS; next += step) words.push(`k${next}`, VALUE);
+      for (; words.length < 2 * FILL_KEYS && next < KEYS; next += step)
+        words.push(`k${next}`, VALUE);
       // A cache that is full refuses writes for a moment.
       while ((await client.send(...words)) !== "OK") await pause(10);
     }
@@ -78,7 +79,12 @@ async function measure(children: Children): Promise<void> {
     if (!child.log().startsWith("{")) throw new Error(child.log());
     return JSON.parse(child.log()) as { seconds: number; newBytes: number };
   };
-  const node = await startKvorumNode({ children, standIn: null }, "always", ["--engine", "disk", "--maxmemory", "1gb"]);
+  const node = await startKvorumNode({ children, standIn: null }, "always", [
+    "--engine",
+    "disk",
+    "--maxmemory",
+    "1gb",
+  ]);
   const { port } = node;
   await until("kvorum starts", [node.child], () => answersPing(port));
   await fill(port, 1);
@@ -96,14 +102,16 @@ async function measure(children: Children): Promise<void> {
   await fill(port, 100);
   await pause(CALM_MS);
   const second = await tool("backup", folder, "-p", `${port}`);
-  say(`after 1 % has changed: ${((100 * second.newBytes) / first.newBytes).toFixed(2)} % of the first`);
+  const percent = (100 * second.newBytes) / first.newBytes;
+  say(`after 1 % has changed: ${percent.toFixed(2)} % of the first`);
   await node.kill();
   rmSync(node.folder, { recursive: true });
   const startMs = performance.now();
   const { seconds } = await tool("restore", folder, "--to", node.folder);
   node.start();
   await until("kvorum starts", [node.child], () => answersPing(port));
-  if ((await ask(port, "GET", `k${KEYS - 1}`)) !== VALUE) throw new Error("a value is not restored");
+  if ((await ask(port, "GET", `k${KEYS - 1}`)) !== VALUE)
+    throw new Error("a value is not restored");
   const allSeconds = (performance.now() - startMs) / 1000;
   say(`restore: ${seconds.toFixed(1)} s; to the first GET ${allSeconds.toFixed(1)} s`);
 }

@@ -471,7 +471,7 @@ test("a base that has come is not fetched again when its node falls", async () =
   await site.until(() =>
     storage.names.list("/backup/shard-2").some((name) => name.endsWith(".snap")),
   );
-  const [fetched] = storage.names.list("/backup/shard-1").filter((name) => name.endsWith(".snap"));
+  const fetched = storage.names.list("/backup/shard-1").find((name) => name.endsWith(".snap"));
   const file = storage.names.find(`/backup/shard-1/${fetched}`);
   const { size } = file;
   for (const machine of site.fleet.machines) machine.kill();

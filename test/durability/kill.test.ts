@@ -39,7 +39,8 @@ describe("a node killed under load", () => {
     let acknowledged = 0;
     let unacknowledged = 0;
     // A busy machine answers few writes in a round: it gets more rounds.
-    for (let round = 0; round < ROUNDS || acknowledged <= ROUNDS * WRITES_MIN; round++) {
+    for (let round = 0; round < 4 * ROUNDS; round++) {
+      if (round >= ROUNDS && acknowledged > ROUNDS * WRITES_MIN) break;
       const histories = await loadAndKill(server, round);
       if (round % KILL_IN_RECOVERY_EVERY === 0) await killInRecovery(server);
       await server.restart();
@@ -56,7 +57,7 @@ describe("a node killed under load", () => {
     await server.with(async (connection) => {
       for (const history of all) await checkHistory(history, connection);
     });
-    expect(all.length).toBeGreaterThanOrEqual(ROUNDS * CLIENTS);
+    expect(acknowledged, "acknowledged writes").toBeGreaterThan(ROUNDS * WRITES_MIN);
     process.stdout.write(`${acknowledged} acknowledged, ${unacknowledged} more were there\n`);
   });
 });
