@@ -367,6 +367,21 @@ test("a moment that grows behind the end of a shard lists all of its times", asy
   expect(stretches.at(-1)).toMatchObject({ fromMs: first.timeMs, toMs: grown.timeMs });
 });
 
+test("no time is listed of a shard that came and went between two moments", async () => {
+  const site = await Site.of(1);
+  const { shards } = site.fleet.machines[0]!.server!.cluster.node;
+  const first = await site.backUp();
+  await site.spread(2);
+  await site.until(() => shards.size === 2);
+  const dividedMs = site.nowMs;
+  await site.spread(1);
+  await site.until(() => shards.size === 1);
+  const second = await site.backUp();
+  const { stretches } = await site.run(stretchesOf(await site.folder()));
+  expect(stretches).toMatchObject([{ toMs: first.timeMs }, { fromMs: second.timeMs }]);
+  await expect(site.restored(dividedMs)).rejects.toMatchObject({ code: "NO_MOMENT" });
+});
+
 test("files of values stay while they are held, and go when the reader has left", async () => {
   const site = await Site.of(1, ON_DISK);
   await site.fill(0, 100, "a");

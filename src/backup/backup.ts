@@ -130,8 +130,9 @@ export class Backup {
     return null;
   }
 
-  async #readOn({ parts }: Draft, { shards }: Cut): Promise<boolean> {
-    if (shards.length !== parts.size) return false;
+  async #readOn({ parts, number }: Draft, { shards, lastShard }: Cut): Promise<boolean> {
+    const known = await this.folder.moment(number);
+    if (shards.length !== parts.size || lastShard !== known.lastShard) return false;
     for (const end of shards) {
       const part = parts.get(end.shard);
       if (part === undefined || !(await part.read(end))) return false;
@@ -293,7 +294,8 @@ export class Backup {
     this.#host.onProgress?.(this.#bytes, this.#allBytes);
   };
 
-  async #commit(draft: Draft, { timeMs, level, hashSeed, shards: ends }: Cut): Promise<Moment> {
+  async #commit(draft: Draft, cut: Cut): Promise<Moment> {
+    const { timeMs, level, hashSeed, lastShard, shards: ends } = cut;
     const { clock } = this.#host;
     const shards = [];
     for (const { shard } of ends) shards.push(await draft.parts.get(shard)!.sync());
@@ -305,6 +307,7 @@ export class Backup {
       level,
       hashSeed,
       shards,
+      lastShard,
     };
     await this.folder.commit(moment);
     draft.first ??= { atMs: clock.monotonicMs(), timeMs };

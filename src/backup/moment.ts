@@ -64,6 +64,8 @@ export interface Moment {
   readonly level: number;
   readonly hashSeed: readonly [number, number];
   readonly shards: readonly ShardPart[];
+  /** The highest number that a shard has ever had: one may come and go between two moments. */
+  readonly lastShard: number;
 }
 
 /** What a moment has of a shard; undefined: the cluster had no such shard. */

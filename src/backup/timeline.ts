@@ -98,9 +98,7 @@ export async function stretchesOf(
       const earlierMs = (isContinued ? known.get(shard) : undefined) ?? Infinity;
       fromMs.set(shard, Math.min(earlierMs, base?.fromMs ?? Infinity));
     }
-    // Nobody knows when a shard ended that only the moment before has.
-    const hasLost = before?.shards.some(({ shard }) => !fromMs.has(shard)) === true;
-    const beginMs = Math.max(hasLost ? moment.firstMs : 0, ...fromMs.values());
+    const beginMs = Math.max(hasLostShard(before, moment) ? moment.firstMs : 0, ...fromMs.values());
     const firstMs = Math.max(beginMs, (before?.timeMs ?? -1) + 1);
     before = moment;
     if (beginMs > moment.timeMs) continue;
@@ -111,6 +109,12 @@ export async function stretchesOf(
     stretches.push({ fromMs: begun.fromMs, toMs: moment.timeMs, moments: begun.moments + 1 });
   }
   return { stretches, damage };
+}
+
+/** Whether a shard may have ended since the moment before: nobody knows when, or with what. */
+function hasLostShard(before: Moment | null, { shards, lastShard }: Moment): boolean {
+  const born = lastShard - (before?.lastShard ?? 0);
+  return shards.length < (before?.shards.length ?? 0) + born;
 }
 
 /** The error for a time that cannot be restored, with the nearest ones that can. */

@@ -8,6 +8,8 @@ export interface Cut {
   /** Order time, Unix ms. */
   readonly timeMs: number;
   readonly shards: readonly ShardEnd[];
+  /** The highest number that a shard has ever had. */
+  readonly lastShard: number;
   /** The node that was asked. */
   readonly nodeId: number;
   readonly addresses: readonly NodeAddress[];

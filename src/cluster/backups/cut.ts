@@ -9,7 +9,7 @@ import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { ClusterNode } from "../cluster-node.ts";
-import { decodePlan, PLAN_NAME } from "../sharding/shard-plan.ts";
+import { decodePlan, PLAN_NAME, type ShardPlan } from "../sharding/shard-plan.ts";
 import { bulkOf } from "../transactions/log-port.ts";
 import type { Cut, ShardEnd } from "./backup-types.ts";
 
@@ -24,7 +24,8 @@ const NO_ARGUMENTS = argsOf([""]);
 export async function makeCut(cluster: ClusterNode, level: number): Promise<Cut> {
   const { node, membership } = cluster;
   const { order } = node.replicas;
-  const planned = await plannedShards(cluster, await placeOf(cluster, FIRST_SHARD));
+  const plan = await planBehind(cluster, await placeOf(cluster, FIRST_SHARD));
+  const planned = plan.shards.map(({ id }) => id);
   const all = (ids: readonly number[]): Promise<LogPlace[]> =>
     Promise.all(ids.map((id) => placeOf(cluster, id)));
   // Their answers bring their order times along.
@@ -33,7 +34,9 @@ export async function makeCut(cluster: ClusterNode, level: number): Promise<Cut>
   failpoints.reached?.("backup.cut.chosen");
   order.hear(timeMs + 1);
   const places = await all(planned);
-  const isSame = (await plannedShards(cluster, places[0]!)).join() === planned.join();
+  const after = await planBehind(cluster, places[0]!);
+  // No number is given twice.
+  const isSame = after.lastId === plan.lastId && after.shards.length === planned.length;
   if (!isSame) throw notNow("shards have come or gone meanwhile");
   invariant(
     places.every(({ orderMs }) => orderMs > timeMs),
@@ -48,7 +51,7 @@ export async function makeCut(cluster: ClusterNode, level: number): Promise<Cut>
     return { id, host, port: clusterPort || clientPort };
   });
   const { clusterId, hashSeed, nodeId } = node.identity;
-  return { clusterId, hashSeed, level, timeMs, shards, nodeId, addresses };
+  return { clusterId, hashSeed, level, timeMs, shards, lastShard: plan.lastId, nodeId, addresses };
 }
 
 /** Puts an entry into the log of a shard, behind all that is there. */
@@ -70,11 +73,11 @@ export async function whenApplied(
   throw notNow(`node ${node.identity.nodeId} is behind in shard ${shard}`);
 }
 
-/** Numbers of the shards, the first one first, by a plan that is no older than an entry. */
-async function plannedShards(cluster: ClusterNode, { index }: LogPlace): Promise<number[]> {
+/** A plan that is no older than an entry of the first shard. */
+async function planBehind(cluster: ClusterNode, { index }: LogPlace): Promise<ShardPlan> {
   await whenApplied(cluster, FIRST_SHARD, index);
   const text = readSystemValue(cluster.node.system.replica.applier.keyspace, PLAN_NAME);
-  return decodePlan(text).shards.map(({ id }) => id);
+  return decodePlan(text);
 }
 
 function copiesOf({ node }: ClusterNode, shard: number): number[] {
