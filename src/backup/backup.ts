@@ -6,6 +6,8 @@ import { newClusterId } from "../cluster/directory/identity.ts";
 import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
+import { isNoSpace } from "../wal/segment-pool.ts";
+import { noRoomIn } from "./fetch-base.ts";
 import { BackupFolder } from "./folder.ts";
 import { bytesOf, filesOf, type Moment, partOf } from "./moment.ts";
 import { type Connect, mayPass, notNow, SourceNodes } from "./nodes.ts";
@@ -93,9 +95,7 @@ export class Backup {
       return (await this.#grow()) ?? (await this.#takeNew());
     } catch (error) {
       await this.#endDraft();
-      if (codeOf(error) !== "ENOSPC" && codeOf(error) !== "EDQUOT") throw error;
-      const { directory } = this.folder;
-      throw new DbError("NO_ROOM", `${directory} is full`, { directory });
+      throw isNoSpace(error) ? noRoomIn(this.folder.directory) : error;
     }
   }
 

@@ -62,6 +62,11 @@ export async function requireRoom(
   throw new DbError("NO_ROOM", text, { directory, bytes, freeBytes });
 }
 
+/** The error for a folder whose disk has taken no more. */
+export function noRoomIn(directory: string): DbError {
+  return new DbError("NO_ROOM", `${directory} is full`, { directory });
+}
+
 /** Its checksums are looked at on the way: a node may not have read it since it wrote it. */
 async function fetchSnapshot(order: BaseOrder): Promise<Pick<Base, "snapshot" | "orderMs">> {
   const { snapshot } = order.held;

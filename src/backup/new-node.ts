@@ -1,6 +1,6 @@
 // The data directory of a node of a new cluster, around snapshots that are there. Until its last
 // file is written, no server starts on it.
-import { codeOf, DbError } from "../base/errors.ts";
+import { DbError } from "../base/errors.ts";
 import { type Identity, saveIdentity } from "../cluster/directory/identity.ts";
 import { Recovery } from "../cluster/directory/recovery.ts";
 import { replaceFile } from "../cluster/directory/small-file.ts";
@@ -14,8 +14,10 @@ import { makeDirectories, syncFile, writeAll } from "../platform/disk-file.ts";
 import { readAhead } from "../platform/read-ahead.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
+import { isNoSpace } from "../wal/segment-pool.ts";
 import type { WalEnvironment } from "../wal/wal-types.ts";
 import { Wal } from "../wal/wal.ts";
+import { noRoomIn } from "./fetch-base.ts";
 
 const COPY_BYTES = 1024 * 1024;
 /** The log has a few marks; a server makes files of its own size. */
@@ -56,8 +58,7 @@ export async function fillFolder<T>(
     return made;
   } catch (error) {
     await emptyFolder(disk, directory);
-    if (codeOf(error) !== "ENOSPC" && codeOf(error) !== "EDQUOT") throw error;
-    throw new DbError("NO_ROOM", `${directory} is full`, { directory });
+    throw isNoSpace(error) ? noRoomIn(directory) : error;
   }
 }
 
@@ -91,7 +92,7 @@ export async function writeNode(
   wal.start({
     onDurable: () => {},
     onSnapshotWanted: () => {},
-    onFull: () => failures.push(new DbError("NO_ROOM", `${directory} is full`, { directory })),
+    onFull: () => failures.push(noRoomIn(directory)),
     onFailed: (error) => failures.push(error),
   });
   for (const { shard, index, term } of snapshots) {
