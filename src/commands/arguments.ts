@@ -209,7 +209,7 @@ export function applyObserved(
   args: Args,
   reply: Reply,
 ): void {
-  const { observer } = context;
+  const observer = context.recorder ?? context.observer;
   if (observer === null || observer === undefined) command.apply(context, args, reply);
   else observer.run(command, context, args, reply);
 }

@@ -46,6 +46,8 @@ export interface CommandContext {
   readonly writer?: Writer;
   /** Present while somebody wants to hear what happens to keys; without effect on the data. */
   readonly observer?: CommandObserver | null;
+  /** Present while changes are kept for the feed; it runs writes, by way of the observer. */
+  readonly recorder?: Pick<CommandObserver, "run"> | null;
   /** A fresh uniform 32-bit number, the same on every replica. */
   random32(): number;
   /** Runs something with chance of its own, which takes nothing from that of others. */

@@ -10,6 +10,7 @@ import type { SlotLock } from "../../keyspace/ownership.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { decodeConf } from "../../raft/conf-codec.ts";
 import { NullReply } from "../../resp/reply.ts";
+import type { ChangeRecorder } from "../changes/change-recorder.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { BatchRunner } from "./batch-runner.ts";
 import { OperationRunner } from "./operation-runner.ts";
@@ -25,6 +26,14 @@ export interface KeyCounts {
   readonly hits: number;
   readonly misses: number;
   readonly evictedKeys: number;
+}
+
+/** Keeps what entries do to keys. */
+export interface ChangeKeeper {
+  /** Who writes down the changes of the entry that is applied now; null: nobody. */
+  beginEntry(index: number, orderMs: number): ChangeRecorder | null;
+  /** Not called for an entry that fails. */
+  endEntry(): void;
 }
 
 /** Applies entries in order. Deterministic: depends on the entries alone. */
@@ -44,6 +53,7 @@ export class Applier {
   readonly timer: OperationTimer;
   /** Addresses of members as the cluster layer wrote them into configuration entries. */
   members = "";
+  changes: ChangeKeeper | null = null;
   readonly #runner: OperationRunner;
   readonly #batches: BatchRunner;
   readonly #header = emptyHeader();
@@ -140,8 +150,10 @@ export class Applier {
     if (header.ceilingMs > this.ceilingMs) this.ceilingMs = header.ceilingMs;
     const keyspace = this.keyspace;
     if (keyspace.access !== null) keyspace.access.muted = false;
+    this.context.recorder = this.changes?.beginEntry(index, this.orderMs) ?? null;
     if (batch === null) this.#applyAlone(data, view, header.operations);
     else this.#batches.run(data, view, batch);
+    this.changes?.endEntry();
     keyspace.writeIndex = index;
     keyspace.prefetch.forget();
     // The record that left last may be what fills the memory, and then no other change comes.

@@ -10,6 +10,7 @@ import { SystemChanges } from "../../commands/log/system.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { Workbench } from "../../keyspace/memory/slots/workbench.ts";
+import type { ChangeRecorder } from "../changes/change-recorder.ts";
 
 /** Chance and time of the command that runs: a function of the entry alone. */
 export class ApplyContext implements CommandContext {
@@ -28,6 +29,7 @@ export class ApplyContext implements CommandContext {
   onLongWork: (() => void) | null = null;
   semantics: number = Semantics.first;
   observer: CommandObserver | null = null;
+  recorder: ChangeRecorder | null = null;
   state: AppliedState | null = null;
   scripts: ScriptRecorder | null = null;
   /** Who asked for the operation that runs, when that was at this node. */

@@ -129,6 +129,7 @@ export class OperationRunner implements AppliedState {
     invariant(this.mayRunAlike(data, from), "what may come twice or is watched runs alone");
     const { args, context } = this;
     const { prefetch } = context.keyspace;
+    const { recorder } = context;
     const kind = operationKind(data, view, from);
     let command: DataCommand | null = null;
     let count = 0;
@@ -142,7 +143,8 @@ export class OperationRunner implements AppliedState {
         if (command === null || args.count !== count) command = this.#commandAt(view, at, args);
         count = args.count;
         context.beginWrite(operationDatabase(data, at));
-        command.apply(context, args, writer);
+        if (recorder === null) command.apply(context, args, writer);
+        else recorder.run(command, context, args, writer);
         writtenTo = writer.length;
         context.position++;
         context.askedFor++;

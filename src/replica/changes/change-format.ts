@@ -1,0 +1,141 @@
+// The bytes of a change of a key, as it is kept for the feed: see docs/internals/changes.md.
+import { copyBytes, viewOf } from "../../base/bytes.ts";
+import { invariant } from "../../base/invariant.ts";
+import { OperationBuffer } from "../../commands/log/operation.ts";
+import type { Args } from "../../resp/args.ts";
+
+/** Events by their numbers in kept files: one is never changed, and new ones go to the end. */
+export const EVENTS = [
+  "set",
+  "del",
+  "expired",
+  "evicted",
+  "restore",
+  "flushdb",
+  "flushall",
+  "swapdb",
+  "copy",
+] as const;
+
+export type EventName = (typeof EVENTS)[number];
+
+/** What has happened to one key, or to all keys of databases. */
+export interface Change {
+  /** Redis's word for it. */
+  readonly event: string;
+  readonly database: number;
+  /** Null: all keys. */
+  readonly key: Uint8Array | null;
+  /** Does to a copy of the key what was done to it; null: it would be too long. */
+  readonly command: readonly Uint8Array[] | null;
+  /** Of the key behind the change, as `If-Match` takes it; the same for all of a transaction. */
+  readonly version: string;
+}
+
+/** Where a change has its key: it has none, or the key is all that it has. Else a word's number. */
+export const NO_KEY = 0;
+export const ONLY_KEY = 255;
+
+const EVENT_AT = 4;
+const DATABASE_AT = 5;
+const KEY_WORD_AT = 6;
+const VERSION_AT = 8;
+const POSITION_AT = 14;
+const WORDS_AT = 16;
+
+/** Appends changes to a buffer: `begin`, the words of the command, `end`. */
+export class ChangeWriter {
+  readonly buffer: OperationBuffer = new OperationBuffer();
+  /** Changes so far. */
+  count = 0;
+  #at = 0;
+
+  /** @param keyWord Which word of the command is the key; its name is word 0. */
+  begin(event: number, database: number, keyWord: number, version: number, position: number): void {
+    const { buffer } = this;
+    const at = (this.#at = buffer.reserve(WORDS_AT));
+    const { view } = buffer;
+    view.setUint32(at + EVENT_AT, event | (database << 8) | (keyWord << 16), true);
+    view.setUint32(at + VERSION_AT, version >>> 0, true);
+    view.setUint16(at + VERSION_AT + 4, version / 2 ** 32, true);
+    view.setUint16(at + POSITION_AT, position, true);
+    buffer.length = at + WORDS_AT;
+  }
+
+  range(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
+    const { buffer } = this;
+    const at = buffer.reserve(4 + length);
+    buffer.view.setUint32(at, length, true);
+    copyBytes(bytes, view, offset, buffer.bytes, buffer.view, at + 4, length);
+    buffer.length = at + 4 + length;
+  }
+
+  argument(args: Args, index: number): void {
+    this.range(args.bytes, args.view, args.offset(index), args.length(index));
+  }
+
+  word(bytes: Uint8Array): void {
+    this.range(bytes, viewOf(bytes), 0, bytes.length);
+  }
+
+  /** A word of ASCII. */
+  text(text: string): void {
+    const { buffer } = this;
+    const at = buffer.reserve(4 + text.length);
+    const { bytes, view } = buffer;
+    view.setUint32(at, text.length, true);
+    for (let i = 0; i < text.length; i++) bytes[at + 4 + i] = text.charCodeAt(i);
+    buffer.length = at + 4 + text.length;
+  }
+
+  end(): void {
+    const { view, length } = this.buffer;
+    view.setUint32(this.#at, length - this.#at, true);
+    this.count++;
+  }
+}
+
+/** Where the change behind the one at `at` begins. */
+export function behindChange(view: DataView, at: number): number {
+  return at + view.getUint32(at, true);
+}
+
+/** The database of the change at `at`. */
+export function changeDatabase(view: DataView, at: number): number {
+  return view.getUint8(at + DATABASE_AT);
+}
+
+/** Where the key of the change at `at` begins, behind its length in four bytes; 0: it has none. */
+export function changeKeyAt(view: DataView, at: number): number {
+  const keyWord = view.getUint8(at + KEY_WORD_AT);
+  if (keyWord === NO_KEY) return 0;
+  let wordAt = at + WORDS_AT;
+  for (let left = keyWord === ONLY_KEY ? 0 : keyWord; left > 0; left--) {
+    wordAt += 4 + view.getUint32(wordAt, true);
+  }
+  return wordAt + 4;
+}
+
+/** The change at `at`; it points into the bytes. */
+export function readChange(bytes: Uint8Array, view: DataView, at: number): Change {
+  const end = behindChange(view, at);
+  const words: Uint8Array[] = [];
+  for (let wordAt = at + WORDS_AT; wordAt < end;) {
+    const wordEnd = wordAt + 4 + view.getUint32(wordAt, true);
+    words.push(bytes.subarray(wordAt + 4, wordEnd));
+    wordAt = wordEnd;
+  }
+  const keyWord = view.getUint8(at + KEY_WORD_AT);
+  const key = keyWord === NO_KEY ? null : words[keyWord === ONLY_KEY ? 0 : keyWord];
+  invariant(key !== undefined, "a change has the word that is its key");
+  const high = view.getUint16(at + VERSION_AT + 4, true);
+  const version = view.getUint32(at + VERSION_AT, true) + high * 2 ** 32;
+  return {
+    // A node of a later release may know more.
+    event: EVENTS[view.getUint8(at + EVENT_AT)] ?? "change",
+    database: changeDatabase(view, at),
+    key,
+    command: keyWord === ONLY_KEY ? null : words,
+    version: `${version}.${view.getUint16(at + POSITION_AT, true)}`,
+  };
+}
