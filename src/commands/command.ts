@@ -4,6 +4,8 @@ import type { Workbench } from "../keyspace/memory/slots/workbench.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
 import type { SystemChanges } from "./log/system.ts";
+import type { ConsumerGroup } from "./streams/consumer-group.ts";
+import type { IdList } from "./streams/stream-id.ts";
 
 /**
  * What a command may use besides its arguments. One instance per shard, reused for every command.
@@ -47,7 +49,7 @@ export interface CommandContext {
   /** Present while somebody wants to hear what happens to keys; without effect on the data. */
   readonly observer?: CommandObserver | null;
   /** Present while changes are kept for the feed; it runs writes, by way of the observer. */
-  readonly recorder?: Pick<CommandObserver, "run"> | null;
+  readonly recorder?: WriteRecorder | null;
   /** A fresh uniform 32-bit number, the same on every replica. */
   random32(): number;
   /** Runs something with chance of its own, which takes nothing from that of others. */
@@ -124,6 +126,37 @@ export interface CommandObserver {
    * @param index Of the last entry in it; 0: this node has no copy of them any more.
    */
   replaced(index: number): void;
+}
+
+/** Writes down changes of keys, and is told what a look at the key afterwards would not show. */
+export interface WriteRecorder extends Pick<CommandObserver, "run"> {
+  /** Chance has chosen a member, which is about to leave the set in argument 1. */
+  drew(args: Args, bytes: Uint8Array, view: DataView, offset: number, length: number): void;
+  /** A consumer has come to a group. Moves the place of its stream. */
+  served(args: Args, service: GroupService): void;
+  /**
+   * Runs `keyspace.loans.take`.
+   *
+   * @param isHome Emptied and swapped databases are told once, by the home.
+   */
+  take(context: CommandContext, changes: Uint8Array, isHome: boolean): void;
+}
+
+/** What XREADGROUP, XCLAIM or XAUTOCLAIM has done to a group of one stream. */
+export interface GroupService {
+  /** Open, as it is afterwards. */
+  readonly group: ConsumerGroup;
+  /** Arguments with the key, and with the group's name, behind which stands the consumer's. */
+  readonly keyIndex: number;
+  readonly groupIndex: number;
+  readonly isNewConsumer: boolean;
+  /** Its last id is another one. */
+  readonly hasMoved: boolean;
+  /** From the place `takenFrom` on: the consumer has them pending, if they are in the stream. */
+  readonly taken: IdList;
+  readonly takenFrom: number;
+  /** Pending no longer, since the stream does not have them. */
+  readonly dropped: IdList | null;
 }
 
 /** Flags of a command, in the words of Redis's `COMMAND`. */

@@ -58,6 +58,23 @@ export interface ScanPosition {
   hash: number;
 }
 
+/**
+ * Hears what a write does to keys, the same on all copies of a shard, wherever records lie. Must not
+ * touch the keyspace. Names are the listener's to keep.
+ */
+export interface KeyListener {
+  /** Whether {@link put} is called: frequent writes do without. */
+  readonly wantsPuts: boolean;
+  /** A key gets a whole new value. */
+  put(database: number, key: Uint8Array): void;
+  /** A live key goes, but not with its database or its slot. */
+  removed(database: number, key: Uint8Array): void;
+  /** A key whose time has come, or that of all its fields, goes or is written over. */
+  expired(database: number, key: Uint8Array): void;
+  /** The same for a field of a hash that has live ones. */
+  fieldExpired(database: number, key: Uint8Array, field: Uint8Array): void;
+}
+
 /** Counters of one keyspace; all sizes in bytes. */
 export interface KeyspaceStats {
   readonly keys: number;
@@ -111,6 +128,8 @@ export interface Keyspace {
   readonly prefetch: KeyPrefetch;
   /** Who waits for keys, here alone. */
   readonly signals: KeySignals;
+  /** Who hears what the write that runs does to keys; null: nobody. */
+  listener: KeyListener | null;
   /** Values with elements, to be opened. */
   readonly hashes: ValuePool<HashValue>;
   readonly lists: ValuePool<ListValue>;

@@ -8,6 +8,8 @@ export type DataLimit =
   | "valueEntryBytesMax"
   | "wholeValueEntryBytesMax"
   | "valueFileBytesMax"
+  | "changeValueBytesMax"
+  | "entryChangeValueBytesMax"
   | "memoryPiecesMax"
   | "lockedKeysMax"
   | "checkedBytesMax"
@@ -51,6 +53,19 @@ export const data: Record<DataLimit, Limit> = {
     unit: "bytes",
     protects: "the size of a place in a file of values",
     beyond: "the next values go into another file",
+  },
+  changeValueBytesMax: {
+    value: 16 * MIB,
+    unit: "bytes",
+    protects: "writes like `RENAME`, whose change in the feed is the whole value",
+    beyond: "the change has no command: its reader reads the key",
+    drawn: [64, 4 * KIB],
+  },
+  entryChangeValueBytesMax: {
+    value: (of) => 8 * of("changeValueBytesMax"),
+    unit: "bytes",
+    protects: "memory and time for all such values of one entry of the log",
+    beyond: "the same",
   },
   memoryPiecesMax: {
     value: 65_536,

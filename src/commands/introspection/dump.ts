@@ -142,8 +142,10 @@ function writeHash(hash: HashValue, out: PayloadWriter, reader: DumpReader): num
   hash.hideExpired();
   const distance = new Int64();
   let first = Infinity;
-  for (let more = hash.first(); more; more = hash.next()) {
+  // Of what does not fit no more is looked at than shows that.
+  for (let more = hash.first(), { room } = out; more && room >= 0; more = hash.next()) {
     if (hash.expireAt !== NO_EXPIRY) first = Math.min(first, hash.expireAt);
+    room -= 2 + hash.fieldLength + hash.valueLength;
   }
   const hasTimes = first !== Infinity && reader !== "redis7";
   if (hasTimes && reader === "valkey9") {

@@ -33,7 +33,7 @@ export interface Outlet {
   lateCount: number;
 }
 
-/** A payload that grows; without an outlet, what goes beyond 512 MiB is left out: `isFull`. */
+/** A payload that grows; without an outlet, what goes beyond its limit is left out: `isFull`. */
 export class PayloadWriter {
   readonly #out = new OperationBuffer();
   #outlet: Outlet | null = null;
@@ -41,6 +41,7 @@ export class PayloadWriter {
   hasDrained = false;
   #isPacking = false;
   isFull = false;
+  #bytesMax = limits.stringBytesMax;
   /** Where the listpack that is open begins, and how many elements it has. */
   #packAt = 0;
   #packCount = 0;
@@ -63,6 +64,18 @@ export class PayloadWriter {
     this.#out.clear();
     this.#outlet = outlet;
     this.hasDrained = false;
+  }
+
+  /** Bytes that may still come, but for the footer. */
+  get room(): number {
+    return this.#outlet === null ? this.#bytesMax - FOOTER_BYTES - this.#out.length : Infinity;
+  }
+
+  /** Forgets what was written, with its memory if that is much; the next payload has a limit. */
+  clear(bytesMax: number): void {
+    this.#out.recycle();
+    this.#bytesMax = bytesMax;
+    this.isFull = false;
   }
 
   byte(value: number): void {
@@ -208,7 +221,7 @@ export class PayloadWriter {
       this.#drain();
       return true;
     }
-    this.isFull ||= this.#out.length + byteCount + FOOTER_BYTES > limits.stringBytesMax;
+    this.isFull ||= byteCount > this.room;
     return !this.isFull;
   }
 

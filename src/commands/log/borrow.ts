@@ -50,7 +50,15 @@ import {
   type StepPlaces,
   withAllNames,
 } from "./loan-format.ts";
-import { answer, packLent, readLentKeys, slotsOfKeys, stateOf, statusOf } from "./loans.ts";
+import {
+  answer,
+  packLent,
+  readLentKeys,
+  slotsOfKeys,
+  stateOf,
+  statusOf,
+  takeChanges,
+} from "./loans.ts";
 import { stampedOnceCommand } from "./once.ts";
 import { enterInner, innerCommandId, runInner } from "./transaction.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
@@ -310,7 +318,7 @@ function run(
     }
     const packed = packOutcomes(outcomes);
     if (packed.length > 2 * limits.loanBytesMax) return LoanStatus.tooLarge;
-    keyspace.loans.take(bench.changesOf(own));
+    takeChanges(context, bench.changesOf(own), true);
     const isKept = packed.length > 0 && !plantedBugs.outcomesNotKept;
     if (isKept) keepOutcomes(keyspace, borrowed.led ?? borrowed.loan, timeMs, packed);
     return { reply, packed };

@@ -341,7 +341,7 @@ function takeBack(context: CommandContext, args: Args, reply: Reply): void {
   const changes = given && changesFor(given, args.look(2));
   if (given !== null && changes !== null) {
     stateOf(context).reachTime(args.view.getFloat64(behindLoan(args), true));
-    release(keyspace, given, changes);
+    release(context, given, changes);
   }
   // Who lends late, or again, is told so.
   if (isRemembered && !isOver) sessions.remember(coordinator, number, OVER);
@@ -357,7 +357,8 @@ function changesFor(given: GivenLoan, back: Uint8Array): Uint8Array | null {
 }
 
 /** @param changes Of keys; of a move that has happened, the version that its slots have now. */
-function release(keyspace: Keyspace, given: GivenLoan, changes: Uint8Array): void {
+function release(context: CommandContext, given: GivenLoan, changes: Uint8Array): void {
+  const { keyspace } = context;
   const { ownership, loans, slotMoves } = keyspace;
   const lock = ownership.lockOf(given.lock);
   invariant(lock !== undefined, "slots stand still as long as a loan of theirs is noted");
@@ -370,7 +371,13 @@ function release(keyspace: Keyspace, given: GivenLoan, changes: Uint8Array): voi
     "slots are open here when their loan is over, unless they have moved",
   );
   forgetGiven(keyspace, given);
-  if (isLoan(lock.move) && !plantedBugs.changesDropped) loans.take(changes);
+  if (isLoan(lock.move) && !plantedBugs.changesDropped) takeChanges(context, changes, false);
+}
+
+/** Does to keys of this shard what was done to them on a workbench. */
+export function takeChanges(context: CommandContext, changes: Uint8Array, isHome: boolean): void {
+  if (context.recorder) context.recorder.take(context, changes, isHome);
+  else context.keyspace.loans.take(changes);
 }
 
 function decline(context: CommandContext, args: Args, reply: Reply): void {

@@ -81,18 +81,20 @@ function spop(context: CommandContext, args: Args, reply: Reply): void {
   const set = openSet(context, args, reply);
   if (set === null) return;
   expectWork(context, Math.min(count, set.count));
-  if (!hasCount) popOne(context, set, reply);
+  if (!hasCount) popOne(context, args, set, reply);
   else if (count >= set.count) popAll(set, reply);
-  else popSome(context, set, count, reply);
+  else popSome(context, args, set, count, reply);
 }
 
-function popOne(context: CommandContext, set: SetValue, reply: Reply): void {
-  if (set.seekIndex(randomIndex(context, set.count))) {
-    replyMember(set, reply);
-    set.remove();
-  } else {
-    reply.nil();
-  }
+function popOne(context: CommandContext, args: Args, set: SetValue, reply: Reply): void {
+  if (set.seekIndex(randomIndex(context, set.count))) popCurrent(context, args, set, reply);
+  else reply.nil();
+}
+
+function popCurrent({ recorder }: CommandContext, args: Args, set: SetValue, reply: Reply): void {
+  replyMember(set, reply);
+  recorder?.drew(args, set.bytes, set.view, set.memberOffset, set.memberLength);
+  set.remove();
 }
 
 function popAll(set: SetValue, reply: Reply): void {
@@ -102,14 +104,19 @@ function popAll(set: SetValue, reply: Reply): void {
   set.removeKey();
 }
 
-function popSome(context: CommandContext, set: SetValue, count: number, reply: Reply): void {
+function popSome(
+  context: CommandContext,
+  args: Args,
+  set: SetValue,
+  count: number,
+  reply: Reply,
+): void {
   const chosen = chooseIndexes(context, count, set.count);
   reply.set(count);
   // From the end, so that the indexes to come stay what they are.
   for (let place = count - 1; place >= 0; place--) {
     set.seekIndex(chosen[place]!);
-    replyMember(set, reply);
-    set.remove();
+    popCurrent(context, args, set, reply);
   }
 }
 

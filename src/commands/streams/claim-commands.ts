@@ -94,17 +94,20 @@ function xclaim(context: CommandContext, args: Args, reply: Reply): void {
     reply.error(error);
     return;
   }
-  group.takeConsumer(args, 3, context.nowMs, false);
-  if (lastId.compare(group.lastId) > 0) {
+  const isNewConsumer = group.takeConsumer(args, 3, context.nowMs, false);
+  const hasMoved = lastId.compare(group.lastId) > 0;
+  if (hasMoved) {
     group.lastId.copy(lastId);
     group.store(args, 2);
   }
   claimed.clear();
+  deleted.clear();
   for (let place = 0; place < asked.count; place++) {
     asked.get(place, id);
-    if (claimAsked(context.nowMs)) claimed.push(id);
+    claimAsked(context.nowMs);
   }
   markActive(args, context.nowMs);
+  record(context, args, isNewConsumer, hasMoved);
   replyClaimed(reply);
 }
 
@@ -139,22 +142,40 @@ function parseClaimOptions(args: Args, from: number, nowMs: number): string | un
   return undefined;
 }
 
-/** Claims the entry `id`; false when it is not there, not pending or not idle for long enough. */
-function claimAsked(nowMs: number): boolean {
+/** Claims the entry `id`, unless it is not there, not pending or not idle for long enough. */
+function claimAsked(nowMs: number): void {
   if (!stream.seek(id)) {
-    pending.remove(id);
-    return false;
+    if (pending.remove(id)) deleted.push(id);
+    return;
   }
   if (!pending.find(id)) {
-    if (!isForced) return false;
+    if (!isForced) return;
     pending.consumer = 0;
     pending.deliveries.setNumber(1);
-  } else if (idleMsMin > 0 && nowMs - pending.timeMs < idleMsMin) return false;
+  } else if (idleMsMin > 0 && nowMs - pending.timeMs < idleMsMin) return;
   if (hasRetryCount) pending.deliveries.copy(retryCount);
   else if (!idsOnly) pending.deliveries.add(1);
   pending.timeMs = deliveredMs;
   pending.giveTo(group.consumer.number, id);
-  return true;
+  claimed.push(id);
+}
+
+function record(
+  context: CommandContext,
+  args: Args,
+  isNewConsumer: boolean,
+  hasMoved: boolean,
+): void {
+  context.recorder?.served(args, {
+    group,
+    keyIndex: 1,
+    groupIndex: 2,
+    isNewConsumer,
+    hasMoved,
+    taken: claimed,
+    takenFrom: 0,
+    dropped: deleted,
+  });
 }
 
 /** The consumer has taken entries, if any were claimed. */
@@ -196,9 +217,10 @@ function xautoclaim(context: CommandContext, args: Args, reply: Reply): void {
     idsOnly = true;
   }
   if (!openGroup(context, args, reply)) return;
-  group.takeConsumer(args, 3, context.nowMs, false);
+  const isNewConsumer = group.takeConsumer(args, 3, context.nowMs, false);
   claimFrom(context.nowMs, most);
   markActive(args, context.nowMs);
+  record(context, args, isNewConsumer, false);
   reply.array(3);
   replyId(start, reply);
   replyClaimed(reply);
@@ -220,11 +242,7 @@ function claimFrom(nowMs: number, most: number): void {
   let more = pending.seek(start);
   while (more && looksLeft-- > 0 && claimed.count + deleted.count < most) {
     pending.readId(id);
-    pending.read();
-    if (idleMsMin > 0 && nowMs - pending.timeMs < idleMsMin && stream.seek(id)) {
-      // Stays where it is.
-    } else if (claimAsked(nowMs)) claimed.push(id);
-    else deleted.push(id);
+    claimAsked(nowMs);
     start.copy(id);
     // Nothing is pending behind the greatest id.
     more = start.increment() && pending.seek(start);

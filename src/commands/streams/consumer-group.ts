@@ -141,11 +141,13 @@ export class ConsumerGroup {
     value.bytes.set(args.look(index), value.valueOffset);
   }
 
-  /** Finds a consumer or makes it; it has come just now, and takes entries or not. */
-  takeConsumer(args: Args, index: number, nowMs: number, isActive: boolean): void {
-    if (!this.findConsumer(args, index)) this.createConsumer(args, index, nowMs);
+  /** Finds a consumer or makes it (true); it has come just now, and takes entries or not. */
+  takeConsumer(args: Args, index: number, nowMs: number, isActive: boolean): boolean {
+    const isNew = !this.findConsumer(args, index);
+    if (isNew) this.createConsumer(args, index, nowMs);
     if (isActive) this.consumer.activeMs = nowMs;
     this.storeConsumer(args, index, nowMs);
+    return isNew;
   }
 
   /** Writes the facts of the consumer, whose name is an argument; it has come just now. */

@@ -120,20 +120,29 @@ function takeStream(context: CommandContext, args: Args, place: number): void {
   const hasAnswer = isHistory || hasNew();
   if (!isHistory && hasAnswer) noteNew();
   const isPending = !isHistory && hasAnswer && !options.noAcknowledge;
-  group.takeConsumer(args, groupIndex + 1, context.nowMs, isPending);
-  if (!hasAnswer) return;
+  const isNewConsumer = group.takeConsumer(args, groupIndex + 1, context.nowMs, isPending);
   if (isHistory) {
     noteHistory();
     if (options.budget.isLimited) keepWithinBudget(before);
   }
-  served.push(place);
-  counts.push(delivered.count - before);
-  if (isHistory) {
-    deliverAgain(before, context.nowMs);
-    return;
+  if (hasAnswer) {
+    served.push(place);
+    counts.push(delivered.count - before);
   }
+  if (isHistory) deliverAgain(before, context.nowMs);
   if (isPending) deliver(before, context.nowMs);
-  group.store(args, groupIndex);
+  const hasMoved = hasAnswer && !isHistory;
+  if (hasMoved) group.store(args, groupIndex);
+  context.recorder?.served(args, {
+    group,
+    keyIndex: index,
+    groupIndex,
+    isNewConsumer,
+    hasMoved,
+    taken: delivered,
+    takenFrom: isHistory || isPending ? before : delivered.count,
+    dropped: null,
+  });
 }
 
 /** Whether the stream has entries that the group has not read. */

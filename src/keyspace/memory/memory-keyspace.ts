@@ -5,6 +5,7 @@ import type { KeyPrefetch } from "../key-prefetch.ts";
 import {
   DATABASE_COUNT,
   KEEP_EXPIRY,
+  type KeyListener,
   type Keyspace,
   type KeyspaceStats,
   type KeyVisitor,
@@ -113,6 +114,14 @@ export class MemoryKeyspace implements Keyspace {
 
   set writePosition(value: number) {
     this.store.writePosition = value;
+  }
+
+  get listener(): KeyListener | null {
+    return this.store.listener;
+  }
+
+  set listener(value: KeyListener | null) {
+    this.store.listener = value;
   }
 
   get writes(): number {
@@ -267,6 +276,7 @@ export class MemoryKeyspace implements Keyspace {
     let ref = old;
     const fits = old !== 0 && store.fitsInPlace(db, old, valueLength, expireAt);
     if (fits && store.arena.isPlain(old)) {
+      store.tellPut(db, old, old);
       store.overwrite(db, old, RecordType.string, valueLength, expireAt);
     } else {
       const { string } = RecordType;

@@ -2,7 +2,13 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { NO_EXPIRY, type Ref, STORED_DATABASES, SYSTEM_DATABASE } from "../keyspace.ts";
+import {
+  type KeyListener,
+  NO_EXPIRY,
+  type Ref,
+  STORED_DATABASES,
+  SYSTEM_DATABASE,
+} from "../keyspace.ts";
 import { allocateRecord, Arena } from "./records/arena.ts";
 import { Nodes } from "./collections/nodes.ts";
 import { eachRoot } from "./collections/root.ts";
@@ -105,6 +111,7 @@ export class Store {
   readonly signals: KeySignals;
   /** Counts the versions given since the start: when it rises, something was written. */
   stamps = 0;
+  listener: KeyListener | null = null;
   isSetOpen = false;
   ownership: Ownership;
   /** Slot and hash of the key that the last `locate` looked for. */
@@ -278,6 +285,7 @@ export class Store {
       keyAt,
       length,
     );
+    this.tellPut(db, old, ref);
     this.enter(db, old, ref);
     return ref;
   }
@@ -331,6 +339,7 @@ export class Store {
     const slot = this.slot;
     if (!this.ownership.isWhole) this.#checkSlotOpen(db.id);
     if (this.signals.watched > 0) this.signals.signal(slot);
+    this.#tellRemoval(db, ref);
     this.table.remove(db, slot);
     db.keys--;
     unlinkExpiry(this, db, ref);
@@ -379,6 +388,36 @@ export class Store {
     passExpiry(this, db, old, ref);
     if (this.isSetOpen) this.undo.push(Change.put, db, old, ref, 0);
     else if (old !== 0) this.letGo(db, old);
+  }
+
+  /** A record, whose key is filled in, takes the place of `old` (0: none), which may be itself. */
+  tellPut(db: Database, old: Ref, ref: Ref): void {
+    const { listener } = this;
+    if (listener === null) return;
+    if (old !== 0 && this.isExpired(old)) this.#tellRemoval(db, old);
+    if (listener.wantsPuts) listener.put(this.databases.indexOf(db), this.#keyOf(ref));
+  }
+
+  /** An expired field of a hash goes. */
+  tellField(ref: Ref, bytes: Uint8Array, offset: number, length: number): void {
+    if (this.listener === null) return;
+    const head = this.arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+    const database = this.databases.indexOf(this.byId[(head >>> DATABASE_SHIFT) & DATABASE_MASK]!);
+    const field = Buffer.from(bytes.subarray(offset, offset + length));
+    this.listener.fieldExpired(database, this.#keyOf(ref), field);
+  }
+
+  #tellRemoval(db: Database, ref: Ref): void {
+    const { listener } = this;
+    if (listener === null) return;
+    if (this.isExpired(ref)) listener.expired(this.databases.indexOf(db), this.#keyOf(ref));
+    else listener.removed(this.databases.indexOf(db), this.#keyOf(ref));
+  }
+
+  #keyOf(ref: Ref): Uint8Array {
+    const { arena } = this;
+    const at = arena.keyOffset(ref);
+    return Buffer.from(arena.bytes[ref >>> 16]!.subarray(at, at + arena.keyLength(ref)));
   }
 
   /**

@@ -1,4 +1,4 @@
-// The bytes of a change of a key, as it is kept for the feed: see docs/internals/changes.md.
+// The bytes of a change of a key, as it is kept for the feed: see docs/internals/change-rules.md.
 import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { OperationBuffer } from "../../commands/log/operation.ts";
@@ -15,9 +15,74 @@ export const EVENTS = [
   "flushall",
   "swapdb",
   "copy",
+  "expire",
+  "persist",
+  "rename_from",
+  "rename_to",
+  "move_from",
+  "move_to",
+  "copy_to",
+  "sortstore",
+  "incrby",
+  "incrbyfloat",
+  "append",
+  "setrange",
+  "setbit",
+  "pfadd",
+  "lpush",
+  "rpush",
+  "lpop",
+  "rpop",
+  "lset",
+  "linsert",
+  "lrem",
+  "ltrim",
+  "hset",
+  "hincrby",
+  "hincrbyfloat",
+  "hdel",
+  "hexpire",
+  "hpersist",
+  "hexpired",
+  "sadd",
+  "srem",
+  "spop",
+  "sinterstore",
+  "sunionstore",
+  "sdiffstore",
+  "zadd",
+  "zincr",
+  "zrem",
+  "zremrangebyrank",
+  "zremrangebyscore",
+  "zremrangebylex",
+  "zpopmin",
+  "zpopmax",
+  "zrangestore",
+  "zunionstore",
+  "zinterstore",
+  "zdiffstore",
+  "geosearchstore",
+  "georadiusstore",
+  "xadd",
+  "xdel",
+  "xtrim",
+  "xsetid",
+  "xgroup-create",
+  "xgroup-setid",
+  "xgroup-destroy",
+  "xgroup-createconsumer",
+  "xgroup-delconsumer",
+  "xclaim",
+  "xack",
 ] as const;
 
 export type EventName = (typeof EVENTS)[number];
+
+/** Numbers of events by their names. */
+export const EVENT = Object.fromEntries(EVENTS.map((name, number) => [name, number])) as Readonly<
+  Record<EventName, number>
+>;
 
 /** What has happened to one key, or to all keys of databases. */
 export interface Change {
@@ -72,6 +137,11 @@ export class ChangeWriter {
 
   argument(args: Args, index: number): void {
     this.range(args.bytes, args.view, args.offset(index), args.length(index));
+  }
+
+  /** The arguments from one on, to the last one or before another. */
+  arguments(args: Args, from: number, end: number = args.count): void {
+    for (let index = from; index < end; index++) this.argument(args, index);
   }
 
   word(bytes: Uint8Array): void {

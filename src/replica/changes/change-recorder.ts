@@ -1,29 +1,95 @@
-// Writes down what commands do to keys, as commands that do the same to a copy of them.
-import type { CommandContext, DataCommand } from "../../commands/command.ts";
-import { CommandId } from "../../commands/ids.ts";
+// Writes down what commands do to keys, as commands that do the same to a copy of them: see
+// docs/internals/change-rules.md.
+import type {
+  CommandContext,
+  DataCommand,
+  GroupService,
+  WriteRecorder,
+} from "../../commands/command.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
+import { readChanges, type WholeChange } from "../../keyspace/memory/slots/key-changes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { type ChangeWriter, EVENTS } from "./change-format.ts";
+import { type ChangeWriter, EVENT } from "./change-format.ts";
+import { type ChangeRule, ruleOf } from "./change-rules.ts";
+import { tellService } from "./stream-rules.ts";
+import { WriteChanges } from "./write-changes.ts";
 
 /** A function of state and entry alone: all copies of a shard write the same bytes. */
-export class ChangeRecorder {
-  readonly #out: ChangeWriter;
+export class ChangeRecorder implements WriteRecorder {
+  readonly #changes: WriteChanges;
+  /** By the number of their command, once it has come. */
+  readonly #rules: (ChangeRule | null | undefined)[] = Array.from({ length: 1024 });
 
   constructor(out: ChangeWriter) {
-    this.#out = out;
+    this.#changes = new WriteChanges(out);
   }
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void {
-    const { keyspace, database, observer } = context;
-    if (observer) observer.run(command, context, args, reply);
-    else command.apply(context, args, reply);
-    if (command.id !== CommandId.set || args.count !== 3 || database >= DATABASE_COUNT) return;
-    const out = this.#out;
-    out.begin(EVENTS.indexOf("set"), database, 1, keyspace.writeVersion, keyspace.writePosition);
-    out.text("SET");
-    out.argument(args, 1);
-    out.argument(args, 2);
-    out.end();
+    let rule = this.#rules[command.id];
+    if (rule === undefined) rule = this.#rules[command.id] = ruleOf(command);
+    if (rule === null || context.database >= DATABASE_COUNT) {
+      apply(command, context, args, reply);
+      return;
+    }
+    const changes = this.#changes;
+    const { keyspace } = context;
+    const { writes } = keyspace;
+    changes.context = context;
+    changes.wantsPuts = rule.wantsPuts;
+    const before = rule.before === null ? 0 : rule.before(changes, args);
+    keyspace.listener = changes;
+    try {
+      apply(command, context, args, reply);
+    } finally {
+      keyspace.listener = null;
+    }
+    const hasRemoved = changes.afterCommand();
+    if (keyspace.writes === writes && !hasRemoved && !rule.isOfDatabases) return;
+    rule.tell(changes, args, rule.event, before);
+    if (hasRemoved) changes.tellGone(EVENT.del);
+  }
+
+  drew(args: Args, bytes: Uint8Array, view: DataView, offset: number, length: number): void {
+    this.#changes.drew(args, bytes, view, offset, length);
+  }
+
+  served(args: Args, service: GroupService): void {
+    tellService(this.#changes, args, service);
+  }
+
+  take(context: CommandContext, taken: Uint8Array, isHome: boolean): void {
+    const changes = this.#changes;
+    const { keyspace } = context;
+    changes.context = context;
+    changes.wantsPuts = true;
+    if (isHome) tellDatabases(changes, readChanges(taken).wholes);
+    keyspace.listener = changes;
+    try {
+      keyspace.loans.take(taken);
+    } finally {
+      keyspace.listener = null;
+    }
+    changes.tellGone(EVENT.del);
+    changes.tellPut(null);
+  }
+}
+
+function apply(command: DataCommand, context: CommandContext, args: Args, reply: Reply): void {
+  const { observer } = context;
+  if (observer) observer.run(command, context, args, reply);
+  else command.apply(context, args, reply);
+}
+
+/** On a workbench FLUSHALL has emptied the databases one after the other. */
+function tellDatabases(changes: WriteChanges, wholes: readonly WholeChange[]): void {
+  for (let at = 0; at < wholes.length;) {
+    const run = wholes.slice(at, at + DATABASE_COUNT);
+    const isAll =
+      run.length === DATABASE_COUNT &&
+      run.every(({ first, second }, place) => first === place && second === null);
+    if (isAll) changes.tellFlushAll();
+    else changes.tellDatabases(run[0]!.first, run[0]!.second);
+    at += isAll ? DATABASE_COUNT : 1;
   }
 }

@@ -13,6 +13,8 @@ import { elements, type Measure, SeenKey } from "./seen-key.ts";
 
 /** How the events of a command are found. */
 export interface EventRule {
+  /** The event of the key that it writes; of a command that only removes keys, theirs. */
+  readonly name: Named;
   /** Looks at the keys that it may change, before it runs. */
   readonly keys: (context: CommandContext, args: Args) => readonly SeenKey[];
   /** Tells what has happened to them. `hasWritten`: some key has a new version. */
@@ -105,7 +107,7 @@ export function changes(eventClass: EventClass, name: Named, keys: Keys = at(1))
     if (key === undefined || !hasChanged(key, hasWritten)) return;
     events.wrote(key, eventClass, nameOf(name, args));
   };
-  return { keys, tell };
+  return { name, keys, tell };
 }
 
 /** One event when something was stored, or `del` alone when there was nothing to store. */
@@ -115,11 +117,12 @@ export function stores(eventClass: EventClass, name: Named, keys: Keys = at(1)):
     if (hasWritten) events.wrote(key, eventClass, nameOf(name, args));
     else if (!key.isLive) events.vanished(key);
   };
-  return { keys, tell };
+  return { name, keys, tell };
 }
 
 /** Keys went: `del` for each that existed. */
 export const removes: EventRule = {
+  name: "del",
   keys: from(1),
   tell(events, keys) {
     for (const key of keys) if (!key.isLive) events.vanished(key);
@@ -138,7 +141,7 @@ export function sets(keys: Keys, isTimed: (args: Args) => boolean, name: Named =
       } else if (!key.isLive) events.vanished(key);
     }
   };
-  return { keys, tell };
+  return { name, keys, tell };
 }
 
 const EXPIRY_WORDS = ["EX", "PX", "EXAT", "PXAT"];
@@ -168,7 +171,7 @@ export function arrives(name: string, keys: Keys): EventRule {
     replaced(events, key!);
     events.happened(key!, "g", name);
   };
-  return { keys, tell };
+  return { name, keys, tell };
 }
 
 /** A value went from one key to another. */
@@ -179,7 +182,7 @@ export function moves(name: string, keys: Keys): EventRule {
     events.happened(source!, "g", `${name}_from`);
     events.happened(target!, "g", `${name}_to`);
   };
-  return { keys, tell };
+  return { name: `${name}_to`, keys, tell };
 }
 
 /** An element went from one list to another, or to the other end. */
@@ -189,11 +192,12 @@ export function movesElement(pop: Named, push: Named): EventRule {
     events.wrote(target!, "l", nameOf(push, args));
     events.wrote(source!, "l", nameOf(pop, args));
   };
-  return { keys: (context, args) => look(context, args, [1, 2]), tell };
+  return { name: push, keys: (context, args) => look(context, args, [1, 2]), tell };
 }
 
 /** A member went from one set to another, which may have had it. */
 export const movesMember: EventRule = {
+  name: "sadd",
   keys: (context, args) => [
     new SeenKey(context, args, 1, context.database, elements),
     new SeenKey(context, args, 2, context.database, elements),
@@ -210,11 +214,12 @@ export function timesFields(name: Named): EventRule {
     if (!hasChanged(key!, hasWritten)) return;
     events.wrote(key!, "h", key!.growth < 0 ? "hdel" : nameOf(name, args));
   };
-  return { keys: at(1, elements), tell };
+  return { name, keys: at(1, elements), tell };
 }
 
 /** Fields were set, with an expiry or without. */
 export const setsFields: EventRule = {
+  name: "hset",
   keys: at(1),
   tell(events, [key], hasWritten, args) {
     if (!hasChanged(key!, hasWritten)) return;
@@ -226,6 +231,7 @@ export const setsFields: EventRule = {
 
 /** An entry was added, and others may have gone for it. */
 export const addsEntry: EventRule = {
+  name: "xadd",
   keys: at(1, elements),
   tell(events, [key], hasWritten) {
     if (!hasWritten) return;
@@ -236,6 +242,7 @@ export const addsEntry: EventRule = {
 
 /** Entries were taken out. */
 export const deletesEntries: EventRule = {
+  name: "xdel",
   keys: at(1, elements),
   tell(events, [key]) {
     if (key!.growth < 0) events.happened(key!, "t", "xdel");
@@ -260,7 +267,7 @@ export function mayJoin(keys: Keys): EventRule {
       if (key.growth > 0) events.happened(key, "t", "xgroup-createconsumer");
     }
   };
-  return { keys, tell };
+  return { name: "xgroup-createconsumer", keys, tell };
 }
 
 /** The streams of XREADGROUP, with the consumers of its group. */
@@ -277,6 +284,7 @@ export function readStreams(context: CommandContext, args: Args): SeenKey[] {
 
 /** The leader's own write: keys and fields whose time has come. */
 export const expires: EventRule = {
+  name: "expired",
   keys: (context, args) =>
     Array.from(
       range(1, args.count),
@@ -292,6 +300,7 @@ export const expires: EventRule = {
 
 /** The leader's own write: keys that make room. */
 export const evicts: EventRule = {
+  name: "evicted",
   keys: from(1, 2),
   tell(events, keys) {
     for (const key of keys) if (!key.isLive) events.vanished(key, "e", "evicted");

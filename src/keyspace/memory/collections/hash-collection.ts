@@ -145,7 +145,7 @@ export class HashCollection extends HashedCollection implements SecondTree {
     let isThere = this.findPlace(bytes, view, offset, length);
     if (isThere && this.isExpired && collection.count > 1) {
       // Fields that are gone come back behind the others, whether or not they were removed yet.
-      this.remove();
+      this.#removeExpiredField();
       isThere = this.findPlace(bytes, view, offset, length);
     }
     const oldExpiry = isThere ? this.expireAt : NO_EXPIRY;
@@ -206,8 +206,13 @@ export class HashCollection extends HashedCollection implements SecondTree {
   /** Removes up to `limit` expired fields; returns how many. Some others are left. */
   removeExpired(limit: number): number {
     let removed = 0;
-    for (; removed < limit && this.#seekExpired(); removed++) this.remove();
+    for (; removed < limit && this.#seekExpired(); removed++) this.#removeExpiredField();
     return removed;
+  }
+
+  #removeExpiredField(): void {
+    this.store.tellField(this.collection.ref, this.bytes, this.fieldOffset, this.fieldLength);
+    this.remove();
   }
 
   /**

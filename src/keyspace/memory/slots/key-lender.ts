@@ -273,6 +273,7 @@ class ReturnLoader extends RecordLoader {
     const { arena } = store;
     const old = store.locateKeyOf(db, ref);
     this.#access()?.note(store.keyHash, old !== 0);
+    store.tellPut(db, old, ref);
     if (old !== 0 && arena.isTree(old)) store.doomTree(old);
     store.touch(ref);
     store.enter(db, old, ref);

@@ -11,7 +11,11 @@ export function flushDatabase(store: Store, database: number): void {
   checkNoLocks(store);
   store.settle();
   if (!store.byId.includes(undefined)) {
+    // Which way it goes differs from copy to copy.
+    const { listener } = store;
+    store.listener = null;
     removeAll(store, database);
+    store.listener = listener;
     return;
   }
   store.databases[database] = store.newDatabase();

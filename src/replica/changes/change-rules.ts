@@ -1,0 +1,132 @@
+// Which changes each command makes: the one table. Their events are those of notifications.
+import { invariant } from "../../base/invariant.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import type { Args } from "../../resp/args.ts";
+import { eventRules } from "../notifications/event-rules.ts";
+import { EVENT, type EventName } from "./change-format.ts";
+import {
+  countsInField,
+  expiresFields,
+  setsFields,
+  takesFields,
+  timesFields,
+} from "./hash-rules.ts";
+import {
+  counts,
+  empties,
+  movesElement,
+  movesMember,
+  popsFirst,
+  removes,
+  type RuleKind,
+  sameAs,
+  sameSubcommand,
+  scores,
+  setsString,
+  setsStrings,
+  stores,
+  swaps,
+  type Tell,
+  timesKey,
+  toldAlready,
+  wholeKeys,
+} from "./rule-kinds.ts";
+import { addsEntry, trims } from "./stream-rules.ts";
+
+/** A {@link RuleKind} for one command, with all its fields. */
+export interface ChangeRule {
+  readonly event: number;
+  readonly tell: Tell;
+  readonly before: NonNullable<RuleKind["before"]> | null;
+  readonly wantsPuts: boolean;
+  readonly isOfDatabases: boolean;
+}
+
+type Kind = RuleKind | ((command: DataCommand) => RuleKind);
+
+const same: Kind = ({ name }) => sameAs(name.toUpperCase());
+const byEnd = (args: Args): number => (args.is(3, "LEFT") ? EVENT.lpop : EVENT.rpop);
+
+const KINDS: readonly (readonly [Kind, readonly (keyof typeof CommandId)[]])[] = [
+  [removes, ["del", "unlink", "getdel", "delex", "evictKeys"]],
+  [toldAlready, ["expireKeys", "spop", "xreadgroup", "xclaim", "xautoclaim"]],
+  [timesKey, ["expire", "pexpire", "expireat", "pexpireat", "persist", "getex"]],
+  [stores(EVENT.rename_from), ["rename", "renamenx"]],
+  [stores(EVENT.move_from), ["move"]],
+  [stores(), ["copy", "restore", "sort", "increx", "bitop", "pfmerge", "pfdebug"]],
+  [stores(), ["sinterstore", "sunionstore", "sdiffstore"]],
+  [stores(), ["zrangestore", "zunionstore", "zinterstore", "zdiffstore"]],
+  [stores(), ["geosearchstore", "georadius", "georadiusbymember"]],
+  [empties(false), ["flushdb"]],
+  [empties(true), ["flushall"]],
+  [swaps, ["swapdb"]],
+
+  [setsString(2), ["set", "setnx", "getset"]],
+  [setsString(3), ["setex", "psetex"]],
+  [setsStrings(false), ["mset", "msetnx"]],
+  [setsStrings(true), ["msetex"]],
+  [counts, ["incr", "decr", "incrby", "decrby", "incrbyfloat"]],
+  [same, ["append", "setrange", "setbit", "bitfield", "pfadd"]],
+
+  [same, ["lpop", "rpop", "lset", "linsert", "lrem", "ltrim"]],
+  [sameAs("LPUSH"), ["lpush", "lpushx"]],
+  [sameAs("RPUSH"), ["rpush", "rpushx"]],
+  [popsFirst, ["blpop", "brpop", "lmpop", "blmpop", "bzpopmin", "bzpopmax", "zmpop", "bzmpop"]],
+  [movesElement(byEnd), ["lmove", "blmove"]],
+  [movesElement(() => EVENT.rpop), ["rpoplpush", "brpoplpush"]],
+
+  [sameAs("HSET"), ["hset", "hmset", "hsetnx"]],
+  [same, ["hdel"]],
+  [takesFields, ["hgetdel"]],
+  [countsInField, ["hincrby", "hincrbyfloat"]],
+  [expiresFields(1000, true), ["hexpire"]],
+  [expiresFields(1, true), ["hpexpire"]],
+  [expiresFields(1000, false), ["hexpireat"]],
+  [expiresFields(1, false), ["hpexpireat"]],
+  [timesFields, ["hgetex", "hpersist"]],
+  [setsFields, ["hsetex"]],
+
+  [same, ["sadd", "srem", "geoadd", "zrem", "zpopmin", "zpopmax"]],
+  [same, ["zremrangebyrank", "zremrangebyscore", "zremrangebylex"]],
+  [movesMember, ["smove"]],
+  [scores, ["zadd", "zincrby"]],
+
+  [addsEntry, ["xadd"]],
+  [trims, ["xtrim"]],
+  [same, ["xdel", "xdelex", "xackdel", "xack", "xsetid"]],
+  [sameSubcommand("XGROUP"), ["xgroupCreate", "xgroupSetid", "xgroupDestroy"]],
+  [sameSubcommand("XGROUP"), ["xgroupCreateconsumer", "xgroupDelconsumer"]],
+];
+
+/** Kinds of rules by the number of their command. */
+export const ruleKinds: ReadonlyMap<number, Kind> = new Map(
+  KINDS.flatMap(([kind, names]) => names.map((name) => [CommandId[name], kind] as const)),
+);
+
+/** Null: it reads, or runs other commands, or changes nothing that clients have written. */
+export function ruleOf(command: DataCommand): ChangeRule | null {
+  const { id, name, flags } = command;
+  const isOwn = id === CommandId.exec || name.startsWith("kvorum.");
+  const found = ruleKinds.get(id) ?? (flags.includes("write") && !isOwn ? wholeKeys : null);
+  if (found === null) return null;
+  const kind = typeof found === "function" ? found(command) : found;
+  // Redis has no event for XACK, nor for PFDEBUG, which sets a string.
+  const named = eventRules.get(id)?.name ?? (id === CommandId.xack ? "xack" : "set");
+  const isFixed = typeof named === "string";
+  return {
+    event: isFixed ? numberOf(named) : 0,
+    tell: isFixed
+      ? kind.tell
+      : (changes, args, _event, before) => kind.tell(changes, args, numberOf(named(args)), before),
+    before: kind.before ?? null,
+    wantsPuts: kind.wantsPuts ?? false,
+    isOfDatabases: kind.isOfDatabases ?? false,
+  };
+}
+
+function numberOf(event: string): number {
+  const number = EVENT[event as EventName] as number | undefined;
+  invariant(number !== undefined, "each event of notifications has a number for changes");
+  return number;
+}

@@ -1,0 +1,116 @@
+// Changes of streams: ids and times spelled out, trims exact. Not when a consumer last came.
+import type { GroupService } from "../../commands/command.ts";
+import { idText } from "../../commands/streams/id-text.ts";
+import { PendingEntries } from "../../commands/streams/pending-entries.ts";
+import { noReply } from "../../commands/streams/read-options.ts";
+import { type IdList, StreamId } from "../../commands/streams/stream-id.ts";
+import { Stream } from "../../commands/streams/stream.ts";
+import { TrimOptions } from "../../commands/streams/trim.ts";
+import type { Args } from "../../resp/args.ts";
+import { elements } from "../notifications/seen-key.ts";
+import { type ChangeWriter, EVENT } from "./change-format.ts";
+import type { RuleKind } from "./rule-kinds.ts";
+import { ELEMENTS_MAX, type WriteChanges } from "./write-changes.ts";
+
+// Used within one call only.
+const stream = new Stream();
+const options = new TrimOptions();
+const id = new StreamId();
+
+/** XADD with the id that the entry has got, and XTRIM if others went for it. */
+export const addsEntry: RuleKind = {
+  before: ({ context }, args) => elements(context, args, 1),
+  tell(changes, args, event, before) {
+    stream.open(changes.context, args, 1, changes.peek(args));
+    const out = changes.begin(event, "XADD", args);
+    out.text(idText(stream.lastId));
+    out.arguments(args, options.parse(args, true, noReply) + 1);
+    out.end();
+    if (stream.length <= before) tellLength(changes, args, stream.length);
+  },
+};
+
+/** To the length that is left. */
+export const trims: RuleKind = {
+  tell: (changes, args) => tellLength(changes, args, elements(changes.context, args, 1)),
+};
+
+function tellLength(changes: WriteChanges, args: Args, length: number): void {
+  const out = changes.begin(EVENT.xtrim, "XTRIM", args);
+  out.text("MAXLEN");
+  out.text(`${length}`);
+  out.end();
+}
+
+/** What a consumer has done to its group. */
+export function tellService(changes: WriteChanges, args: Args, service: GroupService): void {
+  const { group, groupIndex } = service;
+  const { out } = changes;
+  if (service.isNewConsumer) {
+    beginGroup(changes, args, service, "createconsumer").argument(args, groupIndex + 1);
+    out.end();
+  }
+  tellTaken(changes, args, service);
+  if (service.dropped !== null) tellDropped(changes, args, service, service.dropped);
+  if (!service.hasMoved) return;
+  beginGroup(changes, args, service, "setid").text(idText(group.lastId));
+  out.text("ENTRIESREAD");
+  out.text(`${group.entriesRead.signed}`);
+  out.end();
+}
+
+function beginGroup(
+  changes: WriteChanges,
+  args: Args,
+  { keyIndex, groupIndex }: GroupService,
+  subcommand: "createconsumer" | "setid",
+): ChangeWriter {
+  const out = changes.open(EVENT[`xgroup-${subcommand}`], 2);
+  out.text("XGROUP");
+  out.text(subcommand.toUpperCase());
+  out.argument(args, keyIndex);
+  out.argument(args, groupIndex);
+  return out;
+}
+
+/** One XCLAIM for neighbours that were delivered as often, at the same time. */
+function tellTaken(changes: WriteChanges, args: Args, service: GroupService): void {
+  const { group, keyIndex, groupIndex, taken } = service;
+  const { out } = changes;
+  const pending = new PendingEntries(group);
+  let [count, timeMs] = [0, 0];
+  let deliveries: number | bigint = 0;
+  const end = (): void => {
+    if (count === 0) return;
+    const words = ["TIME", `${timeMs}`, "RETRYCOUNT", `${deliveries}`, "FORCE", "JUSTID"];
+    for (const word of words) out.text(word);
+    out.end();
+    count = 0;
+  };
+  for (let place = service.takenFrom; place < taken.count; place++) {
+    taken.get(place, id);
+    if (!group.stream.seek(id) || !pending.find(id)) continue;
+    const isAlike = pending.timeMs === timeMs && pending.deliveries.signed === deliveries;
+    if (!isAlike || count === ELEMENTS_MAX) end();
+    if (count++ === 0) {
+      [timeMs, deliveries] = [pending.timeMs, pending.deliveries.signed];
+      changes.begin(EVENT.xclaim, "XCLAIM", args, keyIndex);
+      out.arguments(args, groupIndex, groupIndex + 2);
+      out.text("0");
+    }
+    out.text(idText(id));
+  }
+  end();
+}
+
+function tellDropped(changes: WriteChanges, args: Args, service: GroupService, ids: IdList): void {
+  for (let from = 0; from < ids.count; from += ELEMENTS_MAX) {
+    const out = changes.begin(EVENT.xack, "XACK", args, service.keyIndex);
+    out.argument(args, service.groupIndex);
+    for (let place = from; place < Math.min(ids.count, from + ELEMENTS_MAX); place++) {
+      ids.get(place, id);
+      out.text(idText(id));
+    }
+    out.end();
+  }
+}

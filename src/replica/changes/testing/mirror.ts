@@ -1,0 +1,150 @@
+// Copies of data that are made of changes alone, and shards whose changes are taken.
+import { viewOf } from "../../../base/bytes.ts";
+import { invariant } from "../../../base/invariant.ts";
+import { appliedCommands } from "../../../commands/log/applied-commands.ts";
+import { Semantics } from "../../../commands/semantics.ts";
+import { argsOf, type Word } from "../../../commands/testing/command-tester.ts";
+import {
+  ErrorText,
+  type Recorded,
+  RecordedMap,
+  type RecordedSet,
+  ReplyRecorder,
+} from "../../../commands/testing/reply-recorder.ts";
+import { DATABASE_COUNT, RecordType } from "../../../keyspace/keyspace.ts";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { same } from "../../../keyspace/testing/same.ts";
+import { ApplyContext } from "../../apply/apply-context.ts";
+import type { ShardTester } from "../../testing/shard-tester.ts";
+import { behindChange, type Change, ChangeWriter, readChange } from "../change-format.ts";
+import { ChangeRecorder } from "../change-recorder.ts";
+
+/** One character per byte. */
+export const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
+
+/** Empties a writer. */
+export function takeChanges(out: ChangeWriter): Change[] {
+  const bytes = Buffer.from(out.buffer.bytes.subarray(0, out.buffer.length));
+  const [view, changes]: [DataView, Change[]] = [viewOf(bytes), []];
+  for (let at = 0; at < bytes.length; at = behindChange(view, at)) {
+    changes.push(readChange(bytes, view, at));
+  }
+  invariant(changes.length === out.count, "changes are counted");
+  out.buffer.clear();
+  out.count = 0;
+  return changes;
+}
+
+/** Hands over the changes of each entry, which leader and follower must write byte for byte. */
+export function record(shard: ShardTester, onEntry: (changes: Change[]) => void): void {
+  const outs = [new ChangeWriter(), new ChangeWriter()] as const;
+  const [ofLeader, ofFollower] = outs.map((out) => {
+    const recorder = new ChangeRecorder(out);
+    return { beginEntry: () => recorder, endEntry() {} };
+  });
+  const applyAll = shard.applyAll.bind(shard);
+  shard.applyAll = (...entry) => {
+    [shard.leader.changes, shard.follower.changes] = [ofLeader!, ofFollower!];
+    const replies = applyAll(...entry);
+    const [first, second] = outs.map(({ buffer }) =>
+      textOf(buffer.bytes.subarray(0, buffer.length)),
+    );
+    same(first, second, "changes of leader and follower");
+    takeChanges(outs[1]);
+    onEntry(takeChanges(outs[0]));
+    return replies;
+  };
+}
+
+/** Commands on a keyspace, past any log. */
+export class Direct {
+  readonly keyspace: MemoryKeyspace;
+  readonly context: ApplyContext;
+  readonly #reply = new ReplyRecorder();
+
+  constructor(keyspace: MemoryKeyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 })) {
+    this.keyspace = keyspace;
+    this.context = new ApplyContext(keyspace);
+    this.context.semantics = Semantics.payloadsOfToday;
+  }
+
+  /** @throws when it fails. */
+  run(nowMs: number, database: number, name: string, ...words: Word[]): Recorded {
+    const args = argsOf(words);
+    const command =
+      appliedCommands.byName(name) ?? appliedCommands.byName(`${name}|${args.text(1)}`)!;
+    this.context.database = database;
+    this.#at(nowMs, () => command.apply(this.context, args, this.#reply));
+    const reply = this.#reply.take();
+    if (reply instanceof ErrorText) throw new Error(`${name} ${args.text(1)}: ${reply.error}`);
+    return reply;
+  }
+
+  /** Does what changes say. */
+  follow(nowMs: number, changes: readonly Change[]): void {
+    for (const { database, command } of changes) {
+      this.run(nowMs, database, textOf(command![0]!), ...command!.slice(1));
+    }
+  }
+
+  /** The keys that are alive at a time; at 0 all that are stored. */
+  keys(nowMs: number): { database: number; key: string; type: number }[] {
+    const { keyspace } = this;
+    const keys: { database: number; key: string; type: number }[] = [];
+    for (let database = 0; database < DATABASE_COUNT; database++) {
+      if (keyspace.size(database) === 0) continue;
+      const visit = (ref: number): boolean => {
+        const at = keyspace.keyOffsetOf(ref);
+        const key = textOf(keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref)));
+        return keys.push({ database, key, type: keyspace.typeOf(ref) }) > 0;
+      };
+      this.#at(nowMs, () => keyspace.walk(database, { slot: 0, hash: 0 }, visit));
+    }
+    return keys;
+  }
+
+  /**
+   * All that clients can read at a time, a line for each key, but for when consumers last came.
+   *
+   * @param withDeliveryTimes XCLAIM takes no time that is ahead of a copy's clock.
+   */
+  describe(nowMs: number, withDeliveryTimes = false): string[] {
+    return this.keys(nowMs).map(({ database, key, type }) => {
+      const ask = (name: string, ...words: Word[]): Recorded =>
+        this.run(nowMs, database, name, ...words);
+      const value =
+        type === RecordType.stream
+          ? plain(ask("xinfo", "stream", key, "full", "count", 0), withDeliveryTimes)
+          : valueOf(type, (name, ...words) => ask(name, key, ...words));
+      return `${database} ${key} ${JSON.stringify([ask("pexpiretime", key), value])}`;
+    });
+  }
+
+  #at(nowMs: number, run: () => void): void {
+    const before = this.keyspace.nowMs;
+    this.context.nowMs = this.keyspace.nowMs = nowMs;
+    run();
+    this.keyspace.nowMs = before;
+  }
+}
+
+function valueOf(type: number, ask: (name: string, ...words: Word[]) => Recorded): unknown {
+  if (type === RecordType.string) return ask("get");
+  if (type === RecordType.list) return ["list", ask("lrange", 0, -1)];
+  if (type === RecordType.set) return ["set", (ask("smembers") as RecordedSet).members];
+  if (type === RecordType.zset) return ["zset", ask("zrange", 0, -1, "withscores")];
+  const fields = (ask("hkeys") as string[]).toSorted();
+  return [fields, ask("hmget", ...fields), ask("hpexpiretime", "fields", fields.length, ...fields)];
+}
+
+const LEFT_OUT = /^(seen-time|active-time|radix-tree-.*)$/u;
+
+function plain(reply: Recorded, withDeliveryTimes: boolean): unknown {
+  if (Array.isArray(reply)) return reply.map((part) => plain(part, withDeliveryTimes));
+  if (!(reply instanceof RecordedMap)) return reply;
+  return reply.pairs.flatMap(([name, value]) => {
+    if (LEFT_OUT.test(name as string)) return [];
+    if (name !== "pending" || withDeliveryTimes) return [name, plain(value, withDeliveryTimes)];
+    return [name, (value as Recorded[][]).map((entry) => entry.toSpliced(-2, 1))];
+  });
+}
