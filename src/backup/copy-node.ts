@@ -59,7 +59,7 @@ export function copyNode(
 async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBase>> {
   const { node } = cluster;
   if (!node.system.replica.serving) {
-    await whenApplied(cluster, FIRST_SHARD, (await placeOf(cluster, FIRST_SHARD)).index);
+    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
   }
   // One that runs has begun before this call.
   while (node.isSaving) await Promise.all(savesOf(cluster));

@@ -241,6 +241,10 @@ export const FAILPOINTS = [
   "backup.base.held",
   "backup.entries.read",
 
+  // Changes are kept for the feed.
+  "kept.block.written",
+  "kept.synced",
+
   // The end in good order.
   "close.handOver.begun",
   "close.handOver.done",

@@ -69,6 +69,7 @@ export const LOG_MESSAGES = [
   "values cannot leave memory",
   "values leave memory again",
   "files of values cannot be written anew",
+  "kept changes are dropped",
 
   // Shards
   "shard dropped",

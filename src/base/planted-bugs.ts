@@ -103,6 +103,12 @@ export const plantedBugs = {
   anyTimeTaken: false,
   /** The answer of another node does not bring its order time along. */
   answerWithoutOrder: false,
+  /** Slots that come may have changes in the same millisecond as where they were. */
+  takenInSameMs: false,
+  /** Readers of the feed do not ask for the changes of shards that have ended. */
+  endedShardUnread: false,
+  /** A copy for a reader does not tell removals of keys that it has not come to. */
+  copyMissesRemovals: false,
   /** A lender whose disk is full does not take its keys back. */
   fullLenderRefuses: false,
   /** A taker keeps no record for its giver. */

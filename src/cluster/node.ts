@@ -8,6 +8,9 @@ import { ReplicaSet } from "../replica/replica-set.ts";
 import type { MemberMessage, CallOrigin, CallRequest, CallReply } from "../transport/handler.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { Wal } from "../wal/wal.ts";
+import { ApplyWaiters } from "./apply-waiters.ts";
+import { ChangeFeed } from "./changes/feed.ts";
+import { KeptChanges } from "./changes/kept-changes.ts";
 import { Balancing } from "./balance/balancing.ts";
 import { Figures } from "./balance/figures.ts";
 import { endFor, openLog } from "./directory/log-opening.ts";
@@ -92,6 +95,10 @@ export class KvorumNode {
   readonly newsTeller: ShardNewsTeller = new ShardNewsTeller(this);
   /** How much work there is, here and elsewhere. */
   readonly figures: Figures = new Figures(this);
+  /** For who waits until a shard has applied something. */
+  readonly applied: ApplyWaiters;
+  readonly kept: KeptChanges = new KeptChanges(this);
+  readonly changes: ChangeFeed;
   readonly #lock: DiskLock;
   #transport: PeerTransport | null = null;
   #trust!: Trust;
@@ -110,6 +117,8 @@ export class KvorumNode {
     const incarnation = environment.random.uint32();
     this.countsFrom = incarnation * 2 ** 20;
     this.peers = new Peers(this);
+    this.applied = new ApplyWaiters(environment.scheduler);
+    this.changes = new ChangeFeed(this);
     this.farShards = new FarShards(this);
     this.heartbeats = new Heartbeats({
       clock: environment.clock,
@@ -174,6 +183,7 @@ export class KvorumNode {
     this.newsTeller.tick();
     this.keyRelay.tick();
     this.shardSet.tick();
+    this.kept.tick();
     this.transactions.tick();
     this.sessionEnds.tick();
     this.sharding.tick();
@@ -318,7 +328,9 @@ export class KvorumNode {
   /** Flushes and closes; nothing may be submitted any more. */
   async close(): Promise<void> {
     this.replicas.stop();
+    this.changes.close();
     await this.shardSet.close();
+    await this.kept.close();
     try {
       await this.#trust.noteEnd(await this.wal.close());
     } finally {
@@ -339,6 +351,7 @@ export class KvorumNode {
     this.wal = opened.wal;
     this.replicas.attach(opened.wal);
     this.#trust = await Trust.open(this.environment, this.options, last, opened.report);
+    await this.kept.load();
     await this.shardSet.restore(recovery);
     this.system = this.shardSet.first;
     this.transactions = new Transactions(this);
@@ -356,6 +369,7 @@ export class KvorumNode {
     shard.upkeep.afterApply();
     if (this.router.onApplied(shard)) this.newsTeller.look(shard);
     if (replica === this.system.replica) this.shardSet.follow();
+    this.applied.onApplied();
   }
 
   #sendHeartbeat(facts: HeartbeatFacts): void {
@@ -388,6 +402,7 @@ export class KvorumNode {
 
   #onLogFull(isFull: boolean): void {
     this.router.refusals.isLogFull = isFull;
+    this.kept.onLogFull(isFull);
     for (const { upkeep } of this.shards.values()) upkeep.isIdle = false;
     this.replicas.tickAll();
     if (isFull) this.environment.report("error", "disk full: this node takes no writes", {});

@@ -200,6 +200,12 @@ export class Peers {
       case "keyNews":
         this.#node.keyRelay.onNews(from, message);
         break;
+      case "feedRequest":
+        this.#node.changes.sources.far.onRequest(from, message);
+        break;
+      case "feedReply":
+        this.#node.changes.sources.far.onReply(from, message);
+        break;
       case "nodeLoad":
         this.#node.figures.onLoad(from, message);
         break;
@@ -269,6 +275,7 @@ export class Peers {
     failpoints.reached?.("peer.down");
     for (const shard of this.#node.shards.values()) shard.onPeerDown(id);
     this.#node.keyRelay.onPeerDown(id);
+    this.#node.changes.sources.far.onPeerDown(id);
     this.#node.heartbeats.onPeerDown(id);
     this.channels.onPeerDown();
     this.#node.onChange();

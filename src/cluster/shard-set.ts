@@ -259,6 +259,7 @@ export class ShardSet {
     // Whoever keeps copies of values hears nothing of the last changes that were not applied here.
     shard.replica.applier.context.observer?.replaced(0);
     await shard.snapshots.close();
+    await this.#node.kept.onCopyDropped(id);
     wal.appendDrop(id);
     await replicas.syncLog();
     failpoints.reached?.("shard.dropped");

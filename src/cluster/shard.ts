@@ -87,6 +87,7 @@ export class Shard implements ShardEntrance {
     if (values !== null) {
       await loadAhead(applier.keyspace.store, bytesOf(entries), cacheBytesOf(node) / 2);
     }
+    await node.kept.onCopyMade(id, applier);
     const initial = {
       hardState: recovered.hardState,
       conf,
@@ -211,6 +212,7 @@ export class Shard implements ShardEntrance {
     const { observer } = before.context;
     applier.observe(observer);
     observer?.replaced(mark.index);
+    this.#node.kept.onInstalled(this.id, applier);
     this.#node.signals.signalAll();
     this.#release(before);
     this.memory.attach(applier.keyspace);

@@ -28,6 +28,13 @@ export interface Scheduler {
   soon(run: () => void): void;
 }
 
+/** Resolves after so long. */
+export function sleep(scheduler: Scheduler, delayMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    scheduler.after(delayMs, resolve);
+  });
+}
+
 /** Lets others run. */
 export function nextTurn(scheduler: Scheduler): Promise<void> {
   return new Promise((resolve) => {

@@ -19,6 +19,11 @@ export class OrderClock {
     if (orderMs > this.latestMs) this.latestMs = orderMs;
   }
 
+  /** The same for all that this node has heard of: also where changes of shards are merged. */
+  step(): void {
+    if (this.latestMs > 0) this.latestMs++;
+  }
+
   /**
    * The order time of an entry that is made now; 0: it has none. Who has heard of one knows that
    * they are allowed, also before it has read the cluster's level.

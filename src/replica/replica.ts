@@ -21,6 +21,7 @@ import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/intake.ts";
 import { Lease, LeaseGuard } from "./reads/lease.ts";
 import { Operations } from "./operations/operations.ts";
+import type { OrderClock } from "./order-clock.ts";
 import { Persister } from "./log/persister.ts";
 import { Proposer } from "./operations/proposer.ts";
 import { Reads } from "./reads/reads.ts";
@@ -104,6 +105,10 @@ export class Replica {
   /** This node leads and has applied all that earlier leaders committed. */
   get serving(): boolean {
     return this.#serving;
+  }
+
+  get order(): OrderClock {
+    return this.#host.order;
   }
 
   get appliedIndex(): number {

@@ -11,6 +11,7 @@ import type { Parameter } from "./config/parameter.ts";
 import type { SessionCommand } from "./core/command-entry.ts";
 import { commandsOf, type Feature, parametersOf } from "./core/feature.ts";
 import { backupsFeature } from "./features/backups/feature.ts";
+import { changesFeature } from "./features/changes/feature.ts";
 import { channelsFeature } from "./features/channels/feature.ts";
 import { clientMemoryFeature } from "./features/client-memory/feature.ts";
 import { explainFeature } from "./features/explain/feature.ts";
@@ -45,6 +46,7 @@ export const features: readonly Feature[] = [
   monitorFeature,
   trackingFeature,
   notificationsFeature,
+  changesFeature,
   waitingFeature,
   pauseFeature,
   hotKeysFeature,

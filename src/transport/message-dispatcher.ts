@@ -102,6 +102,8 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "forwardPart":
     case "forwardsHeld":
     case "forwardsLeft":
+    case "feedRequest":
+    case "feedReply":
       return true;
     default:
       return message satisfies never;

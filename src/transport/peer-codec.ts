@@ -38,6 +38,8 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: Codec<Body<Kind>> }
   forwardPart: [wire.readForwardPart, wire.writeForwardPart],
   forwardsHeld: [wire.readForwardsHeld, wire.writeForwardsHeld],
   forwardsLeft: [wire.readForwardsLeft, wire.writeForwardsLeft],
+  feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
+  feedReply: [wire.readFeedReply, wire.writeFeedReply],
 };
 
 /** By the type byte of their frames. */
@@ -76,6 +78,9 @@ export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): n
   if (message.kind === "forward") return OVERHEAD_BYTES_MAX + message.operation.length;
   if (message.kind === "forwardReply") return OVERHEAD_BYTES_MAX + message.reply.length;
   if (message.kind === "forwardPart") return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
+  if (message.kind === "feedReply") {
+    return OVERHEAD_BYTES_MAX + message.stretches.length * 10 + (message.data?.length ?? 0);
+  }
   if (message.kind === "snapshotChunk") {
     const markBytes = message.mark === null ? 0 : snapshotMarkBytesMax(message.mark);
     return OVERHEAD_BYTES_MAX + markBytes + message.data.length;

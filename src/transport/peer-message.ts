@@ -127,6 +127,8 @@ export type KeyNews = { readonly kind: "keyNews" } & wire.KeyNews;
 export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
 export type ForwardsHeld = { readonly kind: "forwardsHeld" } & wire.ForwardsHeld;
 export type ForwardsLeft = { readonly kind: "forwardsLeft" } & wire.ForwardsLeft;
+export type FeedRequest = { readonly kind: "feedRequest" } & wire.FeedRequest;
+export type FeedReply = { readonly kind: "feedReply" } & wire.FeedReply;
 export type ShardNews = { readonly kind: "shardNews" } & wire.ShardNews;
 
 /** Everything but Raft's own messages, which have their own path. */
@@ -153,4 +155,6 @@ export type PeerMessage =
   | ShardNews
   | ShardWatch
   | NodeLoad
+  | FeedRequest
+  | FeedReply
   | KeyNews;

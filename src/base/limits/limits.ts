@@ -5,6 +5,7 @@ import { betweenNodes, type NodeLimit } from "./between-nodes.ts";
 import { type ChannelLimit, channels } from "./channels.ts";
 import { copies, type CopyLimit } from "./copies.ts";
 import { data, type DataLimit } from "./data.ts";
+import { feed, type FeedLimit } from "./feed.ts";
 import { http, type HttpLimit } from "./http.ts";
 import { library, type LibraryLimit } from "./library.ts";
 import type { Limit } from "./limit.ts";
@@ -20,6 +21,7 @@ export type LimitName =
   | WaitLimit
   | CopyLimit
   | BackupLimit
+  | FeedLimit
   | ChannelLimit
   | HttpLimit
   | ScriptLimit
@@ -33,6 +35,7 @@ export const limitList: Readonly<Record<LimitName, Limit>> = {
   ...waits,
   ...copies,
   ...backups,
+  ...feed,
   ...channels,
   ...http,
   ...scripts,

@@ -64,7 +64,7 @@ export class BackupSource {
   /** Frames of the first entries from one index up to another; null: they are gone. */
   async entries(id: number, from: number, last: number): Promise<Buffer | null> {
     this.#shardOf(id);
-    await whenApplied(this.#cluster, id, last);
+    await whenApplied(this.#cluster.node, id, last);
     const { raft } = this.#shardOf(id).replica;
     const { firstIndex } = raft;
     this.#cluster.node.shardSet.logKeeper.onBackupReads(this.#name);

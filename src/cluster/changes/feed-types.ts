@@ -6,6 +6,8 @@ export interface ChangeFilter {
   /** Null: all. */
   readonly database: number | null;
   readonly prefix: Uint8Array;
+  /** Of those keys only some; asked at the reader's node, change by change. */
+  readonly accepts?: (key: Uint8Array) => boolean;
 }
 
 /** Where a reader begins. */

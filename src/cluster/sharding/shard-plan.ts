@@ -1,5 +1,6 @@
 // Which shards a cluster shall have, and which slots each of them: what operators change. It stands
 // among the data that all nodes share; the leaders of the shards follow it.
+import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -40,6 +41,11 @@ export interface ShardPlan {
   readonly lost?: readonly number[];
   /** The cluster has divided itself, and may undo that; absent: somebody has. */
   readonly isOwn?: boolean;
+  /**
+   * Shards that have ended, oldest first, with an order time behind their last change. Number 0
+   * stands for all that are forgotten.
+   */
+  readonly ended?: readonly (readonly [id: number, orderMs: number])[];
 }
 
 /** What holds until somebody divides the cluster. */
@@ -55,18 +61,29 @@ export function decodePlan(text: string | undefined): ShardPlan {
 
 /** The plan as text, the same for equal plans: what is not there is left out. */
 export function encodePlan(plan: ShardPlan): string {
-  const { version, lastId, shards, copies, isOwn, drained = [], lost = [] } = plan;
+  const { version, lastId, shards, copies, isOwn, ended, drained = [], lost = [] } = plan;
   return JSON.stringify({
     version,
     lastId,
     copies,
     isOwn: isOwn || undefined,
+    ended,
     drained: drained.length === 0 ? undefined : drained,
     lost: lost.length === 0 ? undefined : lost,
     shards: shards.map(({ id, voters, slots, leaves, nodes }) => {
       return { id, voters, slots, leaves: leaves || undefined, nodes };
     }),
   });
+}
+
+/** Takes a shard out that has ended. @param orderMs 0: entries have no order times yet. */
+export function withoutEnded(plan: ShardPlan, id: number, orderMs: number): ShardPlan {
+  const shards = plan.shards.filter((shard) => shard.id !== id);
+  if (orderMs === 0 || shards.length === plan.shards.length) return { ...plan, shards };
+  const all = [...(plan.ended ?? []), [id, orderMs] as const];
+  const ended = all.slice(-limits.endedShardsMax);
+  const forgottenMs = Math.max(...all.slice(0, -ended.length).map(([, endedMs]) => endedMs));
+  return { ...plan, shards, ended: forgottenMs > 0 ? [[0, forgottenMs], ...ended] : ended };
 }
 
 /** Higher than any count of moves that a slot has from before level 8. */

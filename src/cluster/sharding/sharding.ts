@@ -23,11 +23,13 @@ import {
   type PlannedShard,
   type ShardPlan,
   slotVersionOf,
+  withoutEnded,
 } from "./shard-plan.ts";
 import { SlotGiver } from "./slot-giver.ts";
 import { type SlotPlan, SlotTaker } from "./slot-taker.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { SlotsWanted } from "../../commands/log/leader-requests.ts";
+import type { OrderClock } from "../../replica/order-clock.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -294,7 +296,7 @@ export class Sharding {
     if (nowMs - this.#neededMs < END_AFTER_MS) return;
     this.#endsFromMs = Infinity;
     const endings = empty.map(async ({ id }) => {
-      const without = await endShard(transactions.logs, id, plan);
+      const without = await endShard(transactions.logs, this.#node.replicas.order, id, plan);
       if (without !== null) await this.change(without);
     });
     Promise.all(endings)
@@ -331,6 +333,7 @@ const END_AFTER_MS = 2_000;
  */
 async function endShard(
   logs: LogPort,
+  order: OrderClock,
   id: number,
   { shards, lastId }: ShardPlan,
 ): Promise<((present: ShardPlan) => ShardPlan) | null> {
@@ -347,6 +350,6 @@ async function endShard(
   return (present) => {
     // Shards that were born meanwhile have not been asked.
     if (present.lastId !== lastId) return present;
-    return { ...present, shards: present.shards.filter((shard) => shard.id !== id) };
+    return withoutEnded(present, id, order.latestMs);
   };
 }

@@ -47,6 +47,7 @@ export class OperationBuffer {
   readonly #memory: LargeBuffers | null;
   /** Somebody keeps a part of the present memory. */
   #isShared = false;
+  #spare: Buffer = NO_BYTES;
 
   /**
    * @param bytesFirst Bytes to begin with; it grows.
@@ -82,6 +83,11 @@ export class OperationBuffer {
     return this.bytes.subarray(0, this.length);
   }
 
+  /** Gives back a {@link part} that nobody needs any more: its memory serves when more is needed. */
+  offer(part: Buffer): void {
+    if (part.buffer.byteLength <= KEPT_BYTES_MAX) this.#spare = Buffer.from(part.buffer);
+  }
+
   /** Empties the buffer and lets go of memory that is not its own any more, or too much to wait. */
   recycle(): void {
     if (this.#isShared) {
@@ -95,7 +101,9 @@ export class OperationBuffer {
 
   #grow(needed: number): void {
     const wanted = Math.max(needed, this.bytes.length * 2, this.#bytesFirst);
-    const grown = this.#memory?.take(wanted) ?? Buffer.allocUnsafeSlow(wanted);
+    const spare = this.#spare.length >= needed ? this.#spare : null;
+    this.#spare = NO_BYTES;
+    const grown = spare ?? this.#memory?.take(wanted) ?? Buffer.allocUnsafeSlow(wanted);
     this.bytes.copy(grown, 0, 0, this.length);
     this.#use(grown, new DataView(grown.buffer));
   }

@@ -31,9 +31,11 @@ export interface KeyCounts {
 /** Keeps what entries do to keys. */
 export interface ChangeKeeper {
   /** Who writes down the changes of the entry that is applied now; null: nobody. */
-  beginEntry(index: number, orderMs: number): ChangeRecorder | null;
-  /** Not called for an entry that fails. */
-  endEntry(): void;
+  beginEntry(orderMs: number): ChangeRecorder | null;
+  /** @param isWhole False: the entry has failed. */
+  endEntry(index: number, isWhole: boolean): void;
+  /** A snapshot begins: resolves when the changes that it lets the log forget are durable. */
+  secure(): Promise<void>;
 }
 
 /** Applies entries in order. Deterministic: depends on the entries alone. */
@@ -150,10 +152,15 @@ export class Applier {
     if (header.ceilingMs > this.ceilingMs) this.ceilingMs = header.ceilingMs;
     const keyspace = this.keyspace;
     if (keyspace.access !== null) keyspace.access.muted = false;
-    this.context.recorder = this.changes?.beginEntry(index, this.orderMs) ?? null;
-    if (batch === null) this.#applyAlone(data, view, header.operations);
-    else this.#batches.run(data, view, batch);
-    this.changes?.endEntry();
+    this.context.recorder = this.changes?.beginEntry(this.orderMs) ?? null;
+    let isWhole = false;
+    try {
+      if (batch === null) this.#applyAlone(data, view, header.operations);
+      else this.#batches.run(data, view, batch);
+      isWhole = true;
+    } finally {
+      this.changes?.endEntry(index, isWhole);
+    }
     keyspace.writeIndex = index;
     keyspace.prefetch.forget();
     // The record that left last may be what fills the memory, and then no other change comes.

@@ -113,6 +113,9 @@ export class ChangeWriter {
   readonly buffer: OperationBuffer = new OperationBuffer();
   /** Changes so far. */
   count = 0;
+  /** With more in the buffer, it is over: then its bytes are of no use, and it grows no more. */
+  bytesMax: number = Infinity;
+  isOver = false;
   #at = 0;
 
   /** @param keyWord Which word of the command is the key; its name is word 0. */
@@ -162,12 +165,20 @@ export class ChangeWriter {
     const { view, length } = this.buffer;
     view.setUint32(this.#at, length - this.#at, true);
     this.count++;
+    if (length <= this.bytesMax) return;
+    this.isOver = true;
+    this.buffer.length = this.#at;
   }
 }
 
 /** Where the change behind the one at `at` begins. */
 export function behindChange(view: DataView, at: number): number {
   return at + view.getUint32(at, true);
+}
+
+/** Whether two changes of an entry are of one operation: they have its version. */
+export function isOfSameOperation(view: DataView, left: number, right: number): boolean {
+  return view.getUint16(left + POSITION_AT, true) === view.getUint16(right + POSITION_AT, true);
 }
 
 /** The database of the change at `at`. */

@@ -43,6 +43,7 @@ class Leader {
       applier: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
       giveBack: unexpected,
       takeRequest: unexpected,
+      order: { step: unexpected },
       raft: { term: 1 },
       clock: { latestMs: 5 },
     });

@@ -11,6 +11,7 @@ import {
   visitSlots,
   visitSlotsOfEncoded,
 } from "../../commands/log/operation-keys.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 import { isLentAgain, refuseNoWait } from "../../commands/log/loans.ts";
 import {
   checkBeforeLog,
@@ -43,6 +44,7 @@ export interface GatedReplica {
   takeRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
   readonly raft: { readonly term: number };
   readonly clock: { readonly latestMs: number };
+  readonly order: { step(): void };
 }
 
 /** Of one replica, in its times as leader. */
@@ -84,13 +86,18 @@ export class SlotGate {
     const isAdmitted = this.#admitOpen();
     const { operations, raft, clock } = this.#replica;
     if (!isAdmitted || operations.open.steps === 0) return isAdmitted;
+    let followsOthers = false as boolean;
     const leader = { term: raft.term, latestMs: clock.latestMs };
     operations.open.forEach((_kind, { bytes, view }, at) => {
       const id = operationCommandId(view, at);
       if (!comesFromOtherShard(id)) return;
       decodeOperation(bytes, view, at, this.#args);
       checkBeforeLog(id, this.#args, leader);
+      const endsWhole = id === CommandId.returnKeys && !!this.#ownership.lockOf(WHOLE_LOAN);
+      followsOthers ||= id === CommandId.takeSlots || endsWhole;
     });
+    // Another shard has told changes of these keys: the next ones must stand behind those.
+    if (followsOthers && !plantedBugs.takenInSameMs) this.#replica.order.step();
     return true;
   }
 

@@ -242,7 +242,11 @@ export class Snapshots {
       const stream = this.stream(values !== null, this.writesChanges);
       const { shard, index } = stream.meta;
       if (plantedBugs.snapshotMissesTail) this.#log.setFloor(shard, index);
-      const secure = (): Promise<void> => values?.sync() ?? Promise.resolve();
+      const kept = this.#replica.applier.changes?.secure();
+      const secure = (): Promise<void> => {
+        const synced = values?.sync() ?? Promise.resolve();
+        return kept === undefined ? synced : synced.then(() => kept);
+      };
       const file = await this.#store.save(stream, secure, pace);
       await this.#become(file);
       if (!this.#isClosed) await values?.remove(unused);

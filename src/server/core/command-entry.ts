@@ -145,7 +145,9 @@ export class CommandEntry {
     this.mayBeLong = this.data?.long !== undefined;
     this.emptiesData = /^flush(all|db)$/.test(command.name);
     this.isOnce = data?.id === CommandId.once;
-    const runsSingly = this.emptiesData || this.isOnce || data?.waits !== undefined;
+    // XINFO STREAM may ask about a feed, as XREAD may.
+    const mayWait = data?.waits !== undefined || data?.id === CommandId.xinfoStream;
+    const runsSingly = this.emptiesData || this.isOnce || mayWait;
     this.isSpecial = runsSingly || this.mayBeLong || this.operation !== null;
     // A subcommand's name is an argument.
     this.isPlain = data !== null && (!runsSingly || this.mayBeLong) && !command.name.includes("|");

@@ -41,6 +41,8 @@ export interface Feature {
     args: Args,
     when: Judged,
   ) => string | null;
+  /** Whether it takes a command whose keys are none, and sees to the rights on real ones itself. */
+  readonly judgesKeys?: (entry: CommandEntry, args: Args) => boolean;
   /**
    * Runs a command whose entry `isSpecial` in a way of its own.
    *

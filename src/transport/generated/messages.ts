@@ -33,6 +33,8 @@ export const FrameType = {
   forwardPart: 22,
   forwardsHeld: 23,
   forwardsLeft: 24,
+  feedRequest: 25,
+  feedReply: 26,
   ping: 240,
   pong: 241,
   pieceFirst: 242,
@@ -90,6 +92,13 @@ export const ActOutcome = {
   actElsewhere: 2,
   actUncertain: 3,
   actNotBusy: 4,
+} as const;
+
+/** `FeedQuestion` of the schema. */
+export const FeedQuestion = {
+  changes: 0,
+  keys: 1,
+  stretches: 2,
 } as const;
 
 /** `RaftMessage` of the schema. */
@@ -1540,4 +1549,120 @@ export function readActReply(pbf: PbfReader, end?: number): ActReply {
 export function writeActReply(obj: ActReply, pbf: PbfWriter): void {
   if (obj.outcome) pbf.writeVarintField(1, obj.outcome);
   if (obj.detail) pbf.writeStringField(2, obj.detail);
+}
+
+/** `FeedRequest` of the schema. */
+export interface FeedRequest {
+  readonly request: number;
+  readonly question: number;
+  readonly shard: number;
+  readonly afterMs: number;
+  readonly afterCount: number;
+  readonly waitMs: number;
+  readonly untilMs: number;
+  readonly untilCount: number;
+  readonly database: number;
+  readonly allDatabases: boolean;
+  readonly cursor: number;
+  readonly prefix: Uint8Array | undefined;
+}
+
+/** Reads a `FeedRequest`; what is missing is zero, empty or undefined. */
+export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
+  const obj: Filling<FeedRequest> = {
+    request: 0,
+    question: 0,
+    shard: 0,
+    afterMs: 0,
+    afterCount: 0,
+    waitMs: 0,
+    untilMs: 0,
+    untilCount: 0,
+    database: 0,
+    allDatabases: false,
+    cursor: 0,
+    prefix: undefined,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.question = pbf.readVarint();
+    else if (field === 3) obj.shard = pbf.readVarint();
+    else if (field === 4) obj.afterMs = pbf.readVarint();
+    else if (field === 5) obj.afterCount = pbf.readVarint();
+    else if (field === 6) obj.waitMs = pbf.readVarint();
+    else if (field === 7) obj.untilMs = pbf.readVarint();
+    else if (field === 8) obj.untilCount = pbf.readVarint();
+    else if (field === 9) obj.database = pbf.readVarint();
+    else if (field === 10) obj.allDatabases = pbf.readBoolean();
+    else if (field === 11) obj.cursor = pbf.readVarint();
+    else if (field === 12) obj.prefix = pbf.readBytes();
+  }
+  return obj;
+}
+
+/** Writes a `FeedRequest`, zeros and empties left out. */
+export function writeFeedRequest(obj: FeedRequest, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.question) pbf.writeVarintField(2, obj.question);
+  if (obj.shard) pbf.writeVarintField(3, obj.shard);
+  if (obj.afterMs) pbf.writeVarintField(4, obj.afterMs);
+  if (obj.afterCount) pbf.writeVarintField(5, obj.afterCount);
+  if (obj.waitMs) pbf.writeVarintField(6, obj.waitMs);
+  if (obj.untilMs) pbf.writeVarintField(7, obj.untilMs);
+  if (obj.untilCount) pbf.writeVarintField(8, obj.untilCount);
+  if (obj.database) pbf.writeVarintField(9, obj.database);
+  if (obj.allDatabases) pbf.writeBooleanField(10, obj.allDatabases);
+  if (obj.cursor) pbf.writeVarintField(11, obj.cursor);
+  if (obj.prefix != null) pbf.writeBytesField(12, obj.prefix);
+}
+
+/** `FeedReply` of the schema. */
+export interface FeedReply {
+  readonly request: number;
+  readonly isKnown: boolean;
+  readonly orderMs: number;
+  readonly untilMs: number;
+  readonly untilCount: number;
+  readonly cursor: number;
+  readonly stretches: readonly number[];
+  readonly data: Uint8Array | undefined;
+}
+
+/** Reads a `FeedReply`; what is missing is zero, empty or undefined. */
+export function readFeedReply(pbf: PbfReader, end?: number): FeedReply {
+  const obj: Filling<FeedReply> = {
+    request: 0,
+    isKnown: false,
+    orderMs: 0,
+    untilMs: 0,
+    untilCount: 0,
+    cursor: 0,
+    stretches: [],
+    data: undefined,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.isKnown = pbf.readBoolean();
+    else if (field === 3) obj.orderMs = pbf.readVarint();
+    else if (field === 4) obj.untilMs = pbf.readVarint();
+    else if (field === 5) obj.untilCount = pbf.readVarint();
+    else if (field === 6) obj.cursor = pbf.readVarint();
+    else if (field === 7) pbf.readPackedVarint(obj.stretches);
+    else if (field === 15) obj.data = pbf.readBytes();
+  }
+  return obj;
+}
+
+/** Writes a `FeedReply`, zeros and empties left out. */
+export function writeFeedReply(obj: FeedReply, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.isKnown) pbf.writeBooleanField(2, obj.isKnown);
+  if (obj.orderMs) pbf.writeVarintField(3, obj.orderMs);
+  if (obj.untilMs) pbf.writeVarintField(4, obj.untilMs);
+  if (obj.untilCount) pbf.writeVarintField(5, obj.untilCount);
+  if (obj.cursor) pbf.writeVarintField(6, obj.cursor);
+  if (obj.stretches) pbf.writePackedVarint(7, obj.stretches as number[]);
+  if (obj.data != null) pbf.writeBytesField(15, obj.data);
 }

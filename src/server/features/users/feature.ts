@@ -373,6 +373,10 @@ function refuse(session: Session, entry: CommandEntry, args: Args, when: Judged)
   if (user.refusal !== null) return user.refusal;
   const { reason, object, error } = refusal;
   const isInMulti = when === "queued" || session.state.transaction !== null;
+  if (reason === "key" && !isInMulti) {
+    const { features } = session.server;
+    if (features.some(({ judgesKeys }) => judgesKeys?.(entry, args) === true)) return null;
+  }
   const denial = { reason, object, username: user.name };
   session.server.get(AccessControl).noteDenial(session, denial, isInMulti);
   if (when !== "comes") return error;

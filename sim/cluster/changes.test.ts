@@ -1,0 +1,157 @@
+// The feed as clients of a simulated cluster meet it: the setting, the commands, and rights.
+import { describe, expect, test } from "vitest";
+import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
+import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import type { ReplyValue } from "../../src/resp/reply-reader.ts";
+import { LocalClient } from "../../src/server/local-client.ts";
+import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { drawPlan } from "../run/plan.ts";
+import { Fleet } from "./fleet.ts";
+
+type Plain = string | number | null | Plain[];
+
+function plain(reply: ReplyValue): Plain {
+  if ("items" in reply) return reply.items.map(plain);
+  if ("bytes" in reply) return reply.bytes.toString();
+  return "text" in reply ? reply.text : null;
+}
+
+class Site {
+  readonly world = new SimWorld(1);
+  readonly fleet: Fleet;
+
+  private constructor() {
+    const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
+    const knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01 };
+    const messages = new MessageFaults(new SimRandom(1));
+    const events = { onLine() {}, onGoing() {}, onEnding: () => expect.fail("a server ends") };
+    this.fleet = new Fleet(this.world, { knobs, messages }, events);
+  }
+
+  static async of(nodes: number, shards = 1, keep = "1mb 1h"): Promise<Site> {
+    const site = new Site();
+    await site.fleet.form(nodes, false);
+    await site.pass(500);
+    const { sharding, system } = site.fleet.leader!.server!.cluster.node;
+    const { voters } = system.replica.raft.conf;
+    await site.world.settle(sharding.change((plan) => spreadPlan(plan, shards, voters)));
+    await site.pass(shards > 1 ? 5_000 : 0);
+    expect(await site.ask("CONFIG", "SET", "log-keep", keep)).toBe("OK");
+    return site;
+  }
+
+  async pass(ms: number): Promise<void> {
+    await this.world.runUntil(() => false, ms);
+  }
+
+  client(user = "default"): LocalClient {
+    return new LocalClient(this.fleet.serving.at(-1)!.server!.resp, { remote: "test", user });
+  }
+
+  async reply(call: Promise<ReplyValue>): Promise<Plain> {
+    return plain(await this.world.settle(call, 60_000));
+  }
+
+  async ask(...words: string[]): Promise<Plain> {
+    const client = this.client();
+    const reply = await this.reply(client.call(...words));
+    client.close();
+    return reply;
+  }
+}
+
+/** Of the reply to XREAD: the commands, and the last id. */
+function entriesOf(reply: Plain): { commands: Plain[]; last: string } {
+  const entries = (reply as [string, [string, string[]][]][])[0]![1];
+  const commands = entries.map(([, fields]) => fields[fields.indexOf("command") + 1]!);
+  return { commands, last: entries.at(-1)![0] };
+}
+
+/** Of the reply to KV.CHANGES: each event as a line. */
+function linesOf(reply: Plain): string[] {
+  return (reply as Plain[][]).map(([, event, , , command, , more]) =>
+    [event, ...((command ?? []) as string[]), ...(more === "1" ? ["+"] : [])].join(" "),
+  );
+}
+
+describe.each([
+  [1, 1],
+  [3, 3],
+])("%i nodes, %i shards", (nodes, shards) => {
+  test("XREAD waits for a pattern, goes on by its ids, and sees what was answered", async () => {
+    const site = await Site.of(nodes, shards);
+    const name = "__changes@0__:user:?";
+    const waiting = site.client().call("XREAD", "BLOCK", "0", "STREAMS", name, "$");
+    await site.pass(200);
+    await site.ask("SET", "user:10", "other");
+    await site.ask("INCR", "user:1");
+    const first = entriesOf(await site.reply(waiting));
+    expect(first.commands).toEqual(['["SET","user:1","1","KEEPTTL"]']);
+    expect(await site.ask("XREAD", "STREAMS", name, first.last)).toBeNull();
+    expect(await site.ask("XREAD", "BLOCK", "10", "STREAMS", name, first.last)).toBeNull();
+    await site.ask("DEL", "user:1");
+    const second = entriesOf(await site.ask("XREAD", "STREAMS", name, first.last));
+    expect(second.commands).toEqual(['["DEL","user:1"]']);
+    const [, oldest, , newest] = (await site.ask("XINFO", "STREAM", name)) as string[];
+    expect(entriesOf(await site.ask("XREAD", "COUNT", "1", "STREAMS", name, oldest!))).toEqual(first);
+    expect(await site.ask("XREAD", "STREAMS", name, newest!)).toBeNull();
+  });
+
+  test("a flush is told once, before what follows it; a swap begins a copy anew", async () => {
+    const site = await Site.of(nodes, shards);
+    const client = site.client();
+    let from = ((await site.reply(client.call("KV.CHANGES"))) as string[][])[0]![0]!;
+    const rest = async (...words: string[]): Promise<string[]> => {
+      const reply = await site.reply(client.call("KV.CHANGES", "FROM", from, ...words));
+      from = (reply as string[][]).at(-1)?.[0] ?? from;
+      return linesOf(reply).length === 0 ? [] : [...linesOf(reply), ...(await rest(...words))];
+    };
+    await site.ask("SET", "a", "1");
+    await site.ask("FLUSHDB");
+    await site.ask("SET", "b", "2");
+    expect(await rest()).toEqual(["set SET a 1", "flushdb FLUSHDB", "set SET b 2"]);
+    await site.ask("MOVE", "b", "1");
+    await site.ask("SWAPDB", "0", "1");
+    const lines = await rest("COPY");
+    expect(lines.slice(1)).toEqual(["reset", "copy SET b 2", "copied"]);
+  });
+});
+
+test("a reader gets the keys that he may read, and waits no longer without rights", async () => {
+  const site = await Site.of(1);
+  await site.ask("ACL", "SETUSER", "ann", "on", "nopass", "%R~{t}ann:*", "+@read", "+multi");
+  const ann = site.client("ann");
+  await site.ask("MSET", "{t}ann:1", "a", "{t}bob:1", "b", "{t}ann:2", "c", "{t}bob:2", "d");
+  const reply = await site.reply(ann.call("KV.CHANGES", "FROM", "0"));
+  expect(linesOf(reply)).toEqual(["set SET {t}ann:1 a +", "set SET {t}ann:2 c"]);
+  const { commands, last } = entriesOf(
+    await site.reply(ann.call("XREAD", "STREAMS", "__changes@0__:*", "0")),
+  );
+  expect(commands).toHaveLength(2);
+  const waiting = ann.call("XREAD", "BLOCK", "0", "STREAMS", "__changes@0__:*", last);
+  await site.pass(100);
+  await site.ask("ACL", "SETUSER", "ann", "-xread");
+  expect(await site.reply(waiting)).toMatch(/^NOPERM/);
+});
+
+test("what cannot be is refused by name", async () => {
+  const site = await Site.of(1);
+  const name = "__changes@0__:*";
+  expect(await site.ask("XREAD", "STREAMS", name, "s", "0", "0")).toMatch(/of its own/);
+  expect(await site.ask("XREAD", "STREAMS", "__changes@16__:*", "0")).toMatch(/is called/);
+  expect(await site.ask("XREAD", "STREAMS", name, "x")).toMatch(/Invalid stream ID/);
+  expect(await site.ask("XREADGROUP", "GROUP", "g", "c", "STREAMS", name, ">")).toMatch(/consumer/);
+  expect(await site.ask("XREAD", "STREAMS", name, "5-0")).toMatch(/^TOOOLD changes before \d+-/);
+  expect(await site.ask("KV.CHANGES", "FROM", "yesterday")).toMatch(/no id of a change/);
+  expect(await site.ask("KV.CHANGES", "COUNT", "0")).toMatch(/^ERR/);
+  for (const wrong of ["1kb", "5m", "1gb 2gb", "0h", "yes"]) {
+    expect(await site.ask("CONFIG", "SET", "log-keep", wrong)).toMatch(/"4gb 24h"/);
+  }
+  await site.ask("CONFIG", "SET", "log-keep", "no");
+  expect(await site.ask("KV.CHANGES")).toMatch(/^NOFEED .*CONFIG SET log-keep/);
+  await site.pass(100);
+  const { environment, options } = site.fleet.leader!.server!.cluster.node;
+  expect(await site.world.settle(environment.disk.list(`${options.directory}/kept`))).toEqual([]);
+});

@@ -1,0 +1,137 @@
+// The questions of `ShardSource` between nodes: asks other nodes, and answers them.
+import { limits } from "../../base/limits/limits.ts";
+import { sleep } from "../../platform/clock.ts";
+import { FeedQuestion } from "../../transport/generated/messages.ts";
+import type { FeedReply, FeedRequest } from "../../transport/peer-message.ts";
+import type { KvorumNode } from "../node.ts";
+import type { Stretch } from "./kept-files.ts";
+import type { Picked } from "./picked-changes.ts";
+import type { ChangesQuestion, CopiedKeys, KeysQuestion, ShardSource } from "./shard-source.ts";
+
+/** From this version of the protocol on, nodes answer. */
+const FEED_VERSION = 9;
+/** An answer for which there is no room is tried again after so long. */
+const SEND_AGAIN_MS = 10;
+const NOTHING = new Uint8Array(0);
+const NO_ANSWER = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, stretches: [] };
+
+type Asked = Omit<FeedRequest, "kind" | "request">;
+
+/** Null is its answer for a node that cannot tell, or does not answer. */
+export class FarSources {
+  readonly #node: KvorumNode;
+  readonly #source: ShardSource;
+  readonly #open = new Map<number, { to: number; end: (reply: FeedReply | null) => void }>();
+  #lastRequest: number;
+
+  constructor(node: KvorumNode, source: ShardSource) {
+    this.#node = node;
+    this.#source = source;
+    this.#lastRequest = node.countsFrom;
+  }
+
+  async stretches(to: number, shard: number): Promise<Stretch[] | null> {
+    const after = { timeMs: 0, count: 0 };
+    const asked = requestOf({ shard, after, filter: { database: null, prefix: NOTHING } });
+    const numbers = (await this.#ask(to, { ...asked, question: FeedQuestion.stretches }))
+      ?.stretches;
+    if (numbers === undefined) return null;
+    const positionAt = (at: number) => ({ timeMs: numbers[at]!, count: numbers[at + 1]! });
+    return Array.from({ length: numbers.length / 4 }, (_, at) => {
+      return { after: positionAt(at * 4), until: positionAt(at * 4 + 2) };
+    });
+  }
+
+  async changes(to: number, question: ChangesQuestion): Promise<Picked | null> {
+    const { waitMs, until } = question;
+    const waiting = { waitMs, untilMs: until?.timeMs ?? 0, untilCount: until?.count ?? 0 };
+    return foundIn(await this.#ask(to, { ...requestOf(question), ...waiting }));
+  }
+
+  async keys(to: number, question: KeysQuestion): Promise<CopiedKeys | null> {
+    const asked = { ...requestOf(question), question: FeedQuestion.keys, cursor: question.cursor };
+    return foundIn(await this.#ask(to, asked));
+  }
+
+  #ask(to: number, asked: Asked): Promise<FeedReply | null> {
+    const node = this.#node;
+    const request = ++this.#lastRequest;
+    const isSent =
+      node.versionOf(to) >= FEED_VERSION &&
+      node.send(to, { kind: "feedRequest", request, ...asked });
+    if (!isSent) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const end = (reply: FeedReply | null): void => {
+        this.#open.delete(request);
+        timer.cancel();
+        resolve(reply);
+      };
+      const patienceMs = asked.waitMs + limits.feedCopyAgeMsMax;
+      const timer = node.environment.scheduler.after(patienceMs, () => end(null));
+      this.#open.set(request, { to, end });
+    });
+  }
+
+  onReply(from: number, reply: FeedReply): void {
+    this.#node.replicas.order.hear(reply.orderMs);
+    const open = this.#open.get(reply.request);
+    if (open?.to === from) open.end({ ...reply, data: Buffer.from(reply.data ?? NOTHING) });
+  }
+
+  onPeerDown(id: number): void {
+    for (const { to, end } of this.#open.values()) if (to === id) end(null);
+  }
+
+  onRequest(from: number, request: FeedRequest): void {
+    const own = { ...request, prefix: Buffer.from(request.prefix ?? NOTHING) };
+    this.#serve(from, own).catch(this.#node.environment.onFatal);
+  }
+
+  async #serve(to: number, asked: FeedRequest & { readonly prefix: Uint8Array }): Promise<void> {
+    const node = this.#node;
+    const { clock, scheduler } = node.environment;
+    const answer = await this.#answer(asked);
+    const orderMs = node.replicas.order.latestMs;
+    const reply: FeedReply = { kind: "feedReply", request: asked.request, orderMs, ...answer };
+    const endMs = clock.monotonicMs() + limits.feedCopyAgeMsMax;
+    while (!node.send(to, reply) && node.versionOf(to) > 0 && clock.monotonicMs() < endMs) {
+      await sleep(scheduler, SEND_AGAIN_MS);
+    }
+  }
+
+  async #answer(
+    asked: FeedRequest & { readonly prefix: Uint8Array },
+  ): Promise<Omit<FeedReply, "kind" | "request" | "orderMs">> {
+    const { shard, prefix, waitMs, cursor, question } = asked;
+    if (question === FeedQuestion.stretches) {
+      const stretches = this.#source.stretches(shard).flatMap(({ after, until }) => {
+        return [after.timeMs, after.count, until.timeMs, until.count];
+      });
+      return { ...NO_ANSWER, data: NOTHING, stretches };
+    }
+    const after = { timeMs: asked.afterMs, count: asked.afterCount };
+    const filter = { database: asked.allDatabases ? null : asked.database, prefix };
+    const until = asked.untilMs === 0 ? null : { timeMs: asked.untilMs, count: asked.untilCount };
+    const found =
+      question === FeedQuestion.keys
+        ? this.#source.keys({ shard, after, filter, cursor })
+        : await this.#source.changes({ shard, after, filter, waitMs, until });
+    if (found === null) return { ...NO_ANSWER, data: NOTHING };
+    const { data, until: end } = found;
+    const known = { isKnown: true, untilMs: end.timeMs, untilCount: end.count, data };
+    return { ...NO_ANSWER, ...known, cursor: (found as Partial<CopiedKeys>).cursor ?? 0 };
+  }
+}
+
+function requestOf({ shard, after, filter }: Omit<KeysQuestion, "cursor">): Asked {
+  const { database, prefix } = filter;
+  const wanted = { database: database ?? 0, allDatabases: database === null, prefix };
+  const rest = { question: FeedQuestion.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
+  return { shard, afterMs: after.timeMs, afterCount: after.count, ...wanted, ...rest };
+}
+
+function foundIn(reply: FeedReply | null): CopiedKeys | null {
+  if (reply?.isKnown !== true) return null;
+  const { data = NOTHING, untilMs, untilCount, cursor } = reply;
+  return { data, until: { timeMs: untilMs, count: untilCount }, cursor };
+}

@@ -1,0 +1,286 @@
+// The feed on simulated clusters: each change once and in order, wherever it is read.
+import { afterEach, describe, expect, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { spreadPlan, withoutShard } from "../sharding/shard-plan.ts";
+import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
+import type { ChangeReader } from "./change-reader.ts";
+import type { FeedEvent } from "./feed-types.ts";
+import { readId } from "./position.ts";
+
+const MUCH = { bytesMax: 2 ** 30, ageMsMax: Infinity };
+const SMALL = { keptBlockBytes: 256, keptFileBytesMax: 1024, feedAnswerBytes: 200 };
+
+afterEach(() => {
+  changeLimits({});
+  plantedBugs.takenInSameMs = plantedBugs.endedShardUnread = plantedBugs.copyMissesRemovals = false;
+});
+
+function textOf({ event, command }: FeedEvent): string {
+  return command?.map((word) => Buffer.from(word).toString()).join(" ") ?? event;
+}
+
+class Fed {
+  readonly cluster: DividedCluster;
+  /** All that was written, as the feed tells it. */
+  readonly written: string[] = [];
+
+  private constructor(cluster: DividedCluster) {
+    this.cluster = cluster;
+  }
+
+  static async of(shards: number, keep = MUCH, seed = 1): Promise<Fed> {
+    const fed = new Fed(await DividedCluster.of(seed, shards));
+    for (const number of MACHINES) fed.turnOn(number, keep);
+    return fed;
+  }
+
+  turnOn(number: number, keep = MUCH): void {
+    const node = this.cluster.nodeOf(number);
+    node.replicas.order.isAllowed = true;
+    node.sharding.mayMove = true;
+    node.kept.configure(keep);
+  }
+
+  async restart(number: number): Promise<void> {
+    this.cluster.boot(number);
+    await this.cluster.until("it is up", () => this.cluster.machine(number).node !== null);
+    this.turnOn(number);
+  }
+
+  settle<T>(promise: Promise<T>): Promise<T> {
+    return this.cluster.world.settle(promise, 200_000);
+  }
+
+  async pass(ms: number): Promise<void> {
+    await this.cluster.world.runUntil(() => false, ms);
+  }
+
+  async write(count: number, at = 1, keys = 40): Promise<void> {
+    for (let left = count; left > 0; left--) {
+      const words = ["SET", `k${this.written.length % keys}`, `v${this.written.length}`];
+      expect(await this.cluster.run(at, ...words)).toBe("+OK\r\n");
+      this.written.push(words.join(" "));
+    }
+  }
+
+  now(at = 1): Promise<string> {
+    return this.settle(this.cluster.nodeOf(at).changes.now());
+  }
+
+  open(at: number, from: string | null, copy = false, prefix = ""): ChangeReader {
+    const filter = { database: 0, prefix: Buffer.from(prefix) };
+    return this.cluster.nodeOf(at).changes.open(filter, { from, copy });
+  }
+
+  /** All that there is. */
+  async read(reader: ChangeReader): Promise<FeedEvent[]> {
+    const all: FeedEvent[] = [];
+    for (;;) {
+      const events = await this.settle(reader.next(7, 0));
+      if (events.length === 0) return all.filter(({ event }) => event !== "position");
+      all.push(...events);
+    }
+  }
+
+  /** The changes of each key came as they were written. */
+  async expectAll(at: number, from: string): Promise<FeedEvent[]> {
+    const events = await this.read(this.open(at, from));
+    const byKey = (lines: string[]): string[] =>
+      lines.toSorted((left, right) => left.split(" ")[1]!.localeCompare(right.split(" ")[1]!));
+    expect(byKey(events.map(textOf))).toEqual(byKey(this.written));
+    return events;
+  }
+}
+
+describe.each([1, 3])("%i shards", (shards) => {
+  test("all nodes tell the same changes under the same ids, and go on behind each", async () => {
+    changeLimits(SMALL);
+    const fed = await Fed.of(shards);
+    const from = await fed.now();
+    await fed.write(100);
+    const events = await fed.expectAll(1, from);
+    expect(await fed.read(fed.open(2, from))).toEqual(events);
+    expect(await fed.read(fed.open(3, "0"))).toEqual(events);
+    for (const at of [0, 13, 57, 99]) {
+      expect(await fed.read(fed.open(3, events[at]!.id))).toEqual(events.slice(at + 1));
+    }
+  });
+
+  test("who waits is woken by his prefix alone, and gets positions meanwhile", async () => {
+    const fed = await Fed.of(shards);
+    const reader = fed.open(2, null, false, "user:");
+    const [start] = await fed.settle(reader.next(10, Infinity));
+    const waiting = reader.next(10, Infinity);
+    await fed.write(20);
+    const [quiet] = await fed.settle(waiting);
+    expect([start!.event, quiet!.event]).toEqual(["position", "position"]);
+    const next = reader.next(10, Infinity);
+    await fed.pass(100);
+    await fed.cluster.run(1, "SET", "user:1", "ann");
+    const sinceMs = fed.cluster.world.clock.monotonicMs();
+    expect((await fed.settle(next)).map(textOf)).toEqual(["SET user:1 ann"]);
+    expect(fed.cluster.world.clock.monotonicMs() - sinceMs).toBeLessThan(30);
+  });
+
+  test("nothing is lost or told twice by snapshots and power cuts of all nodes", async () => {
+    changeLimits(SMALL);
+    const fed = await Fed.of(shards);
+    const from = await fed.now();
+    for (let round = 0; round < 3; round++) {
+      await fed.write(30);
+      if (round > 0) await fed.settle(fed.cluster.nodeOf(round).saveSnapshot());
+      await fed.write(15);
+      for (const number of MACHINES) fed.cluster.powerCut(number);
+      for (const number of MACHINES) await fed.restart(number);
+      await fed.pass(4_000);
+    }
+    const events = await fed.expectAll(1, from);
+    fed.cluster.kill(1);
+    await fed.pass(4_000);
+    expect(await fed.read(fed.open(2, from))).toEqual(events);
+  });
+
+  test("too old is told, with the oldest position; with a copy it begins anew", async () => {
+    const fed = await Fed.of(shards, { bytesMax: 4_000, ageMsMax: Infinity });
+    const from = await fed.now();
+    await fed.write(300);
+    expect(fed.cluster.nodeOf(1).kept.bytes).toBeLessThanOrEqual(4_000);
+    const tooOld = await fed.read(fed.open(1, from)).catch((error: unknown) => error);
+    expect(tooOld).toMatchObject({ code: "TOO_OLD" });
+    const { oldest } = (tooOld as { facts: { oldest: string } }).facts;
+    const rest = (await fed.read(fed.open(2, oldest))).map(textOf);
+    expect(rest.length).toBeGreaterThan(5);
+    expect(rest.toSorted()).toEqual(fed.written.slice(-rest.length).toSorted());
+    const copy = (await fed.read(fed.open(3, from, true))).map(textOf);
+    expect([copy[0], copy.at(-1)]).toEqual(["reset", "copied"]);
+    expect(copy.slice(1, -1).toSorted()).toEqual(fed.written.slice(-40).toSorted());
+  });
+
+  test("a copy beside writes, at another node each time, ends with the source's data", async () => {
+    changeLimits({ ...SMALL, feedCopyKeysMax: 3 });
+    const fed = await Fed.of(shards);
+    await fed.write(40);
+    const data = new Map<string, string>();
+    const seen: string[] = [];
+    let from: string | null = null;
+    for (let round = 0; !seen.includes("copied"); round++) {
+      const events: FeedEvent[] = await fed.settle(
+        fed.open(1 + (round % 3), from, true).next(4, 1_000),
+      );
+      for (const event of events)
+        data.set(String(event.key && Buffer.from(event.key)), textOf(event));
+      seen.push(...events.map(({ event }) => event));
+      from = events.at(-1)?.id ?? from;
+      await fed.write(2);
+    }
+    for (const event of await fed.read(fed.open(1, from, true))) {
+      data.set(Buffer.from(event.key!).toString(), textOf(event));
+    }
+    data.delete("null");
+    expect([...data.values()].toSorted()).toEqual(fed.written.slice(-40).toSorted());
+    expect(seen.filter((event) => event === "reset")).toHaveLength(1);
+    expect(seen).toContain("set");
+  });
+});
+
+test("a node that has got a snapshot reads what it lacks from others", async () => {
+  const fed = await Fed.of(1);
+  const from = await fed.now();
+  const away = MACHINES.find((number) => number !== fed.cluster.leader())!;
+  const leader = fed.cluster.leader();
+  await fed.write(10, leader);
+  fed.cluster.kill(away);
+  await fed.write(30, leader);
+  const { raft } = fed.cluster.replicaAt(leader, 1);
+  await fed.settle(fed.cluster.nodeOf(leader).saveSnapshot());
+  raft.compact(raft.appliedIndex);
+  fed.cluster.nodeOf(leader).replicas.log.readEntries = async () => null;
+  await fed.restart(away);
+  await fed.cluster.until("it has it", () => fed.cluster.machine(away).said("snapshot installed"));
+  await fed.write(10, leader);
+  const events = await fed.expectAll(away, from);
+  const history = fed.cluster.nodeOf(away).kept.histories.get(1)!;
+  const filter = { database: 0, prefix: Buffer.alloc(0) };
+  expect(await fed.settle(history.read(readId(events[25]!.id).position, filter))).toBeNull();
+});
+
+describe("shards that come and go while the order time stands still", () => {
+  async function play(): Promise<void> {
+    const fed = await Fed.of(1);
+    const { cluster } = fed;
+    // As after a clock that was an hour ahead.
+    cluster.nodeOf(1).replicas.order.hear(cluster.world.clock.wallMs() + 3_600_000);
+    const from = await fed.now();
+    await fed.write(40);
+    await cluster.change((plan) => spreadPlan(plan, 3, MACHINES));
+    await cluster.until("divided", () => cluster.slotsAt(1, 3) > 5_000);
+    await fed.write(40);
+    await cluster.change((plan) => withoutShard(plan, 3)!);
+    await cluster.until("gone", () => MACHINES.every((at) => !cluster.nodeOf(at).shards.has(3)));
+    await fed.write(40);
+    await fed.expectAll(2, from);
+    cluster.powerCut(3);
+    await fed.restart(3);
+    await fed.pass(4_000);
+    await fed.expectAll(3, from);
+  }
+
+  test("keep the order of each key", play);
+
+  test.each(["takenInSameMs", "endedShardUnread"] as const)("%s is found", async (bug) => {
+    plantedBugs[bug] = true;
+    await expect(play()).rejects.toThrow(/to deeply equal/);
+  });
+});
+
+test("a damaged file is dropped, and its changes come from another node", async () => {
+  changeLimits(SMALL);
+  const fed = await Fed.of(1);
+  const from = await fed.now();
+  await fed.write(100);
+  const { environment, kept } = fed.cluster.nodeOf(1);
+  const file = await fed.settle(
+    environment.disk.open(kept.histories.get(1)!.files.files[1]!.path, { mode: "write" }),
+  );
+  await fed.settle(new Promise((done) => file.write(Buffer.from("xx"), 0, 2, 100, done)));
+  await fed.expectAll(1, from);
+  expect(fed.cluster.machine(1).said("kept changes are dropped")).toBe(true);
+});
+
+test.each([false, true])("a key that goes while a copy is broken off (bug: %s)", async (hasBug) => {
+  plantedBugs.copyMissesRemovals = hasBug;
+  const fed = await Fed.of(1);
+  await fed.write(10);
+  // The reader has taken a key, and has not noted its id.
+  const first = fed.open(1, null, true);
+  const [reset] = await fed.settle(first.next(1, 0));
+  const key = Buffer.from((await fed.settle(first.next(1, 0)))[0]!.key!).toString();
+  await fed.cluster.run(1, "DEL", key);
+  const rest = (await fed.read(fed.open(2, reset!.id, true))).map(textOf);
+  expect(rest.includes(`DEL ${key}`)).toBe(!hasBug);
+});
+
+test("old changes go by their age", async () => {
+  const fed = await Fed.of(1, { bytesMax: 2 ** 30, ageMsMax: 8_000 });
+  const from = await fed.now();
+  await fed.write(5);
+  await fed.pass(6_000);
+  await fed.expectAll(1, from);
+  await fed.pass(4_000);
+  await expect(fed.read(fed.open(1, from))).rejects.toMatchObject({ code: "TOO_OLD" });
+});
+
+test("a node that is cut off says so, and an id of another cluster is too old", async () => {
+  const fed = await Fed.of(1);
+  const from = await fed.now();
+  const foreign = fed.read(fed.open(1, from.replace(/@.*/, "@abcdef")));
+  await expect(foreign).rejects.toThrow(/^TOOOLD .* of another cluster$/);
+  const reader = fed.open(1, from);
+  fed.cluster.kill(2);
+  fed.cluster.kill(3);
+  const waits = async (): Promise<void> => {
+    for (;;) await reader.next(1, Infinity);
+  };
+  await expect(fed.settle(waits())).rejects.toThrow(/^TRYAGAIN /);
+});

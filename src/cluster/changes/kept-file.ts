@@ -1,0 +1,134 @@
+// One file of kept changes: a row of checksummed blocks. See docs/internals/changes.md.
+import { viewOf } from "../../base/bytes.ts";
+import { crc32 } from "../../base/checksum.ts";
+import { DbError } from "../../base/errors.ts";
+import type { Disk, DiskFile } from "../../platform/disk.ts";
+import { compareInShard, type ShardPosition } from "./position.ts";
+
+export const BLOCK_HEAD_BYTES = 56;
+const FORMAT = 1;
+
+/** What a block says of its place in a stretch: changes without a gap. */
+export const BlockFlag = {
+  begins: 1,
+  /** Nothing follows: the copy has left this node, or has got another state. */
+  closes: 2,
+  /** Nor does anything follow elsewhere: the shard has ended. */
+  ends: 4,
+} as const;
+
+/** The changes of some entries. */
+export interface Block {
+  readonly after: ShardPosition;
+  readonly until: ShardPosition;
+  /** Of the last entry that was applied. */
+  readonly index: number;
+  readonly flags: number;
+  /** Of its head in the file. */
+  readonly offset: number;
+  /** With its head. */
+  readonly length: number;
+  /** While it is in memory, with its head. */
+  bytes: Buffer | null;
+}
+
+/** What is known of a file. */
+export interface KeptFile {
+  readonly number: number;
+  readonly path: string;
+  readonly after: ShardPosition;
+  until: ShardPosition;
+  /** Those of its first block and of its last one. */
+  flags: number;
+  readonly firstIndex: number;
+  length: number;
+  /** Null: not read yet. */
+  blocks: Block[] | null;
+}
+
+/** Where a file of this number is. */
+export function keptPath(directory: string, number: number): string {
+  return `${directory}/${String(number).padStart(12, "0")}.kept`;
+}
+
+/** Fills in the head of a block, behind which its entries stand. */
+export function writeBlockHead(bytes: Uint8Array, { after, until, index, flags }: Block): void {
+  const view = viewOf(bytes);
+  view.setUint32(4, crc32(bytes, BLOCK_HEAD_BYTES, bytes.length - BLOCK_HEAD_BYTES), true);
+  view.setUint32(8, bytes.length, true);
+  view.setUint16(12, FORMAT, true);
+  view.setUint16(14, flags, true);
+  const numbers = [index, after.timeMs, after.count, until.timeMs, until.count];
+  for (const [place, number] of numbers.entries()) view.setFloat64(16 + place * 8, number, true);
+  view.setUint32(0, crc32(bytes, 4, BLOCK_HEAD_BYTES - 4), true);
+}
+
+/** Null: there is no whole block of this format. */
+async function readBlockHead(file: DiskFile, offset: number, size: number): Promise<Block | null> {
+  const head = Buffer.alloc(BLOCK_HEAD_BYTES);
+  await file.read(head, 0, BLOCK_HEAD_BYTES, offset);
+  const length = head.readUInt32LE(8);
+  const isSound = head.readUInt32LE(0) === crc32(head, 4, BLOCK_HEAD_BYTES - 4);
+  if (!isSound || head.readUInt16LE(12) !== FORMAT || offset + length > size) return null;
+  const positionAt = (at: number): ShardPosition => {
+    return { timeMs: head.readDoubleLE(at), count: head.readDoubleLE(at + 8) };
+  };
+  const [flags, index] = [head.readUInt16LE(14), head.readDoubleLE(16)];
+  const [after, until] = [positionAt(24), positionAt(40)];
+  return { after, until, index, flags, offset, length, bytes: null };
+}
+
+async function reading<T>(
+  disk: Disk,
+  path: string,
+  read: (file: DiskFile) => Promise<T>,
+): Promise<T> {
+  const file = await disk.open(path, { mode: "read" });
+  try {
+    return await read(file);
+  } finally {
+    await file.close();
+  }
+}
+
+/** What the first block of a file tells; null: it has none. */
+export function lookAtFile(disk: Disk, path: string, number: number): Promise<KeptFile | null> {
+  return reading(disk, path, async (file) => {
+    const length = await file.size();
+    const first = await readBlockHead(file, 0, length);
+    if (first === null) return null;
+    const { after, until, flags, index } = first;
+    return { number, path, after, until, flags, firstIndex: index, length, blocks: null };
+  });
+}
+
+/** The blocks of a file, as far as one follows the other. */
+export function listBlocks(disk: Disk, { path, after }: KeptFile): Promise<Block[]> {
+  return reading(disk, path, async (file) => {
+    const size = await file.size();
+    const blocks: Block[] = [];
+    for (let offset = 0; offset < size; offset += blocks.at(-1)!.length) {
+      const block = await readBlockHead(file, offset, size);
+      if (block === null || compareInShard(block.after, blocks.at(-1)?.until ?? after) !== 0) break;
+      blocks.push(block);
+    }
+    return blocks;
+  });
+}
+
+/** A block with its head. @throws DbError `KEPT_CORRUPT`, and the disk's errors. */
+export function readBlock(disk: Disk, { path }: KeptFile, block: Block): Promise<Buffer> {
+  const { offset, length } = block;
+  return reading(disk, path, async (file) => {
+    const bytes = Buffer.allocUnsafeSlow(length);
+    const isWhole = (await file.read(bytes, 0, length, offset)) === length;
+    const sum = crc32(bytes, BLOCK_HEAD_BYTES, length - BLOCK_HEAD_BYTES);
+    if (isWhole && bytes.readUInt32LE(4) === sum) return bytes;
+    throw damagedAt(path, offset);
+  });
+}
+
+/** The error for a file that is not what was written. */
+export function damagedAt(file: string, offset: number): DbError {
+  return new DbError("KEPT_CORRUPT", `${file} is damaged`, { file, offset });
+}

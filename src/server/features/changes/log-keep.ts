@@ -1,0 +1,94 @@
+// The setting `log-keep`: how many changes a node keeps for readers, and for how long.
+import { KIB } from "../../../base/limits/limit.ts";
+import {
+  type KeptChanges,
+  type LogKeep,
+  UNDECIDED,
+} from "../../../cluster/changes/kept-changes.ts";
+import { type Parameter, shared, tunable } from "../../config/parameter.ts";
+import { type Read, readMemory, UNBOUNDED } from "../../config/values.ts";
+import type { Part } from "../../core/feature.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+
+const OFF = "no";
+const BYTES_MIN = 16 * KIB;
+/** For who names only a time: no reader and no load may fill the disk. */
+const USUAL_BYTES = 2 ** 30;
+const UNIT_MS: Readonly<Record<string, number>> = { s: 1e3, min: 60e3, h: 3600e3, d: 86_400e3 };
+const WRONG =
+  'argument must be "no", or a size of 16kb or more (kb, mb, gb) and a time (s, min, h, d), ' +
+  'or one of them: "4gb 24h"';
+
+interface Setting {
+  readonly text: string;
+  readonly keep: LogKeep | null;
+}
+
+/** Brings the setting to the node. */
+export class Keeping implements Part {
+  setting: Setting = { text: OFF, keep: null };
+  #kept: KeptChanges | null = null;
+  /** The node knows what its cluster has set. Until then nothing is dropped. */
+  #isDecided = false;
+  readonly #server: RespServer;
+
+  constructor(server: RespServer) {
+    this.#server = server;
+    server.switchPart(this, true);
+  }
+
+  /** In this node's files. */
+  get bytes(): number {
+    return this.#kept?.bytes ?? 0;
+  }
+
+  attach(kept: KeptChanges): void {
+    this.#kept = kept;
+    this.set(this.setting);
+  }
+
+  set(setting: Setting): void {
+    this.setting = setting;
+    if (this.#isDecided) this.#kept?.configure(setting.keep);
+    else if (setting.keep !== null) this.#kept?.configure(UNDECIDED);
+  }
+
+  onApplied(): void {
+    if (this.#server.backend.systemIndex < 0) return;
+    this.#server.switchPart(this, false);
+    this.#isDecided = true;
+    this.set(this.setting);
+  }
+}
+
+function read(given: string): Read<Setting> {
+  const words = given.toLowerCase().trim().split(/\s+/);
+  const text = words.join(" ");
+  if ([OFF, "", "0"].includes(text)) return { value: { text: OFF, keep: null } };
+  const times = words.flatMap((word) => {
+    const [, count, unit = ""] = /^([1-9]\d{0,8})(s|min|h|d)$/.exec(word) ?? [];
+    return count === undefined ? [] : [Number(count) * UNIT_MS[unit]!];
+  });
+  // A bare "m" could be minutes.
+  const sizes = words.flatMap((word) => {
+    const size = /^\d+([kmg]b)?$/.test(word) ? readMemory(word, BYTES_MIN, UNBOUNDED) : null;
+    return size !== null && "value" in size ? [size.value] : [];
+  });
+  if (times.length > 1 || sizes.length > 1 || times.length + sizes.length < words.length) {
+    return { error: WRONG };
+  }
+  const keep = { bytesMax: sizes[0] ?? USUAL_BYTES, ageMsMax: times[0] ?? Infinity };
+  return { value: { text, keep } };
+}
+
+export const logKeepParameter: Parameter = shared(
+  tunable({
+    name: "log-keep",
+    value: "size time",
+    standard: OFF,
+    summary: 'How many changes each node keeps for readers of the feed, and how long: "4gb 24h".',
+    get: (server) => server.get(Keeping).setting.text,
+    read,
+    set: (server, setting) => server.get(Keeping).set(setting),
+  }),
+);
