@@ -95,7 +95,9 @@ describe.each([
     const second = entriesOf(await site.ask("XREAD", "STREAMS", name, first.last));
     expect(second.commands).toEqual(['["DEL","user:1"]']);
     const [, oldest, , newest] = (await site.ask("XINFO", "STREAM", name)) as string[];
-    expect(entriesOf(await site.ask("XREAD", "COUNT", "1", "STREAMS", name, oldest!))).toEqual(first);
+    expect(entriesOf(await site.ask("XREAD", "COUNT", "1", "STREAMS", name, oldest!))).toEqual(
+      first,
+    );
     expect(await site.ask("XREAD", "STREAMS", name, newest!)).toBeNull();
   });
 

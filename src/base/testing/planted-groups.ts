@@ -22,6 +22,9 @@ export type ScriptedBug =
   | "oldWriteGoesAgain"
   | "oldPlanMoves"
   | "endedShardTakes"
+  | "takenInSameMs"
+  | "endedShardUnread"
+  | "copyMissesRemovals"
   | "fullLenderRefuses";
 
 /** Those of the log: random crashes of a log alone find them. */

@@ -257,6 +257,7 @@ test.each([false, true])("a key that goes while a copy is broken off (bug: %s)",
   const [reset] = await fed.settle(first.next(1, 0));
   const key = Buffer.from((await fed.settle(first.next(1, 0)))[0]!.key!).toString();
   await fed.cluster.run(1, "DEL", key);
+  await fed.pass(200);
   const rest = (await fed.read(fed.open(2, reset!.id, true))).map(textOf);
   expect(rest.includes(`DEL ${key}`)).toBe(!hasBug);
 });

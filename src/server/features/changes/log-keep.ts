@@ -34,7 +34,6 @@ export class Keeping implements Part {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.switchPart(this, true);
   }
 
   /** In this node's files. */
@@ -44,6 +43,7 @@ export class Keeping implements Part {
 
   attach(kept: KeptChanges): void {
     this.#kept = kept;
+    this.#server.switchPart(this, true);
     this.set(this.setting);
   }
 
