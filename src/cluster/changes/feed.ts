@@ -75,7 +75,9 @@ export class ChangeFeed {
     return this.idAt(await this.present());
   }
 
-  /** The id of the state that the copy of a shard here has; null: it has none before {@link now}. */
+  /**
+   * The id of the state that the copy of a shard here has; null: it has none before {@link now}.
+   */
   idOf(shard: number): string | null {
     const present = this.#node.kept.histories.get(shard)?.present ?? null;
     return present && this.idAt(amongShards(present, shard));

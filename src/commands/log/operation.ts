@@ -83,7 +83,9 @@ export class OperationBuffer {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Gives back a {@link part} that nobody needs any more: its memory serves when more is needed. */
+  /**
+   * Gives back a {@link part} that nobody needs any more: its memory serves when more is needed.
+   */
   offer(part: Buffer): void {
     if (part.buffer.byteLength <= KEPT_BYTES_MAX) this.#spare = Buffer.from(part.buffer);
   }

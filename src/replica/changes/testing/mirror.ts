@@ -40,7 +40,7 @@ export function record(shard: ShardTester, onEntry: (changes: Change[]) => void)
   const outs = [new ChangeWriter(), new ChangeWriter()] as const;
   const [ofLeader, ofFollower] = outs.map((out) => {
     const recorder = new ChangeRecorder(out);
-    return { beginEntry: () => recorder, endEntry() {} };
+    return { secure: async () => {}, beginEntry: () => recorder, endEntry() {} };
   });
   const applyAll = shard.applyAll.bind(shard);
   shard.applyAll = (...entry) => {
