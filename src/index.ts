@@ -2,6 +2,8 @@
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
 export { DbError, type ErrorFacts } from "./base/errors.ts";
+export type { Change } from "./client/changes/change.ts";
+export type { Changes, ChangesOptions } from "./client/changes/changes.ts";
 export type * from "./client/collections.ts";
 export { type CachingOptions, connect, type ConnectOptions } from "./client/connect.ts";
 export type { CachedReads, CacheOptions } from "./client/copies/copying-reads.ts";

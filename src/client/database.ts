@@ -1,5 +1,6 @@
 // The one face of a database for programs, whether it runs in the process or somewhere else.
 import type { DbError } from "../base/errors.ts";
+import type { Changes, ChangesOptions } from "./changes/changes.ts";
 import type { CachedReads } from "./copies/copying-reads.ts";
 import type { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import type { Command } from "./link.ts";
@@ -188,6 +189,18 @@ export interface Database extends AsyncDisposable {
     keys: Keys,
     options?: WatchOptions,
   ): Watch<{ -readonly [At in keyof Keys]: Buffer | null }>;
+  /**
+   * Every change of a key, once and in order, through broken connections and failovers. It needs
+   * the setting `log-keep`. See docs/changes.md.
+   *
+   * @example
+   * for await (const change of db.changes({ prefix: "user:", copy: true, consumer: "search" })) {
+   *   await index.update(change.key, change.command); // ["HSET", "user:1", "name", "ann"]
+   * }
+   * @throws DbError `BAD_CALL`. The loop throws `NO_FEED`, `TOO_OLD` with `facts.oldest`, `NOPERM`,
+   *   and `UNREACHABLE` when no node has been there for `retryMs`.
+   */
+  changes(options?: ChangesOptions): Changes;
   /**
    * A lock that is renewed until it is released. Its `fence` is greater than that of every holder
    * before: what the lock protects can refuse a holder that was overtaken.

@@ -1,6 +1,7 @@
 // The library's calls in terms of commands, whatever carries them.
 import { DbError } from "../base/errors.ts";
 import { AtomicBatches } from "./atomic-batches.ts";
+import { Changes, type ChangesOptions, type OpenFeeds } from "./changes/changes.ts";
 import { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import type { BatchOptions, Database, SetOptions } from "./database.ts";
 import { type Command, type Link, namingChannel, Repeat } from "./link.ts";
@@ -10,7 +11,7 @@ import { type Script, scriptOf, type ScriptOptions } from "./script.ts";
 import { setCommand } from "./set-command.ts";
 import { type Channels, type SubscribeOptions, Subscription } from "./subscription.ts";
 import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
-import type { BytesReply, Reply, Value, Word } from "./values.ts";
+import { type BytesReply, isBytes, type Reply, type Value, type Word } from "./values.ts";
 import { waitFor } from "./wait-for.ts";
 import { type Watch, Watches, type WatchOptions } from "./watch.ts";
 
@@ -58,6 +59,7 @@ export class LinkDatabase implements Database {
   readonly #atomic: AtomicBatches;
   readonly #subscriptions = new Set<Subscription>();
   readonly #watches: Watches;
+  readonly #feeds: OpenFeeds = new Set();
 
   constructor(link: Link) {
     this.link = link;
@@ -162,9 +164,10 @@ export class LinkDatabase implements Database {
   }
 
   async batch(
-    commands: readonly Command[],
+    given: readonly Command[],
     options: BatchOptions = NO_OPTIONS,
   ): Promise<(Reply | DbError)[]> {
+    const commands = given.map(named);
     for (const words of commands) requireShareable(words);
     if (commands.length === 0) return [];
     const replies =
@@ -203,6 +206,10 @@ export class LinkDatabase implements Database {
     return this.#watches.watch(keys, true, options);
   }
 
+  changes(options: ChangesOptions = NO_OPTIONS): Changes {
+    return new Changes(this.link, options, this.#feeds);
+  }
+
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
     return takeLock(this.link, name, options);
   }
@@ -210,15 +217,17 @@ export class LinkDatabase implements Database {
   close(): Promise<void> {
     for (const subscription of this.#subscriptions) void subscription.return();
     this.#watches.close();
-    const batches = this.#atomic.whenOver();
-    return batches === null ? this.link.close() : batches.then(() => this.link.close());
+    const endings = [...this.#feeds].map((end) => end());
+    const busy = [...endings, this.#atomic.whenOver()].filter((each) => each !== null);
+    return busy.length === 0 ? this.link.close() : Promise.all(busy).then(() => this.link.close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #run(words: Command, asBytes: boolean): Promise<Value> {
+  async #run(given: Command, asBytes: boolean): Promise<Value> {
+    const words = named(given);
     requireShareable(words);
     if (!mayWait(words)) return this.link.call(words, Repeat.ifNotRun, asBytes);
     return waitFor(this.link, () => words, NO_OPTIONS, Repeat.ifNotRun, asBytes);
@@ -241,6 +250,13 @@ export class LinkDatabase implements Database {
   #write<T extends Value>(command: Command): Promise<T> {
     return this.link.call(command, Repeat.ifNotRun, false) as Promise<T>;
   }
+}
+
+/** The name may be bytes, as all words of `Change.commandBytes` are. */
+function named(words: Command): Command {
+  const name = words[0];
+  const isText = typeof name === "string" || !isBytes(name);
+  return isText ? words : words.with(0, Buffer.from(name).toString());
 }
 
 function mayWait([name, ...words]: Command): boolean {

@@ -50,6 +50,8 @@ export interface LinkSession {
   release(): void;
   /** Ends the connection and all that waits on it. */
   destroy(): void;
+  /** The same; the next session is at another node, where there is one. */
+  leaveNode(): void;
 }
 
 /** What brings messages: a connection, or a share in one. */

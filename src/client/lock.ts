@@ -2,7 +2,7 @@
 import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
-import { isLost, isNotNow, type Link, type LinkSession, Repeat } from "./link.ts";
+import { type Command, isLost, isNotNow, type Link, type LinkSession, Repeat } from "./link.ts";
 import { commit, freshToken } from "./transaction.ts";
 import { valueOrThrow } from "./values.ts";
 
@@ -30,6 +30,9 @@ interface Hold {
   readonly endMs: number;
 }
 
+/** Tells a lock that somebody has found it gone. */
+const losers = new WeakMap<Lock, () => void>();
+
 /** A lock that is held. Made by `Database.lock`. */
 export class Lock implements AsyncDisposable {
   readonly name: string;
@@ -55,6 +58,7 @@ export class Lock implements AsyncDisposable {
     this.lost = this.#lost.signal;
     this.#end = this.#endAt(endMs);
     this.#planRenewal();
+    losers.set(this, () => this.#lose());
   }
 
   /** Whether it is held, as far as this side can know: others check `fence`. */
@@ -202,9 +206,46 @@ async function tryLock(
   return (await commit(session, writes)) === null ? "changed" : { fence, holder, endMs };
 }
 
+/** Writes in one step with a look at the lock. False: it is lost, and nothing was written. */
+export async function writeIfHeld(
+  link: Link,
+  lock: Lock,
+  writes: readonly Command[],
+): Promise<boolean> {
+  const key = keyOf(lock.name);
+  const looks = [
+    ["WATCH", key],
+    ["GET", key],
+  ];
+  const session = await link.session();
+  try {
+    // Its own renewal may come between.
+    for (;;) {
+      const [, holder] = (await session.callAll(looks, false)).map(valueOrThrow);
+      if (Number.parseInt(String(holder), 10) !== lock.fence) break;
+      const replies = await commit(session, writes);
+      if (replies === null) continue;
+      for (const reply of replies) valueOrThrow(reply);
+      session.release();
+      return true;
+    }
+  } catch (error) {
+    session.destroy();
+    throw error;
+  }
+  session.destroy();
+  losers.get(lock)!();
+  return false;
+}
+
+/** What the keys of all locks begin with whose names begin so. */
+export function lockKeysBegin(name: string): string {
+  return `lock:{${name}`;
+}
+
 /** The braces keep both keys of a lock in one shard. */
 function keyOf(name: string): string {
-  return `lock:{${name}}`;
+  return `${lockKeysBegin(name)}}`;
 }
 
 /** By database and name; those who wait, first come first served. */

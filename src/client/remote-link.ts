@@ -155,6 +155,7 @@ export class RemoteLink implements Link {
       },
       release: () => this.#idle.give(own),
       destroy: () => this.#end(own),
+      leaveNode: () => this.#leaveNode(own),
     };
   }
 
@@ -251,6 +252,14 @@ export class RemoteLink implements Link {
   #end(wire: Wire): void {
     wire.close();
     this.#all.delete(wire);
+  }
+
+  #leaveNode(wire: Wire): void {
+    const { addresses } = this.#target;
+    this.#end(wire);
+    this.#idle.clear();
+    this.#moved = null;
+    if (addresses[this.#turn % addresses.length] === wire.place) this.#turn++;
   }
 
   /** Leaves a node that says where else a command can run, or that it stops. */

@@ -1,6 +1,8 @@
 // Options from programs without types: a typing error must not open a database that syncs nothing.
 import { DbError } from "../base/errors.ts";
+import { findParameter } from "../server/config/parameters.ts";
 import { readMemory } from "../server/config/values.ts";
+import { parameters } from "../server/server.ts";
 import { PORT_MAX } from "./node-config.ts";
 import type { ListenOptions, OpenOptions } from "./open.ts";
 
@@ -23,6 +25,7 @@ const openChecks: Checks<OpenOptions> = {
   listen: typed("object", "an object, such as { port: 6379 }"),
   maxMemoryBytes: amount,
   memoryMax: (value) => (bytesOf(value) === null ? 'bytes, or text such as "256mb"' : null),
+  logKeep: setting("log-keep", 'a size and a time such as "1gb 24h", one of them, or "no"'),
   waitMs: amount,
   report: typed("function", "a function"),
 };
@@ -70,6 +73,12 @@ function oneOf(...values: readonly string[]): Check {
 
 function typed(type: string, wanted: string): Check {
   return (value) => (typeof value === type && value !== null ? null : wanted);
+}
+
+/** Text that a parameter of CONFIG takes. */
+function setting(name: string, wanted: string): Check {
+  const { check: faultOf } = findParameter({ parameters }, name)!.atStart!;
+  return (value) => (typeof value === "string" && faultOf(value) === null ? null : wanted);
 }
 
 function amount(value: unknown): string | null {

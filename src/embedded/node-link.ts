@@ -200,6 +200,7 @@ export class NodeLink implements Link, ReplyTarget {
       callAll: (commands, asBytes) => callLocal(own, commands, asBytes),
       release: () => this.#idle.give(own),
       destroy: () => this.#end(own),
+      leaveNode: () => this.#end(own),
     };
   }
 

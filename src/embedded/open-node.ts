@@ -2,6 +2,7 @@
 import { resolve } from "node:path";
 import { setTimeout } from "node:timers";
 import { DbError } from "../base/errors.ts";
+import { Repeat } from "../client/link.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import type { Shard } from "../cluster/shard.ts";
 import { MemoryDisk } from "../platform/system/memory-disk.ts";
@@ -60,7 +61,7 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
 async function openOn(
   on: Machine,
   config: NodeConfig,
-  { report = () => {}, waitMs = WAIT_MS }: OpenOptions,
+  { report = () => {}, waitMs = WAIT_MS, logKeep }: OpenOptions,
   time: VirtualTime | null,
 ): Promise<OpenedNode> {
   let link: NodeLink | null = null;
@@ -87,6 +88,7 @@ async function openOn(
   try {
     await whenServing(cluster, waitMs);
     await server.level.whenRaised();
+    if (logKeep !== undefined) await keepChanges(made, logKeep);
     // Whoever finds the port open finds a database that serves.
     for (const host of config.bind) await server.listen(host, config.port);
   } catch (error) {
@@ -96,6 +98,13 @@ async function openOn(
   const port = config.bind.length === 0 ? null : config.port;
   const database = new NodeDatabase(made, port, time, (directory) => backups.write(directory));
   return { database, cluster, server };
+}
+
+/** Written only when it is new: a database on a full disk still opens as it did before. */
+async function keepChanges(link: NodeLink, logKeep: string): Promise<void> {
+  const present = await link.call(["CONFIG", "GET", "log-keep"], Repeat.read, false);
+  if ((present as readonly string[])[1] === logKeep.toLowerCase()) return;
+  await link.call(["CONFIG", "SET", "log-keep", logKeep], Repeat.read, false);
 }
 
 /** A lone node serves after some turns of the loop; one with peers waits for leaders. */

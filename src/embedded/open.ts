@@ -40,6 +40,11 @@ export interface OpenOptions {
   readonly memoryMax?: number | string;
   /** The same as `memoryMax`, in bytes. */
   readonly maxMemoryBytes?: number;
+  /**
+   * How many changes are kept for `changes`, and for how long: `"1gb 24h"`, one of the two, or
+   * `"no"`. Not given: as the directory has it, and `"no"` for a new one.
+   */
+  readonly logKeep?: string;
   /** Where others have joined, a majority must be there within so long; 30,000 ms. */
   readonly waitMs?: number;
   /** Takes what the node has to say; dropped when not given. */

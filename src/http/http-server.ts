@@ -5,6 +5,7 @@ import type { z } from "zod";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { ServerReport } from "../server/core/server-options.ts";
+import { ChangeStreams } from "./change-streams.ts";
 import { Clients, type User } from "./clients.ts";
 import { apiHeaders, guard } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
@@ -61,6 +62,7 @@ export class HttpServer {
       settings: new SettingSources(server, options.sources),
       streams: new StateStreams(server.scheduler, () => stateReport(server)),
       messages: new MessageStreams(),
+      changes: new ChangeStreams(),
       unsent: new UnsentAnswers(),
       routes: allRoutes,
       isEnding: () => this.#isEnding,
@@ -84,6 +86,7 @@ export class HttpServer {
     this.#isEnding = true;
     this.#context.streams.close();
     this.#context.messages.close();
+    this.#context.changes.close();
   }
 
   /** Takes no more requests; resolves when those under way are answered, or cut after `limitMs`. */

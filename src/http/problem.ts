@@ -2,7 +2,7 @@
 import { STATUS_CODES } from "node:http";
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
-import { splitError } from "../resp/error-replies.ts";
+import { oldestIn, splitError } from "../resp/error-replies.ts";
 import { causeOf } from "../server/local-client.ts";
 
 /** Status by code; a code that is not listed is the client's mistake. */
@@ -18,6 +18,8 @@ const STATUSES: ReadonlyMap<string, number> = new Map([
   ["WRONGTYPE", 409],
   ["BUSYGROUP", 409],
   ["BUSYKEY", 409],
+  ["NOFEED", 409],
+  ["TOOOLD", 410],
   ["CHANGED", 412],
   ["TOO_LARGE", 413],
   ["BAD_ENCODING", 415],
@@ -57,7 +59,7 @@ export class Problem extends Error {
   /** From the text of an error reply, `WRONGTYPE Operation against ...`. */
   static ofReply(text: string, facts?: Problem["facts"]): Problem {
     const { code, message } = splitError(text);
-    return new Problem(code, message, facts);
+    return new Problem(code, message, code === "TOOOLD" ? { oldest: oldestIn(message) } : facts);
   }
 
   /** From the error of a script that has run: no gateway must take it for one to try again. */

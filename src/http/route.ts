@@ -6,6 +6,7 @@ import type { Network } from "../platform/network.ts";
 import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import type { ChangeStreams } from "./change-streams.ts";
 import type { Clients, User } from "./clients.ts";
 import type { Logins } from "./logins.ts";
 import type { MessageStreams } from "./message-streams.ts";
@@ -19,6 +20,7 @@ export const requestHeaders = {
     "Tags, or `*` for any: a write gets 412 when the key has one of them, a read 304",
   "Idempotency-Key":
     "Any text: sent again with it, the request runs once and gets the first answer",
+  "Last-Event-ID": "The `id` of the last event that came: it goes on behind it, whatever `from` is",
 } as const;
 
 /** The same of answers. */
@@ -48,6 +50,7 @@ export interface HttpContext {
   readonly settings: SettingSources;
   readonly streams: StateStreams;
   readonly messages: MessageStreams;
+  readonly changes: ChangeStreams;
   readonly unsent: UnsentAnswers;
   /** All endpoints. */
   readonly routes: readonly Route[];

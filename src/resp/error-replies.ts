@@ -1,5 +1,5 @@
-// All that is read out of an error reply: its first word, which RESP makes its code, and the two
-// errors that a client must tell from others of their code.
+// All that is read out of an error reply: its first word, which RESP makes its code, the two errors
+// that a client must tell from others of their code, and the position that `TOOOLD` names.
 
 const MINUS = 0x2d;
 const CODE_BYTES_MAX = 32;
@@ -38,4 +38,9 @@ export function isSplitOf(
   known: typeof TOO_MANY_CLIENTS | typeof NODE_STOPS,
 ): boolean {
   return `${code} ${message}` === known;
+}
+
+/** The oldest position of the feed, from the message of `TOOOLD`; "0" stands for it, too. */
+export function oldestIn(message: string): string {
+  return /^changes before (\S+) /.exec(message)?.[1] ?? "0";
 }

@@ -15,6 +15,7 @@ const page = readFileSync(join(repository, "docs", "reference", "http.md"), "utf
 const STREAMS = [
   ["-N $URL/v1/events", 'event: state\ndata: {"atMs":'],
   ["-N $URL/v1/channels/", ": listening\n\n"],
+  ['-N "$URL/v1/changes', "event: position\nid: "],
 ] as const;
 const lines = [...page.matchAll(/^```sh\n(curl .*)\n```$/gm)].map((match) => match[1]!);
 
@@ -30,6 +31,7 @@ describe("docs/reference/http.md", () => {
     const server = await KvorumServer.start(lab, { fsync: "no", http: true });
     url = `http://127.0.0.1:${server.port + HTTP_PORT_DISTANCE}`;
     client = await server.connect();
+    await client.call("CONFIG", "SET", "log-keep", "64mb");
     clientId = (await client.call("CLIENT", "ID")).text;
     second = await server.connect();
     secondId = (await second.call("CLIENT", "ID")).text;

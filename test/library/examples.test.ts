@@ -11,6 +11,9 @@ const examples = join(repository, "examples");
 const run = promisify(execFile);
 const outputs: Readonly<Record<string, string>> = {
   "cache.mjs": '5 times "the report", computed 1 time(s)\n',
+  "changes-cache.mjs": "apples cost 3\napples cost 4\napples cost nothing any more\n",
+  "changes-outbox.mjs": "sent outbox:1: thank you, ann\nsent outbox:2: thank you, ben\n0 left\n",
+  "changes-search.mjs": "in berlin: user:1\nin berlin: user:2\n",
   "leader-election.mjs":
     "ann leads: true\nben leads: true\nann, who missed that, writes: false\nthe report is by ben\n",
   "leaderboard.mjs": "ben: 145\neve: 130\nann: 120\nann is number 3\n",
@@ -25,6 +28,9 @@ beforeAll(async () => {
   lab = new Lab();
   const server = await KvorumServer.start(lab);
   url = `kvorum://127.0.0.1:${server.port}`;
+  const client = await server.connect();
+  await client.call("CONFIG", "SET", "log-keep", "64mb");
+  client.close();
 });
 
 afterAll(async () => {

@@ -10,6 +10,8 @@ export type LibraryLimit =
   | "idleSessionsKept"
   | "idleSessionMsMax"
   | "lockLookMs"
+  | "feedSilenceMsMax"
+  | "consumerStoreMs"
   | "watchAgeMsMax";
 
 /** What each of them says of itself. */
@@ -57,6 +59,18 @@ export const library: Record<LibraryLimit, Limit> = {
     unit: "ms",
     protects: "the node, from those who wait for a lock",
     beyond: "the first of them in a program looks again",
+  },
+  feedSilenceMsMax: {
+    value: (of) => of("feedStallMsMax") + of("feedQuietMs"),
+    unit: "ms",
+    protects: "`db.changes`, from a node that tells neither changes nor positions",
+    beyond: "it goes on at the next address",
+  },
+  consumerStoreMs: {
+    value: 1_000,
+    unit: "ms",
+    protects: "the cluster, from a write for each change that a `consumer` has handled",
+    beyond: "its position is written; what it has handled since comes again after a crash",
   },
   watchAgeMsMax: {
     value: 10_000,

@@ -42,6 +42,7 @@ export class ForgettingLink implements Link {
         this.#forgetBehind(session.callAll(commands, asBytes), commands),
       release: () => session.release(),
       destroy: () => session.destroy(),
+      leaveNode: () => session.leaveNode(),
     };
   }
 

@@ -1,6 +1,7 @@
 // Every endpoint, in the order of the reference.
 import type { Route } from "../route.ts";
 import { adminRoutes } from "./admin.ts";
+import { readChanges } from "./changes.ts";
 import { channelRoutes } from "./channels.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { commandRoutes } from "./commands.ts";
@@ -19,6 +20,7 @@ export const allRoutes: readonly Route[] = [
   listKeys,
   ...commandRoutes,
   ...channelRoutes,
+  readChanges,
   ...clusterRoutes,
   ...shardRoutes,
   ...adminRoutes,

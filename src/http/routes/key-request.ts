@@ -46,16 +46,24 @@ export function keyOf(request: FastifyRequest): Buffer {
   const url = request.originalUrl;
   // The router has decoded what stands before the key, too.
   if (!url.startsWith(KEYS_PATH)) throw new Problem("NOT_FOUND", `keys are below ${KEYS_PATH}`);
-  const [path = "", query = ""] = url.slice(KEYS_PATH.length).split(/\?(.*)/s);
+  const [path = ""] = url.slice(KEYS_PATH.length).split("?");
   if (path !== "") return percentDecoded(path);
-  const named = query.split("&").find((each) => each.startsWith("key="));
-  // Forms write a space as a plus.
-  if (named !== undefined) return percentDecoded(named.slice(4).replaceAll("+", " "));
+  const named = bytesInQuery(request, "key");
+  if (named !== null) return named;
   if (request.method === "GET" || request.method === "HEAD") return Buffer.alloc(0);
   const detail =
     `the path names no key: \`.\` and \`..\` are written ${KEYS_PATH}?key=. and ` +
     `${KEYS_PATH}?key=.., the empty key ${KEYS_PATH}?key=`;
   throw new Problem("ERR", detail);
+}
+
+/** A parameter that may be any bytes; null: it is not given. @throws Problem */
+export function bytesInQuery({ originalUrl }: FastifyRequest, name: string): Buffer | null {
+  const [, query = ""] = originalUrl.split(/\?(.*)/s);
+  const named = query.split("&").find((each) => each.startsWith(`${name}=`));
+  if (named === undefined) return null;
+  // Forms write a space as a plus.
+  return percentDecoded(named.slice(name.length + 1).replaceAll("+", " "));
 }
 
 /** What `KV.RECORD` tells of a key. */

@@ -35,6 +35,7 @@ const PROBLEM: Json = {
     detail: { type: "string" },
     user: { type: "string", description: "With `right`: who lacks it" },
     right: { type: "string", description: "With NOPERM: the command, as ACL SETUSER names it" },
+    oldest: { type: "string", description: "With TOOOLD: the oldest position that is kept" },
   },
   required: ["title", "status", "code", "detail"],
 };

@@ -1,0 +1,178 @@
+// The feed of changes as server-sent events, with the rights of its reader and at his pace.
+import { type IncomingMessage, request } from "node:http";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { connect, type Database } from "../../src/index.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+
+const HTTP_PORT_DISTANCE = 2_000;
+const SOON = { timeout: 30_000, interval: 10 };
+
+const lab = new Lab();
+let server: KvorumServer;
+let db: Database;
+let url = "";
+
+beforeAll(async () => {
+  server = await KvorumServer.start(lab, { fsync: "no", http: true });
+  url = `http://127.0.0.1:${server.port + HTTP_PORT_DISTANCE}`;
+  db = await connect(`kvorum://127.0.0.1:${server.port}`);
+});
+afterAll(async () => {
+  await db.close();
+  await lab.close();
+});
+
+interface Sent {
+  readonly type: string;
+  readonly id: string | undefined;
+  readonly data: Readonly<Record<string, unknown>>;
+}
+
+/** The events of a stream; it is read only as far as they are asked for. */
+class Stream {
+  readonly #answer: IncomingMessage;
+  readonly #pieces: AsyncIterator<string>;
+  #text = "";
+
+  private constructor(answer: IncomingMessage) {
+    this.#answer = answer;
+    this.#pieces = answer.setEncoding("utf8")[Symbol.asyncIterator]();
+  }
+
+  static async open(query: string, headers: Record<string, string> = {}): Promise<Stream> {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(`${url}/v1/changes?${query}`, { headers }, resolve).on("error", reject).end();
+    });
+    expect([answer.statusCode, answer.headers["content-type"]]).toEqual([200, "text/event-stream"]);
+    return new Stream(answer);
+  }
+
+  /** Null: it has ended. */
+  async next(): Promise<Sent | null> {
+    while (!this.#text.includes("\n\n")) {
+      const piece = await this.#pieces.next();
+      if (piece.done === true) return null;
+      this.#text += piece.value;
+    }
+    const text = this.#text.slice(0, this.#text.indexOf("\n\n"));
+    this.#text = this.#text.slice(text.length + 2);
+    const field = (name: string): string | undefined =>
+      new RegExp(`^${name}: (.*)`, "m").exec(text)?.[1];
+    return { type: field("event") ?? "message", id: field("id"), data: JSON.parse(field("data")!) };
+  }
+
+  /** The next ones but positions: their keys, or else what they are. */
+  async take(count: number): Promise<unknown[]> {
+    const seen: unknown[] = [];
+    while (seen.length < count) {
+      const { type, data } = (await this.next())!;
+      if (type !== "position") seen.push(data["key"] ?? data["event"] ?? data["code"]);
+    }
+    return seen;
+  }
+
+  [Symbol.dispose](): void {
+    this.#answer.destroy();
+  }
+}
+
+async function failureOf(query: string, headers = {}): Promise<Record<string, string | number>> {
+  const answer = await fetch(`${url}/v1/changes?${query}`, { headers });
+  return (await answer.json()) as Record<string, string | number>;
+}
+
+async function readers(): Promise<number> {
+  return String(await db.command("CLIENT", "LIST")).split("cmd=kv.changes").length - 1;
+}
+
+test("409 until changes are kept", async () => {
+  expect(await failureOf("")).toMatchObject({ status: 409, code: "NOFEED" });
+  await db.command("CONFIG", "SET", "log-keep", "256mb");
+  expect((await fetch(`${url}/v1/changes`, { method: "HEAD" })).status).toBe(200);
+});
+
+test("changes of a prefix and a database, in any bytes; Last-Event-ID goes on", async () => {
+  using stream = await Stream.open("prefix=a%FF&db=1");
+  const begun = (await stream.next())!;
+  expect(begun).toEqual({ type: "position", id: begun.data["id"], data: { id: begun.id } });
+  for (const path of ["a%FF0", "a1?db=1", "a%FF1?db=1", "a%FF2?db=1"]) {
+    await fetch(`${url}/v1/keys/${path}`, { method: "PUT", body: "x" });
+  }
+  const { id, type, data } = (await stream.next())!;
+  const key = { base64: "Yf8x" };
+  const version = expect.stringMatching(/^\d+\.\d+$/);
+  const change = { id, event: "set", database: 1, key, command: ["SET", key, "x"], version };
+  expect([type, data]).toEqual(["message", { ...change, more: false }]);
+  const query = `prefix=a%FF&db=1&from=${begun.id}`;
+  using again = await Stream.open(query);
+  expect(await again.take(1)).toEqual([key]);
+  using later = await Stream.open(query, { "last-event-id": id! });
+  expect(await later.take(1)).toEqual([{ base64: "Yf8y" }]);
+});
+
+test("410 names the oldest position; with a copy there is no such answer", async () => {
+  await db.set("b:1", "x");
+  using stream = await Stream.open("prefix=b:");
+  const from = (await stream.next())!.id!.replace(/^\d+/, "1000");
+  const failure = await failureOf("prefix=b:", { "last-event-id": from });
+  expect(failure).toMatchObject({ status: 410, code: "TOOOLD" });
+  using kept = await Stream.open(`prefix=b:&from=${failure["oldest"]}`);
+  expect(await kept.take(1)).toEqual(["b:1"]);
+  using copy = await Stream.open(`prefix=b:&copy=yes&from=${from}`);
+  expect(await copy.take(3)).toEqual(["reset", "b:1", "copied"]);
+  for (const query of ["from=yesterday", "from=", "copy=perhaps", "db=16", "prefix=%F"]) {
+    expect([query, (await failureOf(query))["status"]]).toEqual([query, 400]);
+  }
+});
+
+test("a reader gets the keys that he may read now, while he may and is logged in", async () => {
+  const change = (...rules: string[]): Promise<unknown> =>
+    db.command("ACL", "SETUSER", "ann", ...rules);
+  const write = async (): Promise<void> => {
+    for (const key of ["c:1", "c:2", "c:3"]) await db.set(key, "x");
+  };
+  await change("on", ">pw", "~c:2", "+@read");
+  const body = JSON.stringify({ user: "ann", password: "pw" });
+  const login = await fetch(`${url}/v1/login`, { method: "POST", body });
+  const headers = { authorization: `Bearer ${((await login.json()) as { token: string }).token}` };
+  using stream = await Stream.open("prefix=c:", headers);
+  await write();
+  expect(await stream.take(1)).toEqual(["c:2"]);
+  await change("resetkeys", "~c:1");
+  await write();
+  expect(await stream.take(1)).toEqual(["c:1"]);
+  await change("-kv.changes");
+  await write();
+  expect([await stream.take(1), await stream.next()]).toEqual([["NOPERM"], null]);
+  expect(await failureOf("", headers)).toMatchObject({ status: 403, right: "kv.changes" });
+  await change("+kv.changes");
+  using second = await Stream.open("prefix=c:", headers);
+  await fetch(`${url}/v1/login`, { method: "DELETE", headers });
+  await write();
+  expect([await second.take(1), await second.next()]).toEqual([["NOAUTH"], null]);
+});
+
+test("nothing is read for who does not read, and he misses nothing", async () => {
+  const asked = async (): Promise<number> =>
+    Number(/kv.changes:calls=(\d+)/.exec(String(await db.command("INFO", "commandstats")))![1]);
+  await expect.poll(readers, SOON).toBe(0);
+  {
+    using stream = await Stream.open("prefix=d:");
+    const keys = Array.from({ length: 160 }, (_, at) => `d:${at}`);
+    const value = "x".repeat(128 * 1024);
+    for (const key of keys.slice(0, -10)) await db.set(key, value);
+    const before = await asked();
+    for (const key of keys.slice(-10)) await db.set(key, value);
+    expect(await asked()).toBe(before);
+    expect(await stream.take(keys.length)).toEqual(keys);
+  }
+  await expect.poll(readers, SOON).toBe(0);
+});
+
+test("a node that stops ends its streams, and says that they may go on elsewhere", async () => {
+  using stream = await Stream.open("prefix=e:");
+  const stopped = server.program.terminate();
+  expect([await stream.take(1), await stream.next()]).toEqual([["TRYAGAIN"], null]);
+  expect(await stopped).toMatchObject({ code: 0 });
+});

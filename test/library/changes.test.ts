@@ -1,0 +1,320 @@
+// The feed of changes: in the process and over a socket, with consumers, while a node is killed.
+import { getEventListeners } from "node:events";
+import { createServer } from "node:net";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import {
+  type Change,
+  type Changes,
+  connect,
+  type Database,
+  type EmbeddedDatabase,
+  open,
+} from "../../src/index.ts";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { Lab } from "../support/lab.ts";
+
+const lab = new Lab();
+const SOON = { timeout: 30_000, interval: 10 };
+const logKeep = "64mb";
+
+afterAll(() => lab.close());
+
+function urlOf(...ports: readonly number[]): string {
+  return `kvorum://${ports.map((port) => `127.0.0.1:${port}`).join(",")}`;
+}
+
+async function next(changes: Changes): Promise<Change> {
+  return (await changes.next()).value!;
+}
+
+/** The next ones: their keys, or their events where they have none. */
+async function take(changes: Changes, count: number): Promise<string[]> {
+  const seen: string[] = [];
+  while (seen.length < count) {
+    const { key, event } = await next(changes);
+    seen.push(key ?? event);
+  }
+  return seen;
+}
+
+/** Runs a loop, and keeps all that it gets. */
+function follow(changes: Changes): { readonly seen: Change[]; readonly ended: Promise<void> } {
+  const seen: Change[] = [];
+  const run = async (): Promise<void> => {
+    for await (const change of changes) seen.push(change);
+  };
+  return { seen, ended: run() };
+}
+
+async function setAll(db: Database, ...keys: readonly string[]): Promise<void> {
+  for (const key of keys) await db.set(key, "x");
+}
+
+describe.each(["open()", "connect()"])("%s", (kind) => {
+  let owner: EmbeddedDatabase;
+  let db: Database;
+  const readers = async (): Promise<string[]> =>
+    [...String(await owner.command("CLIENT", "LIST")).matchAll(/^id=(\d+).*=kv\.changes/gm)].map(
+      ([, id]) => id!,
+    );
+
+  beforeAll(async () => {
+    owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    db = kind === "open()" ? owner : await connect(urlOf(owner.port!));
+  });
+
+  afterAll(async () => {
+    await db.close();
+    await owner.close();
+  });
+
+  test("what is written behind `ready` comes, as text and as bytes", async () => {
+    await db.set("a:before", "x");
+    await using changes = db.changes({ prefix: "a:" });
+    await changes.ready;
+    const [key, value] = [Buffer.from("a:\xff", "latin1"), Buffer.from([0, 0xfe])];
+    await db.set("other", "x");
+    await db.set("a:1", "grüße");
+    await db.set(key, value);
+    expect(await next(changes)).toEqual({
+      id: expect.stringMatching(/^\d+-\d+@/),
+      event: "set",
+      database: 0,
+      key: "a:1",
+      keyBytes: Buffer.from("a:1"),
+      command: ["SET", "a:1", "grüße"],
+      commandBytes: ["SET", "a:1", "grüße"].map((word) => Buffer.from(word)),
+      version: ((await db.command("KV.RECORD", "a:1")) as string[])[2],
+      more: false,
+    });
+    const { keyBytes, commandBytes } = await next(changes);
+    expect([keyBytes, commandBytes]).toEqual([key, [Buffer.from("SET"), key, value]]);
+    await db.del(key);
+    expect(await db.command(...commandBytes!)).toBe("OK");
+    expect(await db.batch([commandBytes!, ["STRLEN", key]])).toEqual(["OK", 2]);
+  });
+
+  test("it goes on behind an id, also one of `onPosition`", async () => {
+    const positions: string[] = [];
+    await using first = db.changes({ prefix: "b:", onPosition: (id) => positions.push(id) });
+    await first.ready;
+    await setAll(db, "b:1", "b:2", "b:3");
+    const { id } = await next(first);
+    await using second = db.changes({ prefix: "b:", from: id });
+    expect(await take(second, 2)).toEqual(["b:2", "b:3"]);
+    await using third = db.changes({ prefix: "b:", from: positions[0] });
+    expect(await take(third, 3)).toEqual(["b:1", "b:2", "b:3"]);
+  });
+
+  test("a copy comes first, and instead of the error for a position that is too old", async () => {
+    await db.set("c:1", "x");
+    await using copying = db.changes({ prefix: "c:", copy: true });
+    expect(await take(copying, 3)).toEqual(["reset", "c:1", "copied"]);
+    await db.set("c:2", "x");
+    const from = (await next(copying)).id.replace(/^\d+/, "1000");
+    const late = db.changes({ prefix: "c:", from });
+    const error = (await late.next().catch((thrown: unknown) => thrown)) as { facts: object };
+    expect(error).toMatchObject({ code: "TOO_OLD" });
+    await expect(late.ready).rejects.toBe(error);
+    const { oldest } = error.facts as { oldest: string };
+    expect(oldest).toMatch(/^\d+-\d+@\w+$/);
+    await using kept = db.changes({ prefix: "c:", from: oldest });
+    expect(await take(kept, 2)).toEqual(["c:1", "c:2"]);
+    await using anew = db.changes({ prefix: "c:1", from, copy: true });
+    expect(await take(anew, 3)).toEqual(["reset", "c:1", "copied"]);
+  });
+
+  test("a connection that is cut loses nothing; who leaves has none any more", async () => {
+    await expect.poll(readers, SOON).toEqual([]);
+    const stop = new AbortController();
+    const changes = db.changes({ prefix: "d:", signal: stop.signal });
+    await changes.ready;
+    const { seen, ended } = follow(changes);
+    const keys = ["d:1", "d:2", "d:3"];
+    for (const key of keys) {
+      await expect.poll(readers, SOON).toHaveLength(1);
+      await owner.command("CLIENT", "KILL", "ID", (await readers())[0]!);
+      await owner.set(key, "x");
+      await expect.poll(() => seen.at(-1)?.key, SOON).toBe(key);
+    }
+    stop.abort(new Error("enough"));
+    await expect(ended).rejects.toThrow("enough");
+    expect(seen.map(({ key }) => key)).toEqual(keys);
+    expect(getEventListeners(stop.signal, "abort")).toEqual([]);
+    await expect.poll(readers, SOON).toEqual([]);
+  });
+
+  test("a consumer goes on behind the last change whose body has ended", async () => {
+    const options = { prefix: "e:", consumer: "e" };
+    await using unread = db.changes(options);
+    await unread.ready;
+    await unread.return();
+    await setAll(db, "e:1", "e:2", "e:3", "e:4");
+    for await (const { key } of db.changes(options)) if (key === "e:2") break;
+    const stop = new AbortController();
+    const seen: Change[] = [];
+    const run = async (): Promise<void> => {
+      for await (const change of db.changes({ ...options, signal: stop.signal })) {
+        if (change.key === "e:3") stop.abort(new Error("enough"));
+        expect(await db.exists("lock:{kvorum:consumer:e}")).toBe(1);
+        seen.push(change);
+      }
+    };
+    await expect(run()).rejects.toThrow("enough");
+    expect(seen.map(({ key }) => key)).toEqual(["e:2", "e:3"]);
+    expect(await db.get("kvorum:consumer:e")).toBe(seen[1]!.id);
+    expect(await db.exists("lock:{kvorum:consumer:e}")).toBe(0);
+  });
+
+  test("a consumer gets a transaction again that it has not handled to its end", async () => {
+    const options = { prefix: "f:", consumer: "f" };
+    await using first = db.changes(options);
+    await first.ready;
+    await db.transaction(async (tx) => ["f:1", "f:2"].forEach((key) => tx.set(key, "x")));
+    expect([(await next(first)).more, (await next(first)).more]).toEqual([true, false]);
+    await first.return();
+    await using second = db.changes(options);
+    expect(await take(second, 2)).toEqual(["f:1", "f:2"]);
+  });
+
+  test("one consumer of a name reads; one that has lost its lock writes nothing", async () => {
+    const options = { prefix: "g:", consumer: "g" };
+    await using first = db.changes(options);
+    await first.ready;
+    const begun = await db.get("kvorum:consumer:g");
+    await setAll(db, "g:1", "g:2", "g:3");
+    await using second = db.changes(options);
+    expect(await take(first, 1)).toEqual(["g:1"]);
+    const waited = db.list("nothing").take({ waitMs: 50 });
+    expect(await Promise.race([second.ready, waited])).toBeNull();
+    // As when the first one stands still for too long.
+    await db.del("lock:{kvorum:consumer:g}");
+    await second.ready;
+    await first.next();
+    await first.return();
+    expect(await db.get("kvorum:consumer:g")).toBe(begun);
+    expect(await db.exists("lock:{kvorum:consumer:g}")).toBe(1);
+    expect(await take(second, 3)).toEqual(["g:1", "g:2", "g:3"]);
+  });
+
+  test("options that cannot be are refused", async () => {
+    for (const options of [{ from: "" }, { from: 7 }, { consumer: "" }, { prefix: null }]) {
+      expect(() => db.changes(options as object)).toThrow(/^(from|consumer|prefix) is /);
+    }
+    await expect(db.changes({ from: "yesterday" }).next()).rejects.toMatchObject({ code: "ERR" });
+  });
+});
+
+describe("in the process", () => {
+  test("without `logKeep` the loop says how to get a feed; a directory remembers it", async () => {
+    const directory = lab.freshFolder("data");
+    {
+      await using db = await open(directory, { fsync: "no" });
+      const message = expect.stringContaining("logKeep");
+      await expect(db.changes().next()).rejects.toMatchObject({ code: "NO_FEED", message });
+    }
+    const bad = { code: "BAD_OPTION", message: expect.stringContaining("logKeep is") };
+    await expect(open(directory, { logKeep: "long" })).rejects.toMatchObject(bad);
+    {
+      await using db = await open(directory, { fsync: "no", logKeep });
+      const changes = db.changes({ consumer: "all" });
+      await changes.ready;
+      await setAll(db, "1", "2");
+      expect(await take(changes, 2)).toEqual(["1", "2"]);
+    }
+    await using db = await open(directory, { fsync: "no" });
+    const { seen, ended } = follow(db.changes({ consumer: "all" }));
+    await expect.poll(() => seen.map(({ key }) => key), SOON).toEqual(["2"]);
+    await db.close();
+    await ended;
+    await expect(db.changes().next()).rejects.toMatchObject({ code: "CLOSED" });
+  });
+
+  test("consumers without a prefix rest, and their positions do not age", async () => {
+    await using db = await open(":memory:", { clock: "virtual", logKeep });
+    await using writes = db.changes({ prefix: "kvorum:consumer:one" });
+    const feeds = ["one", "two"].map((consumer) => db.changes({ consumer }));
+    await Promise.all([writes, ...feeds].map(({ ready }) => ready));
+    const [stored, ...loops] = [writes, ...feeds].map(follow);
+    await db.set("code", "1234", { ttlMs: 2_000 });
+    for (let second = 0; second < 30; second++) await db.advance(1_000);
+    for (const { seen } of loops) {
+      expect(seen.map(({ event }) => event)).toEqual(["set", "expired"]);
+    }
+    expect(stored!.seen.length).toBeGreaterThanOrEqual(5);
+    expect(stored!.seen.length).toBeLessThanOrEqual(10);
+  });
+
+  test("a consumer goes on through a flush, which takes its position and its lock", async () => {
+    await using db = await open(":memory:", { logKeep });
+    const changes = db.changes({ consumer: "all" });
+    await changes.ready;
+    await db.set("1", "x");
+    await db.command("FLUSHALL");
+    await db.set("2", "x");
+    const { seen } = follow(changes);
+    await expect.poll(() => db.exists("kvorum:consumer:all"), SOON).toBe(1);
+    await db.set("3", "x");
+    const told = (): string[] => seen.map(({ key, event }) => key ?? event);
+    await expect.poll(told, SOON).toEqual(["1", "flushall", "2", "3"]);
+  });
+});
+
+describe("over sockets", () => {
+  test("a consumer needs the rights that the manual names; without them it ends", async () => {
+    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    const keys = ["%R~user:*", "~kvorum:consumer:*", "~lock:{kvorum:consumer:*"];
+    const rights = ["+@read", "+@write", "+@transaction", "+time"];
+    await owner.command("ACL", "SETUSER", "ann", "on", ">pw", ...keys, ...rights);
+    await using db = await connect(`kvorum://ann:pw@127.0.0.1:${owner.port}`);
+    const changes = db.changes({ consumer: "ann" });
+    await changes.ready;
+    await setAll(owner, "secret", "user:1");
+    expect(await take(changes, 1)).toEqual(["user:1"]);
+    await owner.command("ACL", "SETUSER", "ann", "-kv.changes");
+    await expect(changes.next()).rejects.toMatchObject({ code: "NOPERM" });
+    expect(await owner.exists("lock:{kvorum:consumer:ann}")).toBe(0);
+  });
+
+  test("a node that cannot tell is left; when all are gone the loop says so", async () => {
+    const stuck = createServer((socket) => {
+      socket.on("error", () => null);
+      socket.on("data", (bytes) => {
+        socket.write(bytes.includes("KV.CHANGES") ? "-TRYAGAIN no leader\r\n" : "+OK\r\n");
+      });
+    });
+    onTestFinished(() => void stuck.close());
+    await new Promise<void>((resolve) => void stuck.listen(0, "127.0.0.1", resolve));
+    const { port } = stuck.address() as { port: number };
+    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    await using db = await connect(urlOf(port, owner.port!), { retryMs: 100 });
+    const changes = db.changes();
+    await changes.ready;
+    await owner.set("1", "x");
+    expect(await take(changes, 1)).toEqual(["1"]);
+    stuck.close();
+    await owner.close();
+    await expect(changes.next()).rejects.toMatchObject({ code: "UNREACHABLE" });
+  });
+
+  test("each change comes once and in order when the leader that tells is killed", async () => {
+    const cluster = await ProcessCluster.start(lab, 3, ["--log-keep", logKeep]);
+    const leader = await cluster.leader();
+    const ports = [0, 1, 2].map((at) => cluster.nodes[(leader + at) % 3]!.port);
+    await using db = await connect(urlOf(...ports));
+    const feeds = [db.changes({ prefix: "n" }), db.changes({ prefix: "n", consumer: "n" })];
+    await Promise.all(feeds.map(({ ready }) => ready));
+    const loops = feeds.map(follow);
+    const values = Array.from({ length: 200 }, (_, at) => `${at}`);
+    let killed: Promise<unknown> | null = null;
+    for (const value of values) {
+      if (value === "100") killed = cluster.kill(leader);
+      await db.once(value, "SET", "n", value);
+    }
+    await killed;
+    const [plain, named] = loops.map(({ seen }) => seen);
+    await expect.poll(() => plain!.map(({ command }) => command![2]), SOON).toEqual(values);
+    await expect.poll(() => named, SOON).toEqual(plain);
+    await expect.poll(() => db.get("kvorum:consumer:n"), SOON).toBe(plain!.at(-1)!.id);
+  });
+});
