@@ -59,8 +59,8 @@ export interface ScanPosition {
 }
 
 /**
- * Hears what a write does to keys, the same on all copies of a shard, wherever records lie. Must not
- * touch the keyspace. Names are the listener's to keep.
+ * Hears what a write does to keys, the same on all copies of a shard, wherever records lie. Must
+ * not touch the keyspace. Names are the listener's to keep.
  */
 export interface KeyListener {
   /** Whether {@link put} is called: frequent writes do without. */

@@ -108,6 +108,34 @@ const VERSION_AT = 8;
 const POSITION_AT = 14;
 const WORDS_AT = 16;
 
+/** The name of a command, four letters to a number. */
+export interface CommandName {
+  readonly length: number;
+  readonly quads: Int32Array;
+}
+
+/** For {@link ChangeWriter.same}. */
+export function commandName(text: string): CommandName {
+  const bytes = Buffer.from(text.padEnd(text.length + 3));
+  const length = Math.ceil(text.length / 4);
+  return {
+    length: text.length,
+    quads: Int32Array.from({ length }, (_, at) => bytes.readInt32LE(4 * at)),
+  };
+}
+
+function writeHead(
+  view: DataView,
+  at: number,
+  what: number,
+  version: number,
+  position: number,
+): void {
+  view.setUint32(at + EVENT_AT, what, true);
+  view.setUint32(at + VERSION_AT, version >>> 0, true);
+  view.setInt32(at + VERSION_AT + 4, (version * 2 ** -32) | (position << 16), true);
+}
+
 /** Appends changes to a buffer: `begin`, the words of the command, `end`. */
 export class ChangeWriter {
   readonly buffer: OperationBuffer = new OperationBuffer();
@@ -122,11 +150,7 @@ export class ChangeWriter {
   begin(event: number, database: number, keyWord: number, version: number, position: number): void {
     const { buffer } = this;
     const at = (this.#at = buffer.reserve(WORDS_AT));
-    const { view } = buffer;
-    view.setUint32(at + EVENT_AT, event | (database << 8) | (keyWord << 16), true);
-    view.setUint32(at + VERSION_AT, version >>> 0, true);
-    view.setUint16(at + VERSION_AT + 4, version / 2 ** 32, true);
-    view.setUint16(at + POSITION_AT, position, true);
+    writeHead(buffer.view, at, event | (database << 8) | (keyWord << 16), version, position);
     buffer.length = at + WORDS_AT;
   }
 
@@ -145,6 +169,41 @@ export class ChangeWriter {
   /** The arguments from one on, to the last one or before another. */
   arguments(args: Args, from: number, end: number = args.count): void {
     for (let index = from; index < end; index++) this.argument(args, index);
+  }
+
+  /** A whole change at once, for the most frequent: a name with all arguments, the key first. */
+  same(
+    event: number,
+    database: number,
+    version: number,
+    position: number,
+    name: CommandName,
+    args: Args,
+  ): void {
+    const { buffer } = this;
+    const { count, offsets, lengths } = args;
+    const { length: nameLength, quads } = name;
+    let size = WORDS_AT + 4 + nameLength;
+    for (let index = 1; index < count; index++) size += 4 + lengths[index]!;
+    const from = buffer.reserve(size);
+    const { bytes, view } = buffer;
+    view.setUint32(from, size, true);
+    writeHead(view, from, event | (database << 8) | (1 << 16), version, position);
+    let at = from + WORDS_AT;
+    view.setUint32(at, nameLength, true);
+    // What is too much of the last one is written over by the key's length.
+    for (let place = 0; place < quads.length; place++) {
+      view.setInt32(at + 4 + 4 * place, quads[place]!, true);
+    }
+    at += 4 + nameLength;
+    for (let index = 1; index < count; index++) {
+      const length = lengths[index]!;
+      view.setUint32(at, length, true);
+      copyBytes(args.bytes, args.view, offsets[index]!, bytes, view, at + 4, length);
+      at += 4 + length;
+    }
+    buffer.length = at;
+    this.count++;
   }
 
   word(bytes: Uint8Array): void {

@@ -35,7 +35,8 @@ export class ChangeRecorder implements WriteRecorder {
     const changes = this.#changes;
     const { keyspace } = context;
     const { writes } = keyspace;
-    changes.context = context;
+    // A reference costs more to store than to compare.
+    if (changes.context !== context) changes.context = context;
     changes.wantsPuts = rule.wantsPuts;
     const before = rule.before === null ? 0 : rule.before(changes, args);
     keyspace.listener = changes;

@@ -13,9 +13,15 @@ import { KeyEvents } from "../notifications/key-events.ts";
 import { ShardTester } from "../testing/shard-tester.ts";
 import { type Change, EVENTS } from "./change-format.ts";
 import { Direct, record, textOf } from "./testing/mirror.ts";
-import { type Operation, WriteMix } from "./testing/write-mix.ts";
+import { operation, type Operation, WriteMix } from "./testing/write-mix.ts";
 
 const ENTRIES = Number(process.env["KVORUM_CHANGE_ENTRIES"] ?? 6_000);
+/** Chance may leave them out. */
+const RARE = new Map([
+  [500, operation("swapdb", 0, 1)],
+  [1000, operation("flushdb")],
+  [1500, operation("flushall")],
+]);
 
 beforeAll(loadScripts);
 
@@ -80,7 +86,8 @@ test("changes make the same data, are the same on all copies, and alter nothing"
     if (told.length > 0 && operations.length === 1) changing.add(operations[0]!.command.name);
   };
   for (let step = 1; step <= ENTRIES; step++) {
-    const entry = mix.next();
+    const rare = RARE.get(step);
+    const entry = rare === undefined ? mix.next() : { operations: [rare], database: 0 };
     apply(entry);
     const names = entry.operations.map(({ command }) => command.name).join(", ");
     if (step % (ENTRIES > 6_000 ? 1 : 25) === 0) copies.check([shard], shard.timeMs, names);

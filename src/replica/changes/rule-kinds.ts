@@ -8,7 +8,7 @@ import { visitKeys } from "../../commands/table.ts";
 import { DATABASE_COUNT, type Keyspace, NO_EXPIRY } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import { elements } from "../notifications/seen-key.ts";
-import { EVENT } from "./change-format.ts";
+import { commandName, EVENT } from "./change-format.ts";
 import { writeExpiry, writeString } from "./whole-value.ts";
 import type { WriteChanges } from "./write-changes.ts";
 
@@ -34,12 +34,11 @@ export interface RuleKind {
 
 /** The same arguments do the same to a copy, whatever the time: under this name. */
 export function sameAs(name: string): RuleKind {
+  const packed = commandName(name);
   return {
-    tell(changes, args, event) {
-      const out = changes.open(event, 1);
-      out.text(name);
-      out.arguments(args, 1);
-      out.end();
+    tell({ context, out }, args, event) {
+      const { database, keyspace } = context;
+      out.same(event, database, keyspace.writeVersion, keyspace.writePosition, packed, args);
     },
   };
 }
@@ -120,7 +119,13 @@ function tellSet(
 
 /** One key gets the value in an argument; with more than these two, perhaps an expiry. */
 export function setsString(value: number): RuleKind {
-  return { tell: (changes, args) => tellSet(changes, args, 1, value, args.count > 3) };
+  const plain = sameAs("SET").tell;
+  return {
+    tell(changes, args, event, before) {
+      if (args.count === 3) plain(changes, args, event, before);
+      else tellSet(changes, args, 1, value, true);
+    },
+  };
 }
 
 /** Keys with their values; behind their number, options may follow them. */

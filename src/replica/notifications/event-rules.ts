@@ -35,6 +35,19 @@ import { SeenKey } from "./seen-key.ts";
 const hasWord = (args: Args, word: string, first: number): boolean =>
   indexOfWord(args, [word], first) > 0;
 
+/** The value of an option, of which the last one holds; 0: there is none. */
+function behindLastWord(args: Args, words: readonly string[], first: number): number {
+  let found = 0;
+  for (
+    let word = indexOfWord(args, words, first);
+    word > 0;
+    word = indexOfWord(args, words, word + 2)
+  ) {
+    found = word + 1;
+  }
+  return found;
+}
+
 /** Name of an event by an end of a list: `lpop` or `rpop`. */
 const byEnd =
   (verb: string, index: number) =>
@@ -54,10 +67,7 @@ const storedByRadius = (first: number): EventRule =>
   stores(
     "z",
     "georadiusstore",
-    at((args) => {
-      const word = indexOfWord(args, ["STORE", "STOREDIST"], first);
-      return word === 0 ? 0 : word + 1;
-    }),
+    at((args) => behindLastWord(args, ["STORE", "STOREDIST"], first)),
   );
 
 const moved: EventRule = moves("move", (context, args) => [
@@ -68,8 +78,8 @@ const moved: EventRule = moves("move", (context, args) => [
 const renamed: EventRule = moves("rename", from(1));
 
 const copied: EventRule = arrives("copy_to", (context, args) => {
-  const word = indexOfWord(args, ["DB"], 3);
-  const database = word === 0 ? context.database : databaseAt(context, args, word + 1);
+  const index = behindLastWord(args, ["DB"], 3);
+  const database = index === 0 ? context.database : databaseAt(context, args, index);
   return [new SeenKey(context, args, 2, database)];
 });
 

@@ -32,6 +32,17 @@ test("every command that writes has its events", () => {
   expect(silent.map(({ name }) => name).toSorted()).toEqual(SILENT);
 });
 
+test("of an option that names the target twice, the last one holds", () => {
+  const { tester, heard } = start();
+  tester.run("geoadd", "g", 13, 52, "a");
+  heard();
+  tester.run("georadius", "g", 13, 52, 1, "km", "store", "store", "storedist", "last");
+  expect(heard()).toBe("new=last georadiusstore=last");
+  const events = tester.context.observer as KeyEvents;
+  tester.run("copy", "g", "c", "db", 1, "db", 2);
+  expect(events.take().map(({ database }) => database)).toEqual([2, 2]);
+});
+
 test("commands that are newer", () => {
   const { tester, heard } = start();
   const steps: readonly (readonly [string, string])[] = [

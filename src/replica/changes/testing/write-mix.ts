@@ -136,14 +136,14 @@ export class WriteMix {
     const { timeMs } = this.#shard;
     switch (name) {
       case "k":
-        return this.#word(this.#pick([..."slhhtzxp"]));
+        return this.#word(this.#pick("slhhtzxp".split("")));
       case "r":
-        return this.#word(this.#pick([...this.#types]));
+        return this.#word(this.#pick(this.#types.split("")));
       case "f":
-        return this.#pick([..."abcde"]);
+        return this.#pick("abcde".split(""));
       case "v":
         // Long ones make trees of values.
-        return this.#pick([..."abc12"]).repeat(this.below(12) === 0 ? 700 : 1);
+        return this.#pick("abc12".split("")).repeat(this.below(12) === 0 ? 700 : 1);
       case "n":
         return `${this.below(6)}`;
       case "i":

@@ -1,0 +1,272 @@
+// The changes of single writes, word for word, and their bytes.
+import { afterEach, beforeAll, describe, expect, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { slotOf } from "../../base/slot.ts";
+import { viewOf } from "../../base/bytes.ts";
+import { LoanPlay } from "../../cluster/transactions/testing/loan-play.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { dataCommands } from "../../commands/table.ts";
+import { argsOf, encodeStep } from "../../commands/testing/command-tester.ts";
+import { NullReply } from "../../resp/reply.ts";
+import { loadScripts } from "../../scripts/loaded-engine.ts";
+import { ShardTester } from "../testing/shard-tester.ts";
+import { type Change, ChangeWriter, EVENT, EVENTS, NO_KEY, ONLY_KEY } from "./change-format.ts";
+import { ChangeRecorder } from "./change-recorder.ts";
+import { ruleKinds } from "./change-rules.ts";
+import { Direct, record, takeChanges, textOf } from "./testing/mirror.ts";
+import { operation } from "./testing/write-mix.ts";
+import { writeCopy } from "./whole-value.ts";
+
+beforeAll(loadScripts);
+afterEach(() => changeLimits({}));
+
+function shown({ event, database, key, command }: Change): string {
+  const words = command?.map(textOf) ?? [`(${textOf(key!)})`];
+  if (words[0] === "RESTORE") words[3] = "...";
+  return `${event}${database === 0 ? "" : ` in ${database}`}: ${words.join(" ")}`;
+}
+
+/** A shard whose time begins at 1000. */
+function recorded(): { shard: ShardTester; told: string[]; run: (lines: string) => string[] } {
+  const [shard, told]: [ShardTester, string[]] = [new ShardTester(1), []];
+  shard.timeMs = 1000;
+  record(shard, (changes) => told.push(...changes.map(shown)));
+  /** Gives the changes of the last line; a number lets time pass. */
+  const run = (lines: string): string[] => {
+    for (const [name = "", ...words] of lines.split("; ").map((line) => line.split(" "))) {
+      told.length = 0;
+      if (Number(name) > 0) shard.timeMs += Number(name);
+      else shard.run(0, name === "xgroup" ? `xgroup|${words[0]}` : name, ...words);
+    }
+    return [...told];
+  };
+  return { shard, told, run };
+}
+
+const GROUP = "xadd x 1-1 f v; xadd x 1-2 f v; xgroup create x g 0";
+const READ = `${GROUP}; xreadgroup group g c streams x >`;
+const FIELDS = "hset h a 1 b 2 c 3; hpexpire h 5 fields 2 b a";
+
+test.each<[string, ...string[]]>([
+  ["set k v nx get ex 2", "set: SET k v PXAT 3000"],
+  ["set k v; set k w pxat 5", "del: DEL k"],
+  ["set k v px 5; 5; set k w", "expired: DEL k", "set: SET k w"],
+  ["set k v px 5; 5; lpush k a", "expired: DEL k", "lpush: LPUSH k a"],
+  ["set k v px 5; 5; del k", "expired: DEL k"],
+  ["set k v px 5; 5; kvorum.expire-keys k other", "expired: DEL k"],
+  ["set k 41 px 5; incr k", "incrby: SET k 42 KEEPTTL"],
+  ["set k v; expire k 2", "expire: PEXPIREAT k 3000"],
+  ["set k v; expire k 0", "del: DEL k"],
+  ["set k v px 5; rename k n", "rename_from: DEL k", "rename_to: SET n v PXAT 1005"],
+  ["sadd k a; move k 3", "move_from: DEL k", "move_to in 3: RESTORE k 0 ... REPLACE ABSTTL"],
+  ["set k v; copy k n db 1 db 2", "copy_to in 2: SET n v"],
+  ["set k v; sinterstore k none", "del: DEL k"],
+  ["rpush l a; blpop none l 0", "lpop: LPOP l", "del: DEL l"],
+  ["rpush l a b c; lmpop 2 none l right count 2", "rpop: RPOP l 2"],
+  ["rpush l a; lmove l m left right", "rpush: RPUSH m a", "lpop: LPOP l", "del: DEL l"],
+  ["sadd s a; spop s", "spop: SREM s a", "del: DEL s"],
+  ["sadd s a b; sadd t a; smove s t a", "srem: SREM s a"],
+  ["zadd z 1 a; zadd z gt incr 0.5 a", "zincr: ZADD z 1.5 a"],
+  [`${FIELDS}; hincrby h a 1`, "hincrby: HSET h a 2", "hexpire: HPEXPIREAT h 1005 FIELDS 1 a"],
+  [`${FIELDS}; hexpire h 1 nx fields 3 a c d`, "hexpire: HPEXPIREAT h 2000 FIELDS 1 c"],
+  [`${FIELDS}; 5; hsetnx h b 7`, "hexpired: HDEL h b", "hset: HSET h b 7"],
+  [`${FIELDS}; 5; kvorum.expire-keys h`, "hexpired: HDEL h a b"],
+  [`${FIELDS}; hdel h c; 5; kvorum.expire-keys h`, "expired: DEL h"],
+  [`${GROUP}; xadd x maxlen ~ 2 * f v`, "xadd: XADD x 1000-0 f v", "xtrim: XTRIM x MAXLEN 2"],
+  [
+    READ,
+    "xgroup-createconsumer: XGROUP CREATECONSUMER x g c",
+    "xclaim: XCLAIM x g c 0 1-1 1-2 TIME 1000 RETRYCOUNT 1 FORCE JUSTID",
+    "xgroup-setid: XGROUP SETID x g 1-2 ENTRIESREAD 2",
+  ],
+  [
+    `${READ}; xdel x 1-1; 9; xautoclaim x g c 5 0`,
+    "xclaim: XCLAIM x g c 0 1-2 TIME 1009 RETRYCOUNT 2 FORCE JUSTID",
+    "xack: XACK x g 1-1",
+  ],
+  ["set k v; flushall async", "flushall: FLUSHALL"],
+  ["set k v; swapdb 2 0", "swapdb in 2: SWAPDB 2 0"],
+  // What fails, or changes nothing.
+  [`${READ}; xreadgroup group g c streams x >`],
+  ["set k v; set k w nx"],
+  ["set k v; incr k"],
+  ["sadd s a; sadd s a"],
+  ["del k"],
+  ["flushdb"],
+  ["set k v; flushdb nonsense"],
+  ["set k v; swapdb 0 16"],
+])("%s", (lines, ...changes) => {
+  expect(recorded().run(lines)).toEqual(changes);
+});
+
+test("a script's writes are told once, and what is kept of its token is not", () => {
+  const { shard, told } = recorded();
+  shard.run(0, "kvorum.script", "", "", "redis.call('incr', KEYS[1])", 1, "k");
+  shard.run(0, "kvorum.once", "token", encodeStep(["incr", "k"]));
+  shard.run(0, "kvorum.once", "token", encodeStep(["incr", "k"]));
+  shard.timeMs += 3_600_000;
+  shard.run(16, "kvorum.expire-keys", "token");
+  expect(told).toEqual(["incrby: SET k 1 KEEPTTL", "incrby: SET k 2 KEEPTTL"]);
+});
+
+test("many members that chance has chosen come in parts", () => {
+  const members = Array.from({ length: 1100 }, (_, member) => member).join(" ");
+  const told = recorded().run(`sadd s ${members}; spop s 1030`);
+  expect(told.map((line) => line.split(" ").length - 3)).toEqual([1024, 6]);
+});
+
+test("a flush is one change also where its keys go one by one", () => {
+  const { shard, told } = recorded();
+  const round = [operation("set", "k", "v"), operation("flushdb")];
+  shard.applyAll(Array.from({ length: 260 }, () => round).flat());
+  expect(new Set(told)).toEqual(new Set(["set: SET k v", "flushdb: FLUSHDB"]));
+});
+
+describe("whole values", () => {
+  const LONG = "x".repeat(101);
+
+  test.each([`set k ${LONG}`, `rpush k ${LONG}`, `hset k a ${LONG} b 1`, `xadd k * f ${LONG}`])(
+    "above the limit only the key is told: %#",
+    (line) => {
+      changeLimits({ changeValueBytesMax: 100 });
+      const { run } = recorded();
+      expect(run(line)[0]).toContain(LONG);
+      expect(run("copy k n")).toEqual(["copy_to: (n)"]);
+      expect(run("sadd s a; copy s t")).toEqual(["copy_to: RESTORE t 0 ... REPLACE ABSTTL"]);
+    },
+  );
+
+  test("those of an entry have a limit together", () => {
+    changeLimits({ changeValueBytesMax: 101 });
+    const { shard, told, run } = recorded();
+    run(`set k ${LONG}; 1`);
+    shard.applyAll(Array.from({ length: 10 }, (_, at) => operation("copy", "k", at)));
+    expect(told.slice(7)).toEqual([`copy_to: SET 7 ${LONG}`, "copy_to: (8)", "copy_to: (9)"]);
+    expect(run("copy k n")).toEqual([`copy_to: SET n ${LONG}`]);
+  });
+
+  test("a copy has the key's own version, and makes the key", () => {
+    const { shard, run } = recorded();
+    run(`set k v px 50; ${FIELDS}; pexpire h 70; move h 2; set gone v px 1; 1; del none`);
+    const out = new ChangeWriter();
+    for (const [database, key] of [
+      [0, "k"],
+      [2, "h"],
+      [0, "gone"],
+      [0, "none"],
+    ] as const) {
+      writeCopy(out, shard.leader.reading, database, Buffer.from(key));
+    }
+    const [changes, copy] = [takeChanges(out), new Direct()];
+    expect(changes.map(({ event, version }) => `${event} ${version}`)).toEqual([
+      "copy 1.0",
+      "copy 5.0",
+    ]);
+    copy.follow(1001, changes);
+    expect(copy.describe(1001)).toEqual(new Direct(shard.leader.keyspace).describe(1001));
+  });
+});
+
+test("over shards each tells of its own keys, and the home alone of databases", async () => {
+  const [play, told]: [LoanPlay, string[]] = [new LoanPlay(1), []];
+  for (const shard of play.shards) {
+    record(shard, (changes) => told.push(...changes.map((one) => `${shard.shard} ${shown(one)}`)));
+  }
+  const coordinator = play.coordinator(100);
+  const [first = "", last = ""] = [1, 3].map((shard) =>
+    "abcdefghijklmn"
+      .split("")
+      .find((key) => play.map.shardOf(slotOf(viewOf(Buffer.from(key)), 0, 1)) === shard),
+  );
+  const run = async (name: string, ...words: (string | Uint8Array)[]): Promise<string[]> => {
+    const sent = play.client(coordinator, name, words);
+    await play.settle();
+    await sent;
+    return told.splice(0);
+  };
+  expect(await run("mset", first, "1", last, "2")).toEqual([
+    `3 set: SET ${last} 2`,
+    `1 set: SET ${first} 1`,
+  ]);
+  expect(await run("rename", first, last)).toEqual([`3 set: SET ${last} 1`, `1 del: DEL ${first}`]);
+  const steps = [["flushall"], ["sadd", first, "a"], ["swapdb", "0", "1"]].map(encodeStep);
+  expect(await run("exec", "", ...steps)).toEqual([
+    "3 flushall: FLUSHALL",
+    "3 swapdb: SWAPDB 0 1",
+    `1 restore in 1: RESTORE ${first} 0 ... REPLACE ABSTTL`,
+  ]);
+});
+
+describe("commands without a rule", () => {
+  const lacking = (commands: readonly DataCommand[]): string[] =>
+    commands
+      .filter(({ id, flags }) => flags.includes("write") && !ruleKinds.has(id))
+      .map(({ name }) => name.replace("kvorum.", ""));
+
+  test("no write of clients is one", () => expect(lacking(dataCommands)).toEqual([]));
+
+  // They run other commands, take over keys by `takeChanges`, or change no key of clients.
+  test("these of the log are, and record nothing themselves", () => {
+    const known = `exec system-set once stamped-once effects script script-pipeline scripted-exec
+      scripted-once scripted-borrow lock-slots take-slots leave-slots decline-slots
+      unlock-slots lend-keys return-keys decline-loan forget-loans borrow
+      end-sessions end-shard tell-order transact ask-home give-slots`;
+    expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
+  });
+
+  test("are told as the whole values of the keys that they have written", () => {
+    const [out, source] = [new ChangeWriter(), new Direct()];
+    source.run(1, 0, "rpush", "l", "a");
+    source.context.index++;
+    source.context.beginWrite(0);
+    const unknown = { ...appliedCommands.byName("rpoplpush")!, id: 999, name: "unknown" };
+    new ChangeRecorder(out).run(unknown, source.context, argsOf(["l", "m"]), new NullReply());
+    expect(takeChanges(out).map(shown)).toEqual([
+      "del: DEL l",
+      "restore: RESTORE m 0 ... REPLACE ABSTTL",
+    ]);
+  });
+});
+
+describe("bytes that are kept", () => {
+  test("of changes", () => {
+    const out = new ChangeWriter();
+    for (const [event, keyWord, ...words] of [
+      [EVENT.del, 1, "DEL", "k"],
+      [EVENT.flushdb, NO_KEY, "FLUSHDB"],
+      [EVENT.restore, ONLY_KEY, "k"],
+    ] as const) {
+      out.begin(event, 3, keyWord, 0x0102_0304_0506, 0x0708);
+      for (const word of words) out.text(word);
+      out.end();
+    }
+    expect(out.buffer.bytes.toString("hex", 0, out.buffer.length)).toBe(
+      [
+        "1c000000 01 03 01 00 060504030201 0807 03000000 44454c 01000000 6b",
+        "1b000000 05 03 00 00 060504030201 0807 07000000 464c5553484442",
+        "15000000 04 03 ff 00 060504030201 0807 01000000 6b",
+      ]
+        .join("")
+        .replaceAll(" ", ""),
+    );
+    const changes = takeChanges(out);
+    expect(changes.map(shown)).toEqual([
+      "del in 3: DEL k",
+      "flushdb in 3: FLUSHDB",
+      "restore in 3: (k)",
+    ]);
+    expect(changes[1]).toMatchObject({ key: null, version: "1108152157446.1800" });
+  });
+
+  test("of events: new ones go to the end", () => {
+    const known = `set del expired evicted restore flushdb flushall swapdb copy expire persist
+      rename_from rename_to move_from move_to copy_to sortstore incrby incrbyfloat append setrange
+      setbit pfadd lpush rpush lpop rpop lset linsert lrem ltrim hset hincrby hincrbyfloat hdel
+      hexpire hpersist hexpired sadd srem spop sinterstore sunionstore sdiffstore zadd zincr zrem
+      zremrangebyrank zremrangebyscore zremrangebylex zpopmin zpopmax zrangestore zunionstore
+      zinterstore zdiffstore geosearchstore georadiusstore xadd xdel xtrim xsetid xgroup-create
+      xgroup-setid xgroup-destroy xgroup-createconsumer xgroup-delconsumer xclaim xack`;
+    expect(EVENTS).toEqual(known.split(/\s+/u));
+  });
+});

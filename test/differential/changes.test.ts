@@ -1,0 +1,57 @@
+// Changes of random writes, sent to a real redis-server: it takes each, and has the same data then.
+import { afterAll, expect, test } from "vitest";
+import type { Change } from "../../src/replica/changes/change-format.ts";
+import { Direct, record, textOf } from "../../src/replica/changes/testing/mirror.ts";
+import { WriteMix } from "../../src/replica/changes/testing/write-mix.ts";
+import { ShardTester } from "../../src/replica/testing/shard-tester.ts";
+import { Lab } from "../support/lab.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import type { RespConnection } from "../support/resp-connection.ts";
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+/** What Redis has, by way of DUMP. */
+async function dataOf(redis: RespConnection): Promise<Direct> {
+  const copy = new Direct();
+  for (const database of [0, 1, 2]) {
+    await redis.call("SELECT", database);
+    for (const { text: key } of (await redis.call("KEYS", "*")).items) {
+      const [payload, atMs] = await redis.pipeline([
+        ["DUMP", key],
+        ["PEXPIRETIME", key],
+      ]);
+      const ttl = Math.max(0, Number(atMs!.text));
+      copy.run(1, database, "restore", key, ttl, payload!.text, "absttl");
+    }
+  }
+  return copy;
+}
+
+test.skipIf(!isInstalled("redis-server"))("Redis follows by changes alone", async () => {
+  const redis = await (await RedisServer.start(lab)).connect();
+  const isOld = /redis_version:7\./u.test(await redis.ask("INFO", "server"));
+  const shard = new ShardTester(1);
+  // Redis learns of expiries only by changes.
+  shard.timeMs = 4_000_000_000_000;
+  const mix = new WriteMix(shard, 1, isOld);
+  const told: Change[] = [];
+  record(shard, (changes) => {
+    told.push(...changes);
+    for (const { command } of changes) mix.saw(command);
+  });
+  for (let round = 0; round < 20; round++) {
+    for (let step = 0; step < 150; step++) {
+      const { operations, database } = mix.next();
+      shard.applyAll(operations, database);
+    }
+    const commands = told
+      .splice(0)
+      .flatMap(({ database, command }) => [["SELECT", database], command!]);
+    const replies = await redis.pipeline(commands);
+    const refused = commands.filter((_, at) => replies[at]!.kind === "error");
+    expect(refused.map((words) => (words as Uint8Array[]).map(textOf).join(" "))).toEqual([]);
+    const source = new Direct(shard.leader.keyspace);
+    expect((await dataOf(redis)).describe(shard.timeMs)).toEqual(source.describe(shard.timeMs));
+  }
+});
