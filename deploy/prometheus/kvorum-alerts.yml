@@ -91,6 +91,16 @@ groups:
         annotations:
           summary: "the newest backup is {{ $value | humanizeDuration }} old"
           runbook: docs/troubleshooting.md#the-backup-is-old
+      # Only a cluster that follows another one has these metrics.
+      - alert: KvorumFollowerBehind
+        expr: >-
+          min by (job) (kvorum_following_behind_seconds) > 60
+          or max by (job) (kvorum_following_connected) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "the cluster does not keep up with the one that it follows"
+          runbook: docs/troubleshooting.md#the-follower-is-behind
       - alert: KvorumMemoryNearLimit
         expr: >-
           kvorum_data_bytes{state="live"} > on (instance) (0.9 * kvorum_data_limit_bytes)

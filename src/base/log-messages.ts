@@ -33,6 +33,12 @@ export const LOG_MESSAGES = [
   "this node's disk is full: it gives up leadership",
   "a node does not catch up with what is written",
 
+  // Following another cluster
+  "following another cluster",
+  "following is held up",
+  "following has stopped",
+  "promoted: it follows no more",
+
   // Connections between nodes
   "peers: unreachable",
   "peers: silent",

@@ -112,7 +112,8 @@ function tlsOf({ tls, cacert, cert, key, insecure }: ConnectFlags): ClientTls | 
   return { ...files, key: readPem("key", key), rejectUnauthorized: !insecure };
 }
 
-function readPem(flag: string, path: string | undefined): Buffer | undefined {
+/** The file that a flag names. @throws DbError `BAD_CONFIG`. */
+export function readPem(flag: string, path: string | undefined): Buffer | undefined {
   if (path === undefined) return undefined;
   try {
     return readFileSync(path);

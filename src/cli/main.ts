@@ -24,6 +24,7 @@ const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["import", async () => (await import("./import/import-command.ts")).addImportCommand],
   ["export", async () => (await import("./backup/export-command.ts")).addExportCommand],
   ["node", async () => (await import("./cluster/node-command.ts")).addNodeCommand],
+  ["cluster", async () => (await import("./cluster/cluster-command.ts")).addClusterCommand],
   ["shard", async () => (await import("./cluster/shard-command.ts")).addShardCommand],
   ["snapshot", async () => (await import("./snapshot-command.ts")).addSnapshotCommand],
   ["user", async () => (await import("./cluster/user-command.ts")).addUserCommand],

@@ -288,7 +288,8 @@ export class Memory {
   }
 
   #evicts(stats: KeyspaceStats): boolean {
-    return hasVictims(evictionRules[this.settings.maxMemoryPolicy], stats);
+    const rule = evictionRules[this.settings.maxMemoryPolicy];
+    return hasVictims(rule, stats) && !this.#node.keepsKeys();
   }
 
   #stats(): KeyspaceStats {

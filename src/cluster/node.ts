@@ -53,6 +53,8 @@ export class KvorumNode {
   /** Lets clients that wait for data try again, and sends replies; set by the server. */
   wakeClients: () => void = () => {};
   flushReplies: () => void = () => {};
+  /** No key is expired or evicted: they go when another cluster says so. Set by the server. */
+  keepsKeys: () => boolean = () => false;
   /** Answers calls of other nodes (join, status); set by the membership. */
   onCall: (origin: CallOrigin, request: CallRequest, reply: (answer: CallReply) => void) => void =
     () => {};

@@ -179,7 +179,7 @@ export class Shard implements ShardEntrance {
   /** With the node's tick, unless it is idle. */
   tick(): void {
     this.transfers.tick();
-    this.expirer.run();
+    if (!this.#node.keepsKeys()) this.expirer.run();
     this.upkeep.tick();
     this.#valueUpkeep?.tick();
     this.lags.tick();

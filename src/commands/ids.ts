@@ -289,4 +289,6 @@ export const CommandId = {
   giveSlots: 233,
   /** Where the log is, see `tell-order.ts`. */
   tellOrder: 234,
+  /** Changes of a cluster that this one follows, see `follow.ts`. */
+  follow: 235,
 } as const;

@@ -1,6 +1,5 @@
 // Puts a node and its server together, for the command and for programs that hold one themselves.
 import type { LogMessage } from "../base/log-messages.ts";
-import { COMMAND_WORK_MAX } from "../commands/work.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
 import { defaultNodeOptions, type NodeOptions } from "../cluster/node-environment.ts";
@@ -16,17 +15,27 @@ import { bytesRead, NodeDisk } from "../platform/system/node-disk.ts";
 import { NodeNetwork } from "../platform/system/node-network.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
-import { evictionDefaults } from "../replica/removals/eviction-policy.ts";
 import type { ViewOptions } from "../server/cluster-view.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { usageOf } from "../server/report/state-report.ts";
 import { serveNode } from "../server/serve-node.ts";
-import { defaultServerOptions, type RespServerOptions } from "../server/core/server-options.ts";
+import {
+  defaultServerOptions,
+  type RespServerOptions,
+  type SourceAddress,
+  type SourceConnection,
+} from "../server/core/server-options.ts";
 import type { NodeConfig } from "./node-config.ts";
-import { describeNode } from "./node-description.ts";
+import { describeNode, settingsOf } from "./node-description.ts";
 import { ProcessMeter } from "./process-meter.ts";
 import { release } from "./release.ts";
 import { scriptThreads } from "./script-threads.ts";
+
+/** Few nodes ever follow another cluster: the others need not load its client. */
+async function connect(address: SourceAddress): Promise<SourceConnection> {
+  const { RespClient } = await import("../client/resp-client.ts");
+  return RespClient.connect({ ...address, user: "", password: "" });
+}
 
 /** What a node works with. */
 export interface Machine {
@@ -134,19 +143,11 @@ export function openServer(
   meter.start();
   const server = serveNode(
     cluster,
-    { clock: on.clock, scheduler: on.scheduler, network, random: nodeRandom, report },
+    { clock: on.clock, scheduler: on.scheduler, network, random: nodeRandom, report, connect },
     {
       ...acts,
       identity: describeNode(config, cluster.node, nodeRandom),
-      settings: {
-        ...evictionDefaults,
-        commandWorkMax: COMMAND_WORK_MAX,
-        maxMemoryBytes: config.maxMemoryBytes,
-        maxMemoryPolicy: config.maxMemoryPolicy,
-        fsync: config.fsync,
-        redirect: config.redirect,
-        logLevel: config.logLevel,
-      },
+      settings: settingsOf(config),
       process: () => meter.read(),
       resetProcessStats: () => meter.reset(),
       takeLoopStallMs: () => meter.takeStallMs(),

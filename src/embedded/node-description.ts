@@ -4,6 +4,9 @@ import { arch, release as osRelease, type } from "node:os";
 import type { Random } from "../platform/random.ts";
 import { clusterName, nodeName } from "../cluster/names.ts";
 import type { KvorumNode } from "../cluster/node.ts";
+import { COMMAND_WORK_MAX } from "../commands/work.ts";
+import { evictionDefaults } from "../replica/removals/eviction-policy.ts";
+import type { ViewOptions } from "../server/cluster-view.ts";
 import type { NodeIdentity } from "../server/node-view.ts";
 import { release } from "./release.ts";
 import type { NodeConfig } from "./node-config.ts";
@@ -40,5 +43,18 @@ export function describeNode(
     clientsUseTls: config.clientsUseTls,
     tlsSettings: config.tlsSettings,
     debugAllowed: config.debugCommands,
+  };
+}
+
+/** Those that it starts with. */
+export function settingsOf(config: NodeConfig): ViewOptions["settings"] {
+  return {
+    ...evictionDefaults,
+    commandWorkMax: COMMAND_WORK_MAX,
+    maxMemoryBytes: config.maxMemoryBytes,
+    maxMemoryPolicy: config.maxMemoryPolicy,
+    fsync: config.fsync,
+    redirect: config.redirect,
+    logLevel: config.logLevel,
   };
 }

@@ -97,7 +97,7 @@ export class NodeLink implements Link, ReplyTarget {
   readContext(key: string | Uint8Array): CommandContext | null {
     if (this.#ended !== null) throw this.#ended;
     const backend = this.#backend;
-    if (!backend.readable()) return null;
+    if (!backend.readable() || this.#server.following !== null) return null;
     // Where one shard has all keys, nobody looks at the arguments.
     const args = backend.isDivided ? this.words.encode(["GET", key]) : this.#nothing;
     return backend.readContext(DATABASE, this.#get, args);
@@ -124,7 +124,7 @@ export class NodeLink implements Link, ReplyTarget {
   call(command: Command, _repeat: Repeat, asBytes: boolean): Promise<Value> {
     const entry = this.#direct.get(command[0] as string);
     if (this.#ended !== null) return Promise.reject(this.#ended);
-    if (entry === undefined || this.#server.holdsWrites) {
+    if (entry === undefined || this.#server.holdsWrites || this.#server.following !== null) {
       return this.#callShared(command, asBytes);
     }
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {

@@ -34,6 +34,7 @@ const STATUSES: ReadonlyMap<string, number> = new Map([
   ["MAX_CLIENTS", 503],
   ["MISCONF", 503],
   ["OOM", 503],
+  ["READONLY", 503],
   ["TRYAGAIN", 503],
   ["DISCONNECTED", 504],
   ["UNCERTAIN", 504],

@@ -10,7 +10,7 @@ import { features } from "./server.ts";
 /** What the machine gives to the server of a node. */
 export type ServerMachine = Pick<
   ServerEnvironment,
-  "clock" | "scheduler" | "network" | "random" | "report"
+  "clock" | "scheduler" | "network" | "random" | "report" | "connect"
 >;
 
 /** Makes the server of a node that is open and not started; it listens nowhere yet. */
@@ -21,7 +21,7 @@ export function serveNode(
   options: RespServerOptions,
 ): RespServer {
   const { node, membership } = cluster;
-  const { clock, scheduler, network, random, report } = machine;
+  const { clock, scheduler, network, random, report, connect } = machine;
   const server = new RespServer(
     {
       clock,
@@ -29,6 +29,7 @@ export function serveNode(
       network,
       random,
       report,
+      connect,
       channels: node.peers.channels,
       backend: node.router,
       node: new ClusterView(cluster, view),

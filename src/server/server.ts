@@ -15,6 +15,7 @@ import { changesFeature } from "./features/changes/feature.ts";
 import { channelsFeature } from "./features/channels/feature.ts";
 import { clientMemoryFeature } from "./features/client-memory/feature.ts";
 import { explainFeature } from "./features/explain/feature.ts";
+import { followingFeature } from "./features/following/feature.ts";
 import { hotKeysFeature } from "./features/hot-keys/feature.ts";
 import { latencyFeature } from "./features/latency/feature.ts";
 import { monitorFeature } from "./features/monitor/feature.ts";
@@ -54,6 +55,7 @@ export const features: readonly Feature[] = [
   tracingFeature,
   { commands: nodeCommands },
   backupsFeature,
+  followingFeature,
   transactionsFeature,
   { commands: [recordCommand] },
 ];

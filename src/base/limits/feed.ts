@@ -8,6 +8,7 @@ export type FeedLimit =
   | "keptUnwrittenBytesMax"
   | "keptPauseMs"
   | "feedAnswerBytes"
+  | "feedReplyBytes"
   | "feedCopyKeysMax"
   | "feedQuietMs"
   | "feedCopyAgeMsMax"
@@ -50,6 +51,12 @@ export const feed: Record<FeedLimit, Limit> = {
     protects: "memory for a reader of changes: it gets so much of a shard at a time",
     beyond: "it asks again; one change may be longer",
     drawn: [64, 4 * KIB],
+  },
+  feedReplyBytes: {
+    value: 2 * MIB,
+    unit: "bytes",
+    protects: "the same, for a `KV.CHANGES` that asks for more than `feedCopyKeysMax` changes",
+    beyond: "it asks again",
   },
   feedCopyKeysMax: {
     value: 1_000,

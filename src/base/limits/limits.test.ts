@@ -8,6 +8,7 @@ import { channels } from "./channels.ts";
 import { copies } from "./copies.ts";
 import { data } from "./data.ts";
 import { http } from "./http.ts";
+import { following } from "./following.ts";
 import { library } from "./library.ts";
 import { requests } from "./requests.ts";
 import { scripts } from "./scripts.ts";
@@ -29,6 +30,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Copies at other nodes": copies,
   Backups: backups,
   Channels: channels,
+  "Following another cluster": following,
   HTTP: http,
   "Scripts and users": scripts,
   "The library": library,

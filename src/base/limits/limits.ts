@@ -6,6 +6,7 @@ import { type ChannelLimit, channels } from "./channels.ts";
 import { copies, type CopyLimit } from "./copies.ts";
 import { data, type DataLimit } from "./data.ts";
 import { feed, type FeedLimit } from "./feed.ts";
+import { following, type FollowingLimit } from "./following.ts";
 import { http, type HttpLimit } from "./http.ts";
 import { library, type LibraryLimit } from "./library.ts";
 import type { Limit } from "./limit.ts";
@@ -22,6 +23,7 @@ export type LimitName =
   | CopyLimit
   | BackupLimit
   | FeedLimit
+  | FollowingLimit
   | ChannelLimit
   | HttpLimit
   | ScriptLimit
@@ -36,6 +38,7 @@ export const limitList: Readonly<Record<LimitName, Limit>> = {
   ...copies,
   ...backups,
   ...feed,
+  ...following,
   ...channels,
   ...http,
   ...scripts,

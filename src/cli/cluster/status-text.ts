@@ -1,6 +1,7 @@
 // `kvorum status` as text and JSON: a table of nodes, and what an operator should know or do.
-import type { BackupReport, StatusReport } from "../../server/report/types.ts";
+import type { BackupReport, FollowingReport, StatusReport } from "../../server/report/types.ts";
 import { type AskedNode, startWords } from "./cluster-status.ts";
+import { followingWords } from "./following-words.ts";
 import { durationText, transferWords, uniqueTransfers } from "./transfer-words.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, lagText, textTable } from "../text-table.ts";
@@ -34,7 +35,9 @@ export function statusText(nodes: Cluster): string {
   if (nodes.every(({ report }) => (report?.diskBytes ?? null) === null)) hidden.add("DISK");
   const isShown = (_: unknown, at: number): boolean => !hidden.has(COLUMNS[at]!.heading);
   const rows = nodes.map((node) => rowOf(node, leader).filter(isShown));
-  const advice = [...adviceOn(nodes), ...backupWords(nodes)].map((sentence) => `  ${sentence}`);
+  const following = followingOf(nodes);
+  const follows = following === null ? [] : [`this cluster ${followingWords(following)}`];
+  const advice = [...adviceOn(nodes), ...follows, ...backupWords(nodes)].map((line) => `  ${line}`);
   return [...textTable(COLUMNS.filter(isShown), rows), "", ...advice].join("\n");
 }
 
@@ -291,6 +294,12 @@ function backupsOf(nodes: Cluster): readonly BackupReport[] | undefined {
   return leaderOf(nodes)?.backups ?? nodes.find(({ report }) => report?.backups)?.report?.backups;
 }
 
+/** By the leader's word, or any other; null: it follows no other cluster. */
+function followingOf(nodes: Cluster): FollowingReport | null {
+  const report = leaderOf(nodes) ?? nodes.find((node) => node.report !== null)?.report;
+  return report?.following ?? null;
+}
+
 /** Of the newest one. Whether the cluster is healthy does not depend on it. */
 function backupWords(nodes: Cluster): string[] {
   const backups = backupsOf(nodes);
@@ -342,6 +351,7 @@ export function statusJson(nodes: Cluster): string {
     voters: leader?.voters ?? null,
     advice: adviceOn(nodes),
     backups: backupsOf(nodes) ?? [],
+    following: followingOf(nodes),
     nodes: nodes.map((node) => nodeJson(node, leader)),
     ...(leader === null || leader.shards.length === 0 ? {} : { shards: leader.shards }),
   };

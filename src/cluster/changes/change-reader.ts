@@ -87,6 +87,11 @@ export class ChangeReader {
     }
   }
 
+  /** Not all keys are told yet. */
+  get isCopying(): boolean {
+    return this.#cursor !== null;
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#node.changes.readers.delete(this);

@@ -228,9 +228,7 @@ function groupByShard({ named, map }: Encoded, allSlots: boolean): Group[] {
     groupOf(map.shardOf(slotOf(viewOf(key), 0, key.length))).names.keys.push(key);
   }
   if (allSlots) for (const shard of map.shards) groupOf(shard);
-  const { token } = named;
-  if (token !== null) {
-    const { slot, name } = token;
+  for (const { slot, name } of named.tokens) {
     const homes = allSlots ? [...map.shards] : [Math.min(...map.shards)];
     for (const shard of slot === null ? homes : [map.shardOf(slot)]) {
       groupOf(shard).names.system.push(name);

@@ -151,7 +151,7 @@ function expireField(
   index: number,
   expireAtMs: number,
 ): boolean {
-  if (expireAtMs <= context.nowMs) {
+  if (expireAtMs <= context.keyspace.nowMs) {
     hash.remove();
     return false;
   }
@@ -224,7 +224,7 @@ function hsetex(context: CommandContext, args: Args, reply: Reply): void {
   }
   const { first, count, expireAtMs } = options;
   // A time that has passed: what is set would be gone at once.
-  const isOver = expireAtMs > 0 && expireAtMs <= context.nowMs;
+  const isOver = expireAtMs > 0 && expireAtMs <= context.keyspace.nowMs;
   for (let index = first; index < first + count * 2; index += 2) {
     if (!isOver) putField(hash, args, index, index + 1, expireAtMs);
     else if (findField(hash, args, index)) hash.remove();

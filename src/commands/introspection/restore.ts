@@ -92,7 +92,8 @@ function restore(context: CommandContext, args: Args, reply: Reply): void {
     reply.error(error);
     return;
   }
-  if (expireAtMs !== NO_EXPIRY && expireAtMs <= context.nowMs) removeKey(context, args, KEY);
+  if (expireAtMs !== NO_EXPIRY && expireAtMs <= context.keyspace.nowMs)
+    removeKey(context, args, KEY);
   else if (isStream(args)) putStream(context, args, expireAtMs);
   else {
     begin(args, reader);
@@ -265,7 +266,7 @@ function putElements(context: CommandContext, args: Args, reader: ElementReader)
     const hash = openValue(keyspace.hashes, context, args, KEY, 0);
     while (reader.next()) {
       const { expireAt } = reader;
-      if (expireAt !== NO_EXPIRY && expireAt <= context.nowMs) continue;
+      if (expireAt !== NO_EXPIRY && expireAt <= context.keyspace.nowMs) continue;
       hash.put(
         name.bytes,
         name.view,

@@ -137,7 +137,7 @@ function expire(
     reply.integer(0);
     return;
   }
-  if (expireAtMs <= context.nowMs) removeKey(context, args, 1);
+  if (expireAtMs <= context.keyspace.nowMs) removeKey(context, args, 1);
   else setKeyExpiry(context, args, expireAtMs);
   reply.integer(1);
 }

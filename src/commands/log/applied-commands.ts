@@ -6,6 +6,7 @@ import { endSessionsCommand } from "./end-sessions.ts";
 import { endShardCommand } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
 import { expireKeysCommand } from "./expire-keys.ts";
+import { followCommand } from "./follow.ts";
 import { loanCommands } from "./loans.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { onceCommand, stampedOnceCommand } from "./once.ts";
@@ -60,5 +61,6 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   endSessionsCommand,
   endShardCommand,
   tellOrderCommand,
+  followCommand,
   ...leaderRequests,
 ]);

@@ -19,6 +19,7 @@ import type {
   Writer,
 } from "../command.ts";
 import { internalCommand } from "../define.ts";
+import { followCommand } from "./follow.ts";
 import { hasEnded, keepOutcomes, keptOutcomes, packOutcomes, unpackOutcomes } from "./loan-book.ts";
 import {
   BEHIND_LOAN,
@@ -62,7 +63,6 @@ import {
 import { stampedOnceCommand } from "./once.ts";
 import { enterInner, innerCommandId, runInner } from "./transaction.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
-import { CommandId } from "../ids.ts";
 import { invariant } from "../../base/invariant.ts";
 
 const PART_HEAD_BYTES = 8;
@@ -328,8 +328,10 @@ function run(
 }
 
 function runOnBench(outer: CommandContext, context: BenchContext, args: Args): void {
-  if (innerCommandId(args) !== CommandId.stampedOnce) runInner(context, args, capture);
-  else stampedOnceCommand.apply(context, enterInner(context, args), capture);
+  const id = innerCommandId(args);
+  const withTokens = [stampedOnceCommand, followCommand].find((command) => command.id === id);
+  if (withTokens === undefined) runInner(context, args, capture);
+  else withTokens.apply(context, enterInner(context, args), capture);
   outer.hits += context.hits;
   outer.misses += context.misses;
 }

@@ -8,6 +8,7 @@ import { CommandId } from "../ids.ts";
 import { countedKeys, keysBehind, visitKeys } from "../table.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import { isSlotStep } from "./before-log.ts";
+import { followedSlots, lastNumberName } from "./follow.ts";
 import { isQuestion, slotOfStamp } from "./once.ts";
 import { decodeOperation, operationCommandId } from "./operation.ts";
 import { isScripted, SCRIPT_KEYS, unscripted } from "./script.ts";
@@ -42,6 +43,7 @@ const FIRST_INNER: ReadonlyMap<number, number> = new Map([
   [CommandId.stampedOnce, 3],
   [CommandId.effects, 3],
   [CommandId.scriptPipeline, 1],
+  [CommandId.follow, 2],
 ]);
 const STAR = 0x2a;
 
@@ -194,7 +196,7 @@ export interface NamedToken {
 export interface NamedKeys {
   /** Each once, in memory of their own. */
   readonly keys: readonly Uint8Array[];
-  readonly token: NamedToken | null;
+  readonly tokens: readonly NamedToken[];
   /** It empties or swaps databases, or asks for a token. */
   readonly allSlots: boolean;
   /** One of its steps walks through all keys, or counts them. */
@@ -206,14 +208,16 @@ export interface NamedKeys {
 /** Looks through an operation with its arguments. O(keys). */
 export function namedKeys(command: DataCommand, args: Args): NamedKeys {
   const keys = new Map<string, Uint8Array>();
-  let token: NamedToken | null = null;
+  let tokens: NamedToken[] = [];
   let [allSlots, readsAll, onlyReads] = [false, false, true];
   const onOperation = ({ id, flags }: DataCommand, own: Args): true => {
     allSlots ||= needsAllSlots(id, own);
     readsAll ||= readsAllKeys(id);
     if (id !== CommandId.exec) onlyReads &&= !flags.includes("write");
     if (unscripted(id) === CommandId.stampedOnce) {
-      token = { name: Uint8Array.from(own.look(1)), slot: slotOfStamp(own.look(2)) };
+      tokens = [{ name: Uint8Array.from(own.look(1)), slot: slotOfStamp(own.look(2)) }];
+    } else if (id === CommandId.follow) {
+      tokens = followedSlots(own).map((slot) => ({ name: lastNumberName(slot), slot }));
     }
     return true;
   };
@@ -221,7 +225,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
     addKey(keys, args.bytes.subarray(offset, offset + length));
     return true;
   });
-  return { keys: [...keys.values()], token, allSlots, readsAll, onlyReads };
+  return { keys: [...keys.values()], tokens, allSlots, readsAll, onlyReads };
 }
 
 /** The reply to a write for which {@link isForOtherShard} is true. */

@@ -94,6 +94,12 @@ export function runSteps(context: CommandContext, args: Args, reply: Reply, firs
   releaseBytes(stepArgs);
 }
 
+/** Runs one of them. */
+export function runStepAt(context: CommandContext, args: Args, index: number, reply: Reply): void {
+  runStep(context, args, index, reply, stepArgs);
+  releaseBytes(stepArgs);
+}
+
 function decodeStep(context: CommandContext, args: Args, index: number, into: Args): DataCommand {
   const at = args.offset(index);
   const next = decodeOperation(args.bytes, args.view, at, into);

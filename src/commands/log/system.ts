@@ -14,7 +14,8 @@ const KEY_VIEW: DataView = viewOf(KEY);
 /**
  * Arguments: a name, its value (none or an empty one: the name is removed), and perhaps the value
  * that it must have now (empty: none). Replies with the log index, negative when the name has
- * another value and nothing was changed. Nodes see by `systemIndex` that they have to look.
+ * another value and nothing was changed. Nodes see by `systemIndex` that they have to look. From
+ * level 9 on more names may follow, each with its value: they change if the first one does.
  */
 export const systemSetCommand: DataCommand = internalCommand("server", {
   name: "kvorum.system-set",
@@ -31,8 +32,17 @@ export const systemSetCommand: DataCommand = internalCommand("server", {
       reply.integer(-index);
       return;
     }
-    if (args.count > 2 && args.length(2) > 0) put(hash, args);
-    else if (isThere) hash.remove();
+    change(hash, isThere, args, 1);
+    for (let at = 4; at + 1 < args.count; at += 2) {
+      const shared = openShared(context.keyspace);
+      context.systemChanges?.note(args.text(at), index);
+      change(
+        shared,
+        shared.find(args.bytes, args.view, args.offset(at), args.length(at)),
+        args,
+        at,
+      );
+    }
     reply.integer(index);
   },
 });
@@ -74,10 +84,15 @@ function holds(hash: HashValue, isThere: boolean, args: Args): boolean {
   return Buffer.compare(bytes.subarray(valueOffset, valueOffset + valueLength), expected) === 0;
 }
 
-function put(hash: HashValue, args: Args): void {
+/** @param at The argument with the name, which was looked for; the value is the next one. */
+function change(hash: HashValue, isThere: boolean, args: Args, at: number): void {
+  if (args.count <= at + 1 || args.length(at + 1) === 0) {
+    if (isThere) hash.remove();
+    return;
+  }
   const { bytes, view } = args;
-  const [nameAt, nameLength] = [args.offset(1), args.length(1)];
-  const [valueAt, valueLength] = [args.offset(2), args.length(2)];
+  const [nameAt, nameLength] = [args.offset(at), args.length(at)];
+  const [valueAt, valueLength] = [args.offset(at + 1), args.length(at + 1)];
   hash.put(bytes, view, nameAt, nameLength, bytes, view, valueAt, valueLength, NO_EXPIRY);
 }
 

@@ -204,11 +204,11 @@ function store(
   options: IncrexOptions,
   expireAtMs: number,
 ): void {
-  const { keyspace, nowMs } = context;
+  const { keyspace } = context;
   const hasExpiry = ref !== 0 && keyspace.expireAtOf(ref) !== NO_EXPIRY;
   if (!options.has("expiry") || (hasExpiry && options.has("ENX"))) {
     storeText(context, args, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
-  } else if (options.persists || expireAtMs > nowMs) {
+  } else if (options.persists || expireAtMs > keyspace.nowMs) {
     storeText(context, args, text, expireAtMs);
   } else removeKey(context, args, 1);
 }

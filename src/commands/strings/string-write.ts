@@ -197,7 +197,7 @@ function getex(context: CommandContext, args: Args, reply: Reply): void {
     if (Number.isNaN(expireAtMs)) return;
   }
   replyValue(context, ref, reply);
-  if ((options & OPTION_ABSOLUTE) !== 0 && expireAtMs <= context.nowMs) {
+  if ((options & OPTION_ABSOLUTE) !== 0 && expireAtMs <= context.keyspace.nowMs) {
     removeKey(context, args, 1);
   } else if ((options & OPTION_TIMED) !== 0) {
     setKeyExpiry(context, args, expireAtMs);

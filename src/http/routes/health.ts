@@ -32,7 +32,7 @@ const ready = route({
       reply.code(503);
       return { status: "stopping" };
     }
-    const { node, systemData, backend } = context.server;
+    const { node, systemData, backend, following } = context.server;
     const removed = node.removed();
     if (removed !== null) {
       reply.code(503);
@@ -42,7 +42,7 @@ const ready = route({
     const isLed = node.report.isLed();
     if (isLed && systemData.isKnown) {
       const room = node.log().healthy ? "ok" : "the disk of the log is full: others take writes";
-      return { status: backend.writeRefusal(true) ?? room };
+      return { status: following?.readRefusal ?? backend.writeRefusal(true) ?? room };
     }
     reply.code(503);
     const { appliedIndex, lastIndex } = node.report.progress();

@@ -21,6 +21,7 @@ export type OwnWriter =
   | "transactions"
   | "borrower"
   | "settler"
+  | "following"
   | "allKeys"
   | "evictor"
   | "embeddedProgram"
@@ -31,6 +32,7 @@ export type OwnWriter =
 /** Each at its place, which is never used for another writer. */
 const PLACES: Readonly<Record<OwnWriter, number>> = {
   expirer: 0,
+  following: IDENTITIES - 11,
   settler: IDENTITIES - 10,
   borrower: IDENTITIES - 9,
   allKeys: IDENTITIES - 8,

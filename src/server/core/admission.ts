@@ -37,6 +37,10 @@ export function admit(session: Session, args: Args): CommandEntry | null | undef
     if (refusal !== null) return reject(session, entry, refusal, state.authenticated);
     if (state.observer !== null) state.observer(entry, args);
   }
+  if (server.following !== null) {
+    const refusal = server.following.refusalOf(session, entry);
+    if (refusal !== null) return reject(session, entry, refusal);
+  }
   if (server.watchesCommands && !partsAdmit(session, entry, args)) return undefined;
   session.lastEntry = entry;
   if (entry.firstKey > 0 && server.redirectsNow) {

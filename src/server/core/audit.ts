@@ -19,6 +19,7 @@ const NOT_REPORTED = new RegExp(
     "^cluster.(replicas|slaves|failover|forget)$",
     "^failover$",
     "^kv.shard",
+    "^kv.follow",
     "^kv.backup.(?!begin)",
   ].join("|"),
 );

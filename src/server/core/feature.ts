@@ -65,6 +65,8 @@ export interface Part {
   /** RESET: the session is to be as it was when it was accepted. */
   onReset?(session: Session): void;
   onClosed?(session: Session): void;
+  /** The node ends. */
+  onServerClosed?(): void;
   /** The rights of the session's user have changed. */
   onRightsChanged?(session: Session): void;
   /** Some names of what all nodes share have other values. */

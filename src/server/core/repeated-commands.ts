@@ -139,6 +139,7 @@ function areAdmitted({ server, state }: Session): boolean {
     state.isUnlimited &&
     state.transaction === null &&
     server.removal === null &&
+    (server.following === null || server.following.readRefusal === null) &&
     !server.redirectsNow &&
     !server.hasColdValues &&
     !server.watchesCommands

@@ -28,7 +28,7 @@ import { SystemData } from "./system-data.ts";
 import { TurnReplies } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteRefusal } from "./admission.ts";
-import type { KeyCounts, Publisher, Tracing } from "./services.ts";
+import type { Following, KeyCounts, Publisher, Tracing } from "./services.ts";
 import { NO_USERS, type Users } from "./users.ts";
 
 /** Longer operations count at once towards the bytes that may be open. */
@@ -96,6 +96,8 @@ export class RespServer {
   publisher: Publisher | null = null;
   tracing: Tracing | null = null;
   keyCounts: KeyCounts | null = null;
+  /** Null also while this cluster follows no other. */
+  following: Following | null = null;
   /** Has the clients that wait for data. */
   waiting: Part | null = null;
   readonly environment: ServerEnvironment;
@@ -225,6 +227,7 @@ export class RespServer {
   /** Stops accepting and closes all sessions after sending what they have. */
   async close(): Promise<void> {
     this.cron.stop();
+    for (const part of this.parts) part.onServerClosed?.();
     await this.stopListening();
     for (const session of [...this.sessions.values()]) session.connection.end();
   }

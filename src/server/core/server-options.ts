@@ -7,6 +7,7 @@ import type { Network } from "../../platform/network.ts";
 import type { Random } from "../../platform/random.ts";
 import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import { defaultLimits, type RequestLimits } from "../../resp/parser.ts";
+import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { NodeView } from "../node-view.ts";
 import type { Backend } from "./backend.ts";
 import type { ClientIds } from "./sessions.ts";
@@ -20,6 +21,22 @@ export type ServerReport = (
   facts: Readonly<Record<string, string | number>>,
 ) => void;
 
+/** A node of another cluster. */
+export interface SourceAddress {
+  readonly host: string;
+  readonly port: number;
+  /** In the words of `node:tls`; null: in the clear. */
+  readonly tls:
+    | (Record<"ca" | "cert" | "key", Buffer | undefined> & { rejectUnauthorized: boolean })
+    | null;
+}
+
+/** To such a node. It fails when replies stay away. */
+export interface SourceConnection {
+  send(words: readonly (string | Uint8Array)[]): Promise<ReplyValue>;
+  close(): void;
+}
+
 /** What a server works with. */
 export interface ServerEnvironment {
   readonly clock: Clock;
@@ -32,6 +49,8 @@ export interface ServerEnvironment {
   readonly channels: ChannelRelay;
   /** For what the server's sessions and the server itself write. */
   readonly identities: WriterIdentities;
+  /** Absent: it can follow no other cluster. */
+  readonly connect?: ((address: SourceAddress) => Promise<SourceConnection>) | undefined;
 }
 
 /** What may wait for a client that listens. */

@@ -3,6 +3,9 @@
 import type { ChannelScope } from "../../cluster/channel-relay.ts";
 import type { SpanExporter } from "../../observe/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
+import type { FollowingReport } from "../report/types.ts";
+import type { CommandEntry } from "./command-entry.ts";
+import type { Session } from "./session.ts";
 
 /** Brings messages to those who listen. */
 export interface Publisher {
@@ -19,6 +22,17 @@ export interface Tracing {
   readonly exporter: SpanExporter | null;
   /** @param share Of requests without a trace of their own, from 0 to 1. */
   start(exporter: SpanExporter, random: Random, share: number): void;
+}
+
+/** Of a cluster whose data are those of another one. */
+export interface Following {
+  /** The error for writes. */
+  readonly writeRefusal: string;
+  /** The error for reads while the data are not whole; else null. */
+  readonly readRefusal: string | null;
+  /** One of these for a command; null: it may run. */
+  refusalOf(session: Session, entry: CommandEntry): string | null;
+  report(): FollowingReport;
 }
 
 /** Counts the uses of keys. */

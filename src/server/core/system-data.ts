@@ -81,11 +81,26 @@ export class SystemData extends RawReplyTarget {
     this.#requireKnown();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const present = this.get(name);
-      const index = await this.#submit([name, make(present) ?? "", present ?? ""]);
-      await this.#reach(Math.abs(index));
-      if (index >= 0) return;
+      if (await this.replace(name, present, make(present))) return;
     }
     throw new DbError("REFUSED", "ERR others are changing the same setting, try again");
+  }
+
+  /**
+   * As {@link set}, if the name has a certain value when the change is applied; else false.
+   *
+   * @param others Names that change in the same step; empty values take them away. From level 9 on.
+   */
+  async replace(
+    name: string,
+    present: string | null,
+    value: string | null,
+    others: Readonly<Record<string, string | Uint8Array>> = {},
+  ): Promise<boolean> {
+    const words = [name, value ?? "", present ?? "", ...Object.entries(others).flat()];
+    const index = await this.#submit(words);
+    await this.#reach(Math.abs(index));
+    return index >= 0;
   }
 
   /** Who asks was judged by these data, and must not have been by none. */
@@ -134,7 +149,7 @@ export class SystemData extends RawReplyTarget {
     });
   }
 
-  #submit(words: readonly string[]): Promise<number> {
+  #submit(words: readonly (string | Uint8Array)[]): Promise<number> {
     return new Promise((resolve, reject) => {
       const sequence = this.#nextSequence++;
       this.#open.set(sequence, { resolve, reject });

@@ -27,6 +27,7 @@ export interface SessionUser {
   readonly life: string;
   /** Logins hold while this is the same. */
   readonly loginDigest: string;
+  readonly mayReadAll: boolean;
   mayRead(key: Uint8Array): boolean;
   mayHear(channel: string, isPattern: boolean): boolean;
 }
@@ -66,6 +67,7 @@ export const EVERYBODY: SessionUser = {
   refusal: null,
   life: "",
   loginDigest: "",
+  mayReadAll: true,
   mayRead: () => true,
   mayHear: () => true,
 };

@@ -64,6 +64,7 @@ export function statusReport(server: RespServer): StatusReport {
     certificateEndMs: ends.length === 0 ? null : Math.min(...ends),
     peerTls: peerTlsOf(certificates),
     backups: backupReports(server),
+    ...(server.following !== null && { following: server.following.report() }),
     nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind }) => {
       return { id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind };
     }),

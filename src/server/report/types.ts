@@ -113,6 +113,32 @@ export interface BackupReport {
   readonly isOld: boolean;
 }
 
+/** How a cluster follows another one. */
+export interface FollowingReport {
+  /** Its hosts. */
+  readonly source: string;
+  /** `copying`: reads are refused. `stopped`: a change has failed here. */
+  readonly state: "copying" | "following" | "stopped";
+  /** The moment of the source that the data are of, in Unix ms, and its age; null: of none. */
+  readonly timeMs: number | null;
+  readonly behindMs: number | null;
+  /** So far, while all keys are copied. */
+  readonly copiedKeys: number | null;
+  /** Why it does not go on; null: it does. */
+  readonly problem: string | null;
+}
+
+/** How following has ended. */
+export interface Promotion {
+  readonly source: string;
+  /** The moment of the source that the data are of, in Unix ms; null: they are of none. */
+  readonly timeMs: number | null;
+  /** It has all that the source had answered when the command came. */
+  readonly isCaughtUp: boolean;
+  /** Long values that are of a later moment. */
+  readonly newerKeys: number;
+}
+
 /** How the slots are divided, and how far the cluster is from its plan. */
 export interface DivisionReport {
   /** From when on slots move, in Unix ms; 0: they do; `Infinity`, in JSON null: not known yet. */
@@ -253,6 +279,8 @@ export interface StatusReport extends LogProgress {
   readonly peerTls: PeerTls | null;
   /** The newest first; missing at earlier releases, which take none. */
   readonly backups?: readonly BackupReport[];
+  /** Missing: the cluster follows no other. */
+  readonly following?: FollowingReport;
   /** Empty at the first release, which tells no more than indexes. */
   readonly nodes: readonly Pick<
     NodeReport,

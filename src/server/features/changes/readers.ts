@@ -1,5 +1,6 @@
 // Connections that read the feed: each keeps its reader from one command to the next.
 import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import type { ChangeReader } from "../../../cluster/changes/change-reader.ts";
 import type { ChangeFeed } from "../../../cluster/changes/feed.ts";
 import type { ChangeFilter, FeedEvent, FeedStart } from "../../../cluster/changes/feed-types.ts";
@@ -35,6 +36,21 @@ interface Wait {
   readonly end: (error: string | null) => void;
   /** The error for a user who may not do this any more; else null. */
   readonly refusal: () => string | null;
+}
+
+/** Who is behind and asks for many gets several answers at once: he may be far away. */
+async function gather(reader: ChangeReader, countMax: number, waitMs: number) {
+  let events = await reader.next(countMax, waitMs);
+  for (let [last, bytes] = [events, 0]; last.length > 0 && events.length < countMax;) {
+    let lastBytes = 0;
+    for (const { command } of last) for (const { length } of command ?? []) lastBytes += length;
+    bytes += lastBytes;
+    const isBehind = reader.isCopying || lastBytes >= limits.feedAnswerBytes / 8;
+    if (!isBehind || countMax <= limits.feedCopyKeysMax || bytes >= limits.feedReplyBytes) break;
+    last = await reader.next(countMax - events.length, 1);
+    events = events.concat(last);
+  }
+  return events;
 }
 
 export class Readers implements Part {
@@ -110,7 +126,7 @@ export class Readers implements Part {
       this.#kept.set(session, kept);
     }
     if (from === null && reading.hidesStart) await kept.reader.next(1, 0);
-    const events = await kept.reader.next(countMax, waitMs);
+    const events = await gather(kept.reader, countMax, waitMs);
     if (events.length > 0) kept.from = reading.idOf(events.at(-1)!);
     return events;
   }

@@ -55,7 +55,8 @@ export class ServerScripts implements ScriptServices {
   }
 
   writeRefusal(growsMemory: boolean): string | null {
-    return this.#server.backend.writeRefusal(growsMemory);
+    const { backend, following } = this.#server;
+    return following?.writeRefusal ?? backend.writeRefusal(growsMemory);
   }
 
   countListeners({ isSharded, channel }: ScriptMessage): number {

@@ -121,6 +121,7 @@ function runQueued(
       token !== null || entries.some(({ deniesOutOfMemory }) => deniesOutOfMemory);
     const { server } = session;
     const refusal =
+      (token === null ? null : server.following?.writeRefusal) ??
       (writes || token !== null ? server.writeRefusal.of(growsMemory) : null) ??
       (token === null ? null : refuseToken(session, token));
     if (refusal !== null) {

@@ -72,6 +72,10 @@ export class User implements SessionUser {
     return this.#selectors.some((selector) => selector.isUnlimited);
   }
 
+  get mayReadAll(): boolean {
+    return this.#selectors.some((selector) => selector.mayUseAll(KeyAccess.read));
+  }
+
   mayRead(key: Uint8Array): boolean {
     return this.#selectors.some((selector) => selector.mayUse(KeyAccess.read, key, 0, key.length));
   }

@@ -1,0 +1,170 @@
+// `kvorum cluster`: a cluster follows another one, and becomes one of its own again.
+import { setTimeout as pause } from "node:timers/promises";
+import { type Command, Option } from "commander";
+import { DbError } from "../../base/errors.ts";
+import { parseTarget } from "../../client/connect.ts";
+import { type RespClient, textOf } from "../../client/resp-client.ts";
+import type { FollowingReport, Promotion, StatusReport } from "../../server/report/types.ts";
+import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
+import {
+  addConnectFlags,
+  addressOf,
+  type ConnectFlags,
+  readPem,
+  withAddress,
+} from "../connect-flags.ts";
+import { Progress } from "../progress.ts";
+import { ask, readInfo } from "../replies.ts";
+import { ageText, followingWords } from "./following-words.ts";
+
+const FOLLOW_EXAMPLES = `
+The cluster at -h must be empty. Its nodes copy all keys of the source and then
+every change, until it is promoted; clients may read there, and not write. The
+source needs log-keep (docs/second-region.md). Given again, with the same
+source, it changes addresses or password, and goes on after a failure.
+
+Examples:
+  export KVORUM_SOURCE_AUTH=...
+  kvorum cluster follow kvorum://follower@10.0.0.1,10.0.0.2 -h 10.9.0.1
+  kvorum cluster follow kvorums://db.example.com --source-cacert ca.pem`;
+
+const PROMOTE_EXAMPLES = `
+A source that answers is waited for: stop its writers first, and nothing is
+lost. The source itself is not told, and goes on taking writes.
+
+Examples:
+  kvorum cluster promote -h 10.9.0.1`;
+
+const LOOK_MS = 100;
+/** Where no terminal shows progress, a line is printed so often. */
+const LINE_MS = 10_000;
+/** The server may wait for hosts that do not answer, and for its own shards. */
+const ANSWER_MS_MAX = 120_000;
+
+interface FollowFlags extends ConnectFlags {
+  readonly wait: boolean;
+  readonly json: boolean;
+  readonly sourceCacert?: string;
+  readonly sourceCert?: string;
+  readonly sourceKey?: string;
+  readonly sourceInsecure: boolean;
+}
+
+type PromoteFlags = ConnectFlags & ActFlags & { readonly force: boolean };
+
+/** Adds the subcommands. */
+export function addClusterCommand(program: Command): void {
+  const cluster = program.command("cluster").summary("follow a cluster in another region; promote");
+  const follow = cluster
+    .command("follow")
+    .summary("make an empty cluster a copy of another one that stays up to date")
+    .argument("<source>", "kvorum://USER:PASSWORD@HOST,HOST; kvorums:// for TLS")
+    .option("--no-wait", "do not wait until all keys are copied")
+    .option("--json", "as JSON", false);
+  const tls = [
+    new Option("--source-cacert <file>", "who signs its certificate (default: the system's list)"),
+    new Option("--source-cert <file>", "certificate to show to it"),
+    new Option("--source-key <file>", "its private key"),
+    new Option("--source-insecure", "accept any certificate: for tests").default(false),
+  ];
+  for (const option of tls) follow.addOption(option.helpGroup("Source:"));
+  addConnectFlags(follow)
+    .addHelpText("after", FOLLOW_EXAMPLES)
+    .action((url: string, flags: FollowFlags) => {
+      const words = sourceWords(url, flags);
+      return withAddress(addressOf(flags), (client) => start(client, words, flags), ANSWER_MS_MAX);
+    });
+  addConnectFlags(addActFlags(cluster.command("promote")))
+    .summary("end following: the cluster takes writes from here on")
+    .option("--force", "also with an incomplete copy, or after a failure", false)
+    .addHelpText("after", PROMOTE_EXAMPLES)
+    .action((flags: PromoteFlags) =>
+      withAddress(addressOf(flags), (client) => promote(client, flags), ANSWER_MS_MAX),
+    );
+}
+
+function sourceWords(url: string, flags: FollowFlags): string[] {
+  const { addresses, user = "", password, database, isEncrypted } = parseTarget(url);
+  if (database !== 0) throw new DbError("BAD_URL", "all databases are followed: name none");
+  const { sourceCacert, sourceCert, sourceKey, sourceInsecure } = flags;
+  if ((sourceCert === undefined) !== (sourceKey === undefined)) {
+    throw new DbError("BAD_CONFIG", "--source-cert and --source-key go together: give both");
+  }
+  const hosts = addresses.map(
+    ({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`,
+  );
+  const secret = password ?? process.env["KVORUM_SOURCE_AUTH"] ?? "";
+  const pem = (flag: string, path: string | undefined): string => String(readPem(flag, path));
+  const words = [hosts.join(","), "AUTH", user, secret];
+  if (isEncrypted) words.push("TLS");
+  if (sourceCacert !== undefined) words.push("CACERT", pem("source-cacert", sourceCacert));
+  if (sourceCert !== undefined) {
+    words.push("CERT", pem("source-cert", sourceCert), pem("source-key", sourceKey));
+  }
+  return sourceInsecure ? [...words, "INSECURE"] : words;
+}
+
+function nameOf({ host, port }: ConnectFlags): string {
+  return port === 6379 ? host : `${host}:${port}`;
+}
+
+/** @throws DbError `REFUSED` when it follows none. */
+async function readReport(client: RespClient, flags: ConnectFlags): Promise<FollowingReport> {
+  const text = (await readInfo(client, "report")).get("report") ?? "{}";
+  const { following } = JSON.parse(text) as Partial<StatusReport>;
+  if (following === undefined) {
+    throw new DbError("REFUSED", `${nameOf(flags)} follows no other cluster`);
+  }
+  return following;
+}
+
+async function start(client: RespClient, words: string[], flags: FollowFlags): Promise<void> {
+  const features = await client.call("KV.FOLLOW", "HELP");
+  // Its error would repeat the arguments, with the password.
+  if (features.kind === "error" && features.text.startsWith("ERR ")) {
+    throw new DbError("REFUSED", `${nameOf(flags)} is of an earlier release: upgrade it first`);
+  }
+  await ask(client, "KV.FOLLOW", "START", ...words);
+  const progress = new Progress();
+  let report = await readReport(client, flags);
+  const line = (): string => `${nameOf(flags)} ${followingWords(report)}`;
+  const { timeMs } = report;
+  // One that goes on says how it does when it has heard from the source again.
+  const isBusy = (): boolean =>
+    report.state === "copying" ||
+    (report.state === "following" && report.problem === null && report.timeMs === timeMs);
+  for (let looks = 1; flags.wait && isBusy(); looks++) {
+    const text = `${line()} (Ctrl-C leaves it at work)`;
+    if (process.stderr.isTTY) progress.show(text.slice(0, process.stderr.columns - 1), null);
+    else if (looks % (LINE_MS / LOOK_MS) === 0) process.stderr.write(`${line()}\n`);
+    await pause(LOOK_MS);
+    report = await readReport(client, flags);
+  }
+  progress.end();
+  tell(flags, report, line());
+  if (report.state === "stopped") process.exitCode = 1;
+}
+
+async function promote(client: RespClient, flags: PromoteFlags): Promise<void> {
+  const name = nameOf(flags);
+  const report = await readReport(client, flags);
+  const effect = `${name} ${followingWords(report)}. It stops following for good, and takes writes`;
+  if (!(await confirm(effect, flags))) return;
+  const reply = await ask(client, "KV.FOLLOW", "PROMOTE", ...(flags.force ? ["FORCE"] : []));
+  const promotion = JSON.parse(textOf(reply)) as Promotion;
+  tell(
+    flags,
+    promotion,
+    `${name} is a cluster of its own, and takes writes\n${dataWords(promotion)}`,
+  );
+}
+
+function dataWords({ source, timeMs, isCaughtUp, newerKeys }: Promotion): string {
+  if (timeMs === null) return `its data are not whole: they are of no moment of ${source}`;
+  const ago = ageText(Math.max(0, Date.now() - timeMs));
+  const rest = isCaughtUp
+    ? "all that was written there before this command"
+    : "what was written there later is not here";
+  const newer = newerKeys === 0 ? "" : `; long values that are newer: ${newerKeys}`;
+  return `it has ${source} as of ${new Date(timeMs).toISOString()} (${ago} ago): ${rest}${newer}`;
+}

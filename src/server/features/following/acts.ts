@@ -1,0 +1,164 @@
+// What operators do: let a cluster follow, and end that. Errors are replies.
+import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
+import { ORDERED } from "../../core/cluster-level.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import { LocalClient, OWNER } from "../../local-client.ts";
+import type { Promotion } from "../../report/types.ts";
+import {
+  BEGINNING,
+  type Course,
+  CourseStore,
+  type Source,
+  SUPERSEDED,
+  momentOf,
+  TURN,
+} from "./course.ts";
+import { pause } from "./reader.ts";
+import { hostName, SourceLink, textOf } from "./source.ts";
+
+const LOOK_MS = 20;
+
+function refusal(why: string): DbError {
+  return new DbError("REFUSED", `ERR ${why}`);
+}
+
+/** Changes the course, beside a reader that does so all the time. */
+async function change(server: RespServer, act: (store: CourseStore) => Promise<void>) {
+  const endMs = server.clock.monotonicMs() + limits.promoteMsMax;
+  for (;;) {
+    try {
+      return await act(new CourseStore(server.systemData));
+    } catch (error) {
+      const isLate = server.clock.monotonicMs() > endMs;
+      if (!(error instanceof DbError) || error.code !== SUPERSEDED || isLate) throw error;
+    }
+    await askTurn(server);
+  }
+}
+
+/** Begins; or goes on with the same cluster, at other addresses or behind what has stopped it. */
+export async function follow(server: RespServer, source: Source): Promise<void> {
+  if (!server.level.has(ORDERED)) {
+    throw refusal("some members are of an earlier release, or away: finish the upgrade first");
+  }
+  const followerId = server.node.identity.clusterId;
+  const name = source.hosts.map(({ host, port }) => hostName(host, port)).join(",");
+  const sourceId = await idOf(server, source);
+  await change(server, async (store) => {
+    const { course } = store;
+    const confirmedTurn = server.systemData.get(TURN);
+    const going = {
+      stage: "following",
+      name,
+      problem: null,
+      isForced: false,
+      confirmedTurn,
+    } as const;
+    if (course === null || course.stage === "promoted") {
+      await requireEmpty(server);
+      const start = { sourceId, followerId, changes: course?.changes ?? 0, isLoading: true };
+      await store.put({ ...BEGINNING, ...going, ...start, confirmedMs: 0 }, { source });
+    } else if (course.stage === "promoting") throw refusal("this cluster is being promoted");
+    else if (course.sourceId === sourceId) {
+      await store.put({ ...course, ...going, followerId }, { source });
+    } else {
+      const how = "promote it and empty it first";
+      throw refusal(`this cluster follows another one, at ${course.name}: ${how}`);
+    }
+  });
+}
+
+/** The cluster id of a source that can be followed. */
+async function idOf(server: RespServer, source: Source): Promise<string> {
+  let link: SourceLink | null = null;
+  try {
+    link = await SourceLink.open(server, source);
+    return await link.check(null);
+  } catch (error) {
+    if (!(error instanceof DbError)) throw error;
+    throw refusal(`the source cannot be followed: ${error.message}`);
+  } finally {
+    link?.close();
+  }
+}
+
+async function requireEmpty(server: RespServer): Promise<void> {
+  const client = new LocalClient(server, { remote: "following", user: OWNER, isShared: true });
+  try {
+    const databases = Array.from({ length: DATABASE_COUNT }, (_, database) => `${database}`);
+    const replies = await client.callAll(databases.flatMap((at) => [["SELECT", at], ["DBSIZE"]]));
+    const error = replies.find(({ kind }) => kind === "error");
+    if (error !== undefined) throw new DbError("REFUSED", textOf(error));
+    const keys = replies.reduce((sum, reply) => sum + (Number(textOf(reply)) || 0), 0);
+    if (keys === 0) return;
+    const has = `it has ${keys} ${keys === 1 ? "key" : "keys"}`;
+    throw refusal(`only an empty cluster can follow, and ${has}: FLUSHALL deletes them all`);
+  } finally {
+    client.close();
+  }
+}
+
+/** Resolves when this node takes writes. */
+export async function promote(server: RespServer, isForced: boolean): Promise<Promotion> {
+  requirePromotable(new CourseStore(server.systemData).course, isForced);
+  const isCaughtUp = await catchUp(server);
+  await change(server, async (store) => {
+    const course = requirePromotable(store.course, isForced);
+    const isWhole = course.isWhole && course.stage !== "stopped";
+    await store.put({ ...course, stage: "promoting", isForced, isWhole });
+  });
+  const course = await waitFor(server, limits.promoteMsMax, ({ stage }) => stage !== "promoting");
+  if (course.stage === "stopped") requirePromotable(course, false);
+  if (course.stage !== "promoted") {
+    const why = course.problem ?? "the last changes are not in all shards yet";
+    throw new DbError("UNCERTAIN", `UNCERTAIN it will be promoted as soon as it can be: ${why}`);
+  }
+  const [timeMs, newerKeys] = [momentOf(course), course.ahead.length];
+  return { source: course.name, timeMs, isCaughtUp, newerKeys };
+}
+
+function requirePromotable(course: Course | null, isForced: boolean): Course {
+  if (course === null || course.stage === "promoted") {
+    throw refusal("this cluster follows no other");
+  }
+  const force = "--force promotes it with what it has";
+  if (isForced) return course;
+  if (course.stage === "stopped") {
+    throw refusal(
+      `following has stopped, perhaps within a transaction (${force}): ${course.problem}`,
+    );
+  }
+  if (!course.isWhole) throw refusal(`its copy of ${course.name} is not complete: ${force}`);
+  return course;
+}
+
+/** Returns the name of a new turn. */
+async function askTurn({ random, systemData }: RespServer): Promise<string> {
+  const turn = `${random.uint32()}.${random.uint32()}`;
+  await systemData.set(TURN, turn);
+  return turn;
+}
+
+/** Waits a while for all that the source has answered so far; false: it may have more. */
+async function catchUp(server: RespServer): Promise<boolean> {
+  const turn = await askTurn(server);
+  const isOver = ({ confirmedTurn, problem, isWhole }: Course): boolean =>
+    confirmedTurn === turn || problem !== null || !isWhole;
+  return (await waitFor(server, limits.catchUpMsMax, isOver)).confirmedTurn === turn;
+}
+
+/** The course when it is as wanted, or the time is over. */
+async function waitFor(
+  server: RespServer,
+  msMax: number,
+  isWanted: (course: Course) => boolean,
+): Promise<Course> {
+  const endMs = server.clock.monotonicMs() + msMax;
+  for (;;) {
+    const course = new CourseStore(server.systemData).course!;
+    if (isWanted(course) || server.clock.monotonicMs() >= endMs) return course;
+    await pause(server, LOOK_MS);
+  }
+}

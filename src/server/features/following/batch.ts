@@ -1,0 +1,171 @@
+// Changes of the source that are stored together: their bytes, and how they go to the shards.
+import { viewOf } from "../../../base/bytes.ts";
+import { DbError } from "../../../base/errors.ts";
+import { slotOf } from "../../../base/slot.ts";
+import { takesCount } from "../../../commands/arguments.ts";
+import type { NumberedChange } from "../../../commands/log/follow.ts";
+import { isOfOtherKeys, visitSlots } from "../../../commands/log/operation-keys.ts";
+import {
+  decodeOperation,
+  encodeOperation,
+  OperationBuffer,
+  operationCommandId,
+  operationDatabase,
+  operationLength,
+} from "../../../commands/log/operation.ts";
+import { CommandTable, dataCommands, visitKeys } from "../../../commands/table.ts";
+import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
+import { Args } from "../../../resp/args.ts";
+import { argsOf } from "../../../resp/argument-words.ts";
+
+/** The code of what no repetition mends. */
+export const CANNOT_FOLLOW = "CANNOT_FOLLOW";
+
+/** Before each operation: its slot, with these flags above it. */
+const HEAD_BYTES = 2;
+const MORE = 0x8000;
+const ALL_KEYS = 0x4000;
+const SHOWN_KEY_BYTES = 100;
+
+const writes = new CommandTable(dataCommands.filter(({ flags }) => flags.includes("write")));
+
+/** A change as it is read from a batch. */
+export interface StoredChange extends NumberedChange {
+  /** Others of its transaction follow. */
+  readonly more: boolean;
+  readonly isOfAllKeys: boolean;
+}
+
+export class BatchWriter {
+  readonly buffer: OperationBuffer = new OperationBuffer();
+  count = 0;
+
+  /** @throws DbError {@link CANNOT_FOLLOW} for what must not get into the log. */
+  add(database: number, key: Uint8Array | null, words: readonly Uint8Array[], more: boolean): void {
+    const args = argsOf(words);
+    const name = args.text(0);
+    const command =
+      writes.byName(name) ??
+      (args.count > 1 ? writes.byName(`${name}|${args.text(1)}`) : undefined);
+    const slot = key === null ? 0 : slotOf(viewOf(key), 0, key.length);
+    if (
+      command === undefined ||
+      !takesCount(command.arity, args.count) ||
+      !(database >= 0 && database < DATABASE_COUNT) ||
+      isOfOtherKeys(command, args) !== (key === null) ||
+      !visitSlots(command, args, (each) => key !== null && each === slot)
+    ) {
+      const what = changeWords(name, key, database);
+      throw new DbError(CANNOT_FOLLOW, `this release does not know ${what}: upgrade this cluster`);
+    }
+    const { buffer } = this;
+    buffer.skip(HEAD_BYTES);
+    const head = slot | (more ? MORE : 0) | (key === null ? ALL_KEYS : 0);
+    buffer.view.setUint16(buffer.length - HEAD_BYTES, head, true);
+    encodeOperation(buffer, command.id, database, 0, args);
+    this.count++;
+  }
+}
+
+/** @param last The number of its last change. */
+export function readBatch(bytes: Uint8Array, last: number): StoredChange[] {
+  const view = viewOf(bytes);
+  const starts: number[] = [];
+  for (let at = HEAD_BYTES; at < bytes.length; at += operationLength(view, at) + HEAD_BYTES) {
+    starts.push(at);
+  }
+  return starts.map((at, place) => {
+    const head = view.getUint16(at - HEAD_BYTES, true);
+    return {
+      number: last - starts.length + 1 + place,
+      slot: head & (ALL_KEYS - 1),
+      operation: bytes.subarray(at, at + operationLength(view, at)),
+      more: (head & MORE) !== 0,
+      isOfAllKeys: (head & ALL_KEYS) !== 0,
+    };
+  });
+}
+
+/** `HSET "user:1" in database 0`. */
+export function changeWords(name: string, key: Uint8Array | null, database: number): string {
+  if (key === null) return name.toUpperCase();
+  const shown = JSON.stringify(Buffer.from(key.subarray(0, SHOWN_KEY_BYTES)).toString());
+  return `${name.toUpperCase()} ${shown} in database ${database}`;
+}
+
+/** The same of a stored one. */
+export function storedWords({ operation }: StoredChange): string {
+  const [view, args] = [viewOf(operation), new Args()];
+  decodeOperation(operation, view, 0, args);
+  const { name, keys } = writes.byId(operationCommandId(view, 0))!;
+  const keyAt = visitKeys(keys, args, () => false);
+  const key = keyAt === 0 ? null : args.look(keyAt);
+  return changeWords(name.replace("|", " "), key, operationDatabase(operation, 0));
+}
+
+/** Changes that happen in one step. */
+type Part = readonly StoredChange[];
+
+/**
+ * Divides changes into rounds, which go one after the other, and each into parts that share no slot
+ * and may go side by side. No transaction is parted; all else goes straight to its shard.
+ */
+export function roundsOf(changes: Part, shardOf: (slot: number) => number): Part[][] {
+  const rounds: Part[][] = [];
+  let waiting: Part[] = [];
+  for (const transaction of transactionsOf(changes)) {
+    if (transaction.some(({ isOfAllKeys }) => isOfAllKeys)) {
+      rounds.push(partsOf(waiting, shardOf), [transaction]);
+      waiting = [];
+    } else waiting.push(transaction);
+  }
+  return [...rounds, partsOf(waiting, shardOf)];
+}
+
+function transactionsOf(changes: Part): Part[] {
+  const all: StoredChange[][] = [];
+  for (const [place, change] of changes.entries()) {
+    if (changes[place - 1]?.more === true) all.at(-1)!.push(change);
+    else all.push([change]);
+  }
+  return all;
+}
+
+/** One for each shard, and one over shards: for transactions that need it, with their slots. */
+function partsOf(transactions: readonly Part[], shardOf: (slot: number) => number): Part[] {
+  const bySlot = new Map<number, Part[]>();
+  const joined = new Set<number>();
+  for (const transaction of transactions.filter(({ length }) => length > 1)) {
+    const slots = new Set(transaction.map(({ slot }) => slot));
+    const isOverShards = new Set([...slots].map(shardOf)).size > 1;
+    for (const slot of slots) {
+      if (isOverShards) joined.add(slot);
+      else listAt(bySlot, slot).push(transaction);
+    }
+  }
+  // The walk of a set reaches what is added meanwhile.
+  const seen = new Set<Part>();
+  for (const joinedSlot of joined) {
+    for (const transaction of bySlot.get(joinedSlot) ?? []) {
+      if (!seen.has(transaction)) for (const { slot } of transaction) joined.add(slot);
+      seen.add(transaction);
+    }
+  }
+  const byShard = new Map<number, StoredChange[]>();
+  for (const change of transactions.flat()) {
+    listAt(byShard, joined.has(change.slot) ? 0 : shardOf(change.slot)).push(change);
+  }
+  return [...byShard.values()];
+}
+
+function listAt<Item>(lists: Map<number, Item[]>, at: number): Item[] {
+  if (!lists.has(at)) lists.set(at, []);
+  return lists.get(at)!;
+}
+
+/** Two or more changes in two parts: between transactions, unless they are of one. */
+export function halvesOf(part: Part): [Part, Part] {
+  const transactions = transactionsOf(part);
+  const half = transactions.slice(0, transactions.length >>> 1).flat().length || part.length >>> 1;
+  return [part.slice(0, half), part.slice(half)];
+}

@@ -1,0 +1,128 @@
+// A node of a cluster that follows another: what it refuses and shows, and whether it is the one
+// that reads the source.
+import type { ClusterNode } from "../../../cluster/cluster-node.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { Part } from "../../core/feature.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { Following } from "../../core/services.ts";
+import type { Session } from "../../core/session.ts";
+import type { FollowingReport } from "../../report/types.ts";
+import { COURSE, type Course, CourseStore, momentOf } from "./course.ts";
+import { Reader } from "./reader.ts";
+import { ShardWriter } from "./shard-writer.ts";
+
+/** Commands of the server that give data. */
+const READS: ReadonlySet<string> = new Set(["kv.changes", "sync", "psync"]);
+
+export class Follower implements Part, Following {
+  writeRefusal = "";
+  readRefusal: string | null = null;
+  /** As it is applied here; null: the cluster has never followed. */
+  course: Course | null = null;
+  /** At a source: connections whose user has lost the right to all keys, if only for a moment. */
+  readonly limited: WeakSet<Session> = new WeakSet();
+  readonly #server: RespServer;
+  #writer: ShardWriter | null = null;
+  #reader: Reader | null = null;
+  #isClosed = false;
+
+  constructor(server: RespServer) {
+    this.#server = server;
+  }
+
+  attach({ node }: ClusterNode): void {
+    const server = this.#server;
+    const sessionId = server.environment.identities.take("following");
+    this.#writer = new ShardWriter(server.backend, sessionId, (slot) =>
+      node.router.map.ownerOf(slot),
+    );
+    node.keepsKeys = () => server.following !== null || !server.systemData.isKnown;
+  }
+
+  refusalOf({ state }: Session, entry: CommandEntry): string | null {
+    const { transaction } = state;
+    // `KV.ONCE token EXEC` is refused where the transaction ends.
+    if (entry.isOnce && transaction !== null) return null;
+    // Commands may have been queued before the cluster began to follow.
+    const entries = entry.name === "exec" && transaction !== null ? transaction.entries : [entry];
+    // Scripts are told when they write.
+    if (entries.some(({ isWrite, data }) => isWrite && data !== null)) return this.writeRefusal;
+    if (this.readRefusal === null) return null;
+    const reads = ({ data, operation, name }: CommandEntry): boolean =>
+      data !== null || operation !== null || READS.has(name);
+    return entries.some(reads) ? this.readRefusal : null;
+  }
+
+  report(): FollowingReport {
+    const { name, stage, copiedKeys, isLoading, problem } = this.course!;
+    const timeMs = momentOf(this.course!);
+    const behindMs = timeMs && Math.max(0, Math.round(this.#server.nowMs() - timeMs));
+    const state = stage === "stopped" ? stage : isLoading ? "copying" : "following";
+    return { source: name, state, timeMs, behindMs, copiedKeys, problem };
+  }
+
+  onSystemData(names: ReadonlySet<string>): void {
+    if (!names.has(COURSE)) return;
+    const server = this.#server;
+    const [before, wasFollowing] = [this.course, server.following !== null];
+    const course = (this.course = new CourseStore(server.systemData).course);
+    server.following = course === null || course.stage === "promoted" ? null : this;
+    if (course === null) return;
+    const follows = `this cluster follows ${course.name}`;
+    this.writeRefusal = `READONLY ${follows}: write there, or end that by kvorum cluster promote`;
+    this.readRefusal = course.isLoading ? `LOADING ${follows}, and its copy is not whole` : null;
+    if (server.following !== null) {
+      // Who waits to pop would take what the source has pushed.
+      if (!wasFollowing) server.waiting?.unblockAll?.(this.writeRefusal);
+      else if (this.readRefusal !== null && before?.isLoading === false) {
+        server.waiting?.unblockAll?.(this.readRefusal);
+      }
+    }
+    this.#log(wasFollowing ? before : null, course);
+    // Not in the middle of applying an entry.
+    if (before?.stage !== course.stage) server.scheduler.soon(() => this.#takeTurn(true));
+  }
+
+  #log(before: Course | null, course: Course): void {
+    const { report } = this.#server;
+    const { name: source, stage, problem, isLoading } = course;
+    if (stage === "promoted") {
+      const timeMs = momentOf(course);
+      const moment = timeMs === null ? "none" : new Date(timeMs).toISOString();
+      if (before !== null) report("info", "promoted: it follows no more", { source, moment });
+    } else if (problem !== null) {
+      if (problem === before?.problem && stage === before.stage) return;
+      const message = stage === "stopped" ? "following has stopped" : "following is held up";
+      report("warn", message, { source, problem });
+    } else if (before?.problem !== null || before.isLoading !== isLoading) {
+      report("info", "following another cluster", { source, state: this.report().state });
+    }
+  }
+
+  onRightsChanged(session: Session): void {
+    if (!session.state.user.mayReadAll) this.limited.add(session);
+  }
+
+  onSecond(): void {
+    this.#takeTurn(false);
+  }
+
+  onServerClosed(): void {
+    this.#isClosed = true;
+    this.#takeTurn(false);
+  }
+
+  /** @param isNew The stage is another: a reader may be waiting for a source that is dead. */
+  #takeTurn(isNew: boolean): void {
+    const server = this.#server;
+    const hasWork = this.course?.stage === "following" || this.course?.stage === "promoting";
+    const reads = hasWork && !this.#isClosed && server.node.report.leadsFirst();
+    if (!reads || isNew) {
+      this.#reader?.end();
+      this.#reader = null;
+    }
+    if (!reads || this.#reader !== null || this.#writer === null) return;
+    this.#reader = new Reader(server, this.#writer);
+    void this.#reader.run();
+  }
+}

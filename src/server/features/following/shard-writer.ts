@@ -1,0 +1,79 @@
+// Brings the changes of a stored batch into the shards. Anybody may, at any time and again.
+import { DbError } from "../../../base/errors.ts";
+import { tooLarge } from "../../../cluster/transactions/home.ts";
+import { followArguments, followCommand } from "../../../commands/log/follow.ts";
+import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
+import { ReplyReader } from "../../../resp/reply-reader.ts";
+import { type Backend, RawReplyTarget } from "../../core/backend.ts";
+import { CANNOT_FOLLOW, halvesOf, roundsOf, type StoredChange, storedWords } from "./batch.ts";
+import { itemsOf, textOf } from "./source.ts";
+
+export class ShardWriter extends RawReplyTarget {
+  readonly isUnordered = true;
+  readonly #backend: Backend;
+  readonly #shardOf: (slot: number) => number;
+  readonly #open = new Map<number, (outcome: Outcome) => void>();
+  #nextSequence = 0;
+
+  constructor(backend: Backend, sessionId: number, shardOf: (slot: number) => number) {
+    super(2, sessionId);
+    this.#backend = backend;
+    this.#shardOf = shardOf;
+  }
+
+  /**
+   * @param passesFailures A change that fails is left out.
+   * @throws DbError {@link CANNOT_FOLLOW} when one fails, or what the cluster says to a write.
+   */
+  async apply(changes: readonly StoredChange[], passesFailures: boolean): Promise<void> {
+    for (const parts of roundsOf(changes, this.#shardOf)) {
+      const all = await Promise.allSettled(parts.map((part) => this.#run(part, passesFailures)));
+      for (const each of all) if (each.status === "rejected") throw each.reason;
+    }
+  }
+
+  async #run(part: readonly StoredChange[], passesFailures: boolean): Promise<void> {
+    const outcome = await this.#submit(part);
+    if (outcome.outcome !== "done") {
+      if (part.length === 1 || outcome.error !== tooLarge().error) throw errorOf(outcome);
+      for (const half of halvesOf(part)) await this.apply(half, passesFailures);
+      return;
+    }
+    const reader = new ReplyReader();
+    reader.push(Buffer.from(outcome.reply));
+    const reply = reader.next()!;
+    // Not the operation's own: slots were elsewhere, or a value on disk is damaged.
+    if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
+    if (reply.kind !== "array") return;
+    const [number, error] = itemsOf(reply).map(textOf);
+    const place = part.findIndex((change) => change.number === Number(number));
+    if (passesFailures) return this.apply(part.slice(place + 1), true);
+    throw new DbError(CANNOT_FOLLOW, `${storedWords(part[place]!)} has failed here: ${error}`);
+  }
+
+  #submit(part: readonly StoredChange[]): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const sequence = this.#nextSequence++;
+      this.#open.set(sequence, resolve);
+      this.#backend.submit(followCommand, true, 0, followArguments(part), this, sequence);
+    });
+  }
+
+  get acknowledged(): number {
+    const [first = this.#nextSequence] = this.#open.keys();
+    return first;
+  }
+
+  rawReply(sequence: number, reply: Uint8Array): void {
+    this.#settle(sequence, { outcome: "done", reply });
+  }
+
+  failReply(sequence: number, failure: Failure): void {
+    this.#settle(sequence, failure);
+  }
+
+  #settle(sequence: number, outcome: Outcome): void {
+    this.#open.get(sequence)?.(outcome);
+    this.#open.delete(sequence);
+  }
+}

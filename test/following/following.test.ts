@@ -1,0 +1,208 @@
+// `kvorum cluster follow` and `promote` with real processes: what is refused, and what clients see.
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { itemsOf } from "../../src/cli/replies.ts";
+import { textOf } from "../../src/client/resp-client.ts";
+import { ReplyReader } from "../../src/resp/reply-reader.ts";
+import { contentsOf, run, say, succeed } from "../backup/tools.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab, repository } from "../support/lab.ts";
+import type { RespConnection } from "../support/resp-connection.ts";
+
+const lab = new Lab();
+const SECRET = "sesame-4711";
+const SOON = { timeout: 30_000, interval: 25 };
+let source: KvorumServer;
+let follower: KvorumServer;
+let there: RespConnection;
+let here: RespConnection;
+
+beforeAll(async () => {
+  [source, follower] = await Promise.all([
+    KvorumServer.start(lab, { nodes: 1 }),
+    KvorumServer.start(lab, { nodes: 1, http: true, engine: "disk" }),
+  ]);
+  [there, here] = await Promise.all([source.connect(), follower.connect()]);
+});
+afterAll(() => lab.close());
+
+/** The text of a reply at the follower. */
+async function ask(line: string): Promise<string> {
+  return (await here.call(...line.split(" "))).text;
+}
+
+function start(password = SECRET, port = source.port): Promise<string> {
+  return ask(`KV.FOLLOW START 127.0.0.1:${port} AUTH copier ${password}`);
+}
+
+async function arrived(): Promise<void> {
+  const { text } = await there.call("INCR", "marker");
+  await expect.poll(() => ask("GET marker"), SOON).toBe(text);
+}
+
+function http(path: string, init?: RequestInit): Promise<Response> {
+  return fetch(`http://127.0.0.1:${follower.port + 2_000}${path}`, init);
+}
+
+test("what cannot be followed is refused by name", async () => {
+  expect(await ask("KV.FOLLOW PROMOTE")).toBe("ERR this cluster follows no other");
+  expect(await ask("KV.FOLLOW START nowhere")).toBe("ERR syntax error");
+  await say(there, `ACL SETUSER copier on >${SECRET} %R~user:* +@read +multi +exec`);
+  expect(await start("wrong")).toContain("does not take this user and password");
+  expect(await start()).toContain("may not read all keys");
+  await say(there, "ACL SETUSER copier %R~*");
+  expect(await start()).toContain("may not run SELECT");
+  await say(there, "ACL SETUSER copier +select");
+  expect(await start()).toContain('CONFIG SET log-keep "4gb 24h"');
+  await say(there, "CONFIG SET log-keep 1gb");
+  expect(await ask(`KV.FOLLOW START 127.0.0.1:${follower.port}`)).toContain("cannot follow itself");
+  await say(here, "SELECT 9", "SET a 1");
+  expect(await start()).toContain("only an empty cluster can follow, and it has 1 key");
+  await say(here, "FLUSHALL", "SELECT 0");
+});
+
+test("clients read when all is there, and write in no way", async () => {
+  await say(there, "RPUSH jobs a b", "SET a 1");
+  const [waiter, queuer] = await Promise.all([follower.connect(), follower.connect()]);
+  await say(queuer, "MULTI", "SET a 2");
+  const popped = waiter.call("BLPOP", "jobs", "0");
+  await expect.poll(() => ask("INFO clients"), SOON).toContain("blocked_clients:1");
+  const early = ["GET a", "GET a", "GET a", "DBSIZE", "KV.FOLLOW PROMOTE"];
+  const replies = await here.pipeline(
+    [`KV.FOLLOW START 127.0.0.1:${source.port} AUTH copier ${SECRET}`, ...early].map((line) =>
+      line.split(" "),
+    ),
+  );
+  expect(replies.map(({ text }) => text.split(" ")[0])).toEqual(
+    "OK LOADING LOADING LOADING LOADING ERR".split(" "),
+  );
+  expect(replies.at(-1)!.text).toContain("is not complete");
+  expect((await popped).text).toMatch(/^READONLY/);
+  expect((await queuer.call("EXEC")).text).toMatch(/^EXECABORT.*READONLY/);
+  await arrived();
+  for (const line of ["SET a 2", "FLUSHALL", "BLPOP jobs 0", "KV.ONCE t INCR a"]) {
+    expect(await ask(line)).toMatch(/^READONLY/);
+  }
+  expect(await ask("EVAL return(redis.call('del','a')) 0")).toContain("READONLY");
+  expect(await ask("EVAL return(redis.call('get','a')) 0")).toBe("1");
+  expect((await http("/v1/keys/a", { method: "PUT", body: "2" })).status).toBe(503);
+  await say(here, "ACL SETUSER ann on", "CONFIG SET maxmemory-policy allkeys-lru");
+  const library = "#!lua name=own\nredis.register_function('one', function() return 1 end)";
+  expect((await here.call("FUNCTION", "LOAD", library)).text).toBe("own");
+  expect(await ask("LLEN jobs")).toBe("2");
+  expect(await ask("INFO replication")).toContain("following_state:following");
+  expect(await (await http("/metrics")).text()).toMatch(/^kvorum_following_connected 1$/m);
+  expect((await there.call("KV.FOLLOW", "START", `127.0.0.1:${follower.port}`)).text).toContain(
+    "itself: follow that one",
+  );
+});
+
+test("what the source has prolonged in time is there, however late that is told", async () => {
+  await say(
+    there,
+    "SET kept 1 PX 1500",
+    "HSET h f 1",
+    "HPEXPIRE h 1500 FIELDS 1 f",
+    "SET gone 1 PX 1500",
+  );
+  const dueMs = Date.now() + 1_700;
+  await arrived();
+  await say(there, "ACL SETUSER copier resetkeys %R~user:*");
+  await expect.poll(() => ask("INFO replication"), SOON).toContain("following_connected:0");
+  await say(there, "APPEND kept 2", "PERSIST kept", "HPERSIST h FIELDS 1 f");
+  await say(there, "SET late 1 PX 300", "PERSIST late");
+  expect(await succeed(lab, "status", "-p", follower.port)).toMatch(/held up: .*read all keys/);
+  await pause(dueMs - Date.now());
+  expect(await ask("EXISTS kept gone h")).toBe("0");
+  await say(there, "ACL SETUSER copier %R~*");
+  await arrived();
+  expect(await contentsOf(here)).toEqual(await contentsOf(there));
+  expect(await ask("EXISTS kept h late")).toBe("3");
+});
+
+test("a full follower waits, and evicts nothing", async () => {
+  await say(here, "CONFIG SET maxmemory 1");
+  await say(there, "SET waits 1");
+  await expect.poll(() => ask("INFO report"), SOON).toContain("takes no writes: OOM");
+  await say(here, "CONFIG SET maxmemory 0");
+  await arrived();
+  expect(await contentsOf(here)).toEqual(await contentsOf(there));
+});
+
+test("a value that is too long for the feed is read by itself", async () => {
+  const long = "x".repeat(17 * 1024 * 1024);
+  await there.call("RPUSH", "{l}a", long);
+  await say(there, "RENAME {l}a {l}b", "RPUSH {l}b 1", "RENAME {l}b {l}c", "RPUSH {l}c 2");
+  await say(there, "RPUSH {l}c 3");
+  await arrived();
+  expect([await ask("LLEN {l}c"), await ask("EXISTS {l}a {l}b")]).toEqual(["4", "0"]);
+  expect((await ask("LINDEX {l}c 0")).length).toBe(long.length);
+  await say(there, "DEL {l}c");
+});
+
+test("who was away for too long copies anew", async () => {
+  await say(there, "CONFIG SET log-keep no", "DEL jobs", "SET missed 1");
+  await expect.poll(() => ask("INFO report"), SOON).toContain("keeps no changes");
+  await say(there, "CONFIG SET log-keep 1gb");
+  await arrived();
+  expect(await contentsOf(here)).toEqual(await contentsOf(there));
+});
+
+test("it is promoted while the source is dead, and never shows the password", async () => {
+  await say(there, "SET timed 1 PX 700");
+  await arrived();
+  await source.kill();
+  const { code, output } = await run(lab, "cluster", "promote", "--yes", "-p", follower.port);
+  expect(output).toMatch(/as of 20.*Z .*: what was written there later is not here/);
+  expect(code).toBe(0);
+  await say(here, "INCR a");
+  await expect.poll(() => ask("INFO stats"), SOON).toContain("expired_keys:1");
+  expect(follower.program.output).toContain("promoted: it follows no more");
+  expect(follower.program.output).not.toContain(SECRET);
+});
+
+test("a change that fails stops following, by name", async () => {
+  const bulks = (...words: string[]): string =>
+    words.map((w) => `$${w.length}\r\n${w}\r\n`).join("");
+  const event = (at: number, name: string, rest = "$-1\r\n$-1\r\n"): string =>
+    `*7\r\n${bulks(`${at}-0`, name)}:0\r\n${rest}${bulks("1.0")}:0\r\n`;
+  const lset = event(3, "lset", `${bulks("k")}*4\r\n${bulks("LSET", "k", "0", "x")}`);
+  const feeds = [`*2\r\n${event(1, "reset")}${event(2, "copied")}`, `*1\r\n${lset}`];
+  const mock = createServer((socket) => {
+    const reader = new ReplyReader();
+    socket.on("error", () => socket.destroy());
+    socket.on("data", (bytes: Buffer) => {
+      reader.push(bytes);
+      for (let command = reader.next(); command !== null; command = reader.next()) {
+        const words = itemsOf(command).map(textOf);
+        if (words[0] === "KV.FOLLOW") socket.write(`*3\r\n${bulks("mock", "", "")}`);
+        else if (words.includes("COPY")) socket.write(feeds.shift() ?? "*0\r\n");
+        else socket.write(`*1\r\n${event(1, "position")}`);
+      }
+    });
+  });
+  await once(mock.listen(0, "127.0.0.1").unref(), "listening");
+  await say(here, "FLUSHALL", `KV.FOLLOW START 127.0.0.1:${(mock.address() as AddressInfo).port}`);
+  await expect.poll(() => ask("INFO replication"), SOON).toContain("following_state:stopped");
+  expect(await ask("KV.FOLLOW PROMOTE")).toContain(
+    'LSET "k" in database 0 has failed here: ERR no such key',
+  );
+  const flags = ["--yes", "--force", "-p", follower.port];
+  expect(await succeed(lab, "cluster", "promote", ...flags)).toContain("its data are not whole");
+  mock.close();
+});
+
+test("a source is followed over TLS", async () => {
+  const file = (name: string): string => join(repository, "test", "support", "certificates", name);
+  const files = ["--tls-cert-file", file("node.pem"), "--tls-key-file", file("node.key")];
+  const secure = await KvorumServer.prepare(lab, { flags: ["--log-keep", "1gb", ...files] });
+  await secure.launch().seen(/ready/);
+  await say(here, "FLUSHALL");
+  expect(await ask(`KV.FOLLOW START 127.0.0.1:${secure.port}`)).toContain("write kvorums://");
+  const flags = ["--source-cacert", file("authority.pem"), "-p", follower.port];
+  const url = `kvorums://localhost:${secure.port}`;
+  expect(await succeed(lab, "cluster", "follow", url, ...flags)).toContain("s behind");
+});

@@ -1,0 +1,94 @@
+// A cluster of real nodes follows a divided source, beside transactions, kills and moves.
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, expect, test } from "vitest";
+import { connect } from "../../src/index.ts";
+import { allTypes, contentsOf, say, succeed } from "../backup/tools.ts";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { spread } from "../support/shards.ts";
+
+const lab = new Lab();
+const WRITERS = [0, 1, 2];
+/** In one shard of the source (slots 3300 and 7365), and in two of the follower. */
+const pairOf = (writer: number): string[] => [`{b}${writer}`, `{c}${writer}`];
+
+afterAll(() => lab.close());
+
+async function startBoth() {
+  const [source, follower] = await Promise.all([
+    KvorumServer.start(lab, { flags: ["--log-keep", "1gb"], shards: 2, nodes: 1 }),
+    ProcessCluster.start(lab, 3),
+  ]);
+  const ports = follower.nodes.map(({ port }) => port);
+  await spread(ports[0]!, 3);
+  await source.with(async (client) => {
+    await say(client, "KV.SHARD MOVE 1 3300 7365");
+    await say(client, ...Array.from({ length: 100 }, (_, at) => allTypes(`${at}:`)).flat());
+    await say(client, "SELECT 3", ...allTypes(""));
+  });
+  await follower.ask(0, "KV.SHARD", "MOVE", "2", "3300");
+  await follower.ask(0, "KV.SHARD", "MOVE", "3", "7365");
+  return { source, follower, ports };
+}
+
+test("each change comes once, and no transaction is seen half", { timeout: 180_000 }, async () => {
+  const { source, follower, ports } = await startBoth();
+  const url = `kvorum://127.0.0.1:${source.port}`;
+  await using db = await connect(url);
+  const work = { isWanted: true, rounds: 0, reads: 0 };
+  const writers = WRITERS.map(async (writer) => {
+    for (; work.isWanted; work.rounds++) {
+      const pushes = pairOf(writer).map((key) => ["RPUSH", key, `${work.rounds}`]);
+      await Promise.allSettled([
+        db.batch(pushes, { atomic: true }),
+        db.incr(`count:${work.rounds % 50}`),
+        db.batch([["APPEND", `text:${work.rounds % 50}`, "x"]]),
+      ]);
+      await pause(5);
+    }
+  });
+  expect(await succeed(lab, "cluster", "follow", url, "-p", ports[1]!)).toMatch(
+    new RegExp(`^127.0.0.1:${ports[1]} follows 127.0.0.1:${source.port}: [\\d.]+ s behind`),
+  );
+  await using copy = await connect(`kvorum://${ports.map((port) => `127.0.0.1:${port}`).join()}`);
+  const torn: unknown[] = [];
+  const reader = (async () => {
+    for (; work.isWanted; work.reads++) {
+      const counts = pairOf(work.reads % WRITERS.length).map((key) => ["LLEN", key]);
+      const lengths = await copy.batch(counts, { atomic: true });
+      if (lengths[0] !== lengths[1]) torn.push(lengths);
+      await pause(10);
+    }
+  })();
+  const goOn = async (): Promise<void> => {
+    const wanted = await db.batch([["LLEN", "{b}0"]]);
+    await expect
+      .poll(async () => Number(await copy.batch([["LLEN", "{b}0"]])), { timeout: 60_000 })
+      .toBeGreaterThan(Number(wanted));
+  };
+
+  await goOn();
+  const leader = Number(await follower.info(0, "leader_id")) || 1;
+  const ids = await Promise.all([0, 1, 2].map((place) => follower.info(place, "node_id")));
+  const killed = ids.indexOf(`${leader}`);
+  await follower.ask(0, "KV.SHARD", "MOVE", "1", "6000-12000");
+  await follower.kill(killed);
+  await goOn();
+  await source.kill();
+  await Promise.all([source.restart(), follower.restart(killed)]);
+  await goOn();
+  work.isWanted = false;
+  await Promise.all([...writers, reader]);
+
+  expect(await succeed(lab, "cluster", "promote", "--yes", "-p", ports[killed]!)).toContain(
+    "all that was written there before this command",
+  );
+  const there = await follower.connect(killed);
+  const contents = await source.with((client) => contentsOf(client, [0, 3]));
+  expect(await contentsOf(there, [0, 3])).toEqual(contents);
+  await say(there, "INCR count:0");
+  there.close();
+  expect(torn).toEqual([]);
+  expect(work.reads).toBeGreaterThan(3);
+});
