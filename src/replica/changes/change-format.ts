@@ -202,8 +202,9 @@ export class ChangeWriter {
       copyBytes(args.bytes, args.view, offsets[index]!, bytes, view, at + 4, length);
       at += 4 + length;
     }
-    buffer.length = at;
     this.count++;
+    if (at <= this.bytesMax) buffer.length = at;
+    else this.isOver = true;
   }
 
   word(bytes: Uint8Array): void {

@@ -229,6 +229,21 @@ describe("commands without a rule", () => {
   });
 });
 
+test.each([
+  ["set", "k", "v"],
+  ["incr", "k"],
+])("a writer that is over grows no more: %s", (name, ...words) => {
+  const [out, { context }] = [new ChangeWriter(), new Direct()];
+  const { command, args } = operation(name, ...words);
+  out.bytesMax = 60;
+  const recorder = new ChangeRecorder(out);
+  recorder.run(command, context, args, new NullReply());
+  const { length } = out.buffer;
+  expect(out.isOver).toBe(false);
+  recorder.run(command, context, args, new NullReply());
+  expect([out.isOver, out.buffer.length]).toEqual([true, length]);
+});
+
 describe("bytes that are kept", () => {
   test("of changes", () => {
     const out = new ChangeWriter();

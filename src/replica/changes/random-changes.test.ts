@@ -44,8 +44,8 @@ class Copies {
       const missing = wanted.filter((line) => !got.includes(line));
       same(wrong, missing, `the copy ${copy === this.still ? "without" : "with"} time, ${what}`);
     }
-    const stored = sources.flatMap((one) => one.keys(0)).map((key) => JSON.stringify(key));
-    const left = this.still.keys(0).filter((key) => !stored.includes(JSON.stringify(key)));
+    const stored = new Set(sources.flatMap((one) => one.keys(0)).map((key) => JSON.stringify(key)));
+    const left = this.still.keys(0).filter((key) => !stored.has(JSON.stringify(key)));
     same(left, [], `keys whose end was not told, ${what}`);
   }
 }
