@@ -44,7 +44,8 @@ class Stream {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       request(`${url}/v1/changes?${query}`, { headers }, resolve).on("error", reject).end();
     });
-    expect([answer.statusCode, answer.headers["content-type"]]).toEqual([200, "text/event-stream"]);
+    const kind = `${answer.statusCode} ${answer.headers["content-type"]}`;
+    if (kind !== "200 text/event-stream") throw new Error(`no stream, but ${kind}`);
     return new Stream(answer);
   }
 

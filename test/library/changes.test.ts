@@ -314,7 +314,9 @@ describe("over sockets", () => {
     await killed;
     const [plain, named] = loops.map(({ seen }) => seen);
     await expect.poll(() => plain!.map(({ command }) => command![2]), SOON).toEqual(values);
-    await expect.poll(() => named, SOON).toEqual(plain);
+    // On a slow machine its lock may run out meanwhile: then the last second comes again.
+    const idsOf = (seen: readonly Change[]): string[] => [...new Set(seen.map(({ id }) => id))];
+    await expect.poll(() => idsOf(named!), SOON).toEqual(idsOf(plain!));
     await expect.poll(() => db.get("kvorum:consumer:n"), SOON).toBe(plain!.at(-1)!.id);
   });
 });

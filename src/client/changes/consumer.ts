@@ -59,6 +59,7 @@ export class Consumer {
         return { from: this.#position, lost: this.#lock.lost };
       } catch (error) {
         if (!isNotNow(error)) throw error;
+        await this.#link.pause(limits.lockLookMs);
       }
     }
   }
