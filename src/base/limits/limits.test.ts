@@ -7,6 +7,7 @@ import { betweenNodes } from "./between-nodes.ts";
 import { channels } from "./channels.ts";
 import { copies } from "./copies.ts";
 import { data } from "./data.ts";
+import { feed } from "./feed.ts";
 import { http } from "./http.ts";
 import { following } from "./following.ts";
 import { library } from "./library.ts";
@@ -29,6 +30,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Waits, and what is remembered": waits,
   "Copies at other nodes": copies,
   Backups: backups,
+  "The feed of changes": feed,
   Channels: channels,
   "Following another cluster": following,
   HTTP: http,
