@@ -1,5 +1,5 @@
 // Limits of a cluster that follows another one.
-import { KIB, type Limit, MIB } from "./limit.ts";
+import { KIB, type Limit } from "./limit.ts";
 
 /** Their names. */
 export type FollowingLimit =
@@ -13,7 +13,7 @@ export type FollowingLimit =
 /** What each of them says of itself. */
 export const following: Record<FollowingLimit, Limit> = {
   followBatchBytes: {
-    value: MIB,
+    value: 256 * KIB,
     unit: "bytes",
     protects: "readers at a cluster that follows: it applies so many changes in one step",
     beyond: "the next transaction begins another batch",

@@ -128,8 +128,8 @@ async function start(client: RespClient, words: string[], flags: FollowFlags): P
   const progress = new Progress();
   let report = await readReport(client, flags);
   const line = (): string => `${nameOf(flags)} ${followingWords(report)}`;
-  const { timeMs } = report;
-  // One that goes on says how it does when it has heard from the source again.
+  // The first moment may be that of a quiet source's last write: the next one tells more.
+  let { timeMs } = report;
   const isBusy = (): boolean =>
     report.state === "copying" ||
     (report.state === "following" && report.problem === null && report.timeMs === timeMs);
@@ -139,6 +139,7 @@ async function start(client: RespClient, words: string[], flags: FollowFlags): P
     else if (looks % (LINE_MS / LOOK_MS) === 0) process.stderr.write(`${line()}\n`);
     await pause(LOOK_MS);
     report = await readReport(client, flags);
+    timeMs ??= report.timeMs;
   }
   progress.end();
   tell(flags, report, line());
