@@ -92,7 +92,7 @@ groups:
           summary: "the newest backup is {{ $value | humanizeDuration }} old"
           runbook: docs/troubleshooting.md#the-backup-is-old
       # Only a cluster that follows another one has these metrics.
-      - alert: KvorumFollowerBehind
+      - alert: KvorumSecondRegionBehind
         expr: >-
           min by (job) (kvorum_following_behind_seconds) > 60
           or max by (job) (kvorum_following_connected) == 0
@@ -100,7 +100,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the cluster does not keep up with the one that it follows"
-          runbook: docs/troubleshooting.md#the-follower-is-behind
+          runbook: docs/troubleshooting.md#the-second-region-is-behind
       - alert: KvorumMemoryNearLimit
         expr: >-
           kvorum_data_bytes{state="live"} > on (instance) (0.9 * kvorum_data_limit_bytes)

@@ -8,6 +8,7 @@ import { itemsOf } from "../../src/cli/replies.ts";
 import { textOf } from "../../src/client/resp-client.ts";
 import { ReplyReader } from "../../src/resp/reply-reader.ts";
 import { contentsOf, run, say, succeed } from "../backup/tools.ts";
+import { hasPromtool, type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
@@ -15,6 +16,7 @@ import type { RespConnection } from "../support/resp-connection.ts";
 const lab = new Lab();
 const SECRET = "sesame-4711";
 const SOON = { timeout: 30_000, interval: 25 };
+const scrapes: Scrape[] = [];
 let source: KvorumServer;
 let follower: KvorumServer;
 let there: RespConnection;
@@ -45,6 +47,10 @@ async function arrived(): Promise<void> {
 
 function http(path: string, init?: RequestInit): Promise<Response> {
   return fetch(`http://127.0.0.1:${follower.port + 2_000}${path}`, init);
+}
+
+async function scrapeFollower(): Promise<void> {
+  scrapes.push(await scrape([`http://127.0.0.1:${follower.port + 2_000}`]));
 }
 
 test("what cannot be followed is refused by name", async () => {
@@ -103,17 +109,17 @@ test("clients read when all is there, and write in no way", async () => {
 test("what the source has prolonged in time is there, however late that is told", async () => {
   await say(
     there,
-    "SET kept 1 PX 1500",
+    "SET kept 1 PX 2500",
     "HSET h f 1",
-    "HPEXPIRE h 1500 FIELDS 1 f",
-    "SET gone 1 PX 1500",
+    "HPEXPIRE h 2500 FIELDS 1 f",
+    "SET gone 1 PX 2500",
   );
-  const dueMs = Date.now() + 1_700;
+  const dueMs = Date.now() + 2_600;
   await arrived();
   await say(there, "ACL SETUSER copier resetkeys %R~user:*");
-  await expect.poll(() => ask("INFO replication"), SOON).toContain("following_connected:0");
   await say(there, "APPEND kept 2", "PERSIST kept", "HPERSIST h FIELDS 1 f");
   await say(there, "SET late 1 PX 300", "PERSIST late");
+  await expect.poll(() => ask("INFO replication"), SOON).toContain("following_connected:0");
   expect(await succeed(lab, "status", "-p", follower.port)).toMatch(/held up: .*read all keys/);
   await pause(dueMs - Date.now());
   expect(await ask("EXISTS kept gone h")).toBe("0");
@@ -144,11 +150,19 @@ test("a value that is too long for the feed is read by itself", async () => {
 });
 
 test("who was away for too long copies anew", async () => {
+  await scrapeFollower();
   await say(there, "CONFIG SET log-keep no", "DEL jobs", "SET missed 1");
   await expect.poll(() => ask("INFO report"), SOON).toContain("keeps no changes");
+  await scrapeFollower();
   await say(there, "CONFIG SET log-keep 1gb");
   await arrived();
   expect(await contentsOf(here)).toEqual(await contentsOf(there));
+});
+
+test.skipIf(!hasPromtool)("the alert fires while it is held up", async () => {
+  const phases = scrapes.map((each) => ({ scrape: each, minutes: 3 }));
+  const expected = { 170: [], 350: ["KvorumSecondRegionBehind"] };
+  expect(await tryRules(lab.freshFolder("rules"), phases, expected)).toContain("SUCCESS");
 });
 
 test("it is promoted while the source is dead, and never shows the password", async () => {
@@ -159,7 +173,7 @@ test("it is promoted while the source is dead, and never shows the password", as
   expect(output).toMatch(/as of 20.*Z .*: what was written there later is not here/);
   expect(code).toBe(0);
   await say(here, "INCR a");
-  await expect.poll(() => ask("INFO stats"), SOON).toContain("expired_keys:1");
+  await expect.poll(() => ask("INFO keyspace"), SOON).toContain("expires=0");
   expect(follower.program.output).toContain("promoted: it follows no more");
   expect(follower.program.output).not.toContain(SECRET);
 });

@@ -80,6 +80,8 @@ test("each change comes once, and no transaction is seen half", { timeout: 180_0
   await goOn();
   work.isWanted = false;
   await Promise.all([...writers, reader]);
+  await db.set("last", "1");
+  await expect.poll(() => copy.get("last"), { timeout: 60_000 }).toBe("1");
 
   expect(await succeed(lab, "cluster", "promote", "--yes", "-p", ports[killed]!)).toContain(
     "all that was written there before this command",

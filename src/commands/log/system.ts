@@ -32,11 +32,11 @@ export const systemSetCommand: DataCommand = internalCommand("server", {
       reply.integer(-index);
       return;
     }
-    change(hash, isThere, args, 1);
+    putOrRemove(hash, isThere, args, 1);
     for (let at = 4; at + 1 < args.count; at += 2) {
       const shared = openShared(context.keyspace);
       context.systemChanges?.note(args.text(at), index);
-      change(
+      putOrRemove(
         shared,
         shared.find(args.bytes, args.view, args.offset(at), args.length(at)),
         args,
@@ -85,7 +85,7 @@ function holds(hash: HashValue, isThere: boolean, args: Args): boolean {
 }
 
 /** @param at The argument with the name, which was looked for; the value is the next one. */
-function change(hash: HashValue, isThere: boolean, args: Args, at: number): void {
+function putOrRemove(hash: HashValue, isThere: boolean, args: Args, at: number): void {
   if (args.count <= at + 1 || args.length(at + 1) === 0) {
     if (isThere) hash.remove();
     return;
