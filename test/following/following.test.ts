@@ -8,9 +8,10 @@ import { itemsOf } from "../../src/cli/replies.ts";
 import { textOf } from "../../src/client/resp-client.ts";
 import { ReplyReader } from "../../src/resp/reply-reader.ts";
 import { contentsOf, run, say, succeed } from "../backup/tools.ts";
-import { hasPromtool, type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
+import { type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { isInstalled } from "../support/redis-server.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 
 const lab = new Lab();
@@ -159,7 +160,7 @@ test("who was away for too long copies anew", async () => {
   expect(await contentsOf(here)).toEqual(await contentsOf(there));
 });
 
-test.skipIf(!hasPromtool)("the alert fires while it is held up", async () => {
+test.skipIf(!isInstalled("promtool"))("the alert fires while it is held up", async () => {
   const phases = scrapes.map((each) => ({ scrape: each, minutes: 3 }));
   const expected = { 170: [], 350: ["KvorumSecondRegionBehind"] };
   expect(await tryRules(lab.freshFolder("rules"), phases, expected)).toContain("SUCCESS");
