@@ -88,6 +88,7 @@ export const LOG_MESSAGES = [
   // Clients, users and settings
   "administrative act",
   "client closed",
+  "a Redis replica has to begin anew",
   "protocol error from client",
   "cross-protocol request from client",
   "command failed after its reply",

@@ -21,6 +21,7 @@ import { latencyFeature } from "./features/latency/feature.ts";
 import { monitorFeature } from "./features/monitor/feature.ts";
 import { notificationsFeature } from "./features/notifications/feature.ts";
 import { pauseFeature } from "./features/pause/feature.ts";
+import { replicasFeature } from "./features/replicas/feature.ts";
 import { scriptsFeature } from "./features/scripts/feature.ts";
 import { slowLogFeature } from "./features/slow-log/feature.ts";
 import { tracingFeature } from "./features/tracing/feature.ts";
@@ -56,6 +57,7 @@ export const features: readonly Feature[] = [
   { commands: nodeCommands },
   backupsFeature,
   followingFeature,
+  replicasFeature,
   transactionsFeature,
   { commands: [recordCommand] },
 ];

@@ -139,7 +139,7 @@ describe.skipIf(!isInstalled("redis-server"))("a real Redis", () => {
 
   test("wrong addresses and passwords are told", async () => {
     const own = `redis://127.0.0.1:${kvorum.port}`;
-    expect((await run(own))[1]).toContain("is a Kvorum, not a Redis");
+    expect((await run(own))[1]).toContain("is the target's own cluster");
     expect((await run(url, "-p", String(redis.port)))[1]).toContain("is no Kvorum");
     expect((await run("redis://127.0.0.1:1"))[1]).toContain("Redis: cannot connect to 127.0.0.1:1");
     expect((await run(`${url}/9`))[1]).toContain("has no keys in database 9");

@@ -11,7 +11,11 @@ export type BackupLimit =
   | "backupMomentMsMax"
   | "backupNotesMax"
   | "historyChangesMax"
-  | "restoredTokenMs";
+  | "restoredTokenMs"
+  | "redisReplicaSilentMsMax"
+  | "redisReplicaPauseMsMax"
+  | "redisReplicasAwayMax"
+  | "redisReplicaMarksMax";
 
 const HOUR_MS = 3_600_000;
 
@@ -76,5 +80,29 @@ export const backups: Record<BackupLimit, Limit> = {
     unit: "ms",
     protects: "memory: tokens of `KV.ONCE` in a backup are known for so long after a restore",
     beyond: "a write with such a token runs again",
+  },
+  redisReplicaSilentMsMax: {
+    value: 60_000,
+    unit: "ms",
+    protects: "a node from a Redis replica, or a `redis-cli --rdb`, that does not read or answer",
+    beyond: "its connection ends, and the next one gets its turn",
+  },
+  redisReplicaPauseMsMax: {
+    value: 30_000,
+    unit: "ms",
+    protects: "a node from a Redis replica that needs all data again and again: it waits each time",
+    beyond: "its pauses, which double from a second on, grow no more",
+  },
+  redisReplicasAwayMax: {
+    value: 16,
+    unit: "number",
+    protects: "memory: a node remembers where so many Redis replicas were that are not connected",
+    beyond: "the one that left first gets all data anew",
+  },
+  redisReplicaMarksMax: {
+    value: 1_024,
+    unit: "number",
+    protects: "memory: places from which a Redis replica can go on, one each second at most",
+    beyond: "one that comes back with an older offset gets all data anew",
   },
 };

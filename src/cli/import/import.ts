@@ -8,11 +8,11 @@ import { FAR_DATABASE, type ImportPlan, isWanted, type TargetPlan } from "./cont
 import { Journal } from "./replay/journal.ts";
 import { release } from "./replay/release.ts";
 import { Report } from "./report.ts";
-import { nameOf, runIdOf, type Survey, surveySource, surveyTarget } from "./survey.ts";
+import { nameOf, runIdOf, type Survey, surveyBoth } from "./survey.ts";
 
 /** Runs it and tells about it. @returns Whether all keys came over and are the same. */
 export async function runImport(plan: ImportPlan): Promise<boolean> {
-  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  const [source, target] = await surveyBoth(plan);
   const from = `${source.title} at ${nameOf(plan.source)}`;
   const where = plan.database === null ? "" : ` in database ${plan.database}`;
   if (keysIn(plan, source) === 0) throw new DbError("REFUSED", `${from} has no keys${where}`);

@@ -10,6 +10,8 @@ export interface Survey {
   readonly title: string;
   /** Another one after each start of the server. */
   readonly runId: string;
+  /** Of a Kvorum; else null. */
+  readonly clusterId: string | null;
   /** A node of a Redis Cluster, which holds only a part of the keys. */
   readonly isPart: boolean;
   /** Number of keys by database; empty ones are missing. */
@@ -18,19 +20,27 @@ export interface Survey {
   readonly bytes: number;
 }
 
-/** Looks at Redis. @throws DbError when it cannot be reached, refuses, or is a Kvorum. */
+/** Looks at source and target. @throws DbError as for each, and when they are one. */
+export async function surveyBoth(
+  plan: Record<"source" | "target", ClientAddress>,
+): Promise<[Survey, Survey]> {
+  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  if (source.clusterId !== target.clusterId) return [source, target];
+  const advice = "name the source behind redis://, and the target with -h and -p";
+  throw new DbError("REFUSED", `${nameOf(plan.source)} is the target's own cluster: ${advice}`);
+}
+
+/** Looks at Redis, or a Kvorum in its place. @throws DbError when it is not reached, or refuses. */
 export async function surveySource(address: ClientAddress): Promise<Survey> {
   const fields = await fieldsOf("Redis", address);
-  if (fields.has("kvorum_version")) {
-    const advice = "a Kvorum is copied as a whole, see Backups in docs/operating.md";
-    throw new DbError("REFUSED", `${nameOf(address)} is a Kvorum, not a Redis: ${advice}`);
-  }
+  if (fields.has("kvorum_version")) return ofKvorum(fields);
   const name = fields.get("server_name") === "valkey" ? "Valkey" : "Redis";
   const version = fields.get("valkey_version") ?? fields.get("redis_version") ?? "";
   const isPart = fields.get("cluster_enabled") === "1";
   const title = `${name} ${version}`.trim();
   const bytes = Number(fields.get("used_memory_dataset") ?? 0);
-  return { title, runId: fields.get("run_id") ?? "", isPart, keys: keysOf(fields), bytes };
+  const runId = fields.get("run_id") ?? "";
+  return { title, runId, clusterId: null, isPart, keys: keysOf(fields), bytes };
 }
 
 /** Looks at Kvorum. @throws DbError when it cannot be reached, refuses, or is something else. */
@@ -40,9 +50,14 @@ export async function surveyTarget(address: ClientAddress): Promise<Survey> {
     const advice = "say with -h and -p where Kvorum is";
     throw new DbError("REFUSED", `${nameOf(address)} is no Kvorum: ${advice}`);
   }
+  return ofKvorum(fields);
+}
+
+function ofKvorum(fields: ReadonlyMap<string, string>): Survey {
   const title = `Kvorum ${fields.get("kvorum_version")}`;
   const runId = fields.get("run_id") ?? "";
-  return { title, runId, isPart: false, keys: keysOf(fields), bytes: 0 };
+  const clusterId = fields.get("cluster_id") ?? runId;
+  return { title, runId, clusterId, isPart: false, keys: keysOf(fields), bytes: 0 };
 }
 
 /** See {@link Survey.runId}. */

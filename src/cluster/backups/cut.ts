@@ -37,9 +37,14 @@ export async function makeCut({ node, membership }: ClusterNode, level: number):
   return { clusterId, hashSeed, level, timeMs, shards, lastShard: plan.lastId, nodeId, addresses };
 }
 
-/** The time of such a cut, with the entries by which the shards of its plan have passed it. */
+/**
+ * The time of such a cut, with the entries by which the shards of its plan have passed it.
+ *
+ * @param onChosen Hears of the time while no copy here has passed it.
+ */
 export async function cutShards(
   node: KvorumNode,
+  onChosen?: (timeMs: number) => void,
 ): Promise<{ timeMs: number; plan: ShardPlan; places: LogPlace[] }> {
   const { order } = node.replicas;
   const plan = await planBehind(node, await placeOf(node, FIRST_SHARD));
@@ -49,6 +54,7 @@ export async function cutShards(
   // Their answers bring their order times along.
   await all(planned.slice(1));
   const timeMs = order.next();
+  onChosen?.(timeMs);
   failpoints.reached?.("backup.cut.chosen");
   // Else one cut after the other could drive the order faster than clocks go.
   if (planned.length > 1) await sleep(node.environment.scheduler, 1);

@@ -349,7 +349,7 @@ function takeBack(context: CommandContext, args: Args, reply: Reply): void {
 }
 
 /** Null: they are for an earlier lock of this loan; a step that came late has locked once more. */
-function changesFor(given: GivenLoan, back: Uint8Array): Uint8Array | null {
+export function changesFor(given: GivenLoan, back: Uint8Array): Uint8Array | null {
   if (!isLed(given) || back.length === 0) return back;
   if (back.length < LOCK_NUMBER_BYTES) throw damaged("what comes back");
   const isOwn = viewOf(back).getFloat64(0, true) === given.lockNumber;

@@ -56,6 +56,8 @@ export class Applier {
   /** Addresses of members as the cluster layer wrote them into configuration entries. */
   members = "";
   changes: ChangeKeeper | null = null;
+  /** Is called once, before the first entry with a later order time. */
+  atCut: { readonly timeMs: number; readonly reached: () => void } | null = null;
   readonly #runner: OperationRunner;
   readonly #batches: BatchRunner;
   readonly #header = emptyHeader();
@@ -148,6 +150,11 @@ export class Applier {
     const view = viewOf(data);
     const header = this.#header;
     readEntryHeader(view, header);
+    const { atCut } = this;
+    if (atCut !== null && header.orderMs > atCut.timeMs) {
+      this.atCut = null;
+      atCut.reached();
+    }
     this.#runner.beginEntry(header, index);
     if (header.ceilingMs > this.ceilingMs) this.ceilingMs = header.ceilingMs;
     const keyspace = this.keyspace;

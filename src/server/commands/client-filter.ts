@@ -19,7 +19,8 @@ function typeFilter(args: Args, index: number): ClientFilter | string {
   const type = word(args, index).toLowerCase();
   if (!TYPES.has(type)) return `ERR Unknown client type '${echoed(args, index)}'`;
   if (type === "pubsub") return ({ state }) => state.isSubscribed;
-  return ({ state }) => type === "normal" && !state.isSubscribed;
+  if (type === "replica" || type === "slave") return ({ state }) => state.isRedisReplica;
+  return ({ state }) => type === "normal" && !state.isSubscribed && !state.isRedisReplica;
 }
 
 /**

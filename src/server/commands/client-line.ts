@@ -5,7 +5,7 @@ import type { Session } from "../core/session.ts";
 /** A session's own state and objects, roughly, in bytes. */
 const SESSION_BYTES = 2048;
 /** In the order in which they are shown. */
-const FLAGS = "xbPOtRBeT".split("");
+const FLAGS = "SxbPOtRBeT".split("");
 
 /** The line on a session, without a line end. */
 export function clientLine(session: Session): string {

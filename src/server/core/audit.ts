@@ -18,6 +18,7 @@ const NOT_REPORTED = new RegExp(
     "^hotkeys.get$",
     "^cluster.(replicas|slaves|failover|forget)$",
     "^failover$",
+    "^replconf$",
     "^kv.shard",
     "^kv.follow",
     "^kv.backup.(?!begin)",

@@ -60,6 +60,8 @@ export interface Part {
   onAccepted?(session: Session): void;
   /** A client whose input stands still sends no more. */
   onInputEnded?(session: Session): void;
+  /** All that waited to be sent to a slow client has left. */
+  onDrained?(session: Session): void;
   /** QUIT: the client may take its time to hang up. */
   onQuit?(session: Session): void;
   /** RESET: the session is to be as it was when it was accepted. */

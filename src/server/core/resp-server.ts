@@ -28,7 +28,7 @@ import { SystemData } from "./system-data.ts";
 import { TurnReplies } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteRefusal } from "./admission.ts";
-import type { Following, KeyCounts, Publisher, Tracing } from "./services.ts";
+import type { Following, KeyCounts, Libraries, Publisher, Tracing } from "./services.ts";
 import { NO_USERS, type Users } from "./users.ts";
 
 /** Longer operations count at once towards the bytes that may be open. */
@@ -94,6 +94,7 @@ export class RespServer {
   /** What features do for others: a part puts itself here when it is made. */
   users: Users = NO_USERS;
   publisher: Publisher | null = null;
+  libraries: Libraries | null = null;
   tracing: Tracing | null = null;
   keyCounts: KeyCounts | null = null;
   /** Null also while this cluster follows no other. */

@@ -16,6 +16,14 @@ export interface Publisher {
   countListeners(scope: ChannelScope, channel: Uint8Array): number;
 }
 
+/** Keeps the libraries of functions. */
+export interface Libraries {
+  /** Rises whenever one comes, goes or changes. */
+  readonly version: number;
+  /** All of them, as FUNCTION DUMP gives them. */
+  dump(): Uint8Array;
+}
+
 /** Follows requests for OpenTelemetry. */
 export interface Tracing {
   /** Null until it is started. */

@@ -40,6 +40,7 @@ export class SessionState {
   /** Modes of the protocol in which a client is sent what it did not ask for. */
   isSubscribed = false;
   isMonitor = false;
+  isRedisReplica = false;
   /** Sees each of its commands that has the rights, before it runs; null: nobody does. */
   observer: ((entry: CommandEntry, args: Args) => void) | null = null;
   /** In RESP2 a client cannot tell messages from replies: who listens does little else. */
@@ -86,9 +87,9 @@ export class SessionState {
     this.written = new WrittenSlots(isDivided);
   }
 
-  /** It is sent what it did not ask for: messages, or what others run. */
+  /** It is sent what it did not ask for: messages, what others run, or the data. */
   get isListener(): boolean {
-    return this.isSubscribed || this.isMonitor;
+    return this.isSubscribed || this.isMonitor || this.isRedisReplica;
   }
 
   /** Takes a user's rights; not authenticated, it has none but to log in. */

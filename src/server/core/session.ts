@@ -83,6 +83,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   onDrain(): void {
+    for (const part of this.server.parts) part.onDrained?.(this);
     if (!this.holds.awaitsDrain) return;
     this.holds.awaitsDrain = false;
     this.resume();

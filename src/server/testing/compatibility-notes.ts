@@ -1,8 +1,6 @@
 // What the page on compatibility says of commands that are not there, or not in full: the reason,
 // and what to do instead. Whether a command is there comes from the tables, never from here.
 
-const INSTEAD_OF_REPLICATION =
-  "Not planned: copies follow by consensus. A node joins with `--join`; leaders are elected.";
 const NO_MODULES = "Not planned: modules are native libraries for Redis's own process.";
 
 /** Why commands of a group (`hash`) are missing, one reason for all that have none of their own. */
@@ -18,14 +16,16 @@ export const whyCommand: ReadonlyMap<string, string> = new Map([
   ["cluster|count-failure-reports", "Not planned: nodes do not gossip. See `CLUSTER NODES`."],
   ["module", NO_MODULES],
   ["script|debug", "Not planned: a script that stands still would hold up the node."],
-  ["psync", INSTEAD_OF_REPLICATION],
-  ["replconf", INSTEAD_OF_REPLICATION],
-  ["sync", INSTEAD_OF_REPLICATION],
 ]);
 
 /** What is missing of commands that are there: these are shown as "partial". */
 export const whyPartial: ReadonlyMap<string, string> = new Map([
-  ["client|kill", "No client is of the types MASTER and REPLICA."],
+  ["client|kill", "No client is of the type MASTER."],
+  [
+    "psync",
+    "For [a Redis that follows](moving-from-redis.md#going-back); needs `log-keep`. No `FAILOVER`.",
+  ],
+  ["sync", "For `redis-cli --rdb`: the file, and no commands behind it."],
   ["replicaof", "`NO ONE` alone. A node becomes a copy with `--join`."],
   ["slaveof", "`NO ONE` alone. A node becomes a copy with `--join`."],
   ["cluster|failover", "`FORCE` and `TAKEOVER` change nothing: a majority always agrees."],

@@ -8,7 +8,7 @@ import { keysText } from "../import-progress.ts";
 import { type Course, Journal } from "../replay/journal.ts";
 import { release } from "../replay/release.ts";
 import { Report } from "../report.ts";
-import { nameOf, type Survey, surveySource, surveyTarget } from "../survey.ts";
+import { nameOf, type Survey, surveyBoth, surveySource, surveyTarget } from "../survey.ts";
 import { EventFollower } from "./event-follower.ts";
 import type { Follower } from "./follower.ts";
 import { Replica } from "./replica.ts";
@@ -36,7 +36,7 @@ export interface Ending {
 
 /** Follows until clients may go over. @returns Whether they may: all came, and is the same. */
 export async function follow(plan: ImportPlan, ending: Ending): Promise<boolean> {
-  const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  const [source, target] = await surveyBoth(plan);
   const report = new Report(plan.signal);
   const journal = new Journal(plan, report);
   try {
@@ -148,7 +148,8 @@ async function followerOf(
   source: Survey,
 ): Promise<Follower> {
   const hasPosition = journal.course.stage !== "copying";
-  const replica = new Replica(plan, journal, report, { hasPosition, keys: keysIn(plan, source) });
+  const start = { hasPosition, keys: keysIn(plan, source), isKvorum: source.clusterId !== null };
+  const replica = new Replica(plan, journal, report, start);
   const refusal = await replica.connect();
   if (refusal === null) return replica;
   replica.stop();

@@ -18,7 +18,7 @@ export async function offsetOf(link: Link): Promise<{ stream: string; offset: nu
 
 /** Asks from its making to {@link close}. */
 export class LagMeter {
-  readonly #link: Link;
+  readonly #offsetNow: () => Promise<number>;
   readonly #samples = new Fifo<{ readonly offset: number; readonly timeMs: number }>();
   readonly #timer = setInterval(() => void this.#ask(), ASK_MS);
   readonly #startedMs = performance.now();
@@ -28,8 +28,8 @@ export class LagMeter {
   #isAsking = false;
   #trouble: string | null = null;
 
-  constructor(link: Link) {
-    this.#link = link;
+  constructor(offsetNow: () => Promise<number>) {
+    this.#offsetNow = offsetNow;
     void this.#ask();
   }
 
@@ -54,7 +54,7 @@ export class LagMeter {
     if (this.#isAsking) return;
     this.#isAsking = true;
     try {
-      const { offset } = await offsetOf(this.#link);
+      const offset = await this.#offsetNow();
       if (this.#first === -1) this.#first = offset;
       if (offset > this.#last) this.#samples.push({ offset, timeMs: performance.now() });
       this.#last = offset;

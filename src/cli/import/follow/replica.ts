@@ -4,6 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../../base/errors.ts";
 import { bytesText } from "../../../base/sizes.ts";
 import { RDB_END_MARK_BYTES } from "../../../commands/introspection/rdb-file-format.ts";
+import { numberOf } from "../../replies.ts";
 import { type ImportPlan, isPassing, patiently } from "../context.ts";
 import { loadKeys } from "../files/key-loader.ts";
 import { RdbFile } from "../files/rdb-file.ts";
@@ -45,6 +46,8 @@ export interface ReplicaStart {
   readonly hasPosition: boolean;
   /** How many keys Redis has, about. */
   readonly keys: number;
+  /** The source is a Kvorum. */
+  readonly isKvorum: boolean;
 }
 
 /** A {@link Follower} by PSYNC. */
@@ -55,6 +58,7 @@ export class Replica implements Follower {
   readonly #report: Report;
   readonly #source: Link;
   readonly #keys: number;
+  readonly #isKvorum: boolean;
   #hasPosition: boolean;
   #session: Session | null = null;
   #meter: LagMeter | null = null;
@@ -69,6 +73,7 @@ export class Replica implements Follower {
     this.#source = new Link("Redis", plan.source, 0);
     this.#hasPosition = start.hasPosition;
     this.#keys = start.keys;
+    this.#isKvorum = start.isKvorum;
   }
 
   get writes(): Writes {
@@ -122,7 +127,7 @@ export class Replica implements Follower {
   async catchUp(): Promise<void> {
     const { signal } = this.#plan;
     for (;;) {
-      const { stream, offset } = await patiently(this.#report, () => offsetOf(this.#source));
+      const { stream, offset } = await patiently(this.#report, () => this.#endOfStream());
       const translator = this.#translator;
       const isFollowed = (): boolean =>
         translator !== null &&
@@ -159,6 +164,13 @@ export class Replica implements Follower {
     this.#source.close();
   }
 
+  /** A Kvorum has a stream for each of its replicas. */
+  async #endOfStream(): Promise<{ stream: string; offset: number }> {
+    if (!this.#isKvorum) return offsetOf(this.#source);
+    const { stream } = this.#journal.course;
+    return { stream, offset: numberOf(await this.#source.ask("REPLCONF", "OFFSET", stream)) };
+  }
+
   async #ask(): Promise<Session> {
     if (this.#isStopped) throw new DbError("CLOSED", "the import has ended");
     const socket = await SourceSocket.open(this.#plan.source);
@@ -166,7 +178,7 @@ export class Replica implements Follower {
     this.#plan.signal.addEventListener("abort", hangUp);
     try {
       // Who does not know them does without.
-      await socket.ask("REPLCONF", "capa", "eof", "capa", "psync2");
+      await socket.ask("REPLCONF", "capa", "eof", "capa", "psync2", "capa", "kvorum");
       await socket.ask("REPLCONF", "version", VALKEY_RELEASE);
       const { course, point } = this.#journal;
       const goesOn = this.#hasPosition && course.stage === "following";
@@ -191,7 +203,7 @@ export class Replica implements Follower {
   async #follow({ socket, stream, copyOffset }: Session, isFirst: boolean): Promise<void> {
     const journal = this.#journal;
     const report = this.#report;
-    const meter = new LagMeter(this.#source);
+    const meter = new LagMeter(async () => (await this.#endOfStream()).offset);
     this.#meter = meter;
     // Behind a copy that came without a file, Redis waits for the first of these.
     const acknowledging = setInterval(() => {

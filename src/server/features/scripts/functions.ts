@@ -19,7 +19,7 @@ import {
 } from "../../commands/family.ts";
 import { actLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
-import { dumpLibraries, readLibraries } from "./library-payload.ts";
+import { readLibraries } from "./library-payload.ts";
 import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
 import {
   flagsOf,
@@ -100,7 +100,7 @@ function flush(session: Session, args: Args, reply: Reply): void {
 }
 
 function dump({ server }: Session, _args: Args, reply: Reply): void {
-  const payload = dumpLibraries(server.get(LibraryStore).all.map(({ source }) => source));
+  const payload = server.get(LibraryStore).dump();
   reply.bulk(payload, viewOf(payload), 0, payload.length);
 }
 

@@ -6,6 +6,8 @@ import { libraryName } from "../../../scripts/function-registry.ts";
 import type { ScriptFunction, ScriptLibrary } from "../../../scripts/script-engine.ts";
 import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import type { Libraries } from "../../core/services.ts";
+import { dumpLibraries } from "./library-payload.ts";
 
 /** Names of libraries in the system's data begin so. */
 const PREFIX = "library:";
@@ -32,7 +34,8 @@ export interface FoundFunction {
   readonly function: ScriptFunction;
 }
 
-export class LibraryStore implements Part {
+export class LibraryStore implements Part, Libraries {
+  version = 0;
   readonly #server: RespServer;
   readonly #libraries = new Map<string, ScriptLibrary>();
   /** By names in small letters: functions are found whatever the case. */
@@ -42,11 +45,16 @@ export class LibraryStore implements Part {
 
   constructor(server: RespServer) {
     this.#server = server;
+    server.libraries = this;
   }
 
   /** In the order of their names. */
   get all(): readonly ScriptLibrary[] {
     return [...this.#libraries.values()].sort((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  dump(): Uint8Array {
+    return dumpLibraries(this.all.map(({ source }) => source));
   }
 
   get functionCount(): number {
@@ -148,6 +156,7 @@ export class LibraryStore implements Part {
 
   onSystemData(changed: ReadonlySet<string>): void {
     const names = [...changed].filter((name) => name.startsWith(PREFIX));
+    if (names.length > 0) this.version++;
     // A function may have gone from one library to another.
     for (const name of names) this.#drop(name.slice(PREFIX.length));
     for (const name of names) {

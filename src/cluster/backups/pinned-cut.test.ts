@@ -1,0 +1,102 @@
+// Cuts that are read at a node of a simulated cluster, while transactions and moves are open.
+import { expect, test } from "vitest";
+import { nextTurn } from "../../platform/clock.ts";
+import type { KvorumNode } from "../node.ts";
+import { placeCopies } from "../placement/place-copies.ts";
+import { spreadPlan } from "../sharding/shard-plan.ts";
+import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
+import { PinnedCut } from "./pinned-cut.ts";
+
+const groupOf = (name: string, count = 8): string[] =>
+  Array.from({ length: count }, (_, at) => `${name}:${at}`);
+
+async function start(): Promise<DividedCluster> {
+  const cluster = await DividedCluster.of(1);
+  for (const number of MACHINES) cluster.nodeOf(number).replicas.order.isAllowed = true;
+  return cluster;
+}
+
+/** The values of all keys, by what their names begin with. */
+async function read(node: KvorumNode): Promise<Map<string, string[]>> {
+  const cut = await PinnedCut.take(node);
+  const groups = new Map<string, string[]>();
+  await cut.walk(
+    ({ keyspace }, _database, ref) => {
+      const text = (at: number, length: number): string =>
+        Buffer.from(keyspace.bytesOf(ref).subarray(at, at + length)).toString();
+      const [group = ""] = text(keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)).split(":");
+      const value = text(keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref));
+      groups.set(group, [...(groups.get(group) ?? []), value]);
+    },
+    () => nextTurn(node.environment.scheduler),
+  );
+  cut.release();
+  return groups;
+}
+
+/** Runs the commands of one round after the other, and cuts meanwhile. */
+async function cutBeside(
+  cluster: DividedCluster,
+  commandsOf: (round: number) => string[][],
+  check: (groups: Map<string, string[]>, answered: number) => void,
+): Promise<void> {
+  const state = { answered: 0, isOver: false };
+  const write = async (): Promise<void> => {
+    const client = cluster.client(1);
+    for (; !state.isOver; state.answered++) {
+      for (const words of commandsOf(state.answered + 1)) await client.run(...words);
+    }
+  };
+  const writing = write();
+  for (let count = 0; count < 12; count++) {
+    const { answered } = state;
+    check(await cluster.world.settle(read(cluster.nodeOf(1 + (count % 3)))), answered);
+  }
+  state.isOver = true;
+  await cluster.world.settle(writing);
+  for (const { replica } of cluster.nodeOf(2).shards.values()) {
+    expect(replica.applier.keyspace.store.pins.count).toBe(0);
+  }
+}
+
+const setAll = (keys: string[], value: number): string[] => [
+  "MSET",
+  ...keys.flatMap((key) => [key, String(value)]),
+];
+
+function expectWhole(values: string[] = []): void {
+  expect(values).toEqual(values.length === 0 ? [] : groupOf("").map(() => values[0]));
+}
+
+test("each key comes once, and no transaction by half, while slots move", async () => {
+  const cluster = await start();
+  await cluster.run(1, ...setAll(groupOf("still", 400), 0));
+  await cluster.change((plan) => spreadPlan(plan, 4, MACHINES));
+  await cutBeside(
+    cluster,
+    (round) => [setAll(groupOf("a"), round), setAll(groupOf("b"), 1), ["DEL", ...groupOf("b")]],
+    (groups, answered) => {
+      expect(groups.get("still")).toHaveLength(400);
+      expectWhole(groups.get("a"));
+      expectWhole(groups.get("b"));
+      expect(Number(groups.get("a")?.[0] ?? 0)).toBeGreaterThanOrEqual(answered);
+    },
+  );
+});
+
+test("no database is emptied by half", async () => {
+  await cutBeside(
+    await start(),
+    (round) => [setAll(groupOf("a"), round), ["FLUSHALL"]],
+    (groups) => expectWhole(groups.get("a")),
+  );
+});
+
+test("a node that is not to have all copies says where to go", async () => {
+  const cluster = await start();
+  await cluster.change((plan) => placeCopies({ ...plan, copies: 1 }, MACHINES));
+  const lacking = (): KvorumNode | undefined =>
+    MACHINES.map((number) => cluster.nodeOf(number)).find(({ shards }) => shards.size < 3);
+  await cluster.until("a copy has gone", () => lacking() !== undefined);
+  await expect(PinnedCut.take(lacking()!)).rejects.toThrow(/--replica yes.*kvorum export/);
+});

@@ -1,0 +1,248 @@
+// The keys of all shards at one cut, read in steps from the copies at this node while writes go on.
+// See docs/internals/redis-replicas.md.
+import { codeOf, DbError } from "../../base/errors.ts";
+import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import type { CommandContext } from "../../commands/command.ts";
+import {
+  type GivenLoan,
+  givenLoans,
+  type KeptLoan,
+  keptLoans,
+} from "../../commands/log/loan-book.ts";
+import { changesFor } from "../../commands/log/loans.ts";
+import { DATABASE_COUNT, type Keyspace, type Ref } from "../../keyspace/keyspace.ts";
+import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { readChanges } from "../../keyspace/memory/slots/key-changes.ts";
+import { RecordVisits } from "../../keyspace/memory/snapshots/record-visits.ts";
+import type { SnapshotStream } from "../../keyspace/memory/snapshots/stream.ts";
+import { isLoan } from "../../keyspace/ownership.ts";
+import { sleep } from "../../platform/clock.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
+import { ApplyContext } from "../../replica/apply/apply-context.ts";
+import type { KvorumNode } from "../node.ts";
+import type { Shard } from "../shard.ts";
+import { cutShards, notNow, whenApplied } from "./cut.ts";
+
+/** Of one step: about a millisecond of work. */
+const CHUNK_BYTES = 64 * 1024;
+const AGAIN_MS = 50;
+
+/** Sees each key once, also one whose time has come and that is not removed yet. */
+export type CutVisitor = (context: CommandContext, database: number, ref: Ref) => void;
+
+/** One shard at the cut. */
+interface ShardState {
+  readonly shard: Shard;
+  readonly applier: Applier;
+  readonly stream: SnapshotStream;
+  /** By slot: 0 when it is elsewhere, else the more the later it came. */
+  readonly claims: Uint32Array;
+  readonly given: readonly GivenLoan[];
+  readonly kept: readonly KeptLoan[];
+  readonly hasTimedFields: boolean;
+}
+
+/** It takes the place of one snapshot: its user has a turn of the node's transfers. */
+export class PinnedCut {
+  /** Order time. */
+  timeMs = 0;
+  /** Whether fields of some hash expire. */
+  hasTimedFields = false;
+  readonly #node: KvorumNode;
+  readonly #states = new Map<number, ShardState>();
+  /** By slot, the shard that has it. */
+  readonly #owners = new Uint32Array(SLOT_COUNT);
+  /** What transactions that have happened still owed their lenders: records, and all names. */
+  readonly #owed: MemoryKeyspace;
+  readonly #owedNames = new Set<string>();
+
+  private constructor(node: KvorumNode) {
+    this.#node = node;
+    this.#owed = emptyKeyspace(node);
+  }
+
+  /**
+   * Has all that was answered before the call, and no transaction by half.
+   *
+   * @throws DbError as {@link cutShards} and {@link requireAllShards}.
+   */
+  static async take(node: KvorumNode): Promise<PinnedCut> {
+    const { clock, scheduler } = node.environment;
+    // redis-cli does not ask again, and shards come or databases are emptied in a moment.
+    const endMs = clock.monotonicMs() + limits.backupLagMsMax;
+    for (; ; await sleep(scheduler, AGAIN_MS)) {
+      requireAllShards(node);
+      const cut = new PinnedCut(node);
+      try {
+        await cut.#pin();
+        cut.#settle();
+        return cut;
+      } catch (error) {
+        cut.release();
+        if (codeOf(error) !== "REFUSED" || clock.monotonicMs() > endMs) throw error;
+      }
+    }
+  }
+
+  /**
+   * @param rest Awaited between steps; what it throws ends the walk.
+   * @throws DbError `REFUSED` when a copy has gone meanwhile; `VALUE_CORRUPT`.
+   */
+  async walk(visit: CutVisitor, rest: () => Promise<void>): Promise<void> {
+    const keyspace = emptyKeyspace(this.#node);
+    const context = new ApplyContext(keyspace);
+    const room = new Uint8Array(CHUNK_BYTES);
+    for (const state of [...this.#states.values(), null]) {
+      const stream = state?.stream ?? this.#owed.pin();
+      const records = new RecordVisits(keyspace, (database, ref) => {
+        if (database >= DATABASE_COUNT) return;
+        if (state !== null && !this.#counts(state.shard.id, keyspace, database, ref)) return;
+        context.beginRead(database, 0, Infinity);
+        visit(context, database, ref);
+      });
+      for (;;) {
+        this.#requireCopy(state);
+        await stream.prepare();
+        this.#requireCopy(state);
+        const length = stream.next(room);
+        if (length === 0) break;
+        records.add(room.subarray(0, length));
+        await rest();
+      }
+    }
+  }
+
+  /** Always the last call. */
+  release(): void {
+    for (const { stream } of this.#states.values()) stream.release();
+  }
+
+  async #pin(): Promise<void> {
+    const watched: Applier[] = [];
+    try {
+      const { plan, places } = await cutShards(this.#node, (timeMs) => {
+        this.timeMs = timeMs;
+        for (const shard of this.#node.shards.values()) {
+          const { applier } = shard.replica;
+          invariant(applier.atCut === null, "cuts are pinned one after the other");
+          invariant(applier.orderMs <= timeMs, "a node has heard of all that it has applied");
+          const reached = (): void => void this.#states.set(shard.id, stateOf(shard, applier));
+          applier.atCut = { timeMs, reached };
+          watched.push(applier);
+        }
+      });
+      for (const [at, { id: shard }] of plan.shards.entries()) {
+        if (!this.#node.shards.has(shard)) throw notNow(`shard ${shard} has no copy here yet`);
+        await whenApplied(this.#node, shard, places[at]!.index);
+        if (!this.#states.has(shard)) throw replaced(shard);
+      }
+    } finally {
+      for (const applier of watched) applier.atCut = null;
+    }
+  }
+
+  /** Ends what was open between shards as the cut says. */
+  #settle(): void {
+    const states = [...this.#states.values()];
+    const best = new Uint32Array(SLOT_COUNT);
+    for (const { shard, claims } of states) {
+      for (let slot = 0; slot < SLOT_COUNT; slot++) {
+        if (claims[slot]! <= best[slot]!) continue;
+        best[slot] = claims[slot]!;
+        this.#owners[slot] = shard.id;
+      }
+    }
+    if (best.includes(0)) throw notNow(`no shard has slot ${best.indexOf(0)}`);
+    const owed = this.#owed;
+    for (const changes of states.flatMap((state) => this.#owedTo(state))) {
+      const { wholes, removed } = readChanges(changes);
+      if (wholes.length > 0) throw notNow("databases are being emptied or swapped");
+      for (const { database, key } of removed) this.#owedNames.add(nameOf(database, key));
+      owed.loans.take(changes);
+    }
+    for (let database = 0; database < DATABASE_COUNT; database++) {
+      owed.walk(database, { slot: 0, hash: 0 }, (ref) => {
+        this.#owedNames.add(nameOf(database, keyOf(owed, ref)));
+        return true;
+      });
+    }
+    this.hasTimedFields = hasTimedFields(owed) || states.some((state) => state.hasTimedFields);
+  }
+
+  /** Of loans that are out: a home has a record of those that have happened. */
+  #owedTo({ shard, given }: ShardState): Uint8Array[] {
+    return given.flatMap((loan) => {
+      const isSame = ({ coordinator, number }: KeptLoan): boolean =>
+        coordinator === loan.coordinator && number === loan.number;
+      const outcomes = this.#states.get(loan.home)?.kept.find(isSame)?.outcomes;
+      const back = outcomes?.find((outcome) => outcome.shard === shard.id)?.changes;
+      const changes = back !== undefined && isLoan(loan.lock) ? changesFor(loan, back) : null;
+      return changes === null ? [] : [changes];
+    });
+  }
+
+  /** False: a taker or a home has a later state of this key. */
+  #counts(shard: number, keyspace: Keyspace, database: number, ref: Ref): boolean {
+    if (this.#states.size === 1) return true;
+    const slot = slotOf(keyspace.viewOf(ref), keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
+    if (this.#owners[slot] !== shard) return false;
+    const names = this.#owedNames;
+    return names.size === 0 || !names.has(nameOf(database, keyOf(keyspace, ref)));
+  }
+
+  /** Files of values go with a state that is given up. */
+  #requireCopy(state: ShardState | null): void {
+    if (state === null) return;
+    const { shard, applier } = state;
+    const isSame = this.#node.shards.get(shard.id) === shard && shard.replica.applier === applier;
+    if (!isSame || shard.replica.raft.isStateLost) throw replaced(shard.id);
+  }
+}
+
+/** @throws DbError `REFUSED`, with the ways out, when this node is not to have all copies. */
+export function requireAllShards({ shardSet, shards, identity }: KvorumNode): void {
+  const far = shardSet.plan.shards.find(
+    ({ id, nodes }) => nodes?.includes(identity.nodeId) === false && !shards.has(id),
+  );
+  if (far === undefined) return;
+  const ways = "ask a node with --replica yes, which has all shards, or use kvorum export";
+  throw new DbError(
+    "REFUSED",
+    `ERR node ${identity.nodeId} has no copy of shard ${far.id}: ${ways}`,
+  );
+}
+
+function replaced(shard: number): DbError {
+  return notNow(`the copy of shard ${shard} at this node was replaced meanwhile`);
+}
+
+function stateOf(shard: Shard, applier: Applier): ShardState {
+  const { keyspace } = applier;
+  const { ownership } = keyspace;
+  const claims = new Uint32Array(SLOT_COUNT);
+  for (const slot of ownership.slots) claims[slot] = 1 + ownership.movesOf(slot);
+  const [given, kept] = [givenLoans(keyspace), keptLoans(keyspace)];
+  const timed = hasTimedFields(keyspace);
+  return { shard, applier, stream: keyspace.pin(), claims, given, kept, hasTimedFields: timed };
+}
+
+function hasTimedFields({ store }: MemoryKeyspace): boolean {
+  return store.databases.some(({ timedHashes }) => timedHashes > 0);
+}
+
+/** Its time stands at 0: nothing has expired there. */
+function emptyKeyspace({ identity }: KvorumNode): MemoryKeyspace {
+  const [seed0, seed1] = identity.hashSeed;
+  return new MemoryKeyspace({ seed0, seed1 });
+}
+
+function keyOf(keyspace: Keyspace, ref: Ref): Uint8Array {
+  const at = keyspace.keyOffsetOf(ref);
+  return keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref));
+}
+
+function nameOf(database: number, key: Uint8Array): string {
+  return `${database} ${Buffer.from(key).toString("latin1")}`;
+}

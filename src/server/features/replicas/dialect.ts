@@ -1,0 +1,153 @@
+// What a replica understands, and the feed's commands in those words. A replica that fails at a
+// command only writes that into its own log: so none is sent that it may not know.
+import { viewOf } from "../../../base/bytes.ts";
+import { DbError } from "../../../base/errors.ts";
+import { writeDumped } from "../../../commands/introspection/dump.ts";
+import { PayloadWriter } from "../../../commands/introspection/payload-writer.ts";
+import {
+  type DumpReader,
+  FOOTER_BYTES,
+  RDB_VERSION_OF_STREAMS,
+  RDB_VERSION_REDIS8,
+  RDB_VERSION_VALKEY,
+  RDB_VERSION_WRITTEN,
+  RdbStreamType,
+} from "../../../commands/introspection/rdb-format.ts";
+import { restoreCommand } from "../../../commands/introspection/restore.ts";
+import { Semantics } from "../../../commands/semantics.ts";
+import { CommandTable, dataCommands } from "../../../commands/table.ts";
+import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { ApplyContext } from "../../../replica/apply/apply-context.ts";
+import { argsOf } from "../../../resp/argument-words.ts";
+import { NullReply } from "../../../resp/reply.ts";
+
+/** What the other side has said of itself by REPLCONF. */
+export interface Greeting {
+  /** Where a replica listens; null: it is no replica. */
+  port: number | null;
+  /** It takes a file whose length is not told before. */
+  takesMarks: boolean;
+  /** The first number of a Valkey's release, which it tells from 8 on; else 0. */
+  valkey: number;
+  /** It can do what came with Redis 8. */
+  isRedis8: boolean;
+  /** It is `kvorum import`. */
+  isKvorum: boolean;
+  wantsKeys: boolean;
+}
+
+/** Before it has said anything. */
+export const NO_GREETING: Readonly<Greeting> = {
+  port: null,
+  takesMarks: false,
+  valkey: 0,
+  isRedis8: false,
+  isKvorum: false,
+  wantsKeys: true,
+};
+
+const VALKEY_WITH_TIMED_FIELDS = 9;
+const TIMES_OF_FIELDS = new Set(["hpexpireat", "hpersist"]);
+/** Writes that came later than Redis 7.0. */
+const RECENT = new CommandTable(dataCommands.filter(({ since }) => Number.parseFloat(since) > 7));
+const RESTORE = Buffer.from("RESTORE");
+const PAYLOAD = 3;
+
+/**
+ * Redis 7.0 to 7.4 greet alike. So they get the oldest forms until fields expire, and then a file
+ * that those refuse who do not know that.
+ *
+ * @throws DbError `REFUSED` when it is known not to.
+ */
+export function readerOf({ valkey, isRedis8 }: Greeting, hasTimedFields: boolean): DumpReader {
+  if (valkey >= VALKEY_WITH_TIMED_FIELDS) return "valkey9";
+  if (valkey === 0) return isRedis8 || hasTimedFields ? "any" : "redis7";
+  if (!hasTimedFields) return "redis7";
+  const ways = "take Valkey 9, or kvorum export --for redis7";
+  throw new DbError(
+    "REFUSED",
+    `ERR fields of hashes expire, which Valkey ${valkey} lacks: ${ways}`,
+  );
+}
+
+/** Of a replica's file: who loads it knows all that may follow. */
+export const VERSION_FOR: Readonly<Record<DumpReader, number>> = {
+  redis7: RDB_VERSION_WRITTEN,
+  any: RDB_VERSION_REDIS8,
+  valkey9: RDB_VERSION_VALKEY,
+};
+
+/** Of a file that is kept: it loses nothing, and most servers load it. */
+export function versionOfFile(reader: DumpReader, hasTimedFields: boolean): number {
+  return hasTimedFields ? VERSION_FOR[reader] : RDB_VERSION_OF_STREAMS;
+}
+
+/** Of one stream. The same command always becomes the same bytes. */
+export class Dialect {
+  /** It has failed at a field that expires. */
+  lacksTimedFields = false;
+  readonly #reader: DumpReader;
+  readonly #knowsAll: boolean;
+  #context: ApplyContext | null = null;
+
+  constructor(reader: DumpReader, knowsAll: boolean) {
+    this.#reader = reader;
+    this.#knowsAll = knowsAll;
+  }
+
+  /** @throws DbError as {@link cannotTell}. */
+  translate(command: readonly Uint8Array[]): readonly Uint8Array[] {
+    if (this.#knowsAll) return command;
+    const first = command[0]!;
+    if (RESTORE.equals(first) && !this.#reads(command[PAYLOAD]!)) {
+      return command.with(PAYLOAD, this.#dumpAgain(command[PAYLOAD]!));
+    }
+    const name = RECENT.lookup(first, 0, first.length)?.name;
+    if (name === undefined) return command;
+    if (!TIMES_OF_FIELDS.has(name)) throw cannotTell(`it may not know ${name.toUpperCase()}`);
+    this.#requireTimedFields();
+    return command;
+  }
+
+  #requireTimedFields(): void {
+    if (this.#reader !== "redis7") return;
+    this.lacksTimedFields = true;
+    throw cannotTell("a field of a hash expires, which needs Redis 7.4 or Valkey 9");
+  }
+
+  #reads(payload: Uint8Array): boolean {
+    const version = viewOf(payload).getUint16(payload.length - FOOTER_BYTES, true);
+    if (this.#reader === "any") return version <= RDB_VERSION_REDIS8;
+    const isOld = this.#reader === "redis7";
+    const typeMax = isOld ? RdbStreamType.redis7 : RdbStreamType.redis72;
+    return (
+      payload[0]! <= typeMax && version <= (isOld ? RDB_VERSION_WRITTEN : RDB_VERSION_OF_STREAMS)
+    );
+  }
+
+  #dumpAgain(payload: Uint8Array): Uint8Array {
+    // Its time stands at 0: nothing expires on the way.
+    const context = (this.#context ??= new ApplyContext(
+      new MemoryKeyspace({ seed0: 0, seed1: 0 }),
+    ));
+    const { keyspace } = context;
+    const args = argsOf(["", "key", "0", payload]);
+    context.semantics = Semantics.payloadsOfToday;
+    context.beginWrite(0);
+    restoreCommand.apply(context, args, new NullReply());
+    const ref = keyspace.peek(0, args.view, args.offset(1), args.length(1));
+    if (ref === 0) throw cannotTell("a value cannot be put into its words");
+    const hasTimedFields = keyspace.store.arena.hasTimedFields(ref);
+    const out = new PayloadWriter();
+    out.end(writeDumped(context, args, ref, out, this.#reader));
+    keyspace.remove(0, args.bytes, args.view, args.offset(1), args.length(1));
+    while (keyspace.needsCleaning && keyspace.cleanStep(1));
+    if (hasTimedFields) this.#requireTimedFields();
+    return out.bytes.subarray(0, out.byteCount);
+  }
+}
+
+/** The error for a change that a replica gets only with all data. */
+export function cannotTell(why: string): DbError {
+  return new DbError("TOO_OLD", why);
+}

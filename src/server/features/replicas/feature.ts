@@ -1,0 +1,169 @@
+// REPLCONF, SYNC and PSYNC: `redis-cli --rdb`, and a Redis or Valkey that follows this cluster.
+import { codeOf } from "../../../base/errors.ts";
+import { integerArgument } from "../../../commands/arguments.ts";
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { echoed, family, word } from "../../commands/family.ts";
+import type { Feature } from "../../core/feature.ts";
+import { deferReply } from "../../core/late-replies.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { Session } from "../../core/session.ts";
+import type { InfoField } from "../../info/section.ts";
+import type { Greeting } from "./dialect.ts";
+import { RedisReplicas } from "./redis-replicas.ts";
+
+const PORT_MAX = 65_535;
+const NOT_ALL_KEYS = "NOPERM this takes all data: the user needs the right to read all keys (%R~*)";
+const NO_MARKS =
+  "ERR the length of the file is not known before: send REPLCONF capa eof, or use kvorum export";
+
+function replconf(session: Session, args: Args, reply: Reply): void {
+  const replicas = session.server.get(RedisReplicas);
+  if (args.count % 2 === 0) return reply.error(SYNTAX_ERROR);
+  if (args.count === 3 && args.is(1, "OFFSET")) return tellOffset(session, word(args, 2));
+  const link = replicas.links.get(session);
+  if (link !== undefined) {
+    // Replicas get no replies.
+    const offset = args.count > 2 && args.is(1, "ACK") ? integerArgument(args, 2) : NaN;
+    if (offset >= 0) link.onAcknowledged(offset);
+    return reply.ok();
+  }
+  const greeting = replicas.greetingOf(session);
+  for (let at = 1; at < args.count; at += 2) {
+    const error = note(greeting, args, at);
+    if (error !== null) return reply.error(error);
+  }
+  reply.ok();
+}
+
+/** Takes one option with its value; returns what is wrong with them. */
+function note(greeting: Greeting, args: Args, at: number): string | null {
+  const value = word(args, at + 1).toLowerCase();
+  switch (word(args, at).toLowerCase()) {
+    case "listening-port": {
+      const port = integerArgument(args, at + 1);
+      if (!(port >= 0 && port <= PORT_MAX)) return NOT_AN_INTEGER;
+      greeting.port = port;
+      return null;
+    }
+    case "capa":
+      greeting.takesMarks ||= value === "eof";
+      greeting.isRedis8 ||= value === "rdb-channel-repl";
+      greeting.isKvorum ||= value === "kvorum";
+      return null;
+    case "version":
+      greeting.valkey = Number.parseInt(value) || 0;
+      return null;
+    case "rdb-filter-only":
+      if (value !== "functions")
+        return `ERR Unsupported rdb-filter-only option: ${echoed(args, at + 1)}`;
+      greeting.wantsKeys = false;
+      return null;
+    case "rdb-only":
+    case "ip-address":
+    case "ack":
+      return null;
+    default:
+      return `ERR Unrecognized REPLCONF option: ${echoed(args, at)}`;
+  }
+}
+
+/** `INFO` has the offset of the log, which is not that of any replica. */
+function tellOffset(session: Session, id: string): void {
+  const answer = deferReply(session);
+  const finish = async (): Promise<void> => {
+    try {
+      const offset = await session.server.get(RedisReplicas).offsetOf(id);
+      answer((reply) => reply.integer(offset));
+    } catch (error) {
+      if (codeOf(error) === null) throw error;
+      answer((reply) => reply.error((error as Error).message));
+    }
+  };
+  void finish();
+}
+
+/** Null: it may have the data. */
+function refusalOf(session: Session): string | null {
+  const replicas = session.server.get(RedisReplicas);
+  if (replicas.links.has(session)) return "ERR this connection gets the data already";
+  if (!session.state.user.mayReadAll) return NOT_ALL_KEYS;
+  return replicas.greetingOf(session).takesMarks ? null : NO_MARKS;
+}
+
+function sync(session: Session, _args: Args, reply: Reply): void {
+  const refusal = refusalOf(session);
+  if (refusal === null) session.server.get(RedisReplicas).sync(session);
+  else reply.error(refusal);
+}
+
+function psync(session: Session, args: Args, reply: Reply): void {
+  const replicas = session.server.get(RedisReplicas);
+  const greeting = replicas.greetingOf(session);
+  const next = integerArgument(args, 2);
+  const isOdd = args.count > 3 || !greeting.wantsKeys;
+  const refusal = Number.isNaN(next) ? NOT_AN_INTEGER : isOdd ? SYNTAX_ERROR : refusalOf(session);
+  if (refusal === null) replicas.follow(session, word(args, 1), next - 1);
+  else reply.error(refusal);
+}
+
+/** Not among `connected_slaves`: clients would read there, and they count for no WAIT. */
+function infoFields(server: RespServer): InfoField[] {
+  const replicas = server.get(RedisReplicas);
+  const lines = [...replicas.links.values()].map((link, place): InfoField => {
+    const { phase, acknowledged, history, silentMs } = link;
+    const offsets = `offset=${acknowledged ?? 0},sent=${history?.end ?? 0}`;
+    const lag = Math.floor(silentMs / 1000);
+    return [
+      `redis_replica${place}`,
+      `${replicas.addressOf(link)},state=${phase},${offsets},lag=${lag}`,
+    ];
+  });
+  return [["redis_replicas", lines.length], ...lines];
+}
+
+const TAKES_DATA = {
+  flags: ["admin", "noscript", "no_multi"],
+  barrier: true,
+  complexity: "O(N) in the bytes of all data, in steps",
+} as const;
+
+const commands = family("server", [
+  {
+    name: "replconf",
+    arity: -1,
+    flags: ["admin", "noscript", "loading", "stale", "allow_busy"],
+    outsideTransactions: true,
+    summary: "What a Redis replica says of itself; `OFFSET id` tells where its stream ends now.",
+    syntax: "[option value [option value ...]]",
+    since: "3.0.0",
+    run: replconf,
+  },
+  {
+    ...TAKES_DATA,
+    name: "sync",
+    summary: "All data of the cluster at one moment, as a file of Redis.",
+    since: "1.0.0",
+    run: sync,
+  },
+  {
+    ...TAKES_DATA,
+    name: "psync",
+    arity: -3,
+    summary:
+      "For a Redis replica: all data and every change behind them, or those behind an offset.",
+    syntax: "replicationid offset:integer",
+    since: "2.8.0",
+    run: psync,
+  },
+]);
+
+export const replicasFeature: Feature = {
+  parts: [RedisReplicas],
+  commands,
+  infoAfter: { repl_backlog_histlen: infoFields },
+  attach: (server, { node }) => {
+    server.get(RedisReplicas).node = node;
+  },
+};

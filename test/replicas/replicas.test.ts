@@ -1,0 +1,271 @@
+// `redis-cli --rdb` and REPLICAOF, with the real programs. REDIS8_SERVER and VALKEY9_SERVER name
+// those of later releases, which then follow too.
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { dirname, join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { save, say } from "../backup/tools.ts";
+import { change, fill } from "../import/all-types.ts";
+import { contentsOf } from "../import/contents.ts";
+import { Importer } from "../import/importer.ts";
+import { DevCluster } from "../support/dev-cluster.ts";
+import { divide } from "../support/divided.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import { RespConnection } from "../support/resp-connection.ts";
+import { Transfers, transfersIn } from "./transfers.ts";
+
+const KEEPS = ["--log-keep", "1gb"];
+const SOON = { timeout: 60_000, interval: 20 };
+const { REDIS8_SERVER: redis8, VALKEY9_SERVER: valkey9 } = process.env;
+const hasRedis = isInstalled("redis-server") && isInstalled("redis-cli");
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+async function fetchFile(port: number, flag = "--rdb", ...more: string[]): Promise<string> {
+  const file = join(lab.freshFolder("rdb"), "dump.rdb");
+  await promisify(execFile)("redis-cli", ["-p", String(port), ...more, flag, file]);
+  return file;
+}
+
+async function startRedis(flags: string[], command?: string): Promise<RespConnection> {
+  const redis = await RedisServer.start(lab, flags, command);
+  onTestFinished(() => redis.stop());
+  return redis.connect();
+}
+
+/** Redis 7.0 refuses version 11 by its number, and reads all of it but idle consumers. */
+async function load(file: string): Promise<RespConnection> {
+  const bytes = readFileSync(file);
+  expect(bytes.toString("latin1", 0, 9)).toBe("REDIS0011");
+  bytes.write("REDIS0010");
+  writeFileSync(file, bytes.fill(0, bytes.length - 8));
+  return startRedis(["--dir", dirname(file), "--sanitize-dump-payload", "yes"]);
+}
+
+function follow(port: number, command?: string): Promise<RespConnection> {
+  // A command that fails there ends it.
+  const strict = ["--propagation-error-behavior", "panic"];
+  return startRedis(["--replicaof", "127.0.0.1", String(port), ...strict], command);
+}
+
+async function field(connection: RespConnection, name: string): Promise<string> {
+  return new RegExp(`^${name}:(.*)\r$`, "m").exec((await connection.call("INFO")).text)?.[1] ?? "";
+}
+
+/** A new one for each full copy. */
+const streamOf = (replica: RespConnection): Promise<string> => field(replica, "master_replid");
+
+async function expectSame(source: RespConnection, ...replicas: RespConnection[]): Promise<void> {
+  const now = String(Math.random());
+  await source.call("SET", "now", now);
+  const contents = await contentsOf(source);
+  for (const replica of replicas) {
+    await expect.poll(async () => (await replica.call("GET", "now")).text, SOON).toBe(now);
+    expect(await contentsOf(replica)).toEqual(contents);
+  }
+}
+
+/** All types, as far as Redis 7.0 has them. */
+async function fillPlainly(client: RespConnection): Promise<void> {
+  await fill(client, false);
+  const words = Array.from({ length: 1500 }, (_, at) => `${at}`.padEnd(1000, "x"));
+  await client.pipeline([
+    ["DEL", "hash:timed", "hash:timed-table"],
+    ["XGROUP", "DELCONSUMER", "stream", "readers", "cid"],
+    ["SET", "large:string", words.join("")],
+    ["RPUSH", "large:list", ...words],
+    ["SADD", "large:set", ...words],
+    ["ZADD", "large:zset", ...words.flatMap((word, at) => [at, word])],
+    ["HSET", "large:hash", ...words.flatMap((word, at) => [at, word])],
+    ...words.map((word) => ["XADD", "large:stream", "*", "word", word]),
+  ]);
+}
+
+describe.skipIf(!hasRedis)("a node without log-keep, on disk", () => {
+  let server: KvorumServer;
+  let client: RespConnection;
+
+  beforeAll(async () => {
+    server = await KvorumServer.start(lab, { fsync: "no", engine: "disk" });
+    client = await server.connect();
+    await fillPlainly(client);
+    await save(client);
+  });
+  afterAll(() => server.stop());
+
+  it("gives redis-cli all types, databases and functions", async () => {
+    const contents = await contentsOf(client);
+    const [all, functions] = await Promise.all([
+      fetchFile(server.port),
+      fetchFile(server.port, "--functions-rdb"),
+    ]);
+    expect(await contentsOf(await load(all))).toEqual(contents);
+    const libraries = Object.keys(await contentsOf(await load(functions)));
+    expect(libraries.toSorted()).toEqual(["library first", "library second"]);
+  });
+
+  it("waits for a slow reader, whose turn ends with its connection", async () => {
+    await say(client, ...Array.from({ length: 40 }, (_, at) => `SETRANGE big:${at} 1000000 x`));
+    const slow = connect(server.port, "127.0.0.1").pause();
+    slow.write("REPLCONF capa eof\r\nSYNC\r\n");
+    await expect.poll(() => field(client, "redis_replica0"), SOON).toContain("state=send_bulk");
+    const next = fetchFile(server.port);
+    await expect.poll(() => field(client, "redis_replica1"), SOON).toContain("state=wait_bgsave");
+    await pause(200);
+    const { text } = await client.call("CLIENT", "LIST", "TYPE", "replica");
+    expect(text).toContain("flags=S");
+    expect(Number(/omem=(\d+)/.exec(text)![1])).toBeLessThan(1_000_000);
+    expect(Number(/tot-net-out=(\d+)/.exec(text)![1])).toBeLessThan(30_000_000);
+    await say(client, "FLUSHALL", "HSET timed a 1", "HEXPIRE timed 1000 FIELDS 1 a");
+    slow.destroy();
+    const file = await next;
+    expect(readFileSync(file).toString("latin1", 0, 9)).toBe("REDIS0012");
+    expect(await new Importer(lab, server.port).run(file, "--compare")).toMatchObject({ 0: 0 });
+  });
+
+  it("refuses what it cannot do, and who may not read all", async () => {
+    const other = await server.connect();
+    expect(await other.ask("SYNC")).toContain("REPLCONF capa eof, or use kvorum export");
+    expect(await other.ask("REPLCONF", "capa")).toContain("syntax");
+    expect(await other.ask("REPLCONF", "other", "1")).toContain("Unrecognized");
+    await say(other, "REPLCONF capa eof");
+    expect(await other.ask("PSYNC", "?", "x")).toContain("not an integer");
+    // Redis tries SYNC next, and would take the silence behind the file for no changes.
+    const socket = connect(server.port, "127.0.0.1");
+    let heard = "";
+    socket.on("data", (bytes) => (heard += String(bytes)));
+    socket.write("REPLCONF capa eof\r\nPSYNC ? -1\r\nSYNC\r\n");
+    await expect.poll(() => heard, SOON).toMatch(/-NOFEED .*log-keep.*-ERR .*needs PSYNC/s);
+    socket.destroy();
+    await say(client, "ACL SETUSER some on nopass +@all ~some:*");
+    await say(client, "ACL SETUSER reader on nopass +@all -@admin ~*");
+    await say(other, "RESET", "REPLCONF capa eof", "AUTH some x");
+    expect(await other.ask("SYNC")).toContain("the right to read all keys");
+    await say(other, "AUTH reader x");
+    expect(await other.ask("SYNC")).toContain("NOPERM");
+  });
+});
+
+describe.skipIf(!hasRedis)("a node with log-keep", () => {
+  let server: KvorumServer;
+  let client: RespConnection;
+
+  beforeAll(async () => {
+    server = await KvorumServer.start(lab, { fsync: "no", flags: KEEPS });
+    client = await server.connect();
+    await fillPlainly(client);
+  });
+  afterAll(() => server.stop());
+
+  it("is followed under writes, through breaks, and anew behind what cannot be told", async () => {
+    const load = new Transfers([server.port, server.port]);
+    const replica = await follow(server.port);
+    await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
+    const stream = await streamOf(replica);
+    for (let breaks = 0; breaks < 2; breaks++) {
+      await expect.poll(() => field(client, "redis_replica0"), SOON).toContain("state=online");
+      await say(client, "SELECT 2", `INCR breaks`, "FUNCTION FLUSH", "SELECT 0");
+      await pause(30);
+      await say(replica, "CLIENT KILL TYPE master");
+      await say(client, "SELECT 2", `RPUSH list ${breaks}`, "SELECT 0");
+      await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
+    }
+    await load.stop();
+    // Redis 7.0 lacks the form of a stream with a consumer that has never got an entry.
+    await say(client, "XGROUP CREATECONSUMER stream readers idle", "RENAME stream renamed");
+    await say(
+      client,
+      "SPOP set:table 3",
+      "INCRBYFLOAT float 0.1",
+      "SWAPDB 3 4",
+      "SET brief 1 PX 1",
+    );
+    await say(client, "XREADGROUP GROUP readers eve COUNT 2 STREAMS renamed >");
+    await expect.poll(async () => (await replica.call("KEYS", "brief")).items, SOON).toEqual([]);
+    await expectSame(client, replica);
+    expect(await streamOf(replica)).toBe(stream);
+    expect([await field(client, "connected_slaves"), await client.ask("WAIT", 1, 1)]).toEqual([
+      "0",
+      ":0",
+    ]);
+
+    await say(client, "SETRANGE long 17000000 x", "RENAME long longer", "DEL longer");
+    await expect.poll(() => streamOf(replica), SOON).not.toBe(stream);
+    await expectSame(client, replica);
+    expect(server.program.output).toContain("too long for the feed");
+  });
+
+  it("ends a replica whose user loses his rights", async () => {
+    await say(client, "ACL SETUSER follower on nopass +psync +replconf %R~*");
+    const socket = connect(server.port, "127.0.0.1").resume();
+    socket.write("AUTH follower x\r\nREPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    await expect.poll(() => field(client, "redis_replica0"), SOON).toContain("state=loading");
+    const closed = once(socket, "close");
+    await say(client, "ACL SETUSER follower resetkeys %R~some:*");
+    await closed;
+  });
+
+  it("is followed by kvorum import and later releases, with fields that expire", async () => {
+    const target = await KvorumServer.start(lab, { fsync: "no" });
+    const importer = new Importer(lab, target.port);
+    const url = `redis://127.0.0.1:${server.port}`;
+    const commands = [redis8, valkey9].filter((command) => command !== undefined);
+    await say(client, "FLUSHALL", "FUNCTION FLUSH");
+    await fill(client, false);
+    const replicas = await Promise.all(commands.map((command) => follow(server.port, command)));
+    await importer.launch(url, "--follow").seen(/Kvorum follows/);
+    await expectSame(client, ...replicas);
+    const streams = await Promise.all(replicas.map(streamOf));
+    await change(client);
+    await expectSame(client, ...replicas);
+    expect(await Promise.all(replicas.map(streamOf))).toEqual(streams);
+    const [code, output] = await importer.run(url, "--finish");
+    expect([code, output]).toEqual([0, expect.stringContaining("going on at offset")]);
+    expect(await contentsOf(await target.connect())).toEqual(await contentsOf(client));
+  });
+});
+
+describe.skipIf(!hasRedis)("a divided cluster", () => {
+  it("has no transaction by half while slots move, and is followed at any node", async () => {
+    const cluster = await DevCluster.start(lab);
+    const { ports } = cluster;
+    const client = await RespConnection.open(ports[0]!);
+    await divide(ports[0]!, 3);
+    await say(client, ...Array.from({ length: 2000 }, (_, at) => `SET still:${at} ${at}`));
+    const transfers = new Transfers(ports);
+    await say(client, "CONFIG SET log-keep 1gb");
+    const moved = divide(ports[0]!, 4);
+    const replica = await follow(ports[1]!);
+    const files: [string, number][] = [];
+    for (const port of ports.slice(1)) {
+      const answered = transfers.count;
+      files.push([await fetchFile(port), answered]);
+    }
+    await moved;
+    await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
+    const stream = await streamOf(replica);
+    await say(replica, "CLIENT KILL TYPE master");
+    await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
+    await transfers.stop();
+    await expectSame(client, replica);
+    expect(await streamOf(replica)).toBe(stream);
+    for (const [file, answered] of files) {
+      const redis = await load(file);
+      expect(await transfersIn(redis)).toBeGreaterThanOrEqual(answered);
+      expect((await redis.call("KEYS", "still:*")).items).toHaveLength(2000);
+    }
+
+    await say(replica, `REPLICAOF 127.0.0.1 ${ports[2]}`);
+    await expect.poll(() => streamOf(replica), SOON).not.toBe(stream);
+    await say(client, "FLUSHALL", "MSET a 1 b 2 c 3 d 4");
+    await expectSame(client, replica);
+    await cluster.stop();
+  });
+});
