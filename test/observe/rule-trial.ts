@@ -11,7 +11,7 @@ export const RULES: string = join(FOLDER, "kvorum-alerts.yml");
 export const CONFIG: string = join(FOLDER, "prometheus.yml");
 const SCRAPE_MS_MAX = 5_000;
 /** Of shards and backups. All else, such as stalls, depends on the machine under a test. */
-const IS_TRIED = /^kvorum_(raft|shards|copies|balance|backup)_/;
+const IS_TRIED = /^kvorum_(raft|shards|copies|balance|backup|following)_/;
 
 /** Values by series, of all nodes at one time. */
 export type Scrape = ReadonlyMap<string, string>;
