@@ -165,7 +165,7 @@ describe.skipIf(!hasRedis)("a node with log-keep", () => {
   afterAll(() => server.stop());
 
   it("is followed under writes, through breaks, and anew behind what cannot be told", async () => {
-    const load = new Transfers([server.port, server.port]);
+    const transfers = new Transfers([server.port, server.port]);
     const replica = await follow(server.port);
     await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
     const stream = await streamOf(replica);
@@ -177,7 +177,7 @@ describe.skipIf(!hasRedis)("a node with log-keep", () => {
       await say(client, "SELECT 2", `RPUSH list ${breaks}`, "SELECT 0");
       await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
     }
-    await load.stop();
+    await transfers.stop();
     // Redis 7.0 lacks the form of a stream with a consumer that has never got an entry.
     await say(client, "XGROUP CREATECONSUMER stream readers idle", "RENAME stream renamed");
     await say(

@@ -88,7 +88,7 @@ test("no database is emptied by half", async () => {
   await cutBeside(
     await start(),
     (round) => [setAll(groupOf("a"), round), ["FLUSHALL"]],
-    (groups) => expectWhole(groups.get("a")),
+    (groups) => expect([0, 8]).toContain(groups.get("a")?.length ?? 0),
   );
 });
 

@@ -53,16 +53,17 @@ test("old marks are forgotten, and with them their offsets", () => {
   expect(finish(history.writerAt(offset)!)).toBe(all.slice(offset));
 });
 
-test.each([
-  ["0 HPEXPIREAT h 1 FIELDS 1 f", "redis7", false, /needs Redis 7\.4/],
-  ["0 HPEXPIREAT h 1 FIELDS 1 f", "any", false, null],
-  ["0 XDELEX s ACKED IDS 1 1-1", "any", false, /may not know XDELEX/],
-  ["0 XDELEX s ACKED IDS 1 1-1", "valkey9", true, null],
-] as const)("%s for %s, which knows all: %s", (line, reader, knowsAll, refusal) => {
-  const writer = historyOf(new Dialect(reader, knowsAll)).writerAt(0)!;
-  if (refusal !== null) expect(() => writer.add(eventOf(line))).toThrow(refusal);
-  else writer.add(eventOf(line));
-  expect(writer.take().length > 0).toBe(refusal === null);
+test("only who is known to understand them gets recent commands", () => {
+  const tell = (line: string, dialect: Dialect): string => {
+    const writer = historyOf(dialect).writerAt(0)!;
+    writer.add(eventOf(line));
+    return Buffer.from(writer.take()).toString();
+  };
+  const [expiry, removal] = ["0 HPEXPIREAT h 1 FIELDS 1 f", "0 XDELEX s ACKED IDS 1 1-1"];
+  expect(() => tell(expiry, new Dialect("redis7", false))).toThrow("needs Redis 7.4");
+  expect(tell(expiry, new Dialect("any", false))).toContain("HPEXPIREAT");
+  expect(() => tell(removal, new Dialect("any", false))).toThrow("may not know XDELEX");
+  expect(tell(removal, new Dialect("valkey9", true))).toContain("XDELEX");
 });
 
 test("a replica that begins anew all the time waits ever longer, and no other one does", () => {
