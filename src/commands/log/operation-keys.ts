@@ -166,6 +166,11 @@ export function isOfOtherKeys(command: DataCommand, args: Args): boolean {
   return !walk(command, args, namesAllItUses, null);
 }
 
+/** As {@link isOfOtherKeys}, for an encoded operation. */
+export function isEncodedOfOtherKeys(bytes: Uint8Array, view: DataView, at: number): boolean {
+  return !walkEncoded(bytes, view, at, namesAllItUses, null);
+}
+
 function namesAllItUses({ id }: DataCommand, args: Args): boolean {
   if (id === CommandId.sort || id === CommandId.sortRo) return !hasPattern(args);
   return !READ_ALL_KEYS.has(id) && !needsAllSlots(id, args);

@@ -49,9 +49,9 @@ class Leader {
     });
   }
 
-  send(name: "set" | "get", key: string): void {
-    const isWrite = name === "set";
-    const args = argsOf(isWrite ? [name, key, "v"] : [name, key]);
+  send(name: "set" | "get" | "flushall", key: string): void {
+    const isWrite = name !== "get";
+    const args = argsOf(name === "set" ? [name, key, "v"] : [name, key]);
     const command = appliedCommands.byId(CommandId[name])!;
     this.operations.add(command, isWrite, true, 0, args, this.#target, this.#sent++);
   }
@@ -153,4 +153,15 @@ test("it stays first when that lock ends meanwhile", () => {
   leader.unlock();
   leader.work();
   expect(leader.ran).toEqual([0, 1, 2]);
+});
+
+test("a flush waits for any lock, and what is sent behind it waits, too", () => {
+  const leader = new Leader();
+  leader.send("flushall", "SYNC");
+  leader.send("set", "free");
+  leader.work();
+  expect(leader.ran).toEqual([]);
+  leader.unlock();
+  leader.work();
+  expect(leader.ran).toEqual([0, 1]);
 });

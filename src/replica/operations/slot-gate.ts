@@ -7,6 +7,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { isScripted, unscripted } from "../../commands/log/script.ts";
 import { decodeOperation, operationCommandId } from "../../commands/log/operation.ts";
 import {
+  isEncodedOfOtherKeys,
   readsAllKeys,
   visitSlots,
   visitSlotsOfEncoded,
@@ -233,16 +234,21 @@ export class SlotGate {
     const isOrdered = keepsOrder(id);
     if (isOrdered && this.#sessions.has(sessionId)) return true;
     if (isScripted(id) && this.#passing.size > 0) return true;
+    // FLUSHDB and its like come here when this shard had all slots as they were routed.
+    const needsAll = isOrdered && !readsAllKeys(id) && isEncodedOfOtherKeys(bytes, view, at);
     if (
       this.#ownership.hasLocks &&
-      (readsAllKeys(id) || (isOrdered && this.#mayUseOtherKeys(id)))
+      (needsAll || readsAllKeys(id) || (isOrdered && this.#mayUseOtherKeys(id)))
     ) {
       // Slots may be elsewhere already, and what happened to lent keys is not known here yet.
       this.#isAllWanted = true;
       if (isOrdered) this.#sessions.add(sessionId);
       return true;
     }
-    if (visitSlotsOfEncoded(bytes, view, at, (slot) => !this.#isLocked(slot))) return false;
+    const isFree = needsAll
+      ? this.#passing.size + this.#proposed.length === 0
+      : visitSlotsOfEncoded(bytes, view, at, (slot) => !this.#isLocked(slot));
+    if (isFree) return false;
     if (isOrdered) this.#sessions.add(sessionId);
     return true;
   }
