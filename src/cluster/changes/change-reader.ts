@@ -112,7 +112,7 @@ export class ChangeReader {
       const hadKeys = this.#keys !== null;
       this.#take(merged, countMax);
       const nowMs = environment.clock.monotonicMs();
-      if (this.#events.length === 0 && nowMs - this.#toldMs >= limits.feedQuietMs) this.#onQuiet();
+      if (this.#events.length === 0 && nowMs >= this.#toldMs + limits.feedQuietMs) this.#onQuiet();
       if (this.#events.length > 0) return;
       const hasCopied = hadKeys && this.#keys === null;
       const isOver =
@@ -124,7 +124,8 @@ export class ChangeReader {
         continue;
       }
       const quietMs = this.#toldMs + limits.feedQuietMs - nowMs;
-      const leftMs = Math.min(endMs > nowMs ? endMs - nowMs : Infinity, quietMs);
+      // A tiny rest of a millisecond may be no time at all for the clock.
+      const leftMs = Math.ceil(Math.min(endMs > nowMs ? endMs - nowMs : Infinity, quietMs));
       if (!merged.isTooOld && !this.#isClosed) await merged.fill(this.#keys?.at ?? present, leftMs);
     }
   }

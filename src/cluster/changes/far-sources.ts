@@ -10,7 +10,7 @@ import type { ChangesQuestion, CopiedKeys, KeysQuestion, ShardSource } from "./s
 
 /** From this version of the protocol on, nodes answer. */
 const FEED_VERSION = 9;
-/** An answer for which there is no room is tried again after so long. */
+/** An answer for which there is no room, or no connection yet, is tried again after so long. */
 const SEND_AGAIN_MS = 10;
 const NOTHING = new Uint8Array(0);
 const NO_ANSWER = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, stretches: [] };
@@ -94,7 +94,7 @@ export class FarSources {
     const orderMs = node.replicas.order.latestMs;
     const reply: FeedReply = { kind: "feedReply", request: asked.request, orderMs, ...answer };
     const endMs = clock.monotonicMs() + limits.feedCopyAgeMsMax;
-    while (!node.send(to, reply) && node.versionOf(to) > 0 && clock.monotonicMs() < endMs) {
+    while (!node.send(to, reply) && clock.monotonicMs() < endMs) {
       await sleep(scheduler, SEND_AGAIN_MS);
     }
   }

@@ -1,5 +1,5 @@
 // The feed on simulated clusters: each change once and in order, wherever it is read.
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import { spreadPlan, withoutShard } from "../sharding/shard-plan.ts";
@@ -234,6 +234,25 @@ describe("shards that come and go while the order time stands still", () => {
   });
 });
 
+test.each([2, 3])("flushes at node %i are told once while the cluster divides", async (at) => {
+  const fed = await Fed.of(1, MUCH, at);
+  const { cluster } = fed;
+  const from = await fed.now();
+  const client = cluster.client(at);
+  let flushes = 0;
+  const flush = async (): Promise<void> => {
+    for (; flushes < 30; flushes++) {
+      const replies = await Promise.all([client.run("SET", "a", "1"), client.run("FLUSHDB")]);
+      expect(replies).toEqual(["+OK\r\n", "+OK\r\n"]);
+    }
+  };
+  const flushing = flush();
+  await cluster.change((plan) => spreadPlan(plan, 2, MACHINES));
+  await fed.settle(flushing);
+  const told = (await fed.read(fed.open(1, from))).map(textOf);
+  expect(told).toEqual(Array.from({ length: flushes }, () => ["SET a 1", "FLUSHDB"]).flat());
+});
+
 test("a damaged file is dropped, and its changes come from another node", async () => {
   changeLimits(SMALL);
   const fed = await Fed.of(1);
@@ -260,6 +279,37 @@ test.each([false, true])("a key that goes while a copy is broken off (bug: %s)",
   await fed.pass(200);
   const rest = (await fed.read(fed.open(2, reset!.id, true))).map(textOf);
   expect(rest.includes(`DEL ${key}`)).toBe(!hasBug);
+});
+
+test("files end also when snapshots end all their blocks", async () => {
+  const fed = await Fed.of(1, { bytesMax: 4_000, ageMsMax: Infinity });
+  for (let round = 0; round < 30; round++) {
+    await fed.write(3);
+    await fed.settle(fed.cluster.nodeOf(1).saveSnapshot());
+  }
+  expect(fed.cluster.nodeOf(1).kept.bytes).toBeLessThanOrEqual(4_000);
+});
+
+test("a reader who waits is not woken for less than a millisecond", async () => {
+  const fed = await Fed.of(1);
+  const reader = fed.open(1, await fed.now());
+  const wait = vi.spyOn(fed.cluster.nodeOf(1).applied, "wait");
+  expect(await fed.settle(reader.next(1, 20))).toEqual([]);
+  expect(wait.mock.calls.map(([, ms]) => ms % 1)).toEqual(wait.mock.calls.map(() => 0));
+  expect(await fed.settle(reader.next(1, 0.001))).toEqual([]);
+  expect(wait.mock.lastCall![1]).toBe(1);
+});
+
+test("an answer waits for the connection to the node that has asked", async () => {
+  const fed = await Fed.of(1);
+  await fed.write(2);
+  const asked = fed.cluster.nodeOf(2);
+  vi.spyOn(asked, "send").mockReturnValue(false);
+  vi.spyOn(asked, "versionOf").mockReturnValue(0);
+  const answer = fed.cluster.nodeOf(1).changes.sources.far.stretches(asked.identity.nodeId, 1);
+  await fed.pass(50);
+  vi.restoreAllMocks();
+  expect(await fed.settle(answer)).toHaveLength(1);
 });
 
 test("old changes go by their age", async () => {

@@ -169,13 +169,17 @@ export class ShardHistory implements ChangeKeeper {
       this.waiters.onReached(open.until);
     }
     if (buffer.length < Math.min(limits.keptBlockBytes, this.fileBytes)) return;
-    this.#endBlock(index, 0);
-    if (this.files.last!.length >= this.fileBytes) this.endFile();
+    this.#keepBlock(index);
   }
 
   secure(): Promise<void> {
-    if (this.#open !== null) this.#endBlock(this.#applier!.appliedIndex, 0);
+    if (this.#open !== null) this.#keepBlock(this.#applier!.appliedIndex);
     return this.files.sync();
+  }
+
+  #keepBlock(index: number): void {
+    this.#endBlock(index, 0);
+    if (this.files.last!.length >= this.fileBytes) this.endFile();
   }
 
   /** What there is so far can be dropped without what comes; between entries. */
