@@ -47,6 +47,7 @@ export const INVARIANTS = [
   "what cannot go on costs little",
   "an accepted act leaves all shards serving",
   "a restored moment is a state that was",
+  "the feed tells each change once and in order",
 ] as const;
 
 /** Name of a rule. */

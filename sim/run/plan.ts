@@ -37,6 +37,8 @@ export interface Plan {
   readonly scriptsFail: boolean;
   /** Backups are taken meanwhile, and restored at the end. */
   readonly backsUp: boolean;
+  /** Changes are kept, and clients read them. */
+  readonly readsChanges: boolean;
   /** At the very end members are removed and drained beside dead ones. */
   readonly besideDead: boolean;
   readonly clients: number;
@@ -107,6 +109,7 @@ const RETURNS_PART = 0.5;
 const SLOW_PART = 0.3;
 const SCRIPTS_FAIL_PART = 0.3;
 const BACKS_UP_PART = 0.2;
+const READS_CHANGES_PART = 0.2;
 /** For each fault between two machines. */
 const PAIR_PART = 0.3;
 /** Of the runs that can have one: divided by hand, with enough nodes, and no memory limit. */
@@ -304,6 +307,7 @@ function drawUsualPlan(seed: number, commands: number): Plan {
     trial: "",
     scriptsFail: new SimRandom(seed ^ 0x6661696c).chance(SCRIPTS_FAIL_PART) && !isPlanted(),
     backsUp: new SimRandom(seed ^ 0x6261636b ^ 1).chance(BACKS_UP_PART) && !isPlanted(),
+    readsChanges: new SimRandom(seed ^ 0x66656564).chance(READS_CHANGES_PART) && !isPlanted(),
     besideDead: drawBesideDead(seed) && !isPlanted(),
     clients: random.between(2, 8),
     commands: livesBeyondLimits(seed) ? Math.ceil(commands * DEAR_COMMANDS_PART) : commands,

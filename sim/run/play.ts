@@ -84,6 +84,7 @@ function planOf(
     ...plan,
     limits: Object.fromEntries(small),
     backsUp: load === "" ? plan.backsUp : load === "backup",
+    readsChanges: load === "" ? plan.readsChanges : load === "changes",
     scriptsFail: plan.scriptsFail || load === "script error",
     ...(load !== "" && { onlyLoad: load, beyond: BEYOND_LOADS.filter((name) => name === load) }),
   };

@@ -24,7 +24,7 @@ describe("a run", () => {
   });
 
   test("at its memory limit evicts nothing that others rely on, or is found out", async () => {
-    const plan = drawPlan(7, 1000);
+    const plan = { ...drawPlan(7, 1000), readsChanges: false };
     expect(plan.knobs.maxMemoryPolicy).toBe("volatile-lru");
     const right = await new Run(plan, new NoTranscript()).play();
     expect(right.findings).toEqual([]);

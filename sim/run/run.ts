@@ -26,10 +26,12 @@ import { checkEngines } from "../invariants/engines.ts";
 import { Watches } from "../invariants/watches.ts";
 import { CLIENT_PORT } from "../cluster/server.ts";
 import { BackupLoad } from "../load/backups.ts";
+import { ChangeLoad } from "../load/changes.ts";
 import { LoadClient } from "../load/client.ts";
 import type { Workload } from "../load/workload.ts";
 import { playTrial } from "../trials/trials.ts";
 import { BackupRun } from "./backups.ts";
+import { ChangeRun } from "./changes.ts";
 import { printLimits } from "./limits.ts";
 import type { Plan } from "./plan.ts";
 import type { Without } from "./play.ts";
@@ -70,6 +72,7 @@ export class Run {
   readonly #workloads: readonly Workload[];
   readonly #divider: Dividing | null;
   readonly #backups: BackupRun | null;
+  readonly #changes: ChangeRun | null;
   readonly #findings: RunFinding[] = [];
   #commands = 0;
   #clientNumber = 0;
@@ -94,8 +97,10 @@ export class Run {
       this.#world,
       { knobs: plan.knobs, messages, zones: plan.zones },
       {
-        onLine: (machine, level, message, facts) =>
-          transcript.line(machine.name, level, message, facts),
+        onLine: (machine, level, message, facts) => {
+          transcript.line(machine.name, level, message, facts);
+          this.#changes?.onLine(machine.name, message, facts);
+        },
         onEnding: (machine, ending) => this.#onEnding(machine, ending),
         onGoing: (machine) => this.#watch.ending(machine),
       },
@@ -121,6 +126,9 @@ export class Run {
     this.#workloads = workloadsOf(plan);
     const saved = this.#workloads.find((each) => each instanceof BackupLoad);
     this.#backups = saved === undefined ? null : new BackupRun(this.#phase(saved.rule), saved);
+    const fed = this.#workloads.find((each) => each instanceof ChangeLoad);
+    const { happened } = this.#nemesis;
+    this.#changes = fed === undefined ? null : new ChangeRun(this.#phase(fed.rule), fed, happened);
     this.#divider = dividerOf(plan, this.#fleet, (text) => transcript.fault(text));
     transcript.nowMs = () => this.#world.nowMs;
   }
@@ -169,6 +177,7 @@ export class Run {
     this.#nemesis.start();
     this.#divider?.start();
     this.#backups?.start();
+    this.#changes?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
     await this.#until(() => this.#idle, SAFETY_MS);
     this.#loading = false;
@@ -206,6 +215,7 @@ export class Run {
     if (this.#plan.returns) await returnUnderLoad(this.#phase("who is behind catches up"), client);
     await this.#must("everything is read", this.#readAll(client), READ_MS);
     await this.#backups?.judge();
+    this.#changes?.pause();
     if (this.#findings.length === 0) await this.#trial();
     const equal = await this.#until(() => this.#fleet.equal, EQUAL_MS);
     if (!equal) {
@@ -252,6 +262,7 @@ export class Run {
       this.#divider?.settle();
     }
     this.#transcript.fault("all is at rest");
+    await this.#changes?.judge();
   }
 
   /** Writes until a write is acknowledged; one that full memory does not refuse. */

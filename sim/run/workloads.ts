@@ -2,6 +2,7 @@
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import { BackupLoad } from "../load/backups.ts";
+import { ChangeLoad } from "../load/changes.ts";
 import { ScriptErrorLoad } from "../load/script-errors.ts";
 import type { Workload } from "../load/workload.ts";
 import { drawWorkloads, loadsBeyondLimits } from "../load/workloads.ts";
@@ -15,6 +16,8 @@ export function workloadsOf(plan: Plan): Workload[] {
   const usual = drawWorkloads(random, skewMs, largePart, knobs.maxMemoryBytes > 0);
   const failing = plan.scriptsFail ? [new ScriptErrorLoad()] : [];
   const saved = plan.backsUp ? [new BackupLoad()] : [];
-  const all = [...usual, ...failing, ...saved, ...loadsBeyondLimits(beyond)];
+  // It comes first: its readers begin before any key.
+  const fed = plan.readsChanges ? [new ChangeLoad(random, onlyLoad !== "")] : [];
+  const all = [...fed, ...usual, ...failing, ...saved, ...loadsBeyondLimits(beyond)];
   return onlyLoad === "" ? all : all.filter(({ name }) => name === onlyLoad);
 }

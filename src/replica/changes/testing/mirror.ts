@@ -131,7 +131,8 @@ export class Direct {
 function valueOf(type: number, ask: (name: string, ...words: Word[]) => Recorded): unknown {
   if (type === RecordType.string) return ask("get");
   if (type === RecordType.list) return ["list", ask("lrange", 0, -1)];
-  if (type === RecordType.set) return ["set", (ask("smembers") as RecordedSet).members];
+  if (type === RecordType.set)
+    return ["set", ((ask("smembers") as RecordedSet).members as string[]).toSorted()];
   if (type === RecordType.zset) return ["zset", ask("zrange", 0, -1, "withscores")];
   const fields = (ask("hkeys") as string[]).toSorted();
   return [fields, ask("hmget", ...fields), ask("hpexpiretime", "fields", fields.length, ...fields)];

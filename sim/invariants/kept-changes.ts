@@ -1,0 +1,88 @@
+// The changes that nodes keep for the feed: read as they come, to be held against each other, and
+// no more than `log-keep` allows.
+import { readPicked } from "../../src/cluster/changes/picked-changes.ts";
+import {
+  amongShards,
+  compareInShard,
+  later,
+  type ShardPosition,
+} from "../../src/cluster/changes/position.ts";
+import type { ShardHistory } from "../../src/cluster/changes/shard-history.ts";
+import { readChange } from "../../src/replica/changes/change-format.ts";
+import type { Fleet } from "../cluster/fleet.ts";
+import type { Machine } from "../cluster/machine.ts";
+import { DATA } from "../cluster/server.ts";
+import { type SeenChange, seen } from "../judges/changes.ts";
+import type { Witness } from "../load/change-reader.ts";
+
+const ALL = { database: null, prefix: new Uint8Array(0) };
+/**
+ * Files end, and old ones go, a moment after they have grown: so much of `log-keep` comes on top.
+ */
+const MARGIN_PART = 0.25;
+const BOUNDED = "no more is kept than log-keep says";
+
+export class KeptWatch {
+  readonly #fleet: Fleet;
+  readonly #witness: Witness;
+  /** How far each was read; null while that goes on, which is for ever when its process ends. */
+  readonly #reached = new WeakMap<ShardHistory, ShardPosition | null>();
+
+  constructor(fleet: Fleet, witness: Witness) {
+    this.#fleet = fleet;
+    this.#witness = witness;
+  }
+
+  /** Resolves when all that is new was read. */
+  async look(): Promise<void> {
+    const readings = this.#fleet.serving.flatMap((machine) => {
+      const { kept } = machine.server!.cluster.node;
+      this.#judgeBytes(machine, kept.bytes, MARGIN_PART);
+      return Array.from(kept.histories, ([shard, history]) => this.#read(machine, shard, history));
+    });
+    await Promise.all(readings);
+  }
+
+  /** At rest there is no margin, and files count that a node does not know of. */
+  lookAtDisks(): void {
+    for (const machine of this.#fleet.serving) {
+      const { names } = machine.host.storage;
+      const paths = names.paths().filter((path) => path.startsWith(`${DATA}/kept/`));
+      const bytes = paths.reduce((sum, path) => sum + names.find(path).size, 0);
+      this.#judgeBytes(machine, bytes, 0);
+    }
+  }
+
+  #judgeBytes({ name, server }: Machine, bytes: number, marginPart: number): void {
+    const bytesMax = server!.cluster.node.kept.setting?.bytesMax ?? Infinity;
+    if (bytes <= bytesMax * (1 + marginPart)) return;
+    this.#witness.found(BOUNDED, `${name} has ${bytes} bytes, not ${bytesMax}`);
+  }
+
+  async #read({ name, starts }: Machine, shard: number, history: ShardHistory): Promise<void> {
+    const before = this.#reached.get(history);
+    if (before === null) return;
+    this.#reached.set(history, null);
+    const who = `${name} in its start ${starts}`;
+    const mustGet = ({ at }: SeenChange): boolean => at.shard === shard;
+    let at = before ?? { timeMs: 0, count: 0 };
+    const goTo = (to: ShardPosition, told: SeenChange | null): void => {
+      const [after, until] = [amongShards(at, shard), amongShards(to, shard)];
+      this.#witness.steps.push({ who, after, until, told, mustGet });
+      at = to;
+    };
+    for (const { after, until } of history.stretches()) {
+      at = later(at, after);
+      while (compareInShard(at, until) < 0) {
+        const picked = await history.read(at, ALL);
+        // It was dropped meanwhile.
+        if (picked === null || compareInShard(picked.until, at) <= 0) break;
+        for (const { bytes, view, at: offset, ...place } of readPicked(picked.data, shard)) {
+          goTo(place, seen(place, readChange(bytes, view, offset)));
+        }
+        goTo(picked.until, null);
+      }
+    }
+    this.#reached.set(history, at);
+  }
+}
