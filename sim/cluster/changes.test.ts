@@ -138,6 +138,30 @@ test("a reader gets the keys that he may read, and waits no longer without right
   expect(await site.reply(waiting)).toMatch(/^NOPERM/);
 });
 
+test("a feed's name opens no other key, nor does a selector for other commands", async () => {
+  const site = await Site.of(1);
+  const rules = ["on", "nopass", "+@all", "~pub:*", "(+exists ~secret*)"];
+  await site.ask("ACL", "SETUSER", "ann", ...rules);
+  await site.ask("MSET", "pub:1", "a", "secret:1", "b", "secret:2", "c");
+  const ann = site.client("ann");
+  const streams = ["STREAMS", "secret", "__changes@0__:*"];
+  const once = ["KV.ONCE", "t", "XREADGROUP", "GROUP", "g", "c", ...streams, ">", ">"];
+  expect(await site.reply(ann.call(...once))).toMatch(/^NOPERM/);
+  expect(await site.reply(ann.call("XREAD", ...streams, "0", "0"))).toMatch(/^NOPERM/);
+  const lines = linesOf(await site.reply(ann.call("KV.CHANGES", "FROM", "0")));
+  expect(lines).toEqual(["set SET pub:1 a"]);
+  // What was made ready for one user is not for the next one of that connection.
+  const both = site.client();
+  let from = "0";
+  for (let left = 2; left > 0; left--) {
+    const words = ["KV.CHANGES", "COPY", "PREFIX", "secret", "COUNT", "1", "FROM", from];
+    from = ((await site.reply(both.call(...words))) as string[][])[0]![0]!;
+  }
+  await site.reply(both.call("AUTH", "ann", "any"));
+  const rest = both.call("KV.CHANGES", "COPY", "PREFIX", "secret", "FROM", from);
+  expect(linesOf(await site.reply(rest))).toEqual(["copied"]);
+});
+
 test("what cannot be is refused by name", async () => {
   const site = await Site.of(1);
   const name = "__changes@0__:*";

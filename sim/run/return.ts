@@ -67,12 +67,15 @@ export async function returnUnderLoad(stage: ReturnStage, client: LoadClient): P
   const { faults } = world.fabric;
   world.fabric.faults = { bytesPerMs };
   const before = stage.transfers();
+  const shardCount = (): number =>
+    fleet.leader?.server?.cluster.node.shardSet.plan.shards.length ?? 1;
+  // Some may end meanwhile.
+  const shardsBefore = shardCount();
   // One that had ended by itself was started again meanwhile.
   for (const machine of coming) if (machine.down) machine.start();
   const isThere = await stage.until(() => coming.every((one) => fleet.isBeside(one)), CAUGHT_UP_MS);
   const transfers = stage.transfers() - before;
-  const shards = fleet.leader?.server?.cluster.node.shardSet.plan.shards.length ?? 1;
-  const most = coming.length * shards * TRANSFERS_MAX;
+  const most = coming.length * Math.max(shardsBefore, shardCount()) * TRANSFERS_MAX;
   if (!isThere || transfers > most) {
     const when = isThere ? "are there" : `are not there after ${CAUGHT_UP_MS} ms`;
     stage.found(`${names} ${when}, ${transfers} whole states were sent: ${fleet.describe()}`);

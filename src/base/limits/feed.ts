@@ -35,8 +35,8 @@ export const feed: Record<FeedLimit, Limit> = {
   keptUnwrittenBytesMax: {
     value: (of) => 2 * of("messageBytesMax"),
     unit: "bytes",
-    protects: "memory from changes of a shard that come faster than the disk takes them",
-    beyond: "this node drops the changes that it has of the shard; readers ask other nodes",
+    protects: "memory from changes that come faster than the disk takes them",
+    beyond: "this node drops the changes that it has of that shard; readers ask other nodes",
   },
   keptPauseMs: {
     value: 10_000,
@@ -48,7 +48,7 @@ export const feed: Record<FeedLimit, Limit> = {
   feedAnswerBytes: {
     value: 128 * KIB,
     unit: "bytes",
-    protects: "memory for a reader of changes: it gets so much of a shard at a time",
+    protects: "memory for a reader of changes: it gets so much of up to four shards at a time",
     beyond: "it asks again; one change may be longer",
     drawn: [64, 4 * KIB],
   },

@@ -26,6 +26,8 @@ import { placeOfKey } from "./shard-source.ts";
 
 /** What cannot be had now is asked for again after so long. */
 const AGAIN_MS = 20;
+/** So much of a prefix goes to shards with each question. */
+const PREFIX_BYTES_MAX = 256;
 const DEL = Buffer.from("DEL");
 
 /** The next keys of a copy, as they are at a position that the reader has yet to reach. */
@@ -56,7 +58,7 @@ export class ChangeReader {
   /** @throws DbError `REFUSED` for a text that is no id. */
   constructor(node: KvorumNode, filter: ChangeFilter, { from, copy }: FeedStart) {
     this.#node = node;
-    this.#filter = filter;
+    this.#filter = withShortPrefix(filter);
     this.#toldMs = node.environment.clock.monotonicMs();
     const place = from === null ? null : readId(from);
     this.#cursor = place?.cursor ?? null;
@@ -90,6 +92,11 @@ export class ChangeReader {
   /** Not all keys are told yet. */
   get isCopying(): boolean {
     return this.#cursor !== null;
+  }
+
+  /** Memory that it holds, more or less. */
+  get bytes(): number {
+    return (this.#merged?.bytes ?? 0) + (this.#keys?.data.length ?? 0);
   }
 
   close(): void {
@@ -288,4 +295,12 @@ export class ChangeReader {
     this.#toldId = id;
     this.#owesMore = more;
   }
+}
+
+function withShortPrefix(filter: ChangeFilter): ChangeFilter {
+  const { database, prefix, accepts } = filter;
+  if (prefix.length <= PREFIX_BYTES_MAX) return filter;
+  const acceptsLong = (key: Uint8Array): boolean =>
+    Buffer.compare(prefix, key.subarray(0, prefix.length)) === 0 && accepts?.(key) !== false;
+  return { database, prefix: prefix.subarray(0, PREFIX_BYTES_MAX), accepts: acceptsLong };
 }

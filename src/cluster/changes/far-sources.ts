@@ -43,9 +43,9 @@ export class FarSources {
   }
 
   async changes(to: number, question: ChangesQuestion): Promise<Picked | null> {
-    const { waitMs, until } = question;
+    const { waitMs, until, bytesMax } = question;
     const waiting = { waitMs, untilMs: until?.timeMs ?? 0, untilCount: until?.count ?? 0 };
-    return foundIn(await this.#ask(to, { ...requestOf(question), ...waiting }));
+    return foundIn(await this.#ask(to, { ...requestOf(question), ...waiting, bytesMax }));
   }
 
   async keys(to: number, question: KeysQuestion): Promise<CopiedKeys | null> {
@@ -102,7 +102,7 @@ export class FarSources {
   async #answer(
     asked: FeedRequest & { readonly prefix: Uint8Array },
   ): Promise<Omit<FeedReply, "kind" | "request" | "orderMs">> {
-    const { shard, prefix, waitMs, cursor, question } = asked;
+    const { shard, prefix, waitMs, cursor, question, bytesMax } = asked;
     if (question === FeedQuestion.stretches) {
       const stretches = this.#source.stretches(shard).flatMap(({ after, until }) => {
         return [after.timeMs, after.count, until.timeMs, until.count];
@@ -115,7 +115,7 @@ export class FarSources {
     const found =
       question === FeedQuestion.keys
         ? this.#source.keys({ shard, after, filter, cursor })
-        : await this.#source.changes({ shard, after, filter, waitMs, until });
+        : await this.#source.changes({ shard, after, filter, waitMs, until, bytesMax });
     if (found === null) return { ...NO_ANSWER, data: NOTHING };
     const { data, until: end } = found;
     const known = { isKnown: true, untilMs: end.timeMs, untilCount: end.count, data };
@@ -127,7 +127,7 @@ function requestOf({ shard, after, filter }: Omit<KeysQuestion, "cursor">): Aske
   const { database, prefix } = filter;
   const wanted = { database: database ?? 0, allDatabases: database === null, prefix };
   const rest = { question: FeedQuestion.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
-  return { shard, afterMs: after.timeMs, afterCount: after.count, ...wanted, ...rest };
+  return { shard, afterMs: after.timeMs, afterCount: after.count, ...wanted, ...rest, bytesMax: 0 };
 }
 
 function foundIn(reply: FeedReply | null): CopiedKeys | null {

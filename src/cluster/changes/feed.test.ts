@@ -201,8 +201,8 @@ test("a node that has got a snapshot reads what it lacks from others", async () 
   await fed.write(10, leader);
   const events = await fed.expectAll(away, from);
   const history = fed.cluster.nodeOf(away).kept.histories.get(1)!;
-  const filter = { database: 0, prefix: Buffer.alloc(0) };
-  expect(await fed.settle(history.read(readId(events[25]!.id).position, filter))).toBeNull();
+  const wanted = { filter: { database: 0, prefix: Buffer.alloc(0) }, bytesMax: 100 };
+  expect(await fed.settle(history.read(readId(events[25]!.id).position, wanted))).toBeNull();
 });
 
 describe("shards that come and go while the order time stands still", () => {
@@ -310,6 +310,31 @@ test("an answer waits for the connection to the node that has asked", async () =
   await fed.pass(50);
   vi.restoreAllMocks();
   expect(await fed.settle(answer)).toHaveLength(1);
+});
+
+test("a reader is told of a shard that keeps silent, though another one goes on", async () => {
+  const fed = await Fed.of(3);
+  const from = await fed.now();
+  for (const number of MACHINES) {
+    const history = fed.cluster.nodeOf(number).kept.histories.get(2)!;
+    history.giveUp("a test");
+    history.pausedUntilMs = Infinity;
+  }
+  const waiting = fed.open(1, from, false, "other").next(1, 100);
+  await expect(fed.settle(waiting)).rejects.toThrow(/^TRYAGAIN /);
+});
+
+test("readers who ask for the present at once share a few entries", async () => {
+  const fed = await Fed.of(3);
+  const before = fed.cluster.replicaAt(1, 2).appliedIndex;
+  const { changes } = fed.cluster.nodeOf(1);
+  const asking: Promise<string>[] = [];
+  for (let count = 0; count < 50; count++) {
+    asking.push(changes.now());
+    await fed.pass(0.05);
+  }
+  await fed.settle(Promise.all(asking));
+  expect(fed.cluster.replicaAt(1, 2).appliedIndex - before).toBeLessThanOrEqual(6);
 });
 
 test("old changes go by their age", async () => {

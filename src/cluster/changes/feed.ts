@@ -33,6 +33,9 @@ export class ChangeFeed {
   readonly tag: string;
   readonly #node: KvorumNode;
   readonly #passing = new Map<number, Passing>();
+  #lastPresent: Promise<unknown> = Promise.resolve();
+  #nextPresent: Promise<Position> | null = null;
+  #isClosed = false;
   #plan = UNDIVIDED;
   #planText: string | undefined;
   #planIndex = -1;
@@ -92,10 +95,20 @@ export class ChangeFeed {
    *
    * @throws DbError `NO_FEED`; `REFUSED` with `TRYAGAIN ...`.
    */
-  async present(): Promise<Position> {
+  present(): Promise<Position> {
+    // Who comes while it is being found shares the next one: each costs entries in all shards.
+    const find = (): Promise<Position> => {
+      this.#nextPresent = null;
+      return (this.#lastPresent = this.#findPresent());
+    };
+    return (this.#nextPresent ??= this.#lastPresent.then(find, find));
+  }
+
+  async #findPresent(): Promise<Position> {
     const node = this.#node;
     const { order } = node.replicas;
     this.requireOn();
+    if (this.#isClosed) throw notNow("this node ends");
     const own = (): Position | null => {
       const present = node.kept.histories.get(FIRST_SHARD)?.present ?? null;
       const isAlone = this.plan.shards.length === 1;
@@ -140,7 +153,7 @@ export class ChangeFeed {
 
   #lacks(shard: number, { reachedMs, wantedMs }: Passing): boolean {
     const appliedMs = this.#node.shards.get(shard)?.replica.applier.orderMs ?? 0;
-    return Math.max(reachedMs, appliedMs) < wantedMs;
+    return Math.max(reachedMs, appliedMs) < wantedMs && !this.#isClosed;
   }
 
   async #pass(shard: number, passing: Passing): Promise<void> {
@@ -160,6 +173,7 @@ export class ChangeFeed {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const reader of this.readers) reader.close();
   }
 }

@@ -25,6 +25,7 @@ export class KeptChanges {
   readonly #node: KvorumNode;
   /** Where the logs of the copies began, when they were made. */
   readonly #loadedMs = new WeakMap<Applier, number>();
+  readonly #unwritten = { bytes: 0 };
   #lookedMs = -Infinity;
   #isLogFull = false;
 
@@ -155,7 +156,7 @@ export class KeptChanges {
     const known = this.histories.get(shard);
     if (known !== undefined) return known;
     const directory = `${this.#directory}/shard-${shard}`;
-    const made = new ShardHistory(shard, directory, this.#node.environment);
+    const made = new ShardHistory(shard, directory, this.#node.environment, this.#unwritten);
     made.onFileEnded = () => this.#dropOldest();
     this.histories.set(shard, made);
     return made;

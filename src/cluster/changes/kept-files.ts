@@ -3,6 +3,7 @@
 import { codeOf } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import {
@@ -24,13 +25,18 @@ export interface Stretch {
   readonly until: ShardPosition;
 }
 
+/** What waits for the disk, of all shards of a node. */
+export interface Unwritten {
+  bytes: number;
+}
+
 /** So many of the newest blocks stay in memory, for readers that are nearly there. */
-const RECENT_BLOCKS = 4;
+const RECENT_BLOCKS = 2;
 
 export class KeptFiles {
   /** Oldest first. */
   readonly files: KeptFile[] = [];
-  unwrittenBytes = 0;
+  readonly unwritten: Unwritten;
   /** Memory of a block that nobody looks at any more. */
   onSpare: (bytes: Buffer) => void = () => {};
   readonly #disk: Disk;
@@ -44,10 +50,17 @@ export class KeptFiles {
   #recent: Block[] = [];
   /** All that touches the disk, but reading, goes one after the other. */
   #work: Promise<void> = Promise.resolve();
+  #reads: Promise<unknown> = Promise.resolve();
 
   /** @param onFailed The disk has refused something: the files may have gaps. */
-  constructor(disk: Disk, directory: string, onFailed: (error: unknown) => void) {
+  constructor(
+    disk: Disk,
+    directory: string,
+    unwritten: Unwritten,
+    onFailed: (error: unknown) => void,
+  ) {
     this.#disk = disk;
+    this.unwritten = unwritten;
     this.#directory = directory;
     this.#onFailed = onFailed;
   }
@@ -129,12 +142,12 @@ export class KeptFiles {
     file.length += bytes.length;
     file.until = block.until;
     file.flags |= block.flags;
-    this.unwrittenBytes += bytes.length;
+    this.unwritten.bytes += bytes.length;
     void this.#inTurn(async () => {
       try {
         if (this.files.includes(file)) await this.#write(file, block, bytes);
       } finally {
-        this.unwrittenBytes -= bytes.length;
+        this.unwritten.bytes -= bytes.length;
       }
     });
   }
@@ -157,10 +170,21 @@ export class KeptFiles {
     await writeAll(this.#handle, bytes, block.offset);
     failpoints.reached?.("kept.block.written");
     this.#recent.push(block);
-    if (this.#recent.length <= RECENT_BLOCKS) return;
-    const old = this.#recent.shift()!;
-    this.onSpare(old.bytes!);
-    old.bytes = null;
+    this.#keepRecent(block.length > 2 * limits.keptBlockBytes ? 0 : RECENT_BLOCKS);
+  }
+
+  #keepRecent(count: number): void {
+    for (const old of this.#recent.splice(0, this.#recent.length - count)) {
+      this.onSpare(old.bytes!);
+      old.bytes = null;
+    }
+  }
+
+  /** Nothing comes for a while. Resolves as {@link sync}. */
+  rest(): Promise<void> {
+    this.endFile();
+    void this.#inTurn(async () => this.#keepRecent(0));
+    return this.sync();
   }
 
   /** The next block begins another file. */
@@ -238,10 +262,20 @@ export class KeptFiles {
     after: ShardPosition,
     look: (bytes: Buffer, until: ShardPosition) => T,
   ): Promise<T> {
-    file.blocks ??= await listBlocks(this.#disk, file);
-    const block = file.blocks.find((each) => compareInShard(after, reachOf(each)) < 0);
-    if (block === undefined) throw damagedAt(file.path, file.blocks.at(-1)?.offset ?? 0);
-    return look(block.bytes ?? (await readBlock(this.#disk, file, block)), reachOf(block));
+    if (file.blocks === null) {
+      await this.#read(async () => (file.blocks ??= await listBlocks(this.#disk, file)));
+    }
+    const block = file.blocks!.find((each) => compareInShard(after, reachOf(each)) < 0);
+    if (block === undefined) throw damagedAt(file.path, file.blocks!.at(-1)?.offset ?? 0);
+    const bytes = block.bytes ?? (await this.#read(() => readBlock(this.#disk, file, block)));
+    return look(bytes, reachOf(block));
+  }
+
+  /** One after the other: readers must not take the descriptors and threads that the log needs. */
+  #read<T>(read: () => Promise<T>): Promise<T> {
+    const reading = this.#reads.then(read, read);
+    this.#reads = reading;
+    return reading;
   }
 
   #inTurn(step: () => Promise<void>): Promise<void> {

@@ -27,6 +27,9 @@ const AGAIN_MS = 50;
 /** So long an answer may take that others wait for, before its shard is urged again. */
 const URGENT_MS = 500;
 
+/** More shards share the memory of so many. */
+const FULL_LANES = 4;
+
 /** What has come of one shard. */
 interface Lane {
   readonly shard: number;
@@ -66,6 +69,13 @@ export class MergedChanges {
     return (
       this.#plan !== null && [...this.#lanes.values()].every(({ state }) => state === "answers")
     );
+  }
+
+  /** Of what has come and is not taken, more or less. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const { changes } of this.#lanes.values()) bytes += changes[0]?.bytes.length ?? 0;
+    return bytes;
   }
 
   /** Shows the next changes, up to a position at most, until the visitor returns false. */
@@ -181,7 +191,8 @@ export class MergedChanges {
   #send(lane: Lane, way: "isUrged" | "isListening", until: ShardPosition | null, ms: number): void {
     const { changes: feed, environment } = this.#node;
     const { shard, until: after } = lane;
-    const question = { shard, after, filter: this.#filter, until, waitMs: Math.ceil(ms) };
+    const bytesMax = Math.ceil(limits.feedAnswerBytes / Math.max(1, this.#lanes.size / FULL_LANES));
+    const question = { shard, after, filter: this.#filter, until, waitMs: Math.ceil(ms), bytesMax };
     const ask = async (): Promise<void> => {
       const answer = await feed.sources.changes(question, lane.endedMs !== null);
       if (typeof answer !== "string") this.#take(lane, answer);
@@ -201,7 +212,8 @@ export class MergedChanges {
   #take(lane: Lane, { data, until }: Picked): void {
     const fresh = readPicked(data, lane.shard).filter((one) => compareInShard(one, lane.until) > 0);
     lane.changes = [...fresh.toReversed(), ...lane.changes];
-    if (compareInShard(until, lane.until) > 0) this.#stalledMs = 0;
+    // Others go on while one shard is silent; the reader does not.
+    if (compareInShard(until, lane.until) > 0 && this.isSure) this.#stalledMs = 0;
     lane.until = later(lane.until, until);
     lane.state = "answers";
   }

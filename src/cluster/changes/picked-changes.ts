@@ -1,7 +1,6 @@
 // Picks the changes that a reader wants out of a block, and brings them to him: the same bytes
 // within a node and between nodes.
 import { equalBytes, viewOf } from "../../base/bytes.ts";
-import { limits } from "../../base/limits/limits.ts";
 import { OperationBuffer } from "../../commands/log/operation.ts";
 import {
   behindChange,
@@ -18,6 +17,12 @@ export const ENTRY_HEAD_BYTES = 24;
 /** Before a picked change: order time, count, and whether more of its operation follow. */
 const PICKED_HEAD_BYTES = 17;
 const MORE_AT = 16;
+
+/** Which changes, and so many bytes of them at most, but for the first. */
+export interface Wanted {
+  readonly filter: ChangeFilter;
+  readonly bytesMax: number;
+}
 
 /** Changes of one shard for one reader. */
 export interface Picked {
@@ -54,7 +59,7 @@ export function pick(
   block: Uint8Array,
   after: ShardPosition,
   end: ShardPosition,
-  filter: ChangeFilter,
+  { filter, bytesMax }: Wanted,
   from: number = BLOCK_HEAD_BYTES,
 ): Picked {
   const view = viewOf(block);
@@ -75,7 +80,7 @@ export function pick(
       if (++count <= known || !passes(at)) continue;
       if (before >= 0 && isOfSameOperation(view, before, at)) scratch.bytes[beforeTo + MORE_AT] = 1;
       const length = behindChange(view, at) - at;
-      if (scratch.length > 0 && scratch.length + length > limits.feedAnswerBytes) {
+      if (scratch.length > 0 && scratch.length + length > bytesMax) {
         return done({ timeMs, count: count - 1 });
       }
       [before, beforeTo] = [at, scratch.reserve(PICKED_HEAD_BYTES + length)];

@@ -9,13 +9,20 @@ import type { Applier, ChangeKeeper } from "../../replica/apply/applier.ts";
 import { ChangeWriter } from "../../replica/changes/change-format.ts";
 import { ChangeRecorder } from "../../replica/changes/change-recorder.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { ChangeFilter } from "./feed-types.ts";
 import { BLOCK_HEAD_BYTES, BlockFlag } from "./kept-file.ts";
-import { KeptFiles, type Stretch } from "./kept-files.ts";
-import { ENTRY_HEAD_BYTES, pick, type Picked, writeEntryHead } from "./picked-changes.ts";
+import { KeptFiles, type Stretch, type Unwritten } from "./kept-files.ts";
+import {
+  ENTRY_HEAD_BYTES,
+  pick,
+  type Picked,
+  type Wanted,
+  writeEntryHead,
+} from "./picked-changes.ts";
 import { compareInShard, later, type ShardPosition } from "./position.ts";
 import { Waiters } from "./waiters.ts";
 
+/** Errors of reading that will come again. */
+const LASTING: ReadonlySet<unknown> = new Set(["KEPT_CORRUPT", "ENOENT", "EIO"]);
 const NOTHING = new Uint8Array(0);
 
 /** The end of the stretch that the copy here makes longer. */
@@ -50,10 +57,17 @@ export class ShardHistory implements ChangeKeeper {
   /** The last entry with changes in the open block, for readers who have all before it. */
   #newest: { readonly at: number; readonly after: ShardPosition } | null = null;
 
-  constructor(shard: number, directory: string, environment: NodeEnvironment) {
+  constructor(
+    shard: number,
+    directory: string,
+    environment: NodeEnvironment,
+    unwritten: Unwritten,
+  ) {
     this.#shard = shard;
     this.#environment = environment;
-    this.files = new KeptFiles(environment.disk, directory, (error) => this.#onDiskFailed(error));
+    this.files = new KeptFiles(environment.disk, directory, unwritten, (error) =>
+      this.#onDiskFailed(error),
+    );
     this.files.onSpare = (bytes) => this.#out.buffer.offer(bytes);
   }
 
@@ -115,8 +129,7 @@ export class ShardHistory implements ChangeKeeper {
     if (this.#applier !== null) this.#applier.changes = this.#applier.context.recorder = null;
     if (this.#open !== null) this.waiters.wakeAll(this.#open.until);
     this.#applier = this.#open = null;
-    this.files.endFile();
-    return this.files.sync();
+    return this.files.rest();
   }
 
   /** Drops all changes, and keeps none for a while. */
@@ -144,7 +157,7 @@ export class ShardHistory implements ChangeKeeper {
     if (orderMs < open.until.timeMs) return null;
     const out = this.#out;
     out.count = 0;
-    out.bytesMax = limits.keptUnwrittenBytesMax - this.files.unwrittenBytes;
+    out.bytesMax = limits.keptUnwrittenBytesMax - this.files.unwritten.bytes;
     this.#entryAt = out.buffer.length;
     out.buffer.skip(ENTRY_HEAD_BYTES);
     return this.#recorder;
@@ -222,30 +235,30 @@ export class ShardHistory implements ChangeKeeper {
   }
 
   /** Some of the changes right behind a position; null: they are not here. */
-  async read(after: ShardPosition, filter: ChangeFilter): Promise<Picked | null> {
+  async read(after: ShardPosition, wanted: Wanted): Promise<Picked | null> {
     const isNew = this.#isOpenAt(after) && compareInShard(after, this.#open!.until) < 0;
     // A copy that has come back may be behind the files of the one before it.
     const file = isNew ? undefined : this.files.fileBehind(after);
-    if (file === undefined) return this.#isOpenAt(after) ? this.#readOpen(after, filter) : null;
+    if (file === undefined) return this.#isOpenAt(after) ? this.#readOpen(after, wanted) : null;
     try {
-      return await this.files.visit(file, after, (bytes, end) => pick(bytes, after, end, filter));
+      return await this.files.visit(file, after, (bytes, end) => pick(bytes, after, end, wanted));
     } catch (error) {
       if (codeOf(error) === null) throw error;
       const place = this.files.files.indexOf(file);
       // Else it was dropped meanwhile.
-      if (place >= 0) this.#dropUnreadable(place, error as Error);
+      if (place >= 0 && LASTING.has(codeOf(error))) this.#dropUnreadable(place, error as Error);
       return null;
     }
   }
 
-  #readOpen(after: ShardPosition, filter: ChangeFilter): Picked {
+  #readOpen(after: ShardPosition, wanted: Wanted): Picked {
     const { until } = this.#open!;
     if (compareInShard(until, after) <= 0) return { data: NOTHING, until: later(until, after) };
     const { bytes, length } = this.#out.buffer;
     const newest = this.#newest;
     const from =
       newest !== null && compareInShard(newest.after, after) <= 0 ? newest.at : undefined;
-    return pick(bytes.subarray(0, length), after, until, filter, from);
+    return pick(bytes.subarray(0, length), after, until, wanted, from);
   }
 
   #dropUnreadable(place: number, { message }: Error): void {

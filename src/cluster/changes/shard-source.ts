@@ -28,6 +28,8 @@ export interface ChangesQuestion {
   readonly shard: number;
   readonly after: ShardPosition;
   readonly filter: ChangeFilter;
+  /** One change may be longer. */
+  readonly bytesMax: number;
   /** Without changes the answer comes after so long, or when the shard has reached `until`. */
   readonly waitMs: number;
   readonly until: ShardPosition | null;
@@ -60,14 +62,17 @@ export class ShardSource {
   stretches(shard: number): Stretch[] {
     const history = this.#node.kept.histories.get(shard);
     const all = history?.stretches() ?? [];
-    const grows = history !== undefined && history.reached !== null && this.#isFresh(shard);
-    return grows ? all.with(-1, { after: all.at(-1)!.after, until: NEVER }) : all;
+    const reached = history?.reached ?? null;
+    if (reached === null) return all;
+    // One that is behind will have the next change, at least.
+    const until = this.#isFresh(shard) ? NEVER : { ...reached, count: reached.count + 1 };
+    return all.with(-1, { after: all.at(-1)!.after, until });
   }
 
   async changes(question: ChangesQuestion): Promise<Picked | null> {
-    const { shard, after, filter, until, waitMs } = question;
+    const { shard, after, until, waitMs } = question;
     const history = this.#node.kept.histories.get(shard);
-    const found = (await history?.read(after, filter)) ?? null;
+    const found = (await history?.read(after, question)) ?? null;
     if (found === null || found.data.length > 0) return found;
     const { reached } = history!;
     const hasMoved = compareInShard(found.until, after) > 0;
@@ -79,7 +84,7 @@ export class ShardSource {
     if (!this.#isFresh(shard)) return hasMoved ? found : null;
     if (waitMs === 0 || (until !== null && compareInShard(until, found.until) <= 0)) return found;
     const quietUntil = later(found.until, await this.#wait(history!, question));
-    return (await history!.read(quietUntil, filter)) ?? { data: NOTHING, until: quietUntil };
+    return (await history!.read(quietUntil, question)) ?? { data: NOTHING, until: quietUntil };
   }
 
   #wait(history: ShardHistory, { filter, until, waitMs }: ChangesQuestion): Promise<ShardPosition> {

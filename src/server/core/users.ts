@@ -3,6 +3,7 @@
 import type { MissingRight } from "../../replica/scripts/script-services.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
+import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
 
 /** The user of connections that have not logged in as another. */
@@ -13,6 +14,12 @@ export const SANITIZES = "sanitize-payload";
 /** Whether a rule of `ACL LIST` is for people: no proof of a password, nor what all users have. */
 export function isWorthShowing(rule: string): boolean {
   return !rule.startsWith("#") && rule !== SANITIZES;
+}
+
+/** A command with its arguments. */
+export interface CommandLine {
+  readonly entry: CommandEntry;
+  readonly args: Args;
 }
 
 /** Whose rights a session has. */
@@ -28,7 +35,8 @@ export interface SessionUser {
   /** Logins hold while this is the same. */
   readonly loginDigest: string;
   readonly mayReadAll: boolean;
-  mayRead(key: Uint8Array): boolean;
+  /** @param by With the very selector that allows this command; absent: with any. */
+  mayRead(key: Uint8Array, by?: CommandLine): boolean;
   mayHear(channel: string, isPattern: boolean): boolean;
 }
 

@@ -1565,6 +1565,7 @@ export interface FeedRequest {
   readonly allDatabases: boolean;
   readonly cursor: number;
   readonly prefix: Uint8Array | undefined;
+  readonly bytesMax: number;
 }
 
 /** Reads a `FeedRequest`; what is missing is zero, empty or undefined. */
@@ -1582,6 +1583,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     allDatabases: false,
     cursor: 0,
     prefix: undefined,
+    bytesMax: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1597,6 +1599,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     else if (field === 10) obj.allDatabases = pbf.readBoolean();
     else if (field === 11) obj.cursor = pbf.readVarint();
     else if (field === 12) obj.prefix = pbf.readBytes();
+    else if (field === 13) obj.bytesMax = pbf.readVarint();
   }
   return obj;
 }
@@ -1615,6 +1618,7 @@ export function writeFeedRequest(obj: FeedRequest, pbf: PbfWriter): void {
   if (obj.allDatabases) pbf.writeBooleanField(10, obj.allDatabases);
   if (obj.cursor) pbf.writeVarintField(11, obj.cursor);
   if (obj.prefix != null) pbf.writeBytesField(12, obj.prefix);
+  if (obj.bytesMax) pbf.writeVarintField(13, obj.bytesMax);
 }
 
 /** `FeedReply` of the schema. */

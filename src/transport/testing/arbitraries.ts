@@ -278,6 +278,7 @@ export const messagesByKind: {
     allDatabases: fc.boolean(),
     cursor: uint53,
     prefix: bytes,
+    bytesMax: fc.nat(),
   }),
   feedReply: fc.record({
     kind: fc.constant("feedReply"),

@@ -7,7 +7,7 @@ import type { Reply } from "../../../resp/reply.ts";
 import { family } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
-import { feedNameAt, runOnFeed, USUAL_COUNT, writeBytes } from "./feed-stream.ts";
+import { isOnFeedAlone, runOnFeed, USUAL_COUNT, writeBytes } from "./feed-stream.ts";
 import { Keeping, logKeepParameter } from "./log-keep.ts";
 import { Readers } from "./readers.ts";
 
@@ -78,8 +78,7 @@ const commands = family("generic", [
     name: "kv.changes",
     flags: ["readonly", "blocking", "noscript", "no_multi"],
     barrier: true,
-    summary:
-      "The next changes of keys, each once and in order; with COPY all keys come first.",
+    summary: "The next changes of keys, each once and in order; with COPY all keys come first.",
     syntax:
       "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] [COUNT count:integer] [BLOCK milliseconds:integer]",
     complexity: "O(N) in the changes that are passed",
@@ -93,7 +92,7 @@ export const changesFeature: Feature = {
   commands,
   parameters: [logKeepParameter],
   runSpecial: runOnFeed,
-  judgesKeys: (entry, args) => feedNameAt(entry, args) > 0,
+  judgesKeys: isOnFeedAlone,
   metricsAfter: {
     kvorum_snapshot_ok: [
       {

@@ -29,7 +29,7 @@ const NO_GROUPS =
 const options = new ReadOptions();
 
 /** The argument that names a feed; 0: the command is about none. */
-export function feedNameAt({ data }: CommandEntry, args: Args): number {
+function feedNameAt({ data }: CommandEntry, args: Args): number {
   const namesFeed = (at: number): boolean =>
     args.bytes[args.offset(at)] === START[0] &&
     START.equals(args.look(at).subarray(0, START.length));
@@ -42,6 +42,12 @@ export function feedNameAt({ data }: CommandEntry, args: Args): number {
     if (at >= options.keysIndex && at < options.keysIndex + options.streamCount) return at;
   }
   return 0;
+}
+
+/** Whether a command reads a feed, and names no key. */
+export function isOnFeedAlone(entry: CommandEntry, args: Args): boolean {
+  if (entry.isWrite || feedNameAt(entry, args) === 0) return false;
+  return entry.data!.id === CommandId.xinfoStream || options.streamCount === 1;
 }
 
 /** See `Feature.runSpecial`. */

@@ -10,6 +10,7 @@ import { missingRight } from "../../core/admission.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
+import type { CommandLine, SessionUser } from "../../core/users.ts";
 
 /** What a command asks of the feed. */
 export interface Reading extends FeedStart {
@@ -28,6 +29,7 @@ export interface Reading extends FeedStart {
 interface Kept {
   readonly reader: ChangeReader;
   readonly name: string;
+  readonly user: SessionUser;
   from: string | null;
 }
 
@@ -76,6 +78,10 @@ export class Readers implements Part {
     this.#feed = feed;
   }
 
+  bytesOf(session: Session): number {
+    return this.#kept.get(session)?.reader.bytes ?? 0;
+  }
+
   describe(session: Session): ClientFacts {
     return { flags: this.#kept.has(session) ? "F" : "" };
   }
@@ -102,7 +108,7 @@ export class Readers implements Part {
     }
     const run = async (): Promise<void> => {
       try {
-        const events = await this.#next(session, reading);
+        const events = await this.#next(session, { entry, args: words }, reading);
         finish((reply) => reading.write(events, reply));
       } catch (error) {
         // A bug is one for the whole process.
@@ -113,16 +119,26 @@ export class Readers implements Part {
     void run();
   }
 
-  async #next(session: Session, reading: Reading): Promise<FeedEvent[]> {
+  async #next(session: Session, by: CommandLine, reading: Reading): Promise<FeedEvent[]> {
     const { name, from, filter, countMax, waitMs } = reading;
     let kept = this.#kept.get(session);
-    if (kept?.name !== name || kept.from !== from || from === null) {
+    if (
+      kept?.name !== name ||
+      kept.from !== from ||
+      from === null ||
+      kept.user !== session.state.user
+    ) {
       this.#forget(session);
       const accepts = (key: Uint8Array): boolean => {
         const { user } = session.state;
-        return (user.isUnlimited || user.mayRead(key)) && filter.accepts?.(key) !== false;
+        return (user.isUnlimited || user.mayRead(key, by)) && filter.accepts?.(key) !== false;
       };
-      kept = { reader: this.feed.open({ ...filter, accepts }, reading), name, from };
+      kept = {
+        reader: this.feed.open({ ...filter, accepts }, reading),
+        name,
+        from,
+        user: session.state.user,
+      };
       this.#kept.set(session, kept);
     }
     if (from === null && reading.hidesStart) await kept.reader.next(1, 0);

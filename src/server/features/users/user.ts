@@ -3,7 +3,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import { invariant } from "../../../base/invariant.ts";
 import type { CommandTable } from "../../../commands/table.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { SANITIZES, type SessionUser } from "../../core/users.ts";
+import { type CommandLine, SANITIZES, type SessionUser } from "../../core/users.ts";
 import type { Session } from "../../core/session.ts";
 import { KeyAccess, Selector } from "./selector.ts";
 import type { Random } from "../../../platform/random.ts";
@@ -76,8 +76,12 @@ export class User implements SessionUser {
     return this.#selectors.some((selector) => selector.mayUseAll(KeyAccess.read));
   }
 
-  mayRead(key: Uint8Array): boolean {
-    return this.#selectors.some((selector) => selector.mayUse(KeyAccess.read, key, 0, key.length));
+  mayRead(key: Uint8Array, by?: CommandLine): boolean {
+    return this.#selectors.some(
+      (selector) =>
+        (by === undefined || selector.mayRun(by.entry, by.args)) &&
+        selector.mayUse(KeyAccess.read, key, 0, key.length),
+    );
   }
 
   mayHear(channel: string, isPattern: boolean): boolean {
