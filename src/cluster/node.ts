@@ -398,6 +398,7 @@ export class KvorumNode {
     const facts = { shard: replica.options.shard, term: raft.term, leader: raft.leader, serving };
     this.environment.report("info", "leadership", facts);
     this.farShards.settle();
+    if (this.router.isHolding) replica.onAnswered();
     this.newsTeller.look(this.#shardOf(replica));
     this.onChange();
   }

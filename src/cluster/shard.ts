@@ -149,6 +149,10 @@ export class Shard implements ShardEntrance {
     return this.replica.operations.epoch;
   }
 
+  get lacks(): ShardEntrance["lacks"] {
+    return this.replica.lacks;
+  }
+
   submit(
     command: DataCommand,
     isWrite: boolean,

@@ -34,14 +34,21 @@ interface Waiting {
 }
 
 /** Why an operation waits. */
-export type Wait = "leader" | "majority" | "answer" | "turn" | "shard" | "lock" | "client";
+export type Wait =
+  | "leader"
+  | "alone"
+  | "majority"
+  | "answer"
+  | "turn"
+  | "shard"
+  | "lock"
+  | "client";
+
+const NO_LEADER = "there is no leader: too few nodes reach each other, or they are electing one";
 
 const WAITS: Readonly<Record<Wait, Waiting>> = {
-  leader: {
-    limit: "leaderlessMsMax",
-    code: "CLUSTERDOWN",
-    why: "there is no leader: too few nodes reach each other, or they are electing one",
-  },
+  leader: { limit: "leaderlessMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
+  alone: { limit: "aloneMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
   majority: {
     limit: "commitMsMax",
     code: "CLUSTERDOWN",

@@ -30,8 +30,7 @@ import type { ReplyTarget } from "./reply-target.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
 import { membersOf } from "../raft/conf-change.ts";
-import { limits } from "../base/limits/limits.ts";
-import { patienceMs } from "./outcome.ts";
+import { patienceMs, type Wait } from "./outcome.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
 import { entryBytes } from "../raft/log.ts";
 
@@ -105,6 +104,12 @@ export class Replica {
   /** This node leads and has applied all that earlier leaders committed. */
   get serving(): boolean {
     return this.#serving;
+  }
+
+  /** What an operation would have to wait for; null: a leader takes it. */
+  get lacks(): Wait | null {
+    if (this.#serving || (!this.isLeader && this.raft.leader !== 0)) return null;
+    return this.raft.isAlone ? "alone" : "leader";
   }
 
   get order(): OrderClock {
@@ -274,12 +279,11 @@ export class Replica {
   /** Gives up what has waited too long. True when replies were written. */
   #dropStale(nowMs: number): boolean {
     const { raft, operations } = this;
-    const aloneMs = raft.isAlone ? limits.aloneMsMax : undefined;
+    const aloneMs = raft.isAlone ? patienceMs("alone") : undefined;
     let failed = this.#forwarder.tick(nowMs, raft.leader !== 0, aloneMs);
     failed = this.slots.dropStale(nowMs) || failed;
-    if (raft.leader === 0 || (this.isLeader && !this.#serving)) {
-      failed = operations.failOpen(nowMs - (aloneMs ?? patienceMs("leader"))) || failed;
-    }
+    const { lacks } = this;
+    if (lacks !== null) failed = operations.failOpen(nowMs - patienceMs(lacks)) || failed;
     if (this.isLeader) return failed;
     const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > patienceMs("majority");
     return operations.failProposed(isLost) || failed;

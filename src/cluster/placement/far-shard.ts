@@ -1,6 +1,5 @@
 // A shard of which this node has no copy: its operations wait here and go to the leader, which is
 // known by the leader's own word. No log, no keys.
-import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
@@ -12,7 +11,7 @@ import type { BatchObserver } from "../../replica/operations/stage-times.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ShardEntrance } from "../routing/entrance.ts";
 import type { HeardNews } from "./shard-news.ts";
-import { patienceMs } from "../../replica/outcome.ts";
+import { patienceMs, type Wait } from "../../replica/outcome.ts";
 
 /** Leaders tell of themselves every second: one that is silent for so long leads no more. */
 const SILENT_MS_MAX = 5_000;
@@ -29,6 +28,8 @@ export class FarShard implements ShardEntrance {
   #open: Batch = new Batch();
   /** Slots have left since the newest news: more of it is on its way. */
   #isOutdated = false;
+  /** No majority answers this node. */
+  #isAlone = false;
 
   /** @param wantFlush Sees to it that `flush` is called once the input at hand is taken in. */
   constructor(id: number, forwarder: Forwarder, wantFlush: () => void) {
@@ -68,6 +69,11 @@ export class FarShard implements ShardEntrance {
 
   get epoch(): number {
     return this.ownership.epoch;
+  }
+
+  get lacks(): Wait | null {
+    if (this.leader !== 0) return null;
+    return this.#isAlone ? "alone" : "leader";
   }
 
   /** Bytes that are not with the forwarder yet. */
@@ -142,7 +148,8 @@ export class FarShard implements ShardEntrance {
   /** With the node's tick. Returns whether replies were written. */
   tick(nowMs: number, isAlone: boolean): boolean {
     this.flush();
-    const unsentMsMax = isAlone ? limits.aloneMsMax : patienceMs("leader");
+    this.#isAlone = isAlone;
+    const unsentMsMax = patienceMs(isAlone ? "alone" : "leader");
     return this.#forwarder.tick(nowMs, this.leader !== 0, unsentMsMax);
   }
 }

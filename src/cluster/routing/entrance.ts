@@ -1,6 +1,7 @@
 // How operations get into a shard: through the copy of this node, or to the leader elsewhere.
 import type { DataCommand } from "../../commands/command.ts";
 import type { LongReads } from "../../replica/reads/long-reads.ts";
+import type { Wait } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
@@ -10,6 +11,8 @@ export interface ShardEntrance {
   readonly id: number;
   /** At which operations go there now: it rises when slots have left. */
   readonly epoch: number;
+  /** What an operation would have to wait for; null: a leader takes it. */
+  readonly lacks: Wait | null;
   /** Null: this node has no copy that could serve. */
   readonly replica: Replica | null;
   /** The same. */

@@ -1,6 +1,6 @@
 // What one session has open in shards, its one list of operations that cannot go yet, and where
 // the first of these goes.
-import { isTooOld, type Wait } from "../../replica/outcome.ts";
+import { isTooOld, patienceMs, type Wait } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -25,6 +25,15 @@ export interface WaitingOperation {
   readonly target: ReplyTarget;
   readonly sequence: number;
   readonly sinceMs: number;
+  /** It came while one shard had all slots: while that is so, it goes there whatever it is. */
+  readonly isOfOne?: boolean;
+}
+
+/** Where the keys of operations are. */
+export interface Routing {
+  readonly route: (operation: Uint8Array) => Route;
+  /** The shard that has all slots; null: several have some. */
+  readonly only: () => ShardEntrance | null;
 }
 
 /** What is known of a session that has something open. */
@@ -50,6 +59,8 @@ export class Lane {
   movedMs = 0;
   /** For how long shards have not answered, in all, since somebody waits. */
   stillMs = 0;
+  /** When it last waited for a leader. */
+  leaderlessMs: number = -Infinity;
   /** What is open reads all keys: it takes as long as there are many, and gives up by itself. */
   isReadingAll = false;
 
@@ -67,7 +78,17 @@ export class Lane {
   /** For how long shards have not answered, in all, until now. */
   stillAt(nowMs: number): number {
     const gapMs = this.isReadingAll ? 0 : nowMs - this.movedMs;
-    return gapMs > ANSWER_MS_MAX ? this.stillMs + gapMs : this.stillMs;
+    const counts = gapMs > ANSWER_MS_MAX || this.wait === "alone";
+    return counts ? this.stillMs + gapMs : this.stillMs;
+  }
+
+  /**
+   * The one deadline: whether the first operation is given up. Its time counts from when it came,
+   * and while its session stands still, whatever it has waited for meanwhile.
+   */
+  isLate(nowMs: number): boolean {
+    const sinceMs = this.waiting[0]?.sinceMs ?? nowMs;
+    return Math.min(nowMs - sinceMs, this.stillAt(nowMs)) > patienceMs(this.wait);
   }
 
   /** Whether an operation would overtake others that are on their way back. */
@@ -90,8 +111,8 @@ export class Lane {
 
 export type Place =
   | { readonly kind: "waits"; readonly wait: Wait }
-  /** It may have run, and the shard may have forgotten that. */
-  | { readonly kind: "nowhere" }
+  /** It may have run, and the shard may have forgotten that; or its client has gone. */
+  | { readonly kind: "nowhere"; readonly wait: Wait }
   | { readonly kind: "shard"; readonly shard: ShardEntrance }
   | { readonly kind: "several" }
   /** With those behind it: it may turn out to use keys of other shards than these. */
@@ -101,21 +122,23 @@ export type Place =
 
 const TURN: Place = { kind: "waits", wait: "turn" };
 const SHARD_UNKNOWN: Place = { kind: "waits", wait: "shard" };
+const LEFT: Place = { kind: "nowhere", wait: "client" };
 
 /** Where the first operation goes that waits in a lane, or what it waits for. It only looks. */
-export function nextPlace(
-  lane: Readonly<Lane>,
-  routeOf: (operation: Uint8Array) => Route,
-  nowMs: number,
-): Place {
-  const { bytes, target, sequence, sinceMs } = lane.waiting[0]!;
+export function nextPlace(lane: Readonly<Lane>, routing: Routing, nowMs: number): Place {
+  const { bytes, target, sequence, sinceMs, isOfOne } = lane.waiting[0]!;
   if (lane.overtakes(sequence, target)) return TURN;
-  if (hasOrigin(bytes, 0) && isTooOld(sinceMs, nowMs)) return { kind: "nowhere" };
-  const isAlone = target.acknowledged > Math.max(lane.last, lane.back);
-  const count = isAlone && !lane.runsSingly ? pipelineAt(lane.waiting, routeOf) : 0;
-  if (count > 0) return { kind: "pipeline", count };
-  const route = routeOf(bytes);
+  if (hasOrigin(bytes, 0) && isTooOld(sinceMs, nowMs)) return { kind: "nowhere", wait: lane.wait };
+  const only = isOfOne === true ? routing.only() : null;
+  const route = only ?? routing.route(bytes);
   if (route === "unknown") return SHARD_UNKNOWN;
+  if (route !== "several" && route.lacks !== null) return { kind: "waits", wait: route.lacks };
+  // He may have sent it again elsewhere.
+  if (sinceMs <= lane.leaderlessMs && target.isAbandoned?.(sequence) === true) return LEFT;
+  if (only !== null) return lane.mayGoTo(only, target) ? { kind: "shard", shard: only } : TURN;
+  const isAlone = target.acknowledged > Math.max(lane.last, lane.back);
+  const count = isAlone && !lane.runsSingly ? pipelineAt(lane.waiting, routing.route) : 0;
+  if (count > 0) return { kind: "pipeline", count };
   const isScript = isScripted(operationCommandId(viewOf(bytes), 0));
   const shard = route === "several" || isScript ? null : route;
   if (!lane.mayGoTo(shard, target)) return TURN;

@@ -73,6 +73,7 @@ export class Router {
     });
     const host = {
       route: (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#first),
+      only: () => this.map.only,
       runShared: (operations: readonly WaitingOperation[]) => {
         const route = this.#routes.ofEncoded(operations[0]!.bytes, this.#first);
         return runShared(node.transactions.coordinator, this.map, route, operations);
@@ -167,14 +168,14 @@ export class Router {
       return;
     }
     const { only } = this.map;
-    if (only !== null && database !== SYSTEM_DATABASE && !this.#lanes.areBusy) {
+    const isSystem = database === SYSTEM_DATABASE;
+    if (only !== null && !isSystem && !this.#lanes.areBusy && only.replica.lacks === null) {
       only.replica.submit(command, isWrite, database, args, target, sequence);
       return;
     }
-    const isSystem = database === SYSTEM_DATABASE;
-    const route = isSystem ? this.#first : this.#routes.of(command, args, this.#first);
+    const route = isSystem ? this.#first : (only ?? this.#routes.of(command, args, this.#first));
     const mayReorder = isSystem || target.isUnordered === true;
-    const mayUseOtherKeys = isScripted(command.id);
+    const mayUseOtherKeys = only === null && isScripted(command.id);
     if (
       typeof route !== "string" &&
       !mayUseOtherKeys &&
@@ -271,6 +272,11 @@ export class Router {
   onNews(): void {
     this.map.make();
     this.#lanes.proceed();
+  }
+
+  /** Operations of sessions wait for their turn, or for a leader. */
+  get isHolding(): boolean {
+    return this.#lanes.areBusy;
   }
 
   /** Replies were written: whose turn has come goes on. */

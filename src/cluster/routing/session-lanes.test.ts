@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { Batch, LOGGED } from "../../replica/operations/batch.ts";
+import type { Failure, Wait } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { ShardEntrance } from "./entrance.ts";
@@ -34,11 +35,12 @@ async function play(
       open = args.at(-1) as number;
       dueMs = nowMs + takesMs;
     };
-    return { submitEncoded } as unknown as ShardEntrance;
+    return { submitEncoded, lacks: null } as unknown as ShardEntrance;
   });
   const host = {
     route: (operation: Uint8Array) => shards[Buffer.from(operation).includes("left") ? 0 : 1]!,
     runShared: () => Promise.resolve([]),
+    only: () => null,
     runPipeline: () => Promise.resolve(false),
     onAnswered: () => {
       // Ticks look often enough.
@@ -86,6 +88,7 @@ test("scripts for one shard go together, as long as nothing else stands between 
         answered = operations.at(-1)!.sequence;
         return Promise.resolve([]);
       },
+      only: () => null,
       runPipeline: () => Promise.resolve(false),
       onAnswered: () => {
         // The tick looks.
@@ -115,11 +118,12 @@ test("nothing overtakes what is still on its way back from a shard", () => {
   const sent: number[] = [];
   const submitEncoded = (...args: readonly unknown[]): void =>
     void sent.push(args.at(-1) as number);
-  const old = { epoch: 1 } as unknown as ShardEntrance;
-  const next = { epoch: 1, submitEncoded } as unknown as ShardEntrance;
+  const old = { epoch: 1, lacks: null } as unknown as ShardEntrance;
+  const next = { epoch: 1, submitEncoded, lacks: null } as unknown as ShardEntrance;
   const host = {
     route: () => next,
     runShared: () => Promise.resolve([]),
+    only: () => null,
     runPipeline: () => Promise.resolve(false),
     onAnswered: () => lanes.proceed(),
     frame: { enter: () => false } as unknown as SharedLogFrame,
@@ -149,4 +153,60 @@ test("what is sent when slots have left the shard passes nothing that was sent b
   expect(enter(2)).toBe(false);
   target.acknowledged = 2;
   expect(enter(2)).toBe(true);
+});
+
+/** One session's writes for a shard that has all slots, and lacks a leader. */
+function leaderless() {
+  const state = { nowMs: 0, lacks: "leader" as Wait | null, isAbandoned: false };
+  const [sent, errors]: [number[], string[]] = [[], []];
+  const shard = {
+    get lacks() {
+      return state.lacks;
+    },
+    submitEncoded: (...args: readonly unknown[]) => sent.push(args.at(-1) as number),
+  } as unknown as ShardEntrance;
+  const target = {
+    sessionId: 1,
+    acknowledged: 1,
+    isAbandoned: () => state.isAbandoned,
+    failReply: (_sequence: number, { error }: Failure) => errors.push(error),
+  };
+  const host = { only: () => shard, onAnswered() {} } as unknown as LaneHost;
+  const lanes = new SessionLanes(host, () => state.nowMs);
+  const write = (sequence: number): void => {
+    const args = argsOf(["SET", "k", "v"]);
+    lanes.queue(appliedCommands.byName("set")!, true, 0, args, target as never, sequence);
+  };
+  const tickAt = (nowMs: number, lacks: Wait | null): void => {
+    Object.assign(state, { nowMs, lacks });
+    lanes.proceed();
+    lanes.tick();
+  };
+  return { state, target, sent, errors, lanes, write, tickAt };
+}
+
+test("what waits for a leader goes in order when there is one, unless its client has gone", () => {
+  for (const isAbandoned of [false, true]) {
+    const { state, sent, errors, lanes, write, tickAt } = leaderless();
+    write(1);
+    write(2);
+    tickAt(1_000, "leader");
+    expect(sent).toEqual([]);
+    state.isAbandoned = isAbandoned;
+    tickAt(2_000, null);
+    expect([sent, errors.length]).toEqual(isAbandoned ? [[], 2] : [[1, 2], 0]);
+    expect([lanes.areBusy, lanes.pendingBytes]).toEqual([false, 0]);
+  }
+});
+
+test("a session has one deadline, whatever it waits for one after the other", () => {
+  const { target, errors, write, tickAt } = leaderless();
+  // Its first write is open, and is answered as the leader goes.
+  write(2);
+  tickAt(4_000, null);
+  target.acknowledged = 2;
+  tickAt(4_900, "leader");
+  expect(errors).toEqual([]);
+  tickAt(5_100, "leader");
+  expect(errors).toEqual([expect.stringMatching(/^CLUSTERDOWN .*not executed$/)]);
 });

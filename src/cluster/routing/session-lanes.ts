@@ -1,6 +1,6 @@
-// Commands of one connection take effect in the order in which they were sent, whatever shards have
-// their keys: a session has operations open in one shard at a time, and what is for another one
-// waits here until those are answered. Two shortcuts: `lane.ts`, `shared-log-frame.ts`.
+// The waiting room: what a session has sent and cannot go now, for lack of a leader or because its
+// earlier commands are open in another shard. So they take effect in the order in which they were
+// sent. Two shortcuts: `lane.ts`, `shared-log-frame.ts`.
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -13,8 +13,8 @@ import type { Args } from "../../resp/args.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { ScriptRequest } from "./script-request.ts";
-import { gaveUp, patienceMs } from "../../replica/outcome.ts";
-import { Lane, type WaitingOperation, nextPlace, type Place } from "./lane.ts";
+import { gaveUp, type Wait } from "../../replica/outcome.ts";
+import { Lane, type WaitingOperation, nextPlace, type Place, type Routing } from "./lane.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Route } from "./slot-map.ts";
 
@@ -23,8 +23,7 @@ const SCRIPTS_MAX = 64;
 const SCRIPTS_BYTES_MAX = 1024 * 1024;
 
 /** What the lanes lead to. */
-export interface LaneHost {
-  readonly route: (operation: Uint8Array) => Route;
+export interface LaneHost extends Routing {
   /**
    * Runs an operation on keys of several shards, or scripts with keys of one; returns those that
    * have not happened and go again.
@@ -64,6 +63,7 @@ export class SessionLanes {
 
   /** Whether an operation may go to its shard at once: then it counts as open there. */
   enter(shard: ShardEntrance, isWrite: boolean, target: ReplyTarget, sequence: number): boolean {
+    if (shard.lacks !== null) return false;
     const lane = this.#laneOf(target, sequence);
     if (lane.waiting.length > 0 || lane.overtakes(sequence, target)) return false;
     if (this.isRelaxed || lane.mayGoTo(shard, target)) {
@@ -91,7 +91,8 @@ export class SessionLanes {
     sequence: number,
   ): void {
     const bytes = encodedOperation(command.id, database, args);
-    this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now() });
+    const isOfOne = this.#host.only() !== null;
+    this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now(), isOfOne });
     this.#host.onAnswered();
   }
 
@@ -120,9 +121,7 @@ export class SessionLanes {
   tick(): void {
     const nowMs = this.#now();
     for (const lane of this.#waiting) {
-      const sinceMs = nowMs - patienceMs(lane.wait);
-      if (lane.stillAt(nowMs) < patienceMs(lane.wait)) continue;
-      while (lane.waiting.length > 0 && lane.waiting[0]!.sinceMs < sinceMs) this.#giveUp(lane);
+      while (lane.isLate(nowMs)) this.#giveUp(lane, lane.wait);
     }
     if (this.#lanes.size > this.#sizeKept * 2 + 1024) {
       this.#forgetIdle();
@@ -134,20 +133,26 @@ export class SessionLanes {
   #proceed(lane: Lane): void {
     const nowMs = this.#now();
     while (lane.waiting.length > 0) {
-      const place = nextPlace(lane, this.#host.route, nowMs);
+      const place = nextPlace(lane, this.#host, nowMs);
       if (place.kind === "waits") {
         lane.wait = place.wait;
+        if (place.wait === "leader" || place.wait === "alone") lane.leaderlessMs = nowMs;
         return;
       }
       this.#go(lane, place);
     }
     lane.runsSingly = false;
     this.#waiting.delete(lane);
+    if (this.areBusy || this.#host.only() === null) return;
+    // From now on operations pass the lanes by, which would not know what is open.
+    for (const [session, { target, back }] of this.#lanes) {
+      if (target.acknowledged > back) this.#lanes.delete(session);
+    }
   }
 
   #go(lane: Lane, place: Exclude<Place, { readonly kind: "waits" }>): void {
     if (place.kind === "nowhere") {
-      this.#giveUp(lane);
+      this.#giveUp(lane, place.wait);
       return;
     }
     const count = place.kind === "pipeline" ? place.count : 1;
@@ -220,10 +225,10 @@ export class SessionLanes {
     this.#host.onAnswered();
   }
 
-  #giveUp(lane: Lane): void {
+  #giveUp(lane: Lane, wait: Wait): void {
     const { bytes, isWrite, target, sequence } = this.#drop(lane);
     const wentOut = isWrite && hasOrigin(bytes, 0);
-    target.failReply(sequence, gaveUp(lane.wait, wentOut));
+    target.failReply(sequence, gaveUp(wait, wentOut));
   }
 
   #drop(lane: Lane): WaitingOperation {
@@ -240,6 +245,7 @@ export class SessionLanes {
     if (lane.waiting.length === 0) {
       lane.movedMs = this.#now();
       lane.stillMs = 0;
+      lane.wait = "turn";
     }
     const before = lane.waiting.findLastIndex((other) => other.sequence <= sequence);
     lane.waiting.splice(before + 1, 0, operation);
