@@ -79,7 +79,9 @@ test("it is given up when one of the shards does not answer in time, again and a
 
 test("scripts for one shard go together, as long as nothing else stands between them", () => {
   const sent: string[] = [];
-  const [left, right] = ["left", "right"].map((name) => ({ name }) as unknown as ShardEntrance);
+  const [left, right] = ["left", "right"].map(
+    (name) => ({ name, lacks: null }) as unknown as ShardEntrance,
+  );
   const lanes = new SessionLanes(
     {
       route: (operation) => (Buffer.from(operation).includes("left") ? left! : right!),
@@ -141,9 +143,13 @@ test("nothing overtakes what is still on its way back from a shard", () => {
 });
 
 test("what is sent when slots have left the shard passes nothing that was sent before", () => {
-  const shard = { epoch: 1 };
+  const shard = { epoch: 1, lacks: null };
   const entrance = shard as unknown as ShardEntrance;
-  const host = { onAnswered: () => {}, frame: { enter: () => false } as unknown as SharedLogFrame };
+  const host = {
+    only: () => null,
+    onAnswered: () => {},
+    frame: { enter: () => false } as unknown as SharedLogFrame,
+  };
   const lanes = new SessionLanes(host as unknown as LaneHost, () => 0);
   const target = { sessionId: 1, acknowledged: 0 };
   const enter = (sequence: number): boolean =>
@@ -160,6 +166,7 @@ function leaderless() {
   const state = { nowMs: 0, lacks: "leader" as Wait | null, isAbandoned: false };
   const [sent, errors]: [number[], string[]] = [[], []];
   const shard = {
+    epoch: 0,
     get lacks() {
       return state.lacks;
     },

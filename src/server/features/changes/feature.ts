@@ -78,7 +78,7 @@ const commands = family("generic", [
     name: "kv.changes",
     flags: ["readonly", "blocking", "noscript", "no_multi"],
     barrier: true,
-    summary: "The next changes of keys, each once and in order; with COPY all keys come first.",
+    summary: "The next changes of keys, each once and in order; with COPY all keys first.",
     syntax:
       "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] [COUNT count:integer] [BLOCK milliseconds:integer]",
     complexity: "O(N) in the changes that are passed",
