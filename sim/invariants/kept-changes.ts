@@ -74,7 +74,7 @@ export class KeptWatch {
     for (const { after, until } of history.stretches()) {
       at = later(at, after);
       while (compareInShard(at, until) < 0) {
-        const picked = await history.read(at, ALL);
+        const picked = await history.read(at, { filter: ALL, bytesMax: Infinity });
         // It was dropped meanwhile.
         if (picked === null || compareInShard(picked.until, at) <= 0) break;
         for (const { bytes, view, at: offset, ...place } of readPicked(picked.data, shard)) {
