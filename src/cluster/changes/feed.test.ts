@@ -290,6 +290,14 @@ test("files end also when snapshots end all their blocks", async () => {
   expect(fed.cluster.nodeOf(1).kept.bytes).toBeLessThanOrEqual(4_000);
 });
 
+test("a file that has grown under a higher limit goes without further writes", async () => {
+  changeLimits({ keptBlockBytes: 256 });
+  const fed = await Fed.of(1);
+  await fed.write(100);
+  fed.turnOn(1, { bytesMax: 4_000, ageMsMax: Infinity });
+  expect(fed.cluster.nodeOf(1).kept.bytes).toBeLessThanOrEqual(4_000);
+});
+
 test("a reader who waits is not woken for less than a millisecond", async () => {
   const fed = await Fed.of(1);
   const reader = fed.open(1, await fed.now());

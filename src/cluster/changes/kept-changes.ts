@@ -40,6 +40,12 @@ export class KeptChanges {
     return bytes;
   }
 
+  get #fileBytes(): number {
+    const bytesMax = this.setting?.bytesMax ?? Infinity;
+    const shards = Math.max(1, this.#node.shards.size);
+    return Math.min(limits.keptFileBytesMax, bytesMax / PARTS / shards);
+  }
+
   get #directory(): string {
     return `${this.#node.options.directory}/kept`;
   }
@@ -113,19 +119,21 @@ export class KeptChanges {
 
   #look(): void {
     const { environment, shards } = this.#node;
-    const { bytesMax, ageMsMax } = this.setting!;
+    const { ageMsMax } = this.setting!;
     this.#lookedMs = environment.clock.monotonicMs();
     const nowMs = environment.clock.wallMs();
     for (const [shard, { replica }] of shards) {
       const history = this.#historyOf(shard);
       const { applier } = replica;
-      history.fileBytes = Math.min(limits.keptFileBytesMax, bytesMax / PARTS / shards.size);
+      history.fileBytes = this.#fileBytes;
       if (!history.isRecording && this.#mayRecord(history)) {
         history.record(applier, null, this.#loadedMs.get(applier) === applier.orderMs);
       }
       const ageMs = (history.reached?.timeMs ?? 0) - history.unfinishedSinceMs;
       const isOver = nowMs - history.unfinishedSinceMs > ageMsMax;
-      if (ageMs > ageMsMax / PARTS || isOver) history.endFile();
+      // It may have grown under a higher limit.
+      const isFull = (history.files.last?.length ?? 0) >= history.fileBytes;
+      if (ageMs > ageMsMax / PARTS || isOver || isFull) history.endFile();
     }
     this.#dropOldest();
   }
@@ -157,6 +165,7 @@ export class KeptChanges {
     if (known !== undefined) return known;
     const directory = `${this.#directory}/shard-${shard}`;
     const made = new ShardHistory(shard, directory, this.#node.environment, this.#unwritten);
+    made.fileBytes = this.#fileBytes;
     made.onFileEnded = () => this.#dropOldest();
     this.histories.set(shard, made);
     return made;
