@@ -3,7 +3,7 @@
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { judgeSteps, latin1, type Step } from "../judges/changes.ts";
-import type { Finding, Judgement } from "../judges/history.ts";
+import type { Judgement } from "../judges/history.ts";
 import { eventOf, FeedReader, type Wish, type Witness } from "./change-reader.ts";
 import { allDone, type LoadClient } from "./client.ts";
 import { valueCommand } from "./value-commands.ts";
@@ -26,7 +26,8 @@ export class ChangeLoad implements Workload, Witness {
   startId = "0";
   /** Whether something has happened that takes changes away. */
   mayBeGone: () => boolean = () => false;
-  readonly #findings: Finding[] = [];
+  /** Is told at once, so that a report says when it was. */
+  found: (rule: string, text: string) => void = () => {};
   readonly #isAlone: boolean;
   #hasSwapped = false;
   #values = 0;
@@ -61,11 +62,7 @@ export class ChangeLoad implements Workload, Witness {
   async readAll(): Promise<void> {}
 
   judge(): Judgement[] {
-    return [{ checkedCount: 1, findings: this.#findings, undecided: [] }, judgeSteps(this.steps)];
-  }
-
-  found(rule: string, text: string): void {
-    this.#findings.push({ rule, text });
+    return [judgeSteps(this.steps)];
   }
 
   onLost({ copy, database }: Wish, text: string): void {

@@ -50,6 +50,7 @@ export class ChangeRun {
     this.#faults = faults;
     this.#random = new SimRandom(stage.plan.seed ^ 0x72656164);
     this.#kept = new KeptWatch(stage.fleet, load);
+    load.found = (rule, text) => stage.found(`${rule}: ${text}`);
     load.mayBeGone = () => this.#mayBeGone();
   }
 
