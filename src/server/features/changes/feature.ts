@@ -80,7 +80,8 @@ const commands = family("generic", [
     barrier: true,
     summary: "The next changes of keys, each once and in order; with COPY all keys first.",
     syntax:
-      "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] [COUNT count:integer] [BLOCK milliseconds:integer]",
+      "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] " +
+      "[COUNT count:integer] [BLOCK milliseconds:integer]",
     complexity: "O(N) in the changes that are passed",
     since: "8.6.0",
     run: changes,
