@@ -1,5 +1,5 @@
 // The feed as clients of a simulated cluster meet it: the setting, the commands, and rights.
-import { describe, expect, test } from "vitest";
+import { assert, describe, expect, test } from "vitest";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -38,7 +38,7 @@ class Site {
     const { voters } = system.replica.raft.conf;
     await site.world.settle(sharding.change((plan) => spreadPlan(plan, shards, voters)));
     await site.pass(shards > 1 ? 5_000 : 0);
-    expect(await site.ask("CONFIG", "SET", "log-keep", keep)).toBe("OK");
+    assert.equal(await site.ask("CONFIG", "SET", "log-keep", keep), "OK");
     return site;
   }
 

@@ -1,5 +1,5 @@
 // The feed on simulated clusters: each change once and in order, wherever it is read.
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, assert, describe, expect, test, vi } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 import { spreadPlan, withoutShard } from "../sharding/shard-plan.ts";
@@ -59,7 +59,7 @@ class Fed {
   async write(count: number, at = 1, keys = 40): Promise<void> {
     for (let left = count; left > 0; left--) {
       const words = ["SET", `k${this.written.length % keys}`, `v${this.written.length}`];
-      expect(await this.cluster.run(at, ...words)).toBe("+OK\r\n");
+      assert.equal(await this.cluster.run(at, ...words), "+OK\r\n");
       this.written.push(words.join(" "));
     }
   }
@@ -88,7 +88,7 @@ class Fed {
     const events = await this.read(this.open(at, from));
     const byKey = (lines: string[]): string[] =>
       lines.toSorted((left, right) => left.split(" ")[1]!.localeCompare(right.split(" ")[1]!));
-    expect(byKey(events.map(textOf))).toEqual(byKey(this.written));
+    assert.deepEqual(byKey(events.map(textOf)), byKey(this.written));
     return events;
   }
 }
@@ -226,7 +226,9 @@ describe("shards that come and go while the order time stands still", () => {
     await fed.expectAll(3, from);
   }
 
-  test("keep the order of each key", play);
+  test("keep the order of each key", async () => {
+    await expect(play()).resolves.toBeUndefined();
+  });
 
   test.each(["takenInSameMs", "endedShardUnread"] as const)("%s is found", async (bug) => {
     plantedBugs[bug] = true;

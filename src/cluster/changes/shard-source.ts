@@ -66,7 +66,7 @@ export class ShardSource {
     if (reached === null) return all;
     // One that is behind will have the next change, at least.
     const until = this.#isFresh(shard) ? NEVER : { ...reached, count: reached.count + 1 };
-    return all.with(-1, { after: all.at(-1)!.after, until });
+    return [...all.slice(0, -1), { after: all.at(-1)!.after, until }];
   }
 
   async changes(question: ChangesQuestion): Promise<Picked | null> {

@@ -84,7 +84,7 @@ export class Sources {
       const isOwn = id === node.identity.nodeId;
       const found = isOwn ? this.#own.stretches(shard) : await this.far.stretches(id, shard);
       mayLack ||= found === null && this.#awayMs(id) < limits.feedAwayMsMax;
-      return (found ?? []).map((each) => ({ ...each, node: id }));
+      return (found ?? []).map(({ after, until }) => ({ after, until, node: id }));
     };
     const all = (await Promise.all(node.members().map(ask))).flat();
     const stretches = all.toSorted((left, right) => compareInShard(right.until, left.until));
