@@ -360,7 +360,9 @@ export class Router {
 
   get openMax(): number {
     const { only } = this.map;
-    if (only !== null) return Math.min(only.replica.openMax, only.memory.openMax);
+    if (only !== null && !this.#lanes.areBusy) {
+      return Math.min(only.replica.openMax, only.memory.openMax);
+    }
     // Asked for every command: what is true of many shards is added up once a turn.
     this.#openMax ??= this.#leastOpenMax();
     return this.#openMax;
@@ -369,7 +371,9 @@ export class Router {
   #leastOpenMax(): number {
     let least = this.#least(({ replica, memory }) => Math.min(replica.openMax, memory.openMax));
     for (const { openMax } of this.#far.byId.values()) least = Math.min(least, openMax);
-    return least;
+    const all = [...this.#shards.values(), ...this.#far.byId.values()];
+    if (all.every(({ lacks }) => lacks === null)) return least;
+    return Math.min(least, this.#lanes.openMax(this.#first.replica.raft.conf.voters.length));
   }
 
   #least(of: (shard: Shard) => number): number {

@@ -163,7 +163,7 @@ test("what is sent when slots have left the shard passes nothing that was sent b
 
 /** One session's writes for a shard that has all slots, and lacks a leader. */
 function leaderless() {
-  const state = { nowMs: 0, lacks: "leader" as Wait | null, isAbandoned: false };
+  const state = { nowMs: 0, lacks: "leader" as Wait | null, isAbandoned: false, told: 0 };
   const [sent, errors]: [number[], string[]] = [[], []];
   const shard = {
     epoch: 0,
@@ -178,7 +178,10 @@ function leaderless() {
     isAbandoned: () => state.isAbandoned,
     failReply: (_sequence: number, { error }: Failure) => errors.push(error),
   };
-  const host = { only: () => shard, onAnswered() {} } as unknown as LaneHost;
+  const host = {
+    only: () => shard,
+    onAnswered: () => (state.told = errors.length),
+  } as unknown as LaneHost;
   const lanes = new SessionLanes(host, () => state.nowMs);
   const write = (sequence: number): void => {
     const args = argsOf(["SET", "k", "v"]);
@@ -207,7 +210,7 @@ test("what waits for a leader goes in order when there is one, unless its client
 });
 
 test("a session has one deadline, whatever it waits for one after the other", () => {
-  const { target, errors, write, tickAt } = leaderless();
+  const { state, target, errors, write, tickAt } = leaderless();
   // Its first write is open, and is answered as the leader goes.
   write(2);
   tickAt(4_000, null);
@@ -216,4 +219,35 @@ test("a session has one deadline, whatever it waits for one after the other", ()
   expect(errors).toEqual([]);
   tickAt(5_100, "leader");
   expect(errors).toEqual([expect.stringMatching(/^CLUSTERDOWN .*not executed$/)]);
+  // Else the error would stay in the node until something else is sent.
+  expect(state.told).toBe(1);
+});
+
+test("sessions get less room the more waits for a leader", () => {
+  const { lanes, write } = leaderless();
+  const before = lanes.openMax(3);
+  for (let sequence = 1; sequence <= 40_000; sequence++) write(sequence);
+  expect(lanes.openMax(3)).toBeLessThan(Math.min(before, 100));
+});
+
+test("what waits behind a command that has found no leader goes to its own shard", () => {
+  let nowMs = 0;
+  const sent: number[] = [];
+  const submitEncoded = (...args: readonly unknown[]) => sent.push(args.at(-1) as number);
+  const shardOf = (bytes: Uint8Array) => {
+    return {
+      epoch: 0,
+      lacks: Buffer.from(bytes).includes("left") ? "leader" : null,
+      submitEncoded,
+    };
+  };
+  const target = { sessionId: 1, acknowledged: 1, failReply: () => target.acknowledged++ };
+  const host = { only: () => null, route: shardOf, onAnswered() {} } as unknown as LaneHost;
+  const lanes = new SessionLanes(host, () => nowMs);
+  for (const [at, key] of ["left", "right"].entries()) {
+    const args = argsOf(["SET", key, "v"]);
+    lanes.queue(appliedCommands.byName("set")!, true, 0, args, target as never, at + 1);
+  }
+  for (; nowMs < 6_000; nowMs += TICK_MS) lanes.tick();
+  expect(sent).toEqual([2]);
 });

@@ -8,6 +8,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { encodedOperation, hasOrigin, operationCommandId } from "../../commands/log/operation.ts";
 import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { type Batch, LOGGED } from "../../replica/operations/batch.ts";
+import { sessionOperationsMax } from "../../replica/operations/intake.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ShardEntrance } from "./entrance.ts";
@@ -40,6 +41,7 @@ export interface LaneHost extends Routing {
 export class SessionLanes {
   /** Bytes of what waits. */
   pendingBytes = 0;
+  #pendingCount = 0;
   readonly #lanes = new Map<number, Lane>();
   readonly #waiting = new Set<Lane>();
   /** Lanes that were left when idle ones were last forgotten. */
@@ -58,12 +60,18 @@ export class SessionLanes {
     return this.#waiting.size > 0;
   }
 
+  /** Operations that one session may have open: all that waits may go to a leader at once. */
+  openMax(nodes: number): number {
+    return sessionOperationsMax(this.#pendingCount, this.pendingBytes, this.#waiting.size, nodes);
+  }
+
   /** Commands of a connection keep their order in each shard, not from shard to shard. */
   isRelaxed = false;
 
   /** Whether an operation may go to its shard at once: then it counts as open there. */
   enter(shard: ShardEntrance, isWrite: boolean, target: ReplyTarget, sequence: number): boolean {
-    if (shard.lacks !== null) return false;
+    // Else what comes behind it for other shards would wait.
+    if (shard.lacks !== null && !this.isRelaxed) return false;
     const lane = this.#laneOf(target, sequence);
     if (lane.waiting.length > 0 || lane.overtakes(sequence, target)) return false;
     if (this.isRelaxed || lane.mayGoTo(shard, target)) {
@@ -121,7 +129,11 @@ export class SessionLanes {
   tick(): void {
     const nowMs = this.#now();
     for (const lane of this.#waiting) {
-      while (lane.isLate(nowMs)) this.#giveUp(lane, lane.wait);
+      while (lane.isLate(nowMs)) {
+        this.#giveUp(lane, lane.wait);
+        // The next one may be for a shard that has a leader.
+        if (isForLeader(lane.wait)) this.#proceed(lane);
+      }
     }
     if (this.#lanes.size > this.#sizeKept * 2 + 1024) {
       this.#forgetIdle();
@@ -136,7 +148,7 @@ export class SessionLanes {
       const place = nextPlace(lane, this.#host, nowMs);
       if (place.kind === "waits") {
         lane.wait = place.wait;
-        if (place.wait === "leader" || place.wait === "alone") lane.leaderlessMs = nowMs;
+        if (isForLeader(place.wait)) lane.leaderlessMs = nowMs;
         return;
       }
       this.#go(lane, place);
@@ -229,12 +241,14 @@ export class SessionLanes {
     const { bytes, isWrite, target, sequence } = this.#drop(lane);
     const wentOut = isWrite && hasOrigin(bytes, 0);
     target.failReply(sequence, gaveUp(wait, wentOut));
+    this.#host.onAnswered();
   }
 
   #drop(lane: Lane): WaitingOperation {
     const first = lane.waiting.shift();
     invariant(first !== undefined, "what goes has waited");
     this.pendingBytes -= first.bytes.length;
+    this.#pendingCount--;
     invariant(this.pendingBytes >= 0, "what has waited was counted");
     return first;
   }
@@ -250,6 +264,7 @@ export class SessionLanes {
     const before = lane.waiting.findLastIndex((other) => other.sequence <= sequence);
     lane.waiting.splice(before + 1, 0, operation);
     this.pendingBytes += bytes.length;
+    this.#pendingCount++;
     this.#waiting.add(lane);
     return lane;
   }
@@ -272,4 +287,8 @@ export class SessionLanes {
 function mayJoin(bytes: Uint8Array): boolean {
   if (operationCommandId(viewOf(bytes), 0) !== CommandId.script) return false;
   return !hasOrigin(bytes, 0);
+}
+
+function isForLeader(wait: Wait): boolean {
+  return wait === "leader" || wait === "alone";
 }
