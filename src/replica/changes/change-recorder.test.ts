@@ -6,6 +6,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { LoanPlay } from "../../cluster/transactions/testing/loan-play.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { followArguments, followCommand } from "../../commands/log/follow.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { argsOf, encodeStep } from "../../commands/testing/command-tester.ts";
 import { NullReply } from "../../resp/reply.ts";
@@ -110,6 +111,14 @@ test("a script's writes are told once, and what is kept of its token is not", ()
   expect(told).toEqual(["incrby: SET k 1 KEEPTTL", "incrby: SET k 2 KEEPTTL"]);
 });
 
+test("a cluster that follows tells an expiry that has come late as it keeps it", () => {
+  const { shard, told, run } = recorded();
+  run("hset h a 1");
+  const late = encodeStep(["hpexpireat", "h", 5, "fields", 1, "a"]);
+  shard.apply(followCommand, followArguments([{ number: 1, slot: 0, operation: late }]));
+  expect(told.slice(1)).toEqual(["hexpire: HPEXPIREAT h 5 FIELDS 1 a"]);
+});
+
 test("many members that chance has chosen come in parts", () => {
   const members = Array.from({ length: 1100 }, (_, member) => member).join(" ");
   const told = recorded().run(`sadd s ${members}; spop s 1030`);
@@ -211,7 +220,7 @@ describe("commands without a rule", () => {
     const known = `exec system-set once stamped-once effects script script-pipeline scripted-exec
       scripted-once scripted-borrow lock-slots take-slots leave-slots decline-slots
       unlock-slots lend-keys return-keys decline-loan forget-loans borrow
-      end-sessions end-shard tell-order transact ask-home give-slots`;
+      end-sessions end-shard tell-order follow transact ask-home give-slots`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });
 

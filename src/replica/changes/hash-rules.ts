@@ -61,10 +61,9 @@ export const timesFields: RuleKind = {
 /** HSETEX, in commands that Redis 7.4 has. */
 export const setsFields: RuleKind = {
   tell(changes, args, event) {
-    const { nowMs } = changes.context;
-    const options = taken(parseTimedOptions(args, "hsetex", nowMs));
+    const options = taken(parseTimedOptions(args, "hsetex", changes.context.nowMs));
     const { first, count, expireAtMs } = options;
-    if (!isOver(expireAtMs, nowMs)) {
+    if (!isOver(expireAtMs, changes)) {
       changes.begin(event, "HSET", args).arguments(args, first, first + 2 * count);
       changes.out.end();
     }
@@ -78,8 +77,9 @@ function taken<Parsed>(parsed: Parsed | string): Parsed {
   return parsed;
 }
 
-function isOver(expireAtMs: number, nowMs: number): boolean {
-  return expireAtMs > NO_EXPIRY && expireAtMs <= nowMs;
+/** By the keyspace's clock, as the commands judge it: in a cluster that follows that is at 0. */
+function isOver(expireAtMs: number, { context }: WriteChanges): boolean {
+  return expireAtMs > NO_EXPIRY && expireAtMs <= context.keyspace.nowMs;
 }
 
 /** The arguments that are fields. */
@@ -95,7 +95,7 @@ function openHash(changes: WriteChanges, args: Args): HashValue {
 /** Those of some fields that have got an expiry, or none; that have gone, if its time is over. */
 function tellTimed(changes: WriteChanges, args: Args, named: number[], expireAtMs: number): void {
   const hash = openHash(changes, args);
-  if (isOver(expireAtMs, changes.context.nowMs)) {
+  if (isOver(expireAtMs, changes)) {
     const out = changes.begin(EVENT.hdel, "HDEL", args);
     for (const index of named) if (!findField(hash, args, index)) out.argument(args, index);
     out.end();
