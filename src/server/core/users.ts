@@ -35,6 +35,8 @@ export interface SessionUser {
   /** Logins hold while this is the same. */
   readonly loginDigest: string;
   readonly mayReadAll: boolean;
+  /** The same with the very selector that allows a command. */
+  mayReadAllBy(by: CommandLine): boolean;
   /** @param by With the very selector that allows this command; absent: with any. */
   mayRead(key: Uint8Array, by?: CommandLine): boolean;
   mayHear(channel: string, isPattern: boolean): boolean;
@@ -76,6 +78,7 @@ export const EVERYBODY: SessionUser = {
   life: "",
   loginDigest: "",
   mayReadAll: true,
+  mayReadAllBy: () => true,
   mayRead: () => true,
   mayHear: () => true,
 };

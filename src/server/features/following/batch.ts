@@ -1,6 +1,8 @@
 // Changes of the source that are stored together: their bytes, and how they go to the shards.
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { bytesText } from "../../../base/sizes.ts";
 import { slotOf } from "../../../base/slot.ts";
 import { takesCount } from "../../../commands/arguments.ts";
 import type { NumberedChange } from "../../../commands/log/follow.ts";
@@ -9,6 +11,7 @@ import {
   decodeOperation,
   encodeOperation,
   OperationBuffer,
+  operationBytes,
   operationCommandId,
   operationDatabase,
   operationLength,
@@ -26,6 +29,8 @@ const HEAD_BYTES = 2;
 const MORE = 0x8000;
 const ALL_KEYS = 0x4000;
 const SHOWN_KEY_BYTES = 100;
+/** Each node reads a batch as one text, and the longest text is a little below 512 MiB. */
+const SPARE_BYTES = 1024;
 
 const writes = new CommandTable(dataCommands.filter(({ flags }) => flags.includes("write")));
 
@@ -59,6 +64,10 @@ export class BatchWriter {
       throw new DbError(CANNOT_FOLLOW, `this release does not know ${what}: upgrade this cluster`);
     }
     const { buffer } = this;
+    if (buffer.length + operationBytes(args) > limits.valueBytesMax - SPARE_BYTES) {
+      const why = `is too long, near ${bytesText(limits.valueBytesMax)}: delete or divide it there`;
+      throw new DbError(CANNOT_FOLLOW, `${changeWords(name, key, database)} ${why}`);
+    }
     buffer.skip(HEAD_BYTES);
     const head = slot | (more ? MORE : 0) | (key === null ? ALL_KEYS : 0);
     buffer.view.setUint16(buffer.length - HEAD_BYTES, head, true);

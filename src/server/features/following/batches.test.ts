@@ -39,6 +39,12 @@ describe("a batch", () => {
     }
   });
 
+  it("is never too long to be stored as one value", () => {
+    changeLimits({ valueBytesMax: 4096 });
+    expect(changesOf(1, `SET a ${"x".repeat(2048)}`)).toHaveLength(1);
+    expect(() => changesOf(1, `SET a ${"x".repeat(4090)}`)).toThrow(/SET "a" .* is too long/);
+  });
+
   it("goes over shards only with the slots of transactions that must", () => {
     const b = slotOf(viewOf(Buffer.from("b")), 0, 1);
     const lines = ["DEL d", "DEL a +", "DEL c", "DEL c +", "DEL b", "DEL a", "FLUSHALL", "DEL b"];
@@ -127,6 +133,15 @@ describe("events", () => {
       "3-0 true",
       "4-0 false",
       "5-0 true",
+    ]);
+  });
+
+  it("of a new copy say that keys are missing, also when all come at once", async () => {
+    const { stored, take } = intakeOf();
+    await take("2 reset", "2 copy a SET a 1", "2 copied");
+    expect(stored).toMatchObject([
+      { names: ["FLUSHALL"], position: { isWhole: false } },
+      { names: ["SET"], position: { isWhole: true } },
     ]);
   });
 

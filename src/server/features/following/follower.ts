@@ -10,6 +10,7 @@ import type { FollowingReport } from "../../report/types.ts";
 import { COURSE, type Course, CourseStore, momentOf } from "./course.ts";
 import { Reader } from "./reader.ts";
 import { ShardWriter } from "./shard-writer.ts";
+import { getsAllChanges } from "./source.ts";
 
 /** Commands of the server that give data. */
 const READS: ReadonlySet<string> = new Set(["kv.changes", "sync", "psync"]);
@@ -100,7 +101,7 @@ export class Follower implements Part, Following {
   }
 
   onRightsChanged(session: Session): void {
-    if (!session.state.user.mayReadAll) this.limited.add(session);
+    if (!getsAllChanges(session)) this.limited.add(session);
   }
 
   onSecond(): void {

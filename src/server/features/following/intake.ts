@@ -1,9 +1,7 @@
 // Makes batches of the events of a feed, each with the position that it brings the data to.
-import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { bytesText } from "../../../base/sizes.ts";
 import type { FeedEvent } from "../../../cluster/changes/feed-types.ts";
-import { BatchWriter, CANNOT_FOLLOW, changeWords } from "./batch.ts";
+import { BatchWriter } from "./batch.ts";
 import { BEGINNING, type KeyAhead, type Position, timeOf } from "./course.ts";
 import { type SourceLink, wordsOf } from "./source.ts";
 
@@ -55,7 +53,9 @@ export class Intake {
       // Nobody reads during a copy: each change may go straight to its shard.
       this.#isInTransaction = event.more && this.#copiedKeys === null;
       const isFull = this.#batch.buffer.length >= limits.followBatchBytes;
-      if (!this.#isInTransaction && (isFull || event === events.at(-1))) await this.#flush();
+      // Were the end of a short copy in the batch that deletes all, nobody would refuse reads.
+      const isDue = isFull || event.event === "reset" || event === events.at(-1);
+      if (isDue && !this.#isInTransaction) await this.#flush();
     }
     return true;
   }
@@ -80,10 +80,6 @@ export class Intake {
     const { database } = event;
     const { command, version } = await this.#link.readKey(database, key);
     const readMs = await this.#link.nowMs();
-    if (sizeOf(command) > limits.valueBytesMax) {
-      const most = `has more than ${bytesText(limits.valueBytesMax)}: delete or divide it there`;
-      throw new DbError(CANNOT_FOLLOW, `${changeWords("DUMP", key, database)} ${most}`);
-    }
     if (!this.#hasRoomFor(command)) await this.#flush();
     this.#add({ ...event, command });
     this.#ahead = [...this.#ahead, { database, key: base64Of(key), version, readMs }];

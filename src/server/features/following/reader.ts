@@ -85,8 +85,8 @@ export class Reader {
 
   async #read(store: CourseStore, source: Source): Promise<void> {
     const server = this.#server;
-    const link = (this.#link = await SourceLink.open(server, source, this.#place));
     const course = store.course!;
+    const link = (this.#link = await SourceLink.open(server, source, course.sourceId, this.#place));
     const intake = new Intake(course, link, (batch, next) => this.#store(store, batch, next));
     let from = course.id;
     let events: FeedEvent[] = [];

@@ -39,13 +39,21 @@ const ADVICE: Readonly<Record<string, string>> = {
  *
  * @param wasLimited Keys may have been hidden from this connection before.
  */
-export function factsFor({ server, state: { user } }: Session, wasLimited: boolean): string[] {
+export function factsFor(session: Session, wasLimited: boolean): string[] {
+  const { server } = session;
+  const { user } = session.state;
   const isRefused = (line: string): boolean =>
     !user.isUnlimited && server.users.refusalFor(user, argsOf(line.split(" "))) !== null;
   const command = NEEDED.find(isRefused)?.split(" ")[0];
-  const readsAll = user.mayReadAll && !wasLimited;
-  const lacks = readsAll ? (command === undefined ? "" : `run ${command}`) : "read all keys";
+  const isLimited = command !== "KV.CHANGES" && (wasLimited || !getsAllChanges(session));
+  const lacks = isLimited ? "read all keys" : command === undefined ? "" : `run ${command}`;
   return [server.node.identity.clusterId, server.following?.report().source ?? "", lacks];
+}
+
+/** The feed gives the keys of those selectors that allow it, whatever the others may read. */
+export function getsAllChanges({ server, state }: Session): boolean {
+  const args = argsOf(["KV.CHANGES"]);
+  return state.user.mayReadAllBy({ entry: server.findCommand(args)!, args });
 }
 
 /** A key as it was when it was read by itself. */
@@ -68,8 +76,18 @@ export class SourceLink {
     this.#name = name;
   }
 
-  /** Connects to the first node that serves, from a place in the list on. */
-  static async open(server: RespServer, source: Source, first: number = 0): Promise<SourceLink> {
+  /**
+   * Connects to the first node that serves, from a place in the list on. The error is the same
+   * from each place: every new one is stored, and logged by all nodes.
+   *
+   * @param sourceId As for {@link check}.
+   */
+  static async open(
+    server: RespServer,
+    source: Source,
+    sourceId: string | null = null,
+    first: number = 0,
+  ): Promise<SourceLink> {
     const { connect } = server.environment;
     if (connect === undefined) throw new DbError("REFUSED", "this node reaches no other cluster");
     const { hosts, user, password, tls } = source;
@@ -80,14 +98,14 @@ export class SourceLink {
       try {
         const connection = await connect({ host, port, tls: tls && tlsOf(tls) });
         link = new SourceLink(connection, hostName(host, port), server.node.identity.clusterId);
-        if (password !== "" || user !== "") await link.#ask("AUTH", user || "default", password);
-        await link.check(null);
+        if (password !== "" || user !== "") await link.#logIn(user || "default", password);
+        await link.check(sourceId);
         await link.nowMs();
         return link;
       } catch (error) {
         link?.close();
         // Certificates that are none fail with the codes of OpenSSL.
-        if ((codeOf(error) ?? "REFUSED") === "REFUSED") throw error;
+        if (codeOf(error) === null) throw error;
         failures.push(forPeople(error as Error));
       }
     }
@@ -172,6 +190,12 @@ export class SourceLink {
 
   close(): void {
     this.#connection.close();
+  }
+
+  async #logIn(user: string, password: string): Promise<void> {
+    const reply = await this.#send(["AUTH", user, password]);
+    // Who does not know the command repeats its arguments, in quotes.
+    if (reply.kind === "error") this.#valueOf({ ...reply, text: reply.text.split(/ ['"`]/)[0]! });
   }
 
   async #ask(...words: readonly string[]): Promise<ReplyValue> {

@@ -76,6 +76,12 @@ export class User implements SessionUser {
     return this.#selectors.some((selector) => selector.mayUseAll(KeyAccess.read));
   }
 
+  mayReadAllBy({ entry, args }: CommandLine): boolean {
+    return this.#selectors.some(
+      (selector) => selector.mayRun(entry, args) && selector.mayUseAll(KeyAccess.read),
+    );
+  }
+
   mayRead(key: Uint8Array, by?: CommandLine): boolean {
     return this.#selectors.some(
       (selector) =>
