@@ -135,11 +135,23 @@ export interface WriteRecorder extends Pick<CommandObserver, "run"> {
   /** A consumer has come to a group. Moves the place of its stream. */
   served(args: Args, service: GroupService): void;
   /**
+   * Entries of the stream in argument 1 have been taken out with regard to its groups.
+   *
+   * @param acknowledged What groups have pending no longer, with their names.
+   */
+  deleted(args: Args, ids: IdList, acknowledged: Iterable<GroupIds>): void;
+  /**
    * Runs `keyspace.loans.take`.
    *
    * @param isHome Emptied and swapped databases are told once, by the home.
    */
   take(context: CommandContext, changes: Uint8Array, isHome: boolean): void;
+}
+
+/** Entries of one group of a stream. */
+export interface GroupIds {
+  readonly name: Uint8Array;
+  readonly ids: IdList;
 }
 
 /** What XREADGROUP, XCLAIM or XAUTOCLAIM has done to a group of one stream. */

@@ -3,7 +3,7 @@ import type { Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { findKey, integerArgument } from "../arguments.ts";
-import type { CommandContext, DataCommand } from "../command.ts";
+import type { CommandContext, DataCommand, GroupIds } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { Semantics } from "../semantics.ts";
@@ -59,6 +59,10 @@ let regard: Regard = "KEEPREF";
 /** All groups by number, and the least of their last ids. */
 const numbers: number[] = [];
 const leastId = new StreamId();
+/** For the recorder: entries that went, and by number of group those that are pending no longer. */
+const deletedIds = new IdList();
+const acknowledged = new Map<number, IdList>();
+let isRecorded = false;
 
 /** Parses what stands from an argument on, into `regard` and `ids`; the error when it is wrong. */
 function parse({ semantics }: CommandContext, args: Args, from: number): string | undefined {
@@ -91,6 +95,9 @@ function parse({ semantics }: CommandContext, args: Args, from: number): string 
 /** Finds all groups of the stream. */
 function findGroups(context: CommandContext, args: Args, ref: Ref): void {
   numbers.length = 0;
+  deletedIds.clear();
+  acknowledged.clear();
+  isRecorded = Boolean(context.recorder);
   leastId.setMax();
   walk.stream.open(context, args, 1, ref);
   for (let more = ref !== 0 && walk.groups(); more; more = walk.next()) {
@@ -110,14 +117,11 @@ function xdelex(context: CommandContext, args: Args, reply: Reply): void {
   if (!openStream(stream, context, args, 1, ref, reply)) return;
   findGroups(context, args, ref);
   reply.array(ids.count);
-  let removed = 0;
   for (let place = 0; place < ids.count; place++) {
     ids.get(place, id);
-    const verdict = ref === 0 ? NOT_THERE : removeEntry();
-    if (verdict === DELETED) removed++;
-    reply.integer(verdict);
+    reply.integer(ref === 0 ? NOT_THERE : removeEntry());
   }
-  if (removed > 0) stream.storeFacts();
+  finish(context, args);
 }
 
 function xackdel(context: CommandContext, args: Args, reply: Reply): void {
@@ -131,20 +135,49 @@ function xackdel(context: CommandContext, args: Args, reply: Reply): void {
   findGroups(context, args, ref);
   const own = group.find(args, 2) ? group.number : 0;
   reply.array(ids.count);
-  let removed = 0;
   for (let place = 0; place < ids.count; place++) {
     ids.get(place, id);
     group.number = own;
-    if (own === 0 || !pending.remove(id)) {
+    if (own === 0 || !acknowledge()) {
       reply.integer(NOT_THERE);
       continue;
     }
     const verdict = removeEntry();
-    if (verdict === DELETED) removed++;
     // What the stream had no longer is at least acknowledged.
     reply.integer(verdict === NOT_THERE ? DELETED : verdict);
   }
-  if (removed > 0) stream.storeFacts();
+  finish(context, args);
+}
+
+function finish(context: CommandContext, args: Args): void {
+  if (deletedIds.count > 0) stream.storeFacts();
+  context.recorder?.deleted(args, deletedIds, acknowledgedByName(context, args));
+}
+
+function acknowledgedByName(context: CommandContext, args: Args): GroupIds[] {
+  const groups: GroupIds[] = [];
+  if (acknowledged.size === 0) return groups;
+  const { keyspace, database } = context;
+  const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
+  walk.stream.open(context, args, 1, ref);
+  for (let more = walk.groups(); more; more = walk.next()) {
+    const { nameOffset, nameLength } = walk;
+    const name = Buffer.from(walk.stream.value.bytes.subarray(nameOffset, nameOffset + nameLength));
+    walked.readFacts();
+    const own = acknowledged.get(walked.number);
+    if (own !== undefined) groups.push({ name, ids: own });
+  }
+  return groups;
+}
+
+/** Whether `group` had `id` pending. */
+function acknowledge(): boolean {
+  if (!pending.remove(id)) return false;
+  if (!isRecorded) return true;
+  const own = acknowledged.get(group.number) ?? new IdList();
+  acknowledged.set(group.number, own);
+  own.push(id);
+  return true;
 }
 
 /** Takes the entry `id` out as `regard` says. */
@@ -154,6 +187,7 @@ function removeEntry(): number {
   if (regard === "ACKED" && isReferenced()) return STILL_REFERENCED;
   stream.seek(id);
   stream.removeEntry();
+  deletedIds.push(id);
   if (id.compare(stream.maxDeletedId) > 0) stream.maxDeletedId.copy(id);
   return DELETED;
 }
@@ -171,6 +205,6 @@ function isReferenced(): boolean {
 function removeReferences(): void {
   for (const number of numbers) {
     group.number = number;
-    pending.remove(id);
+    acknowledge();
   }
 }

@@ -47,6 +47,7 @@ function recorded(): { shard: ShardTester; told: string[]; run: (lines: string) 
 
 const GROUP = "xadd x 1-1 f v; xadd x 1-2 f v; xgroup create x g 0";
 const READ = `${GROUP}; xreadgroup group g c streams x >`;
+const SHARED = `${READ}; xgroup create x h 0; xreadgroup group h c count 1 streams x >`;
 const FIELDS = "hset h a 1 b 2 c 3; hpexpire h 5 fields 2 b a";
 
 test.each<[string, ...string[]]>([
@@ -86,6 +87,17 @@ test.each<[string, ...string[]]>([
     "xclaim: XCLAIM x g c 0 1-2 TIME 1009 RETRYCOUNT 2 FORCE JUSTID",
     "xack: XACK x g 1-1",
   ],
+  [`${SHARED}; xdelex x ids 2 1-1 9-9`, "xdel: XDEL x 1-1"],
+  [
+    `${SHARED}; xdelex x delref ids 2 1-2 1-1`,
+    "xack: XACK x g 1-2 1-1",
+    "xack: XACK x h 1-1",
+    "xdel: XDEL x 1-2 1-1",
+  ],
+  [`${SHARED}; xdel x 1-2; xdelex x delref ids 1 1-2`, "xack: XACK x g 1-2"],
+  [`${SHARED}; xackdel x h ids 2 1-1 1-2`, "xack: XACK x h 1-1", "xdel: XDEL x 1-1"],
+  [`${SHARED}; xackdel x g acked ids 1 1-1`, "xack: XACK x g 1-1"],
+  [`${SHARED}; xdelex x acked ids 1 1-1`],
   ["set k v; flushall async", "flushall: FLUSHALL"],
   ["set k v; swapdb 2 0", "swapdb in 2: SWAPDB 2 0"],
   // What fails, or changes nothing.

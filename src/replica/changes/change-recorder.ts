@@ -3,16 +3,18 @@
 import type {
   CommandContext,
   DataCommand,
+  GroupIds,
   GroupService,
   WriteRecorder,
 } from "../../commands/command.ts";
+import type { IdList } from "../../commands/streams/stream-id.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { readChanges, type WholeChange } from "../../keyspace/memory/slots/key-changes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { type ChangeWriter, EVENT } from "./change-format.ts";
 import { type ChangeRule, ruleOf } from "./change-rules.ts";
-import { tellService } from "./stream-rules.ts";
+import { tellDeleted, tellService } from "./stream-rules.ts";
 import { WriteChanges } from "./write-changes.ts";
 
 /** A function of state and entry alone: all copies of a shard write the same bytes. */
@@ -57,6 +59,10 @@ export class ChangeRecorder implements WriteRecorder {
 
   served(args: Args, service: GroupService): void {
     tellService(this.#changes, args, service);
+  }
+
+  deleted(args: Args, ids: IdList, acknowledged: Iterable<GroupIds>): void {
+    tellDeleted(this.#changes, args, ids, acknowledged);
   }
 
   take(context: CommandContext, taken: Uint8Array, isHome: boolean): void {

@@ -50,7 +50,7 @@ const byEnd = (args: Args): number => (args.is(3, "LEFT") ? EVENT.lpop : EVENT.r
 
 const KINDS: readonly (readonly [Kind, readonly (keyof typeof CommandId)[]])[] = [
   [removes, ["del", "unlink", "getdel", "delex", "evictKeys"]],
-  [toldAlready, ["expireKeys", "spop", "xreadgroup", "xclaim", "xautoclaim"]],
+  [toldAlready, ["expireKeys", "spop", "xreadgroup", "xclaim", "xautoclaim", "xdelex", "xackdel"]],
   [timesKey, ["expire", "pexpire", "expireat", "pexpireat", "persist", "getex"]],
   [stores(EVENT.rename_from), ["rename", "renamenx"]],
   [stores(EVENT.move_from), ["move"]],
@@ -94,7 +94,7 @@ const KINDS: readonly (readonly [Kind, readonly (keyof typeof CommandId)[]])[] =
 
   [addsEntry, ["xadd"]],
   [trims, ["xtrim"]],
-  [same, ["xdel", "xdelex", "xackdel", "xack", "xsetid"]],
+  [same, ["xdel", "xack", "xsetid"]],
   [sameSubcommand("XGROUP"), ["xgroupCreate", "xgroupSetid", "xgroupDestroy"]],
   [sameSubcommand("XGROUP"), ["xgroupCreateconsumer", "xgroupDelconsumer"]],
 ];

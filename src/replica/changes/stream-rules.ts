@@ -1,5 +1,5 @@
 // Changes of streams: ids and times spelled out, trims exact. Not when a consumer last came.
-import type { GroupService } from "../../commands/command.ts";
+import type { GroupIds, GroupService } from "../../commands/command.ts";
 import { idText } from "../../commands/streams/id-text.ts";
 import { PendingEntries } from "../../commands/streams/pending-entries.ts";
 import { noReply } from "../../commands/streams/read-options.ts";
@@ -104,9 +104,28 @@ function tellTaken(changes: WriteChanges, args: Args, service: GroupService): vo
 }
 
 function tellDropped(changes: WriteChanges, args: Args, service: GroupService, ids: IdList): void {
+  tellIds(changes, ids, () =>
+    changes.begin(EVENT.xack, "XACK", args, service.keyIndex).argument(args, service.groupIndex),
+  );
+}
+
+/** XDELEX and XACKDEL, in commands that every Redis has. */
+export function tellDeleted(
+  changes: WriteChanges,
+  args: Args,
+  deleted: IdList,
+  acknowledged: Iterable<GroupIds>,
+): void {
+  for (const { name, ids } of acknowledged) {
+    tellIds(changes, ids, () => changes.begin(EVENT.xack, "XACK", args).word(name));
+  }
+  tellIds(changes, deleted, () => changes.begin(EVENT.xdel, "XDEL", args));
+}
+
+/** @param begin Writes what stands before the ids of each change. */
+function tellIds({ out }: WriteChanges, ids: IdList, begin: () => unknown): void {
   for (let from = 0; from < ids.count; from += ELEMENTS_MAX) {
-    const out = changes.begin(EVENT.xack, "XACK", args, service.keyIndex);
-    out.argument(args, service.groupIndex);
+    begin();
     for (let place = from; place < Math.min(ids.count, from + ELEMENTS_MAX); place++) {
       ids.get(place, id);
       out.text(idText(id));
