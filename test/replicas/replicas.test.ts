@@ -148,6 +148,10 @@ describe.skipIf(!hasRedis)("a node without log-keep, on disk", () => {
     await say(client, "ACL SETUSER reader on nopass +@all -@admin ~*");
     await say(other, "RESET", "REPLCONF capa eof", "AUTH some x");
     expect(await other.ask("SYNC")).toContain("the right to read all keys");
+    await client.call("ACL", "SETUSER", "some", "(+ping ~*)");
+    expect(await other.ask("SYNC")).toContain("the right to read all keys");
+    expect(await other.ask("PSYNC", "?", "-1")).toContain("the right to read all keys");
+    expect((await other.call("KV.FOLLOW", "SOURCE")).items[2]!.text).toBe("read all keys");
     await say(other, "AUTH reader x");
     expect(await other.ask("SYNC")).toContain("NOPERM");
   });
@@ -188,6 +192,8 @@ describe.skipIf(!hasRedis)("a node with log-keep", () => {
       "SET brief 1 PX 1",
     );
     await say(client, "XREADGROUP GROUP readers eve COUNT 2 STREAMS renamed >");
+    const [first] = (await client.call("XPENDING", "renamed", "readers", "-", "+", 1)).items;
+    await say(client, `XACKDEL renamed readers DELREF IDS 1 ${first!.items[0]!.text}`);
     await expect.poll(async () => (await replica.call("KEYS", "brief")).items, SOON).toEqual([]);
     await expectSame(client, replica);
     expect(await streamOf(replica)).toBe(stream);
@@ -202,13 +208,15 @@ describe.skipIf(!hasRedis)("a node with log-keep", () => {
     expect(server.program.output).toContain("too long for the feed");
   });
 
-  it("ends a replica whose user loses his rights", async () => {
-    await say(client, "ACL SETUSER follower on nopass +psync +replconf %R~*");
+  it.each([false, true])("ends a replica that loses its rights; by a login: %s", async (logsIn) => {
+    await say(client, "ACL SETUSER follower reset on nopass +psync +replconf %R~*");
+    await say(client, "ACL SETUSER nobody on nopass");
     const socket = connect(server.port, "127.0.0.1").resume();
     socket.write("AUTH follower x\r\nREPLCONF capa eof\r\nPSYNC ? -1\r\n");
     await expect.poll(() => field(client, "redis_replica0"), SOON).toContain("state=loading");
     const closed = once(socket, "close");
-    await say(client, "ACL SETUSER follower resetkeys %R~some:*");
+    if (logsIn) socket.write("AUTH nobody x\r\n");
+    else await client.call("ACL", "SETUSER", "follower", "resetkeys", "%R~some:*", "(+ping ~*)");
     await closed;
   });
 

@@ -1,5 +1,6 @@
 // Cuts that are read at a node of a simulated cluster, while transactions and moves are open.
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { limits } from "../../base/limits/limits.ts";
 import { nextTurn } from "../../platform/clock.ts";
 import type { KvorumNode } from "../node.ts";
 import { placeCopies } from "../placement/place-copies.ts";
@@ -90,6 +91,16 @@ test("no database is emptied by half", async () => {
     (round) => [setAll(groupOf("a"), round), ["FLUSHALL"]],
     (groups) => expect([0, 8]).toContain(groups.get("a")?.length ?? 0),
   );
+});
+
+test("a long value is announced, so that the node does not lose its posts", async () => {
+  const cluster = await start();
+  await cluster.run(1, ...setAll(groupOf("short"), 1));
+  await cluster.run(1, "SETRANGE", "long", String(limits.longWorkBytes), "x");
+  const node = cluster.nodeOf(2);
+  const announced = vi.spyOn(node.router, "announceLongWork");
+  await cluster.world.settle(read(node));
+  expect(announced).toHaveBeenCalledTimes(1);
 });
 
 test("a node that is not to have all copies says where to go", async () => {

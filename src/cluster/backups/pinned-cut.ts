@@ -99,6 +99,7 @@ export class PinnedCut {
       const records = new RecordVisits(keyspace, (database, ref) => {
         if (database >= DATABASE_COUNT) return;
         if (state !== null && !this.#counts(state.shard.id, keyspace, database, ref)) return;
+        if (keyspace.footprintOf(ref) >= limits.longWorkBytes) this.#node.router.announceLongWork();
         context.beginRead(database, 0, Infinity);
         visit(context, database, ref);
       });

@@ -2,6 +2,7 @@
 // passwords and ACL are not here.
 import type { MissingRight } from "../../replica/scripts/script-services.ts";
 import type { Args } from "../../resp/args.ts";
+import { argsOf } from "../../resp/argument-words.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
@@ -34,12 +35,18 @@ export interface SessionUser {
   readonly life: string;
   /** Logins hold while this is the same. */
   readonly loginDigest: string;
-  readonly mayReadAll: boolean;
-  /** The same with the very selector that allows a command. */
-  mayReadAllBy(by: CommandLine): boolean;
+  /** With a selector that allows this command. */
+  mayReadAll(by: CommandLine): boolean;
   /** @param by With the very selector that allows this command; absent: with any. */
   mayRead(key: Uint8Array, by?: CommandLine): boolean;
   mayHear(channel: string, isPattern: boolean): boolean;
+}
+
+/** Whether the user of a session may run a command, and read all keys by it. */
+export function mayReadAllBy({ server, state }: Session, words: readonly string[]): boolean {
+  const args = argsOf(words);
+  const entry = server.findCommand(args);
+  return entry !== undefined && state.user.mayReadAll({ entry, args });
 }
 
 /** Who may do what. The users that it is asked about are those that it has given out. */
@@ -77,8 +84,7 @@ export const EVERYBODY: SessionUser = {
   refusal: null,
   life: "",
   loginDigest: "",
-  mayReadAll: true,
-  mayReadAllBy: () => true,
+  mayReadAll: () => true,
   mayRead: () => true,
   mayHear: () => true,
 };

@@ -8,6 +8,7 @@ import type { ReplyValue } from "../../../resp/reply-reader.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { SourceConnection } from "../../core/server-options.ts";
 import type { Session } from "../../core/session.ts";
+import { mayReadAllBy } from "../../core/users.ts";
 import { CANNOT_FOLLOW, changeWords } from "./batch.ts";
 import { type Source, timeOf } from "./course.ts";
 
@@ -51,9 +52,8 @@ export function factsFor(session: Session, wasLimited: boolean): string[] {
 }
 
 /** The feed gives the keys of those selectors that allow it, whatever the others may read. */
-export function getsAllChanges({ server, state }: Session): boolean {
-  const args = argsOf(["KV.CHANGES"]);
-  return state.user.mayReadAllBy({ entry: server.findCommand(args)!, args });
+export function getsAllChanges(session: Session): boolean {
+  return mayReadAllBy(session, ["KV.CHANGES"]);
 }
 
 /** A key as it was when it was read by itself. */

@@ -2,6 +2,7 @@
 // command only writes that into its own log: so none is sent that it may not know.
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import { writeDumped } from "../../../commands/introspection/dump.ts";
 import { PayloadWriter } from "../../../commands/introspection/payload-writer.ts";
 import {
@@ -88,11 +89,13 @@ export class Dialect {
   lacksTimedFields = false;
   readonly #reader: DumpReader;
   readonly #knowsAll: boolean;
+  readonly #onLongWork: (() => void) | undefined;
   #context: ApplyContext | null = null;
 
-  constructor(reader: DumpReader, knowsAll: boolean) {
+  constructor(reader: DumpReader, knowsAll: boolean, onLongWork?: () => void) {
     this.#reader = reader;
     this.#knowsAll = knowsAll;
+    this.#onLongWork = onLongWork;
   }
 
   /** @throws DbError as {@link cannotTell}. */
@@ -126,6 +129,7 @@ export class Dialect {
   }
 
   #dumpAgain(payload: Uint8Array): Uint8Array {
+    if (payload.length >= limits.longWorkBytes) this.#onLongWork?.();
     // Its time stands at 0: nothing expires on the way.
     const context = (this.#context ??= new ApplyContext(
       new MemoryKeyspace({ seed0: 0, seed1: 0 }),

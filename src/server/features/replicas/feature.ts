@@ -11,7 +11,7 @@ import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import type { InfoField } from "../../info/section.ts";
 import type { Greeting } from "./dialect.ts";
-import { RedisReplicas } from "./redis-replicas.ts";
+import { mayTakeAll, RedisReplicas } from "./redis-replicas.ts";
 
 const PORT_MAX = 65_535;
 const NOT_ALL_KEYS = "NOPERM this takes all data: the user needs the right to read all keys (%R~*)";
@@ -85,15 +85,15 @@ function tellOffset(session: Session, id: string): void {
 }
 
 /** Null: it may have the data. */
-function refusalOf(session: Session): string | null {
+function refusalOf(session: Session, isReplica: boolean): string | null {
   const replicas = session.server.get(RedisReplicas);
   if (replicas.links.has(session)) return "ERR this connection gets the data already";
-  if (!session.state.user.mayReadAll) return NOT_ALL_KEYS;
+  if (!mayTakeAll(session, isReplica)) return NOT_ALL_KEYS;
   return replicas.greetingOf(session).takesMarks ? null : NO_MARKS;
 }
 
 function sync(session: Session, _args: Args, reply: Reply): void {
-  const refusal = refusalOf(session);
+  const refusal = refusalOf(session, false);
   if (refusal === null) session.server.get(RedisReplicas).sync(session);
   else reply.error(refusal);
 }
@@ -103,7 +103,11 @@ function psync(session: Session, args: Args, reply: Reply): void {
   const greeting = replicas.greetingOf(session);
   const next = integerArgument(args, 2);
   const isOdd = args.count > 3 || !greeting.wantsKeys;
-  const refusal = Number.isNaN(next) ? NOT_AN_INTEGER : isOdd ? SYNTAX_ERROR : refusalOf(session);
+  const refusal = Number.isNaN(next)
+    ? NOT_AN_INTEGER
+    : isOdd
+      ? SYNTAX_ERROR
+      : refusalOf(session, true);
   if (refusal === null) replicas.follow(session, word(args, 1), next - 1);
   else reply.error(refusal);
 }

@@ -44,6 +44,16 @@ test("each offset goes on with the bytes that it had at first", () => {
   expect([history.writerAt(-2), history.writerAt(all.length + 1)]).toEqual([null, null]);
 });
 
+test("a connection that has broken unnoticed does not spoil the history for the next one", () => {
+  const history = historyOf();
+  const [old, next] = [history.writerAt(0)!, history.writerAt(0)!];
+  old.insert(["PING"]);
+  for (const writer of [old, next]) writer.add(EVENTS[0]!);
+  old.insert(["PING"]);
+  expect(Buffer.from(next.take()).toString()).toBe(Buffer.from(old.take()).toString());
+  expect(next.isAtEnd).toBe(true);
+});
+
 test("old marks are forgotten, and with them their offsets", () => {
   changeLimits({ redisReplicaMarksMax: 2 });
   const history = historyOf();

@@ -93,6 +93,7 @@ export class HistoryWriter {
 
   /** @throws DbError `TOO_OLD` when the replica cannot be told. */
   add({ id, command, key, database, more }: FeedEvent): void {
+    this.#passMarks();
     this.id = id;
     if (command === null && key === null) return;
     if (command === null) throw cannotTell("a value was written that is too long for the feed");
@@ -120,11 +121,13 @@ export class HistoryWriter {
 
   /** What was written since the last call, as far as the replica lacks it. */
   take(): Uint8Array {
+    this.#passMarks();
     const skipped = Math.max(0, this.#known - this.#start);
     this.#start = this.offset;
     return this.#out.take().subarray(skipped);
   }
 
+  /** Another writer may have put some in: that of a connection which has broken unnoticed. */
   #passMarks(): void {
     for (let next; (next = this.#mark.next) !== null && next.offset <= this.offset;) {
       if (next.offset < this.offset) throw cannotTell("the feed tells other changes than before");

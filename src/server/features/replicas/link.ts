@@ -25,6 +25,8 @@ interface Question {
 /** Made by SYNC or PSYNC while that runs; the reply is this object's. */
 export class Link {
   readonly session: Session;
+  /** It has asked by PSYNC. */
+  readonly isReplica: boolean;
   readonly questions: Question[] = [];
   /** Of a replica. */
   history: History | null = null;
@@ -37,8 +39,9 @@ export class Link {
   #wroteMs = 0;
   #wake: () => void = () => {};
 
-  constructor(session: Session) {
+  constructor(session: Session, isReplica: boolean) {
     this.session = session;
+    this.isReplica = isReplica;
     this.#answer = deferReply(session);
   }
 

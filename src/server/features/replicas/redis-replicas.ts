@@ -8,11 +8,11 @@ import { startOf } from "../../../cluster/changes/position.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import { FOOTER_BYTES } from "../../../commands/introspection/rdb-format.ts";
 import type { RdbHead } from "../../../commands/introspection/rdb-writer.ts";
-import { argsOf } from "../../../resp/argument-words.ts";
 import { ORDERED } from "../../core/cluster-level.ts";
 import type { ClientFacts, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
+import { mayReadAllBy } from "../../core/users.ts";
 import {
   Dialect,
   type Greeting,
@@ -30,6 +30,11 @@ const ONLY_FILE = "ERR no commands follow the file of SYNC: a replica needs PSYN
 /** A Redis that has failed comes again at once. */
 const REFUSAL_MS = 1_000;
 const NO_LIBRARIES = new Uint8Array(FOOTER_BYTES);
+
+/** Whether its user has the rights for PSYNC, or for SYNC. */
+export function mayTakeAll(session: Session, isReplica: boolean): boolean {
+  return mayReadAllBy(session, isReplica ? ["PSYNC", "?", "-1"] : ["SYNC"]);
+}
 
 export class RedisReplicas implements Part {
   node: KvorumNode | null = null;
@@ -60,7 +65,7 @@ export class RedisReplicas implements Part {
   /** SYNC: the file, and then the connection ends. */
   sync(session: Session): void {
     const greeting = this.greetingOf(session);
-    this.#serve(session, async (link, node) => {
+    this.#serve(new Link(session, false), async (link, node) => {
       // A Redis goes on with SYNC when PSYNC has failed, and would wait for changes in vain.
       if (greeting.port !== null) {
         await link.rest(REFUSAL_MS);
@@ -81,7 +86,7 @@ export class RedisReplicas implements Part {
   follow(session: Session, id: string, offset: number): void {
     const before = this.#histories.get(id);
     this.greetingOf(session).port ??= 0;
-    this.#serve(session, async (link, node) => {
+    this.#serve(new Link(session, true), async (link, node) => {
       node.changes.requireOn();
       let writer = before?.writerAt(offset) ?? null;
       if (writer === null) writer = await this.#begin(link, node, before);
@@ -113,15 +118,15 @@ export class RedisReplicas implements Part {
   }
 
   onSecond(): void {
+    // After another login nobody tells of changes to the user who has asked.
+    for (const session of this.links.keys()) this.onRightsChanged(session);
     for (const link of this.links.values()) link.onSecond();
   }
 
   onRightsChanged(session: Session): void {
-    const { user } = session.state;
-    if (!this.links.has(session)) return;
-    const asked = argsOf(this.greetingOf(session).port === null ? ["SYNC"] : ["PSYNC", "?", "-1"]);
-    const isRefused = this.#server.users.refusalFor(user, asked) !== null;
-    if (isRefused || !user.mayReadAll) session.closeFor("a Redis replica has lost its rights");
+    const link = this.links.get(session);
+    if (link === undefined || mayTakeAll(session, link.isReplica)) return;
+    session.closeFor("a Redis replica has lost its rights");
   }
 
   onReset(session: Session): void {
@@ -148,8 +153,8 @@ export class RedisReplicas implements Part {
   }
 
   /** Takes over the reply of the command that runs. */
-  #serve(session: Session, work: (link: Link, node: KvorumNode) => Promise<void>): void {
-    const link = new Link(session);
+  #serve(link: Link, work: (link: Link, node: KvorumNode) => Promise<void>): void {
+    const { session } = link;
     this.links.set(session, link);
     const serve = async (): Promise<void> => {
       try {
@@ -169,7 +174,7 @@ export class RedisReplicas implements Part {
 
   /** Sends the file, and waits until the replica has loaded it. */
   async #begin(link: Link, node: KvorumNode, before?: History): Promise<HistoryWriter> {
-    const { clock, random, libraries } = this.#server;
+    const { backend, clock, random, libraries } = this.#server;
     const greeting = this.greetingOf(link.session);
     await link.rest(this.#pauses.next(this.addressOf(link), clock.monotonicMs()));
     // Where log-keep was just turned on, changes are kept from here on.
@@ -179,7 +184,7 @@ export class RedisReplicas implements Part {
       const hasTimedFields = cut.hasTimedFields || before?.dialect.lacksTimedFields === true;
       const reader = readerOf(greeting, hasTimedFields);
       const from = node.changes.idAt(startOf(cut.timeMs + 1));
-      const dialect = new Dialect(reader, greeting.isKvorum);
+      const dialect = new Dialect(reader, greeting.isKvorum, () => backend.announceLongWork());
       const history = new History(randomId(random), dialect, from, libraries?.version ?? 0);
       link.accept(`FULLRESYNC ${history.id} 0`);
       link.history = history;

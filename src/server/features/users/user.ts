@@ -72,11 +72,7 @@ export class User implements SessionUser {
     return this.#selectors.some((selector) => selector.isUnlimited);
   }
 
-  get mayReadAll(): boolean {
-    return this.#selectors.some((selector) => selector.mayUseAll(KeyAccess.read));
-  }
-
-  mayReadAllBy({ entry, args }: CommandLine): boolean {
+  mayReadAll({ entry, args }: CommandLine): boolean {
     return this.#selectors.some(
       (selector) => selector.mayRun(entry, args) && selector.mayUseAll(KeyAccess.read),
     );
