@@ -70,9 +70,7 @@ export class Replay {
     let values: ValueFiles | null = null;
     if (valueDirectory !== null) {
       await makeDirectories(host.disk, valueDirectory);
-      for (const file of recipe.base.values ?? []) {
-        await copyValues(host, folder, file, `${valueDirectory}/${nameOf(file.number)}`);
-      }
+      await copyAllValues(host, folder, recipe.base.values ?? [], valueDirectory);
       // What fails is thrown, too.
       const environment = { ...host, onFatal: () => {} };
       values = await ValueFiles.open(environment, valueDirectory, defaultNodeOptions.segmentBytes);
@@ -167,6 +165,29 @@ export class Replay {
   #pathOf({ name }: StoredFile): string {
     return `${this.#folder.directory}/${name}`;
   }
+}
+
+/** Two at a time: while the disk syncs one, the next is read and checked. */
+async function copyAllValues(
+  host: ReplayHost,
+  folder: BackupFolder,
+  files: readonly StoredValues[],
+  directory: string,
+): Promise<void> {
+  const left = files.toReversed();
+  const work = async (): Promise<void> => {
+    try {
+      for (let file = left.pop(); file !== undefined; file = left.pop()) {
+        await copyValues(host, folder, file, `${directory}/${nameOf(file.number)}`);
+      }
+    } finally {
+      left.length = 0;
+    }
+  };
+  const works = [work(), work()];
+  // Who clears the folder after a failure must find nobody writing there.
+  await Promise.allSettled(works);
+  await Promise.all(works);
 }
 
 async function copyValues(
