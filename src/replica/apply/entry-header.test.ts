@@ -25,3 +25,11 @@ test.each([
   readEntryHeader(viewOf(bytes), read);
   expect(read).toEqual(header);
 });
+
+test("an entry whose time has passed its ceiling has that time for it", () => {
+  const header = { ...HEADER, timeMs: TIME_MS + 3000, ceilingMs: TIME_MS, orderMs: 1 };
+  const [view, read] = [new DataView(new ArrayBuffer(ENTRY_HEADER_BYTES)), emptyHeader()];
+  writeEntryHeader(view, header);
+  readEntryHeader(view, read);
+  expect(read).toEqual({ ...header, ceilingMs: header.timeMs });
+});

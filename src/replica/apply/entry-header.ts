@@ -75,8 +75,8 @@ export function writeEntryHeader(view: DataView, header: EntryHeader): void {
   view.setFloat64(8, timeMs, true);
   if (orderMs === 0) view.setFloat64(16, ceilingMs, true);
   else {
-    invariant(ceilingMs >= timeMs, "a ceiling is not before the time of its entry");
-    view.setUint16(16, Math.min(ceilingMs - timeMs, CEILING_AHEAD_MS_MAX), true);
+    // An entry with scripts takes the time that its steps bring along, which may be beyond it.
+    view.setUint16(16, Math.min(Math.max(0, ceilingMs - timeMs), CEILING_AHEAD_MS_MAX), true);
     view.setUint32(18, orderMs >>> 0, true);
     view.setUint16(22, orderMs / 2 ** 32, true);
   }
