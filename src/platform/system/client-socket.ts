@@ -44,10 +44,12 @@ export function openSocket({ host, port, tls }: ServerPlace): Promise<ClientSock
       const message = `cannot connect to ${host}:${port}: ${why}`;
       reject(new DbError("CONNECT_FAILED", message, { host, port }));
     };
-    socket.setTimeout(CONNECT_MS_MAX, () => fail(new Error("no answer")));
+    const onSilence = (): void => fail(new Error("no answer"));
+    socket.setTimeout(CONNECT_MS_MAX, onSilence);
     socket.once("error", fail);
     socket.once(tls === null ? "connect" : "secureConnect", () => {
-      socket.setTimeout(0);
+      // Else it would end the connection when a later limit of silence runs out.
+      socket.setTimeout(0, onSilence);
       socket.off("error", fail);
       resolve(socket);
     });

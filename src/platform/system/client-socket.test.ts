@@ -1,0 +1,19 @@
+// Sockets of the library and of tools.
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { expect, test } from "vitest";
+import { openSocket } from "./client-socket.ts";
+
+test("a limit of silence that is set later does not end the connection by itself", async () => {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  const socket = await openSocket({ host: "127.0.0.1", port, tls: null });
+  try {
+    await once(socket.setTimeout(5), "timeout");
+    expect(socket.destroyed).toBe(false);
+  } finally {
+    socket.destroy();
+    server.close();
+  }
+});
