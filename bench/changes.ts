@@ -110,7 +110,7 @@ async function cost(children: Children): Promise<string[]> {
     { name: "log-keep on", prefixes: [] },
     { name: "1 reader of another prefix", prefixes: others(1) },
     { name: "100 readers of other prefixes", prefixes: others(100) },
-    { name: "1 reader of a tenth of the keys", prefixes: ["key:1"] },
+    { name: "1 reader of a ninth of the keys", prefixes: ["key:1"] },
   ];
   const [pieces, ends] = [pipelines(64), [] as (() => void)[]];
   const runs: { node: KvorumProcess; us: number[] }[] = [];
