@@ -268,6 +268,27 @@ describe("a restored cluster", () => {
     },
   );
 
+  test("takes no position of the feed from the history that is undone", async () => {
+    const site = await Site.of(1);
+    await site.ask("CONFIG", "SET", "log-keep", "1mb");
+    await site.ask("SET", "kept", "1");
+    await site.backUp();
+    await site.pass(1_000);
+    await site.ask("SET", "undone", "1");
+    const id = ((await site.ask("KV.CHANGES")) as string[][])[0]![0]!;
+    await site.pass(1_000);
+    const machine = await site.restored(null);
+    await site.askAt(machine, "SET", "new", "1");
+    expect(await site.askAt(machine, "KV.CHANGES", "FROM", id)).toMatch(
+      /^TOOOLD .*another cluster/,
+    );
+    const plainId = id.replace(/@.*/, "");
+    const stream = ["XREAD", "STREAMS", "__changes@0__:*", plainId];
+    expect(await site.askAt(machine, ...stream)).toMatch(/^TOOOLD /);
+    const copy = (await site.askAt(machine, "KV.CHANGES", "FROM", id, "COPY")) as string[][];
+    expect(copy[0]![1]).toBe("reset");
+  });
+
   test("knows its tokens hours later; WATCH works, and it is another cluster", async () => {
     const site = await Site.of(1);
     expect(await site.ask("KV.ONCE", "pay", "INCR", "paid")).toBe("1");
