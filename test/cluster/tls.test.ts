@@ -119,6 +119,7 @@ describe("three nodes with certificates", () => {
   test("a node whose certificate has ended says so, and so do those that refuse it", async () => {
     const late = start(3, "expired");
     await late.seen(/this node's certificate ended on Feb {2}1/);
+    await Promise.any(nodes.map((node) => node.seen(/CERT_HAS_EXPIRED/)));
     await late.kill();
     expect(late.output).toMatch(
       /"ends":"2020-02-01T00:00:00.000Z","msg":"a certificate has ended"/,
