@@ -32,7 +32,7 @@ type SimulatedBug = Exclude<
 export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   voteNotPersisted: { seed: 13, commands: 600, rule: "one leader in a term" },
   oldTermCommittedByCount: {
-    seed: 3,
+    seed: 11,
     commands: 600,
     fault: "old tail",
     rule: "a leader has all that is committed",
@@ -52,7 +52,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   voteInsideLease: { seed: 13, commands: 600, fault: "forgotten lease", rule: LEASE },
   snapshotWithoutTerm: { seed: 3, commands: 600, rule: ENDS },
   jointChangeSkipped: { seed: 2, commands: 600, fault: "split growth", rule: LEASE },
-  retriesLostInSnapshot: { seed: 12, commands: 600, rule: STATES },
+  retriesLostInSnapshot: { seed: 3, commands: 600, load: "counter", rule: STATES },
   readBeforeNoop: {
     seed: 69,
     commands: 600,
@@ -60,7 +60,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     rule: "expiring strings are linearizable",
   },
   commitBeyondMatched: { seed: 10, commands: 600, rule: ENDS },
-  forwardedTwice: { seed: 3, commands: 600, rule: "transactions are strictly serializable" },
+  forwardedTwice: { seed: 5, commands: 600, rule: "transactions are strictly serializable" },
   snapshotMissesTail: { seed: 43, commands: 600, rule: ENDS },
   snapshotIndexTooLow: { seed: 3, commands: 600, rule: STATES },
   uncertainAsRetry: {
@@ -84,7 +84,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   runningIsOver: byTrial("slow decision", 3, TORN),
   anyLeaderDecides: byTrial("late decision", 3, TORN),
   proposedGivenUp: byTrial("unknown decision", 7, TORN),
-  lastFailureCounts: byTrial("unknown decision", 3, TORN),
+  lastFailureCounts: byTrial("unknown decision", 1, TORN),
   unknownPipelineGoesAgain: byTrial("unknown decision", 3, ONCE),
   forgottenGoesAgain: {
     ...byTrial("unheard decisions", 1, ONCE),

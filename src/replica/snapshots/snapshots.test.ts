@@ -32,7 +32,7 @@ class Bench {
       save: () => new Promise((resolve) => (this.saved = resolve)),
       prune: (index: number) => Promise.resolve(this.pruned.push(index)),
     };
-    const replica = { options: { shard: SHARD } } as Replica;
+    const replica = { options: { shard: SHARD }, applier: {} } as Replica;
     const given = [replica, store as unknown as SnapshotStore, log, clock, file(5)] as const;
     this.snapshots = new Snapshots(...given);
     this.snapshots.stream = () => ({ meta: { shard: SHARD, index: 0 } }) as SnapshotStream;
