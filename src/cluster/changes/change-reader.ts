@@ -110,7 +110,7 @@ export class ChangeReader {
     const endMs = environment.clock.monotonicMs() + waitMs;
     let present: Position | null = null;
     while (!this.#isClosed) {
-      feed.requireOn();
+      if (!feed.isReady) await feed.requireReady();
       if (this.#start !== null) await this.#begin(this.#start);
       else if (this.#merged!.isTooOld) await this.#onTooOld();
       else if (this.#cursor !== null) this.#keys ??= await this.#fetchKeys(this.#cursor);
@@ -193,7 +193,7 @@ export class ChangeReader {
       const after = inShard(position, shard);
       const found = await feed.sources.keys({ shard, after, filter: this.#filter, cursor });
       if (found !== null) return { ...found, at: amongShards(found.until, shard) };
-      feed.requireOn();
+      if (!feed.isReady) await feed.requireReady();
       if (environment.clock.monotonicMs() - startMs > limits.feedStallMsMax) {
         throw notNow(`the keys of shard ${shard} cannot be read now`);
       }

@@ -347,6 +347,30 @@ test("readers who ask for the present at once share a few entries", async () => 
   expect(fed.cluster.replicaAt(1, 2).appliedIndex - before).toBeLessThanOrEqual(6);
 });
 
+test("a node that hears of log-keep late does not say that it is off", async () => {
+  const fed = await Fed.of(1);
+  const from = await fed.now();
+  await fed.write(3);
+  const { kept } = fed.cluster.nodeOf(2);
+  kept.configure(null);
+  const reading = fed.open(2, from).next(5, 1_000);
+  kept.configure(MUCH);
+  expect((await fed.settle(reading)).map(textOf)).toEqual(fed.written);
+});
+
+test("beside nodes of an earlier release a reader puts nothing into the log", async () => {
+  const cluster = await DividedCluster.of(1, 1);
+  const { kept, changes, system } = cluster.nodeOf(1);
+  kept.configure(MUCH);
+  await cluster.untilEqual();
+  const { lastIndex } = system.replica.raft;
+  for (const from of [null, "0", "5-0"]) {
+    const reader = changes.open({ database: 0, prefix: Buffer.alloc(0) }, { from, copy: false });
+    await expect(cluster.world.settle(reader.next(1, 0))).rejects.toThrow(/^TRYAGAIN .*upgrade/);
+  }
+  expect(system.replica.raft.lastIndex).toBe(lastIndex);
+});
+
 test("old changes go by their age", async () => {
   const fed = await Fed.of(1, { bytesMax: 2 ** 30, ageMsMax: 8_000 });
   const from = await fed.now();

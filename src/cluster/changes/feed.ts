@@ -3,7 +3,7 @@ import { DbError } from "../../base/errors.ts";
 import { readSystemValue } from "../../commands/log/system.ts";
 import { tellOrderCommand, readLogPlace } from "../../commands/log/tell-order.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
-import { sleep } from "../../platform/clock.ts";
+import { nextTurn, sleep } from "../../platform/clock.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import { cutShards, notNow, placeOf, whenApplied } from "../backups/cut.ts";
 import type { KvorumNode } from "../node.ts";
@@ -16,7 +16,7 @@ import { Sources } from "./sources.ts";
 
 const NO_ARGUMENTS = argsOf([""]);
 const IS_OFF = 'NOFEED changes are not kept: turn that on with CONFIG SET log-keep "1gb 24h"';
-const EARLIER_NODES = "the feed needs all nodes on this release: finish the upgrade first";
+const EARLIER_NODES = "this node has just begun, or the feed waits for the upgrade of all nodes";
 
 /** What is known of making a shard pass times. */
 interface Passing {
@@ -68,9 +68,24 @@ export class ChangeFeed {
     return reader;
   }
 
-  /** @throws DbError `NO_FEED`. */
-  requireOn(): void {
-    if (!this.isOn) throw new DbError("NO_FEED", IS_OFF);
+  /** Changes are kept here, and all members know the operations that readers cause. */
+  get isReady(): boolean {
+    return this.isOn && this.#node.replicas.order.next() > 0;
+  }
+
+  /**
+   * Resolves when it {@link isReady}. A node that has just come may not have heard of `log-keep`.
+   *
+   * @throws DbError `NO_FEED`; `REFUSED` with `TRYAGAIN ...`.
+   */
+  async requireReady(): Promise<void> {
+    const node = this.#node;
+    if (node.replicas.order.next() === 0) throw notNow(EARLIER_NODES);
+    if (this.isOn) return;
+    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
+    // The server reads its settings at the end of a turn.
+    await nextTurn(node.environment.scheduler);
+    if (!this.isReady) throw new DbError("NO_FEED", IS_OFF);
   }
 
   /** The id of {@link present}. */
@@ -107,8 +122,8 @@ export class ChangeFeed {
   async #findPresent(): Promise<Position> {
     const node = this.#node;
     const { order } = node.replicas;
-    this.requireOn();
     if (this.#isClosed) throw notNow("this node ends");
+    if (!this.isReady) await this.requireReady();
     const own = (): Position | null => {
       const present = node.kept.histories.get(FIRST_SHARD)?.present ?? null;
       const isAlone = this.plan.shards.length === 1;
@@ -116,9 +131,7 @@ export class ChangeFeed {
     };
     if (own() !== null && node.system.replica.readable()) return own()!;
     if (own() === null && this.plan.shards.length === 1) order.step();
-    const { index, orderMs } = await placeOf(node, FIRST_SHARD);
-    if (orderMs === 0) throw notNow(EARLIER_NODES);
-    await whenApplied(node, FIRST_SHARD, index);
+    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
     return own() ?? startOf((await cutShards(node)).timeMs + 1);
   }
 

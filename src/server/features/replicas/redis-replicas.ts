@@ -87,7 +87,7 @@ export class RedisReplicas implements Part {
     const before = this.#histories.get(id);
     this.greetingOf(session).port ??= 0;
     this.#serve(new Link(session, true), async (link, node) => {
-      node.changes.requireOn();
+      await node.changes.requireReady();
       let writer = before?.writerAt(offset) ?? null;
       if (writer === null) writer = await this.#begin(link, node, before);
       else link.accept(`CONTINUE ${id}`);
