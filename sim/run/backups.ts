@@ -6,6 +6,7 @@ import { BackupFolder } from "../../src/backup/folder.ts";
 import { mayPass } from "../../src/backup/nodes.ts";
 import { keepLast, stretchesOf, timeText } from "../../src/backup/timeline.ts";
 import { DbError } from "../../src/base/errors.ts";
+import { sleep } from "../../src/platform/clock.ts";
 import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -101,9 +102,7 @@ export class BackupRun {
         await backup?.close();
         backup = null;
       }
-      await new Promise<void>((resolve) => {
-        process.scheduler.after(this.#random.between(1, PAUSE_MS_MAX), resolve);
-      });
+      await sleep(process.scheduler, this.#random.between(1, PAUSE_MS_MAX));
     }
   }
 

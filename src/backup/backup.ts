@@ -3,7 +3,7 @@ import { codeOf, DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { Cut, ShardEnd } from "../cluster/backups/backup-types.ts";
 import { newClusterId } from "../cluster/directory/identity.ts";
-import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
+import { type Clock, type Scheduler, sleep, type Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
@@ -338,9 +338,7 @@ async function persist<T>(
       const isOver = clock.monotonicMs() - movedMs() > patienceMs || failures === FAILURES_MAX;
       if (!mayPass(error) || isOver) throw error;
       onTrouble?.(error);
-      await new Promise<void>((resolve) => {
-        scheduler.after(RETRY_MS, resolve);
-      });
+      await sleep(scheduler, RETRY_MS);
     }
   }
 }

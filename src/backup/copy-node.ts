@@ -4,13 +4,12 @@ import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SNAPSHOT_FILE } from "../cluster/backups/backup-types.ts";
-import { placeOf, whenApplied } from "../cluster/backups/cut.ts";
+import { catchUpWithFirst } from "../cluster/backups/cut.ts";
 import { HeldBase } from "../cluster/backups/held-base.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { newClusterId } from "../cluster/directory/identity.ts";
 import type { Shard } from "../cluster/shard.ts";
 import { nameOf } from "../keyspace/memory/value-log/value-files.ts";
-import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import type { Disk } from "../platform/disk.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
 import {
@@ -59,7 +58,7 @@ export function copyNode(
 async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBase>> {
   const { node } = cluster;
   if (!node.system.replica.serving) {
-    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
+    await catchUpWithFirst(node);
   }
   // One that runs has begun before this call.
   while (node.isSaving) await Promise.all(savesOf(cluster));

@@ -1,7 +1,7 @@
 // What the tools take out of a server's replies.
 import { DbError } from "../base/errors.ts";
-import { type RespClient, textOf } from "../client/resp-client.ts";
-import type { ReplyValue } from "../resp/reply-reader.ts";
+import type { RespClient } from "../client/resp-client.ts";
+import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
 import { infoFieldsIn } from "../resp/info-fields.ts";
 
 /** Runs a command. @throws DbError `REFUSED` with the server's words. */
@@ -9,11 +9,6 @@ export async function ask(client: RespClient, ...words: readonly string[]): Prom
   const reply = await client.call(...words);
   if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
   return reply;
-}
-
-/** The parts of an array or map; none for any other reply. */
-export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
-  return reply !== undefined && "items" in reply ? reply.items : [];
 }
 
 /** The values of a map by name; in RESP2 names and values take turns in an array. */

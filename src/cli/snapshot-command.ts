@@ -2,10 +2,11 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { DbError } from "../base/errors.ts";
+import { itemsOf, textOf } from "../resp/reply-reader.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "./connect-flags.ts";
 import { Progress } from "./progress.ts";
-import { type RespClient, textOf } from "../client/resp-client.ts";
-import { ask, itemsOf, readInfo } from "./replies.ts";
+import type { RespClient } from "../client/resp-client.ts";
+import { ask, readInfo } from "./replies.ts";
 import { tell } from "./act.ts";
 
 const LOOK_MS = 100;

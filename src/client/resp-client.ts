@@ -157,10 +157,3 @@ export class RespClient {
     for (const waiter of this.#waiters.takeAll()) waiter.reject(this.#failure);
   }
 }
-
-/** A reply as text: what strings, numbers and errors say; empty for everything else. */
-export function textOf(reply: ReplyValue | undefined): string {
-  if (reply === undefined) return "";
-  if ("text" in reply) return reply.text;
-  return "bytes" in reply ? reply.bytes.toString("utf8") : "";
-}

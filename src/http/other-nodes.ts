@@ -2,6 +2,7 @@
 // checks the rights itself, and nodes of earlier releases answer as well.
 import { z } from "zod";
 import { limits } from "../base/limits/limits.ts";
+import { sleep } from "../platform/clock.ts";
 import { USERS_UNKNOWN } from "../server/core/system-data.ts";
 import { type NodeAnswer, type NodeRequest, requestNode } from "./node-request.ts";
 import { Problem } from "./problem.ts";
@@ -83,7 +84,7 @@ export class OtherNode {
     const isUnknown = loginToken !== null && "status" in answer && answer.status === 401;
     if (isUnknown && this.#leftMs() > 2 * ASK_AGAIN_MS) {
       const { scheduler } = this.#call.context.server;
-      await new Promise<void>((resolve) => void scheduler.after(ASK_AGAIN_MS, resolve));
+      await sleep(scheduler, ASK_AGAIN_MS);
       answer = await this.#send(method, path, loginToken);
     }
     if ("failure" in answer) return { why: answer.failure };

@@ -12,6 +12,18 @@ export type ReplyValue =
   /** A map's keys and values take turns. */
   | { readonly kind: "array" | "set" | "push" | "map"; readonly items: readonly ReplyValue[] };
 
+/** A reply as text: what strings, numbers and errors say; empty for everything else. */
+export function textOf(reply: ReplyValue | undefined): string {
+  if (reply === undefined) return "";
+  if ("text" in reply) return reply.text;
+  return "bytes" in reply ? reply.bytes.toString("utf8") : "";
+}
+
+/** The parts of an array or map; none for any other reply. */
+export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
+  return reply !== undefined && "items" in reply ? reply.items : [];
+}
+
 type Aggregate = "array" | "set" | "push" | "map";
 
 interface Frame {

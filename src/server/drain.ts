@@ -1,4 +1,5 @@
 // The end of a server's work: nothing new is taken, what is under way is answered.
+import { sleep } from "../platform/clock.ts";
 import type { RespServer } from "./core/resp-server.ts";
 import type { Session } from "./core/session.ts";
 
@@ -34,9 +35,7 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
     return !isOurLibrary(session) || clock.monotonicMs() - heardMs >= SILENT_MS;
   };
   while (![...sessions.values()].every(isDone) && clock.monotonicMs() < startMs + limitMs) {
-    await new Promise<void>((resolve) => {
-      scheduler.after(STEP_MS, resolve);
-    });
+    await sleep(scheduler, STEP_MS);
   }
 }
 

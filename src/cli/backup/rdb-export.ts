@@ -1,7 +1,6 @@
 // All data of a private copy as a file of Redis (RDB), piece by piece. Values are as DUMP has them.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
-import { textOf } from "../../client/resp-client.ts";
 import {
   type DumpReader,
   RDB_VERSION_REDIS8,
@@ -13,6 +12,7 @@ import { RdbValues, RdbWriter } from "../../commands/introspection/rdb-writer.ts
 import { release } from "../../embedded/release.ts";
 import { DATABASE_COUNT, RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import type { KeyChoice, PrivateCopy } from "./private-copy.ts";
 
 /** What has been written. */

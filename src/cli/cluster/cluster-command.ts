@@ -3,7 +3,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { parseTarget } from "../../client/connect.ts";
-import { type RespClient, textOf } from "../../client/resp-client.ts";
+import type { RespClient } from "../../client/resp-client.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import type { FollowingReport, Promotion, StatusReport } from "../../server/report/types.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import {

@@ -1,8 +1,9 @@
 // Asks the nodes of a cluster, each itself, how they are: what `status` shows and `dev` waits for.
 // It speaks RESP, as a node may have no HTTP port.
 import { DbError } from "../../base/errors.ts";
-import { type ClientAddress, type RespClient, textOf } from "../../client/resp-client.ts";
+import type { ClientAddress, RespClient } from "../../client/resp-client.ts";
 import { nodeName } from "../../cluster/names.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import {
   type PeerPlace,
   peersOfNodes,
@@ -11,7 +12,7 @@ import {
 } from "../../server/report/earlier-releases.ts";
 import type { ClusterReport, StatusReport } from "../../server/report/types.ts";
 import { withAddress } from "../connect-flags.ts";
-import { ask, fieldsOf, infoFieldsOf, itemsOf, numberOf, readInfo } from "../replies.ts";
+import { ask, fieldsOf, infoFieldsOf, numberOf, readInfo } from "../replies.ts";
 import { durationText } from "./transfer-words.ts";
 
 /** What a node that cannot be asked may take of the time. */

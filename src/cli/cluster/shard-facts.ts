@@ -1,10 +1,10 @@
 // What KV.SHARD LIST and PLAN tell, as values and as tables.
-import { type RespClient, textOf } from "../../client/resp-client.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
+import type { RespClient } from "../../client/resp-client.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { textTable } from "../text-table.ts";
 import type { BalanceReport, ShardShare } from "../../server/report/types.ts";
-import { ask, fieldsOf, itemsOf, numberOf } from "../replies.ts";
+import { ask, fieldsOf, numberOf } from "../replies.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
 
 /** One shard, in the form that `--json` prints. */

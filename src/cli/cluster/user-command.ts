@@ -2,12 +2,13 @@
 import { buffer } from "node:stream/consumers";
 import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
-import { type RespClient, textOf } from "../../client/resp-client.ts";
+import type { RespClient } from "../../client/resp-client.ts";
 import { isWorthShowing } from "../../server/core/users.ts";
 import { textTable } from "../text-table.ts";
-import { ask, itemsOf } from "../replies.ts";
+import { ask } from "../replies.ts";
 
 const SET_EXAMPLES = `
 Rules are those of ACL SETUSER: on, off, ~KEYS, &CHANNELS, +COMMAND, -COMMAND,

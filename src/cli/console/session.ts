@@ -1,8 +1,8 @@
 // What `kvorum cli` keeps between commands: the connection, made anew when needed, and what it was
 // set to.
 import { DbError } from "../../base/errors.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
+import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
+import { type ClientAddress, RespClient } from "../../client/resp-client.ts";
 
 /** Settings of a session. */
 export interface SessionOptions extends ClientAddress {

@@ -1,5 +1,5 @@
 // Whether Kvorum has a key as Redis has it, by plain reads: packed forms differ between servers.
-import { textOf } from "../../client/resp-client.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import { stepFor } from "./copy-key.ts";
 import { expiryOf, isSameExpiry, Refusal } from "./link.ts";
 import { patiently, type ImportContext } from "./context.ts";

@@ -1,6 +1,6 @@
 // One key from Redis to Kvorum: as Redis packs it where that is small and understood, else in
 // pages.
-import { textOf } from "../../client/resp-client.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import { Draft, lostDraft } from "./draft.ts";
 import { expiryOf, Refusal, type Link } from "./link.ts";
 import { isRefusal, patiently, type ImportContext } from "./context.ts";

@@ -2,7 +2,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { textOf } from "../../client/resp-client.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import { isRefusal } from "./context.ts";
 import type { Link } from "./link.ts";
 

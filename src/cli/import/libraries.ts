@@ -1,6 +1,6 @@
 // Libraries of functions on their way to Kvorum.
-import { textOf } from "../../client/resp-client.ts";
-import { fieldsOf, itemsOf } from "../replies.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
+import { fieldsOf } from "../replies.ts";
 import { isRefusal, patiently } from "./context.ts";
 import { bytesOf, type Link } from "./link.ts";
 import type { Report } from "./report.ts";

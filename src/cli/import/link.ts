@@ -1,12 +1,12 @@
 // One database of a server, over a connection that is made anew when it breaks.
 import { DbError } from "../../base/errors.ts";
 import { defaultLimits } from "../../resp/parser.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { type ClientAddress, RespClient, textOf } from "../../client/resp-client.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
+import { type ClientAddress, RespClient } from "../../client/resp-client.ts";
 import { bytesText } from "../../base/sizes.ts";
 import type { CommandBuffer } from "./command-buffer.ts";
 import { released } from "./replay/held-expiries.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { numberOf } from "../replies.ts";
 import { errorCodeOf } from "../../resp/error-replies.ts";
 
 /** A word of a command. */

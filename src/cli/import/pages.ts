@@ -1,8 +1,7 @@
 // Values in pages: how any value can be read, written and looked for a part at a time.
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { textOf } from "../../client/resp-client.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { bytesOf, type Link, type Word } from "./link.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { numberOf } from "../replies.ts";
 
 /** An element in the words that make it: member and score, field and value. */
 export type Element = readonly Buffer[];

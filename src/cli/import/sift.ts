@@ -1,8 +1,7 @@
 // A quick look at a whole page of keys, in a few pipelines: what is plainly the same needs no look
 // of its own. In doubt a key is passed on; no difference is decided here.
-import { textOf } from "../../client/resp-client.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
+import { numberOf } from "../replies.ts";
 import { CommandBuffer } from "./command-buffer.ts";
 import { type ImportContext, patiently } from "./context.ts";
 import { bytesOf, isSameExpiry, type Link, Refusal } from "./link.ts";

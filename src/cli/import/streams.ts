@@ -1,8 +1,8 @@
 // Streams in pages, with their groups and what those wait for.
-import { textOf } from "../../client/resp-client.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { bytesOf, type Link } from "./link.ts";
 import type { Element, Page, ValueType } from "./pages.ts";
-import { fieldsOf, itemsOf, numberOf } from "../replies.ts";
+import { fieldsOf, numberOf } from "../replies.ts";
 
 /** An entry that a consumer has and did not acknowledge. */
 interface Pending {

@@ -1,5 +1,5 @@
 // What an import does with values of each type, by plain commands.
-import { textOf } from "../../client/resp-client.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { bytesOf, type Link } from "./link.ts";
 import {
   addAll,
@@ -11,7 +11,7 @@ import {
 } from "./pages.ts";
 import { released } from "./replay/held-expiries.ts";
 import { streams } from "./streams.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { numberOf } from "../replies.ts";
 
 const strings: ValueType = {
   count: "STRLEN",

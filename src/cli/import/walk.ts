@@ -1,8 +1,8 @@
 // A walk over all keys of a database, with as many under way as their sizes allow.
-import { textOf } from "../../client/resp-client.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { bytesOf, type Link } from "./link.ts";
 import { patiently, type ImportContext, type Patience } from "./context.ts";
-import { itemsOf, numberOf } from "../replies.ts";
+import { numberOf } from "../replies.ts";
 
 /** Keys that are asked for at a time. */
 export const PAGE_KEYS = 1_000;

@@ -1,5 +1,6 @@
 // `kvorum config`: settings as they would count at a start, and as they are at a running node.
 import type { Command } from "commander";
+import { textOf } from "../../resp/reply-reader.ts";
 import { serverSettings } from "./settings.ts";
 import { DbError } from "../../base/errors.ts";
 import { askCluster } from "../cluster/cluster-status.ts";
@@ -10,7 +11,7 @@ import {
   withClient,
   withAddress,
 } from "../connect-flags.ts";
-import { type ClientAddress, type RespClient, textOf } from "../../client/resp-client.ts";
+import type { ClientAddress, RespClient } from "../../client/resp-client.ts";
 import { EXAMPLE_SECRET, exampleSecrets, resolveServerConfig } from "./server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "./setting-sources.ts";
 import { explainSettings, settingsText } from "./settings-report.ts";

@@ -72,7 +72,7 @@ export async function cutShards(
 }
 
 /** Puts an entry into the log of a shard, behind all that is there. */
-export async function placeOf(node: KvorumNode, shard: number): Promise<LogPlace> {
+async function placeOf(node: KvorumNode, shard: number): Promise<LogPlace> {
   const end = await node.transactions.logs.run(shard, tellOrderCommand, NO_ARGUMENTS);
   // It changes nothing: whether it has run matters to nobody.
   if (end.outcome !== "done") throw notNow(`shard ${shard} takes no entry: ${end.error}`);
@@ -85,6 +85,11 @@ export async function whenApplied(node: KvorumNode, shard: number, index: number
   if (!isThere()) await node.applied.wait(isThere, limits.backupLagMsMax).done;
   if (isThere()) return;
   throw notNow(`node ${node.identity.nodeId} is behind in shard ${shard}`);
+}
+
+/** Resolves when this node has all that the first shard had before the call. @throws the same. */
+export async function catchUpWithFirst(node: KvorumNode): Promise<void> {
+  await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
 }
 
 /** A plan that is no older than an entry of the first shard. */

@@ -5,7 +5,7 @@ import { tellOrderCommand, readLogPlace } from "../../commands/log/tell-order.ts
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { nextTurn, sleep } from "../../platform/clock.ts";
 import { argsOf } from "../../resp/argument-words.ts";
-import { cutShards, notNow, placeOf, whenApplied } from "../backups/cut.ts";
+import { catchUpWithFirst, cutShards, notNow } from "../backups/cut.ts";
 import type { KvorumNode } from "../node.ts";
 import { decodePlan, PLAN_NAME, type ShardPlan, UNDIVIDED } from "../sharding/shard-plan.ts";
 import { bytesOf } from "../transactions/log-port.ts";
@@ -82,7 +82,7 @@ export class ChangeFeed {
     const node = this.#node;
     if (node.replicas.order.next() === 0) throw notNow(EARLIER_NODES);
     if (this.isOn) return;
-    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
+    await catchUpWithFirst(node);
     // The server reads its settings at the end of a turn.
     await nextTurn(node.environment.scheduler);
     if (!this.isReady) throw new DbError("NO_FEED", IS_OFF);
@@ -91,14 +91,6 @@ export class ChangeFeed {
   /** The id of {@link present}. */
   async now(): Promise<string> {
     return this.idAt(await this.present());
-  }
-
-  /**
-   * The id of the state that the copy of a shard here has; null: it has none before {@link now}.
-   */
-  idOf(shard: number): string | null {
-    const present = this.#node.kept.histories.get(shard)?.present ?? null;
-    return present && this.idAt(amongShards(present, shard));
   }
 
   idAt(position: Position, cursor: number | null = null): string {
@@ -131,7 +123,7 @@ export class ChangeFeed {
     };
     if (own() !== null && node.system.replica.readable()) return own()!;
     if (own() === null && this.plan.shards.length === 1) order.step();
-    await whenApplied(node, FIRST_SHARD, (await placeOf(node, FIRST_SHARD)).index);
+    await catchUpWithFirst(node);
     return own() ?? startOf((await cutShards(node)).timeMs + 1);
   }
 

@@ -1,7 +1,7 @@
 // Asking to become a member, or to be known at a new address: one address after the other, until
 // one leads.
 import { DbError } from "../../base/errors.ts";
-import type { Scheduler } from "../../platform/clock.ts";
+import { type Scheduler, sleep } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { JoinOutcome } from "../../transport/generated/messages.ts";
 import type { NodeAddress } from "../../transport/generated/messages.ts";
@@ -163,8 +163,6 @@ export class Backoff {
   wait(): Promise<void> {
     const delayMs = this.#pauseMs * (0.5 + this.#random.uint32() / TWO_POW_32 / 2);
     this.#pauseMs = Math.min(PAUSE_MS_MAX, this.#pauseMs * 1.5);
-    return new Promise((resolve) => {
-      this.#scheduler.after(delayMs, resolve);
-    });
+    return sleep(this.#scheduler, delayMs);
   }
 }

@@ -3,7 +3,7 @@ import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { nextTurn, type Scheduler } from "../../platform/clock.ts";
+import { nextTurn, type Scheduler, sleep } from "../../platform/clock.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
 import { readAhead } from "../../platform/read-ahead.ts";
@@ -189,9 +189,7 @@ export class SnapshotStore {
   }
 
   #rest(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#scheduler.after(REST_MS, resolve);
-    });
+    return sleep(this.#scheduler, REST_MS);
   }
 
   /** Lets others run. */

@@ -27,6 +27,21 @@ export function deferReply(session: Session): (write: (reply: Reply) => void) =>
   };
 }
 
+/** Answers with what the work resolves with, or with the error reply that a `DbError` holds. */
+export function replyLater(session: Session, work: () => Promise<(reply: Reply) => void>): void {
+  const answer = deferReply(session);
+  const finish = async (): Promise<void> => {
+    try {
+      answer(await work());
+    } catch (error) {
+      // A bug is one for the whole process.
+      if (!(error instanceof DbError)) throw error;
+      answer((reply) => reply.error(error.message));
+    }
+  };
+  void finish();
+}
+
 /**
  * Runs an administrative act that takes a while, and reports it when it is done. It answers with
  * what the act resolves with (nothing: OK), or with the error reply that a `DbError` holds.

@@ -17,8 +17,7 @@ import {
 } from "./earlier-releases.ts";
 import { stageBuckets } from "./state-report.ts";
 import type { ClusterReport } from "./types.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { textOf } from "../../client/resp-client.ts";
+import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 
 async function infoOf(tester: ServerTester, ...sections: string[]): Promise<Map<string, string>> {

@@ -1,14 +1,14 @@
 // A value of a file that comes in parts, put together in Kvorum by plain commands.
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
-import { textOf } from "../../../client/resp-client.ts";
 import { ByteRange } from "../../../commands/introspection/byte-range.ts";
 import { ElementReader } from "../../../commands/introspection/element-reader.ts";
 import { RdbStreamType } from "../../../commands/introspection/rdb-format.ts";
 import { StreamNodeReader } from "../../../commands/introspection/stream-node-reader.ts";
 import { StreamId } from "../../../commands/streams/stream-id.ts";
 import { NO_EXPIRY, RecordType } from "../../../keyspace/keyspace.ts";
-import { fieldsOf, itemsOf, numberOf } from "../../replies.ts";
+import { itemsOf, textOf } from "../../../resp/reply-reader.ts";
+import { fieldsOf, numberOf } from "../../replies.ts";
 import { CommandBuffer } from "../command-buffer.ts";
 import { type Patience, patiently } from "../context.ts";
 import { Draft } from "../draft.ts";

@@ -2,10 +2,8 @@
 // anew. What makes no event, and what is missed in a break, comes by a copy of all.
 import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../../base/errors.ts";
-import { textOf } from "../../../client/resp-client.ts";
 import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
-import { ReplyReader, type ReplyValue } from "../../../resp/reply-reader.ts";
-import { itemsOf } from "../../replies.ts";
+import { itemsOf, ReplyReader, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
 import { type ImportContext, type ImportPlan, isWanted, keyText, patiently } from "../context.ts";
 import { copyKey } from "../copy-key.ts";
 import { countText, keysText } from "../import-progress.ts";

@@ -3,8 +3,8 @@
 // is still right, only slower.
 import { viewOf } from "../../../base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
-import { textOf } from "../../../client/resp-client.ts";
-import { fieldsOf, itemsOf } from "../../replies.ts";
+import { itemsOf, textOf } from "../../../resp/reply-reader.ts";
+import { fieldsOf } from "../../replies.ts";
 import { OWN_PREFIX, tagOf } from "../draft.ts";
 import type { Link } from "../link.ts";
 

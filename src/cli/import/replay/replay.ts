@@ -2,10 +2,10 @@
 // side, or one for lanes that a command joins.
 import { viewOf } from "../../../base/bytes.ts";
 import type { DbError } from "../../../base/errors.ts";
-import { textOf } from "../../../client/resp-client.ts";
 import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
 import { Args } from "../../../resp/args.ts";
 import { CommandParser, ownLimits } from "../../../resp/parser.ts";
+import { textOf } from "../../../resp/reply-reader.ts";
 import { CommandBuffer } from "../command-buffer.ts";
 import { isRefusal, isWanted, patiently, type TargetPlan } from "../context.ts";
 import { Link, Refusal } from "../link.ts";

@@ -1,7 +1,6 @@
 // The feed as a stream that any client of Redis can read: `__changes@0__:user:*`.
 import { isUtf8 } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
-import { DbError } from "../../../base/errors.ts";
 import type { ChangeFilter, FeedEvent } from "../../../cluster/changes/feed-types.ts";
 import { globMatches } from "../../../commands/glob.ts";
 import { CommandId } from "../../../commands/ids.ts";
@@ -10,7 +9,7 @@ import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { deferReply } from "../../core/late-replies.ts";
+import { replyLater } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { Readers } from "./readers.ts";
 
@@ -145,22 +144,14 @@ export function writeBytes(bytes: Uint8Array, reply: Reply): void {
 }
 
 function describe(session: Session): void {
-  const answer = deferReply(session);
-  const run = async (): Promise<void> => {
-    try {
-      const { feed } = session.server.get(Readers);
-      const ids = [feed.idAt(await feed.oldest()), await feed.now()].map(streamIdOf);
-      answer((reply) => {
-        reply.map(2);
-        for (const text of ["recorded-first-entry-id", ids[0]!, "last-generated-id", ids[1]!]) {
-          reply.bulkText(text);
-        }
-      });
-    } catch (error) {
-      // A bug is one for the whole process.
-      if (!(error instanceof DbError)) throw error;
-      answer((reply) => reply.error(error.message));
-    }
-  };
-  void run();
+  replyLater(session, async () => {
+    const { feed } = session.server.get(Readers);
+    const ids = [feed.idAt(await feed.oldest()), await feed.now()].map(streamIdOf);
+    return (reply) => {
+      reply.map(2);
+      for (const text of ["recorded-first-entry-id", ids[0]!, "last-generated-id", ids[1]!]) {
+        reply.bulkText(text);
+      }
+    };
+  });
 }

@@ -7,7 +7,7 @@ import type { ChangeFilter, FeedEvent, FeedStart } from "../../../cluster/change
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { missingRight } from "../../core/admission.ts";
-import type { ClientFacts, Part } from "../../core/feature.ts";
+import type { Part } from "../../core/feature.ts";
 import { deferReply } from "../../core/late-replies.ts";
 import type { Session } from "../../core/session.ts";
 import type { CommandLine, SessionUser } from "../../core/users.ts";
@@ -80,10 +80,6 @@ export class Readers implements Part {
 
   bytesOf(session: Session): number {
     return this.#kept.get(session)?.reader.bytes ?? 0;
-  }
-
-  describe(session: Session): ClientFacts {
-    return { flags: this.#kept.has(session) ? "F" : "" };
   }
 
   /** Answers the command that runs, which has its sequence. */

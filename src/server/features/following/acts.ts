@@ -2,6 +2,8 @@
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { DATABASE_COUNT } from "../../../keyspace/keyspace.ts";
+import { sleep } from "../../../platform/clock.ts";
+import { textOf } from "../../../resp/reply-reader.ts";
 import { ORDERED } from "../../core/cluster-level.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { LocalClient, OWNER } from "../../local-client.ts";
@@ -15,8 +17,7 @@ import {
   momentOf,
   TURN,
 } from "./course.ts";
-import { pause } from "./reader.ts";
-import { hostName, SourceLink, textOf } from "./source.ts";
+import { hostName, SourceLink } from "./source.ts";
 
 const LOOK_MS = 20;
 
@@ -159,6 +160,6 @@ async function waitFor(
   for (;;) {
     const course = new CourseStore(server.systemData).course!;
     if (isWanted(course) || server.clock.monotonicMs() >= endMs) return course;
-    await pause(server, LOOK_MS);
+    await sleep(server.scheduler, LOOK_MS);
   }
 }

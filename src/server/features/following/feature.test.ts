@@ -1,10 +1,11 @@
 // KV.FOLLOW where no real cluster is needed; the rest is in test/following/.
 import { expect, test } from "vitest";
 import { MemoryKeyspace } from "../../../keyspace/memory/memory-keyspace.ts";
+import { textOf } from "../../../resp/reply-reader.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { LocalClient } from "../../local-client.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
-import { SourceLink, textOf } from "./source.ts";
+import { SourceLink } from "./source.ts";
 
 test("a cluster with members of an earlier release follows none", async () => {
   const tester = await ServerTester.start();

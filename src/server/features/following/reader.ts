@@ -3,6 +3,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changes/feed-types.ts";
+import { sleep } from "../../../platform/clock.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { type BatchWriter, CANNOT_FOLLOW, readBatch } from "./batch.ts";
 import { CourseStore, type Position, type Source, SUPERSEDED, TURN } from "./course.ts";
@@ -11,11 +12,6 @@ import type { ShardWriter } from "./shard-writer.ts";
 import { SourceLink } from "./source.ts";
 
 const NO_BATCH = new Uint8Array(0);
-
-/** Resolves after some time. */
-export function pause({ scheduler }: RespServer, ms: number): Promise<void> {
-  return new Promise((resolve) => void scheduler.after(ms, resolve));
-}
 
 export class Reader {
   readonly #server: RespServer;
@@ -45,7 +41,7 @@ export class Reader {
         if (!this.#isEnded && error.code !== SUPERSEDED) await this.#tell(store, error);
       }
       this.#link?.close();
-      if (!this.#isEnded) await pause(this.#server, limits.followRetryMs);
+      if (!this.#isEnded) await sleep(this.#server.scheduler, limits.followRetryMs);
     }
   }
 
@@ -120,11 +116,11 @@ export class Reader {
     if (refusal !== null) throw new DbError("REFUSED", `this cluster takes no writes: ${refusal}`);
     if (!next.isWhole && (before.isWhole || before.id === null)) {
       await store.put({ ...before, isLoading: true, problem: null });
-      await pause(server, limits.followNoticeMs);
+      await sleep(server.scheduler, limits.followNoticeMs);
     }
     if (this.#turn !== server.systemData.get(TURN)) {
       this.#turn = server.systemData.get(TURN);
-      await pause(server, limits.followRetryMs);
+      await sleep(server.scheduler, limits.followRetryMs);
     }
     if (this.#isEnded) throw new DbError(SUPERSEDED, "another node reads");
     const bytes = batch.buffer.part();

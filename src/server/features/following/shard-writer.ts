@@ -3,10 +3,9 @@ import { DbError } from "../../../base/errors.ts";
 import { tooLarge } from "../../../cluster/transactions/home.ts";
 import { followArguments, followCommand } from "../../../commands/log/follow.ts";
 import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
-import { ReplyReader } from "../../../resp/reply-reader.ts";
+import { itemsOf, ReplyReader, textOf } from "../../../resp/reply-reader.ts";
 import { type Backend, RawReplyTarget } from "../../core/backend.ts";
 import { CANNOT_FOLLOW, halvesOf, roundsOf, type StoredChange, storedWords } from "./batch.ts";
-import { itemsOf, textOf } from "./source.ts";
 
 export class ShardWriter extends RawReplyTarget {
   readonly isUnordered = true;

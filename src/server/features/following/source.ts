@@ -4,7 +4,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changes/feed-types.ts";
 import { argsOf } from "../../../resp/argument-words.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
-import type { ReplyValue } from "../../../resp/reply-reader.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { SourceConnection } from "../../core/server-options.ts";
 import type { Session } from "../../core/session.ts";
@@ -257,16 +257,6 @@ function eventOf(reply: ReplyValue): FeedEvent {
 /** Words of a command, all as bytes. */
 export function wordsOf(...words: readonly (string | Uint8Array)[]): Uint8Array[] {
   return words.map((word) => (typeof word === "string" ? Buffer.from(word) : word));
-}
-
-/** The parts of an array; none of any other reply. */
-export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
-  return reply?.kind === "array" ? reply.items : [];
-}
-
-/** What a string, a number or an error says. */
-export function textOf(reply: ReplyValue | undefined): string {
-  return reply !== undefined && "text" in reply ? reply.text : bytesOf(reply).toString();
 }
 
 function bytesOf(reply: ReplyValue | undefined): Buffer {

@@ -1,12 +1,11 @@
 // REPLCONF, SYNC and PSYNC: `redis-cli --rdb`, and a Redis or Valkey that follows this cluster.
-import { codeOf } from "../../../base/errors.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { echoed, family, word } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
-import { deferReply } from "../../core/late-replies.ts";
+import { replyLater } from "../../core/late-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import type { InfoField } from "../../info/section.ts";
@@ -71,17 +70,10 @@ function note(greeting: Greeting, args: Args, at: number): string | null {
 
 /** `INFO` has the offset of the log, which is not that of any replica. */
 function tellOffset(session: Session, id: string): void {
-  const answer = deferReply(session);
-  const finish = async (): Promise<void> => {
-    try {
-      const offset = await session.server.get(RedisReplicas).offsetOf(id);
-      answer((reply) => reply.integer(offset));
-    } catch (error) {
-      if (codeOf(error) === null) throw error;
-      answer((reply) => reply.error((error as Error).message));
-    }
-  };
-  void finish();
+  replyLater(session, async () => {
+    const offset = await session.server.get(RedisReplicas).offsetOf(id);
+    return (reply) => reply.integer(offset);
+  });
 }
 
 /** Null: it may have the data. */
