@@ -61,7 +61,8 @@ export class LongReplyLoad implements Workload {
     const read = longRead(client, longBytes());
     const failed: string[] = [];
     for (let at = 0; at < TRIES; at++) {
-      if (!(await client.ready())) continue;
+      // A node that has just joined answers no read, however short, until it has its first state.
+      await client.askUntilAnswered(["EXISTS", VALUE]);
       const { replies } = await client.ask(...read.commands);
       const reply = replies?.at(-1);
       this.#look(read, reply);

@@ -10,6 +10,7 @@ import {
   type MembershipFacts,
   nextSteps,
   planRemoval,
+  stepsToOdd,
 } from "./membership/membership-rules.ts";
 import { nextCopyStep } from "./placement/copy-steps.ts";
 import type { SiteOf } from "./placement/sites.ts";
@@ -91,7 +92,7 @@ export class ShardMembers {
     facts: MembershipFacts,
   ): readonly ConfStep[] {
     const next = nextCopyStep(facts, wanted);
-    if (next === null) return nextSteps(facts);
+    if (next === null) return stepsAmongMembers(facts);
     if (next.kind === "steps") return next.steps;
     const progress = facts.progress.filter(({ id }) => wanted.includes(id));
     this.#handOver(shard, { ...facts, progress });
@@ -106,7 +107,7 @@ export class ShardMembers {
       const plan = planRemoval(facts, id);
       if (plan.kind === "steps") return plan.steps;
     }
-    return nextSteps(facts);
+    return stepsAmongMembers(facts);
   }
 
   #factsOf({ replica, lags }: Shard): MembershipFacts {
@@ -140,12 +141,19 @@ export class ShardMembers {
   }
 }
 
-/** All members vote, and may: nobody is missing, and nobody could take a vote over. */
+/** Who votes, of those who have copies. */
+function stepsAmongMembers(facts: MembershipFacts): readonly ConfStep[] {
+  const steps = nextSteps(facts);
+  return steps.length > 0 ? steps : stepsToOdd(facts);
+}
+
+/** An odd number of members all vote, and may: nobody is missing, and nobody could take a vote over. */
 function isSettled(
   { voters, learners }: ConfState,
   members: ReadonlySet<number>,
   siteOf: SiteOf,
 ): boolean {
-  if (learners.length > 0 || voters.length !== members.size) return false;
+  if (learners.length > 0 || voters.length !== members.size || voters.length % 2 === 0)
+    return false;
   return voters.every((id) => members.has(id) && siteOf(id).isReplica !== true);
 }

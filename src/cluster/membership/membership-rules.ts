@@ -101,6 +101,16 @@ function promotions(facts: MembershipFacts): readonly ConfStep[] {
   return chooseApart(ready, conf.voters, missing, siteOf).map((id) => ({ action: "addVoter", id }));
 }
 
+/**
+ * Takes a vote away from an even number of them, which is left when a leader that was to go stays
+ * after all. Empty: the number is odd, or a learner may make it so.
+ */
+export function stepsToOdd(facts: MembershipFacts): readonly ConfStep[] {
+  const { conf, leader } = facts;
+  if (conf.voters.length % 2 === 1 || mayGetHeir(facts, 0)) return [];
+  return [{ action: "addLearner", id: weakestVoter(facts, without(conf.voters, leader)) }];
+}
+
 /** No learner can take the vote of one that shall only follow: the group shrinks. */
 function stepDown(facts: MembershipFacts, id: number): readonly ConfStep[] {
   // It may lead: who loses his vote but stays a member hands leadership over by himself.
