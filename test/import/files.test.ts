@@ -60,6 +60,7 @@ test.each(releases)("all types of %s come from each of its files", async (releas
   const folder = unpack(lab, release);
   const [mixed, commands] = [join(folder, "mixed"), join(folder, "commands")];
   const foreign = {
+    "redis-8.0.2": [/"vectors": type vectorset/],
     "redis-8.6.2": [/"vectors": type vectorset/],
     "redis-8.8.0": [/"array": (type array|Kvorum does not have this command)/],
   }[release];
@@ -72,7 +73,8 @@ test.each(releases)("all types of %s come from each of its files", async (releas
     await empty();
     const [code, output] = await importer.run(path);
     expect(await contentsOf(target), `${path}\n${output}`).toEqual(expectedIn(from));
-    const isWhole = foreign === undefined || (from === commands && release === "redis-8.6.2");
+    // Arrays can be written as commands, sets of vectors cannot.
+    const isWhole = foreign === undefined || (from === commands && release !== "redis-8.8.0");
     expect(code).toBe(isWhole ? 0 : 1);
     for (const pattern of isWhole ? [/All has come over/] : foreign)
       expect(output).toMatch(pattern);
