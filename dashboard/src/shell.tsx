@@ -34,8 +34,14 @@ effect(() => {
 });
 
 async function logOut(): Promise<void> {
-  await ask("DELETE", "/v1/login");
-  await identify();
+  // The node ends the stream of a login that is over, which would be taken for a lost connection.
+  unfollow();
+  try {
+    await ask("DELETE", "/v1/login");
+    await identify();
+  } finally {
+    if (identity.value?.mustLogIn === false) follow();
+  }
 }
 
 /** The whole page. */
