@@ -11,11 +11,12 @@ export interface Alert {
 }
 
 const BUSY_MAX = 0.9;
+const BEHIND_MS_MAX = 60_000;
 const MEMORY_PART_MAX = 0.9;
 
 /** All there is to say, the worst first. */
 export function alertsOf(state: StateReport): Alert[] {
-  const kinds = [shardAlerts, nodeAlerts, machineAlerts, backupAlerts];
+  const kinds = [shardAlerts, nodeAlerts, machineAlerts, backupAlerts, followingAlerts];
   return kinds
     .flatMap((kind) => kind(state))
     .toSorted((left, right) => LEVELS.indexOf(left.level) - LEVELS.indexOf(right.level));
@@ -97,12 +98,31 @@ function nodeAlerts({ cluster: { nodes } }: StateReport): Alert[] {
 }
 
 /** Who has no backup at all may want none. */
-function backupAlerts({ backups: [newest] }: StateReport): Alert[] {
+export function backupAlerts({ backups: [newest] }: StateReport): Alert[] {
   if (newest?.isOld !== true) return [];
   const title = `The newest backup is ${span(newest.ageMs / 1000)} old`;
   const advice = newest.follows
     ? `kvorum backup --follow has stopped, or gets nothing: look at ${newest.where}.`
     : `Take one: the last went to ${newest.where}.`;
+  return [{ level: "warning", title, advice }];
+}
+
+/** As `KvorumSecondRegionBehind` in deploy/, but at once when it is held up. */
+export function followingAlerts({ following }: StateReport): Alert[] {
+  if (following === null) return [];
+  const { source, state, behindMs, problem } = following;
+  if (state === "stopped") {
+    const choice = "kvorum cluster follow tries again, kvorum cluster promote --force ends it.";
+    const title = `This cluster has stopped following ${source}`;
+    return [{ level: "bad", title, advice: `Reason: ${problem}. ${choice}` }];
+  }
+  if (problem !== null) {
+    const advice = `Reason: ${problem}. It goes on by itself when that is over.`;
+    return [{ level: "warning", title: `Following ${source} is held up`, advice }];
+  }
+  if (behindMs === null || behindMs <= BEHIND_MS_MAX) return [];
+  const title = `This cluster is ${span(behindMs / 1000)} behind ${source}`;
+  const advice = "If this stays, the network or this cluster is too slow, or the clocks differ.";
   return [{ level: "warning", title, advice }];
 }
 

@@ -1,6 +1,7 @@
 // The pages there are, in the order of the menu; the letter opens one after `g`.
 import type { FunctionComponent } from "preact";
 import type { IconName } from "./parts/icon.tsx";
+import { Backups } from "./pages/backups.tsx";
 import { Cluster } from "./pages/cluster.tsx";
 import { Console } from "./pages/console.tsx";
 import { Events } from "./pages/events.tsx";
@@ -27,6 +28,7 @@ export const pages: readonly Page[] = [
   { name: "performance", title: "Performance", icon: "pulse", letter: "p", view: Performance },
   { name: "events", title: "Events", icon: "events", letter: "e", view: Events },
   { name: "cluster", title: "Cluster", icon: "cluster", letter: "l", view: Cluster },
+  { name: "backups", title: "Backups", icon: "archive", letter: "b", view: Backups },
   { name: "users", title: "Users", icon: "users", letter: "u", view: Users },
   { name: "settings", title: "Settings", icon: "settings", letter: "s", view: Settings },
 ];

@@ -139,6 +139,33 @@ export const stateSchema: z.ZodType<StateReport> = z
         }),
       )
       .describe("Backups of the cluster, the newest first"),
+    feed: z.object({
+      logKeep: z.string().nullable().describe("The setting `log-keep`; null: there is no feed"),
+      keptBytes: z.number().describe("Of changes in this node's files"),
+      readers: z.number().describe("At this node"),
+    }),
+    redisReplicas: z
+      .array(
+        z.object({
+          host: z.string(),
+          port: z.number().describe("0: it has not said"),
+          state: z.enum(["wait_bgsave", "send_bulk", "loading", "online"]),
+          lagBytes: z.number().nullable().describe("Sent and not acknowledged; null: not known"),
+          silentMs: z.number().describe("Since its last sign of life"),
+        }),
+      )
+      .describe("Each Redis or Valkey that follows this node"),
+    following: z
+      .object({
+        source: z.string().describe("Its hosts"),
+        state: z.enum(["copying", "following", "stopped"]),
+        timeMs: z.number().nullable().describe("The moment of the source that the data are of"),
+        behindMs: z.number().nullable(),
+        copiedKeys: z.number().nullable().describe("So far, while all keys are copied"),
+        problem: z.string().nullable().describe("Why it does not go on; null: it does"),
+      })
+      .nullable()
+      .describe("How this cluster follows another one; null: it follows none"),
     cpuSeconds: z.number(),
     hits: z.number(),
     misses: z.number(),

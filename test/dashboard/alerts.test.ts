@@ -1,7 +1,7 @@
 // What the dashboard says of a cluster, from the state that a node tells.
 import { expect, test } from "vitest";
 import { alertsOf } from "../../dashboard/src/alerts.ts";
-import type { NodeReport, StateReport } from "../../src/server/report/types.ts";
+import type { FollowingReport, NodeReport, StateReport } from "../../src/server/report/types.ts";
 
 function node(id: number, facts: Partial<NodeReport> = {}): NodeReport {
   return {
@@ -38,6 +38,7 @@ function stateOf(...nodes: NodeReport[]): StateReport {
     memory: { dataBytes: 0, maxBytes: 0 },
     snapshot: { isLastOk: true },
     backups: [],
+    following: null,
   } as unknown as StateReport;
 }
 
@@ -96,4 +97,17 @@ test.each([
   expect(alertsOf(stateOf(...nodes)).map(({ title, advice }) => `${title}. ${advice}`)).toEqual(
     says,
   );
+});
+
+test.each<[Partial<FollowingReport>, string[]]>([
+  [{}, []],
+  [{ state: "copying", behindMs: null }, []],
+  [{ behindMs: 61_000 }, ["warning: This cluster is 1 min 1 s behind far"]],
+  [{ behindMs: 61_000, problem: "no answer" }, ["warning: Following far is held up"]],
+  [{ state: "stopped", problem: "OOM" }, ["bad: This cluster has stopped following far"]],
+])("a cluster that follows with %j", (facts, says) => {
+  const well = { source: "far", timeMs: 1, behindMs: 400, copiedKeys: null, problem: null };
+  const following: FollowingReport = { ...well, state: "following", ...facts };
+  const alerts = alertsOf({ ...stateOf(node(1), node(2), node(3)), following });
+  expect(alerts.map(({ level, title }) => `${level}: ${title}`)).toEqual(says);
 });

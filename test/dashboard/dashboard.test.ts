@@ -389,7 +389,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await page.keyboard.press("t");
     await page.locator('html[data-theme="dark"]').waitFor();
     await page.setViewportSize({ width: 390, height: 780 });
-    for (const letter of "okcpelus") {
+    for (const letter of "okcpelbus") {
       await page.locator("main").focus();
       await page.keyboard.press("g");
       await page.keyboard.press(letter);

@@ -1,13 +1,15 @@
 // The first look: is all well, who does what, how much goes on.
-import { alertsOf, type Alert } from "../alerts.ts";
+import { alertsOf } from "../alerts.ts";
 import { count, many, size, span } from "../format.ts";
 import type { StateReport, Totals } from "../../../src/server/report/types.ts";
 import { history, link, state } from "../live.ts";
-import { Backups } from "../parts/backups.tsx";
+import { AlertList } from "../parts/alert-list.tsx";
+import { BackupTable } from "../parts/backups.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { NodeTable, ShardTable } from "../parts/cluster-tables.tsx";
 import { NoState } from "../parts/no-state.tsx";
+import { linkTo } from "../router.ts";
 
 /** The cluster at a glance. */
 export function Overview() {
@@ -33,7 +35,15 @@ export function Overview() {
         </header>
         <ShardTable cluster={now.cluster} />
       </section>
-      <Backups backups={now.backups} />
+      <section class="panel" aria-label="Backups">
+        <header>
+          <h2>Backups</h2>
+          <span class="note">{now.backups.length === 0 ? "none yet" : now.backups.length}</span>
+          <span class="grow" />
+          <a href={linkTo("backups")}>{now.backups.length === 0 ? "How to take one" : "More"}</a>
+        </header>
+        {now.backups.length > 0 && <BackupTable backups={now.backups} max={3} />}
+      </section>
     </div>
   );
 }
@@ -54,24 +64,7 @@ function Health({ state: now }: { state: StateReport }) {
       </p>
     );
   }
-  return (
-    <ul class="alerts">
-      {alerts.map((alert) => (
-        <AlertLine key={alert.title} alert={alert} />
-      ))}
-    </ul>
-  );
-}
-
-function AlertLine({ alert: { level, title, advice } }: { alert: Alert }) {
-  return (
-    <li class={`health ${level}`}>
-      <Icon name="warning" />
-      <span>
-        <strong>{title}.</strong> {advice}
-      </span>
-    </li>
-  );
+  return <AlertList alerts={alerts} />;
 }
 
 function Figures({ state: now }: { state: StateReport }) {

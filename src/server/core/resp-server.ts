@@ -28,7 +28,15 @@ import { SystemData } from "./system-data.ts";
 import { TurnReplies } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteRefusal } from "./admission.ts";
-import type { Following, KeyCounts, Libraries, Publisher, Tracing } from "./services.ts";
+import type {
+  Feed,
+  Following,
+  KeyCounts,
+  Libraries,
+  Publisher,
+  Replicas,
+  Tracing,
+} from "./services.ts";
 import { NO_USERS, type Users } from "./users.ts";
 
 /** Longer operations count at once towards the bytes that may be open. */
@@ -97,6 +105,8 @@ export class RespServer {
   libraries: Libraries | null = null;
   tracing: Tracing | null = null;
   keyCounts: KeyCounts | null = null;
+  feed: Feed | null = null;
+  redisReplicas: Replicas | null = null;
   /** Null also while this cluster follows no other. */
   following: Following | null = null;
   /** Has the clients that wait for data. */

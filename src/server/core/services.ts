@@ -3,7 +3,7 @@
 import type { ChannelScope } from "../../cluster/channel-relay.ts";
 import type { SpanExporter } from "../../observe/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
-import type { FollowingReport } from "../report/types.ts";
+import type { FeedReport, FollowingReport, RedisReplicaReport } from "../report/types.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
 
@@ -41,6 +41,16 @@ export interface Following {
   /** One of these for a command; null: it may run. */
   refusalOf(session: Session, entry: CommandEntry): string | null;
   report(): FollowingReport;
+}
+
+/** Keeps changes for their readers. */
+export interface Feed {
+  report(): FeedReport;
+}
+
+/** Serves each Redis or Valkey that follows this node. */
+export interface Replicas {
+  report(): RedisReplicaReport[];
 }
 
 /** Counts the uses of keys. */

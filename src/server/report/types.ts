@@ -113,6 +113,27 @@ export interface BackupReport {
   readonly isOld: boolean;
 }
 
+/** The feed of changes at one node. */
+export interface FeedReport {
+  /** The setting `log-keep`; null: it is off, and there is no feed. */
+  readonly logKeep: string | null;
+  readonly keptBytes: number;
+  readonly readers: number;
+}
+
+/** A Redis or Valkey that follows one node. */
+export interface RedisReplicaReport {
+  readonly host: string;
+  /** 0: it has not said. */
+  readonly port: number;
+  /** In Redis's words: it waits for its turn, gets the file, loads that, or gets commands. */
+  readonly state: "wait_bgsave" | "send_bulk" | "loading" | "online";
+  /** Sent and not acknowledged; null: it has acknowledged nothing yet. */
+  readonly lagBytes: number | null;
+  /** Since its last sign of life. */
+  readonly silentMs: number;
+}
+
 /** How a cluster follows another one. */
 export interface FollowingReport {
   /** Its hosts. */
@@ -239,6 +260,10 @@ export interface StateReport extends Pick<
   >;
   /** The newest first. */
   readonly backups: readonly BackupReport[];
+  readonly feed: FeedReport;
+  readonly redisReplicas: readonly RedisReplicaReport[];
+  /** Null: the cluster follows no other. */
+  readonly following: FollowingReport | null;
   readonly cpuSeconds: number;
   readonly expiredKeys: number;
   readonly evictedKeys: number;

@@ -9,6 +9,8 @@ import { type Parameter, shared, tunable } from "../../config/parameter.ts";
 import { type Read, readMemory, UNBOUNDED } from "../../config/values.ts";
 import type { Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import type { FeedReport } from "../../report/types.ts";
+import { Readers } from "./readers.ts";
 
 const OFF = "no";
 const BYTES_MIN = 16 * KIB;
@@ -34,6 +36,13 @@ export class Keeping implements Part {
 
   constructor(server: RespServer) {
     this.#server = server;
+    server.feed = this;
+  }
+
+  report(): FeedReport {
+    const { text, keep } = this.setting;
+    const readers = this.#server.get(Readers).count;
+    return { logKeep: keep === null ? null : text, keptBytes: this.bytes, readers };
   }
 
   /** In this node's files. */

@@ -13,6 +13,7 @@ import type { ClientFacts, Part } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { mayReadAllBy } from "../../core/users.ts";
+import type { RedisReplicaReport } from "../../report/types.ts";
 import {
   Dialect,
   type Greeting,
@@ -36,6 +37,10 @@ export function mayTakeAll(session: Session, isReplica: boolean): boolean {
   return mayReadAllBy(session, isReplica ? ["PSYNC", "?", "-1"] : ["SYNC"]);
 }
 
+function hostOf({ connection }: Session): string {
+  return connection.remote.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+}
+
 export class RedisReplicas implements Part {
   node: KvorumNode | null = null;
   readonly links: Map<Session, Link> = new Map();
@@ -48,6 +53,19 @@ export class RedisReplicas implements Part {
 
   constructor(server: RespServer) {
     this.#server = server;
+    server.redisReplicas = this;
+  }
+
+  /** Without those who only take a file. */
+  report(): RedisReplicaReport[] {
+    const links = [...this.links.values()].filter(({ isReplica }) => isReplica);
+    return links.map(({ session, phase, acknowledged, history, silentMs }) => ({
+      host: hostOf(session),
+      port: this.greetingOf(session).port ?? 0,
+      state: phase,
+      lagBytes: acknowledged === null ? null : Math.max(0, (history?.end ?? 0) - acknowledged),
+      silentMs: Math.round(silentMs),
+    }));
   }
 
   greetingOf(session: Session): Greeting {
@@ -58,8 +76,7 @@ export class RedisReplicas implements Part {
 
   /** As INFO has it. */
   addressOf({ session }: Link): string {
-    const ip = session.connection.remote.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-    return `ip=${ip},port=${this.greetingOf(session).port ?? 0}`;
+    return `ip=${hostOf(session)},port=${this.greetingOf(session).port ?? 0}`;
   }
 
   /** SYNC: the file, and then the connection ends. */

@@ -1,0 +1,97 @@
+// The page Backups in a browser, beside a real backup, a reader, a Redis and a second cluster.
+import { join } from "node:path";
+import type { Browser, Locator } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { say, succeed } from "../backup/tools.ts";
+import { KvorumServer } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import { chromiumPath, openBrowser, openTab, type Tab } from "./browser.ts";
+
+const HTTP_PORT_DISTANCE = 2_000;
+const PATIENCE = { timeout: 60_000 };
+const isRequired = process.env["REQUIRE_PEERS"] !== undefined;
+
+const panel = ({ page }: Tab, name: string): Locator => page.getByRole("region", { name });
+const cells = (tab: Tab, name: string): Promise<string[]> =>
+  panel(tab, name).getByRole("cell").allInnerTexts();
+const like = (pattern: RegExp): unknown => expect.stringMatching(pattern);
+
+describe.skipIf(chromiumPath === undefined && !isRequired)("the page Backups", () => {
+  const lab = new Lab();
+  let browser: Browser;
+  let server: KvorumServer;
+  let tab: Tab;
+
+  const start = (): Promise<KvorumServer> => KvorumServer.start(lab, { nodes: 1, http: true });
+  const open = ({ port }: KvorumServer, page: string): Promise<Tab> =>
+    openTab(browser, `http://127.0.0.1:${port + HTTP_PORT_DISTANCE}/#/${page}`);
+
+  beforeAll(async () => {
+    [browser, server] = await Promise.all([openBrowser(), start()]);
+    tab = await open(server, "overview");
+  });
+  afterAll(async () => {
+    await browser?.close();
+    await lab.close();
+  });
+
+  test("has the command for the first backup, and then its age", async () => {
+    const { page } = tab;
+    await page.getByRole("link", { name: "How to take one" }).click();
+    const command = await panel(tab, "Folders").locator(".empty code").innerText();
+    expect(await page.getByRole("heading", { level: 2 }).allInnerTexts()).toEqual([
+      "Folders",
+      "Feed of changes",
+    ]);
+    const folder = join(lab.freshFolder("backup"), "first");
+    const words = command.split(" ").map((word) => (word === "./backup" ? folder : word));
+    await succeed(lab, ...words.slice(1));
+    await page.getByText(/^The newest backup is \d+ s old\.$/).waitFor();
+    const row = [like(/^\d+ s$/), like(/\d:\d\d/), "by single runs"];
+    expect(await cells(tab, "Folders")).toEqual([...row, like(/first$/)]);
+    expect(tab.problems).toEqual([]);
+  });
+
+  test("tells how to turn the feed on, and then what is kept and who reads", async () => {
+    await panel(tab, "Feed of changes").getByText('CONFIG SET log-keep "4gb 24h"').waitFor();
+    const connection = await server.connect();
+    await connection.call("CONFIG", "SET", "log-keep", "4gb 24h");
+    await say(connection, "KV.CHANGES");
+    // Changes are written in blocks, and a snapshot ends one.
+    await say(connection, "SET key value", "SAVE");
+    await expect
+      .poll(() => cells(tab, "Feed of changes"), PATIENCE)
+      .toEqual([like(/^[1-9][\d.]* k?B$/), "4gb 24h", "1"]);
+    connection.close();
+    await expect.poll(async () => (await cells(tab, "Feed of changes"))[2], PATIENCE).toBe("0");
+  });
+
+  test.skipIf(!isInstalled("redis-server"))("shows a Redis while it follows", async () => {
+    const redis = await RedisServer.start(lab, ["--replicaof", "127.0.0.1", `${server.port}`]);
+    // The PING of the last second may be unacknowledged.
+    await expect
+      .poll(() => cells(tab, "Redis replicas"), PATIENCE)
+      .toEqual([`127.0.0.1:${redis.port}`, "follows", like(/^\d+ B$/), like(/^\d s$/)]);
+    await tab.page.setViewportSize({ width: 390, height: 780 });
+    expect(await tab.page.evaluate("document.documentElement.scrollWidth")).toBe(390);
+    await redis.stop();
+    await panel(tab, "Redis replicas").waitFor({ state: "detached" });
+    expect(tab.problems).toEqual([]);
+  });
+
+  test("shows a followed cluster, and warns when that is gone", async () => {
+    const follower = await start();
+    const source = `127.0.0.1:${server.port}`;
+    await follower.with((connection) => say(connection, `KV.FOLLOW START ${source}`));
+    const second = await open(follower, "backups");
+    await expect
+      .poll(() => cells(second, "Followed cluster"), PATIENCE)
+      .toEqual(["follows", like(/^[\d.]+ s$/), like(/\d:\d\d/)]);
+    await server.kill();
+    await second.page.getByText(/^Following 127\.0\.0\.1.* is held up\.$/).waitFor();
+    expect(second.problems).toEqual([]);
+    // The page of the node that is gone no longer says that the backup is fresh.
+    await tab.page.getByText("The newest backup is").waitFor({ state: "detached" });
+  });
+});
