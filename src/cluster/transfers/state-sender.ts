@@ -85,7 +85,7 @@ export class StateSender {
       repeatedMs: nowMs,
       toldMs: Number.NEGATIVE_INFINITY,
       isLasting: this.#owner.versionOf(to) >= LASTING_VERSION,
-      isVoter: replica.raft.conf.voters.includes(to),
+      kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
       get isSlow(): boolean {
         const { state } = follower;
         if (state === null) return false;

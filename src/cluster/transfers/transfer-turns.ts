@@ -3,10 +3,12 @@
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 
+/** Who goes first: a shard is safer with a voter than with a learner; a client adds nothing. */
+const RANKS = { voter: 0, learner: 1, client: 2 } as const;
+
 /** A state that somebody needs. */
 export interface TurnTaker {
-  /** A shard is safer with it than with others. */
-  readonly isVoter: boolean;
+  readonly kind: keyof typeof RANKS;
   /** It moves, and takes little of what this node can do. */
   readonly isSlow: boolean;
   begin(): void;
@@ -34,8 +36,9 @@ export class TransferTurns {
   /** With the node's tick: the next one begins when there is room. */
   tick(): void {
     if (this.#waiting.size === 0 || !this.#hasRoom) return;
-    const waiting = [...this.#waiting];
-    const next = waiting.find(({ isVoter }) => isVoter) ?? waiting[0]!;
+    const next = [...this.#waiting].toSorted(
+      (one, other) => RANKS[one.kind] - RANKS[other.kind],
+    )[0]!;
     this.#waiting.delete(next);
     invariant(!this.#running.has(next), "a turn begins once");
     this.#running.add(next);

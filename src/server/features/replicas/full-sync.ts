@@ -20,7 +20,7 @@ export class SyncTurns {
   run<Result>({ transferTurns }: KvorumNode, work: () => Promise<Result>): Promise<Result> {
     const done = this.#last.then(async () => {
       // Nodes that need a state do not wait for its end.
-      const taker = { isVoter: false, isSlow: true, begin: (): void => {} };
+      const taker = { kind: "client" as const, isSlow: true, begin: (): void => {} };
       try {
         await new Promise<void>((resolve) => {
           taker.begin = resolve;

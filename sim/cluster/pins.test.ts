@@ -1,0 +1,155 @@
+// All who want a whole state of one node at once: its own snapshot, nodes that join, a backup, and
+// `redis-cli --rdb`.
+import { afterEach, expect, test } from "vitest";
+import { Backup } from "../../src/backup/backup.ts";
+import { BackupFolder } from "../../src/backup/folder.ts";
+import { changeLimits, limits } from "../../src/base/limits/limits.ts";
+import { RDB_END_MARK_BYTES } from "../../src/commands/introspection/rdb-file-format.ts";
+import type { Connection } from "../../src/platform/network.ts";
+import { RedisReplicas } from "../../src/server/features/replicas/redis-replicas.ts";
+import { connecting, startRestored } from "./backup-machines.ts";
+import type { Machine } from "./machine.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { Site } from "./testing/site.ts";
+
+const KEYS = Array.from({ length: 100 }, (_, at) => `<key ${at}>`);
+/** The log does not reach back to its beginning: who joins needs a state. */
+const SHORT_LOG = { segmentBytes: 64 * 1024, cachedLogBytes: 100 };
+
+afterEach(() => changeLimits({}));
+
+/** What `redis-cli --rdb` does; it reads nothing until it is told to. */
+class FileReader {
+  isEnded = false;
+  connection!: Connection;
+  #text = "";
+
+  static async open(site: Site, { name }: Machine): Promise<FileReader> {
+    const reader = new FileReader();
+    const connected = site.process.network.connect(name, CLIENT_PORT, 1_000, () => ({
+      onData: (bytes, _view, length) => {
+        reader.#text += Buffer.from(bytes.subarray(0, length)).toString("latin1");
+      },
+      onDrain: () => {},
+      onClose: () => void (reader.isEnded = true),
+    }));
+    reader.connection = await site.run(connected);
+    reader.connection.pause();
+    reader.connection.write(Buffer.from("REPLCONF capa eof\r\nSYNC\r\n"));
+    return reader;
+  }
+
+  /** Of a file that has come up to its end. */
+  get keys(): string[] {
+    const mark = this.#text.slice(-RDB_END_MARK_BYTES);
+    const isWhole = this.#text.includes(`\n$EOF:${mark}\r\nREDIS`);
+    if (!isWhole) throw new Error(`no whole file: ${this.#text.slice(0, 100)}`);
+    return this.#text.match(/<key \d+>/g)!.toSorted();
+  }
+}
+
+/** Each access to its files of snapshots takes a second. */
+function slowDown({ host }: Machine): void {
+  const paths = (path: string): boolean => path.includes(".snap");
+  host.storage.faults = { slowChance: 1, slowMs: { min: 1_000, max: 1_000 }, paths };
+}
+
+/** One node with more data than a transfer or a socket has under way. */
+async function start(onDisk: "none" | "all") {
+  changeLimits({ transferWindowBytes: 256 * 1024, transferSlowBytes: 2 ** 40 });
+  const site = await Site.of(1, { ...SHORT_LOG, onDisk });
+  const first = site.fleet.machines[0]!;
+  const { system } = first.server!.cluster.node;
+  const write = async (): Promise<void> => {
+    for (const key of KEYS) {
+      const words = Array.from({ length: 2_500 }, () => site.process.random.uint32().toString(36));
+      expect(await site.askAt(first, "SET", key, words.join(""))).toBe("OK");
+    }
+  };
+  await write();
+  await site.askAt(first, "SAVE");
+  const join = (): Machine => {
+    const machine = site.fleet.add();
+    machine.join = [first.name];
+    slowDown(machine);
+    machine.start();
+    return machine;
+  };
+  const phases = (): string[] => system.transfers.list().map(({ phase }) => phase);
+  const { links } = first.server!.resp.get(RedisReplicas);
+  const syncPhases = (): string[] => [...links.values()].map(({ phase }) => phase);
+  const { pins } = system.replica.applier.keyspace.store;
+  return { site, first, write, join, phases, syncPhases, pins };
+}
+
+function digestOf({ server }: Machine): unknown {
+  return server!.cluster.node.system.replica.applier.keyspace.digest();
+}
+
+test.each(["none", "all"] as const)(
+  "more than may be pinned take turns, a joining node first, and none fails: %s on disk",
+  async (onDisk) => {
+    const { site, first, write, join, phases, syncPhases, pins } = await start(onDisk);
+    const { snapshotsMax } = limits;
+    const early = Array.from({ length: snapshotsMax }, join);
+    await site.until(() => pins.count === snapshotsMax);
+    const files = [await FileReader.open(site, first), await FileReader.open(site, first)];
+    await site.pass(100);
+    const late = join();
+    await site.until(() => phases().includes("waits"));
+    expect(syncPhases()).toEqual(["wait_bgsave", "wait_bgsave"]);
+
+    // The node's own snapshot comes on top, and a backup needs no pin.
+    slowDown(first);
+    const saved = site.clientAt(first).call("SAVE");
+    await site.until(() => pins.count === snapshotsMax + 1);
+    first.host.storage.faults = {};
+    const { clock, scheduler, random, disk } = site.process;
+    const connect = connecting(site.process, first.name);
+    const host = { clock, scheduler, random, connect, follows: false, patienceMs: 5_000 };
+    const shelf = { disk, directory: "/backup", seal: null };
+    const backup = await site.run(Backup.open(host, shelf));
+    const backedUp = digestOf(first);
+    await site.run(backup.take());
+    expect(await site.run(saved)).toMatchObject({ text: "OK" });
+    expect(phases()).toEqual([...early.map(() => "sends"), "waits"]);
+
+    // One turn comes free. Those who want a file have waited for longer.
+    early[0]!.host.storage.faults = {};
+    await site.until(() => early[0]!.server !== null && site.fleet.isBeside(early[0]!));
+    await site.pass(200);
+    expect(syncPhases()).toEqual(["wait_bgsave", "wait_bgsave"]);
+    expect(phases()).not.toContain("waits");
+
+    await write();
+    for (const { host: each } of [...early, late]) each.storage.faults = {};
+    for (const { connection } of files) connection.resume();
+    await site.until(() => files.every(({ isEnded }) => isEnded) && site.fleet.equal);
+    for (const file of files) expect(file.keys).toEqual(KEYS.toSorted());
+    for (const machine of site.fleet.machines) expect(digestOf(machine)).toEqual(digestOf(first));
+    expect(site.lines.filter((line) => line === "sending a snapshot")).toHaveLength(5);
+    await site.until(() => pins.count === 0);
+    const wish = { atMs: null, movesExpiries: false };
+    const folder = await site.run(BackupFolder.open(shelf));
+    const onEnd = ({ message }: Error): void => expect.fail(message);
+    const restored = await site.run(
+      startRestored(site.world.host("restored"), folder, wish, site.knobs, onEnd),
+    );
+    await site.until(() => restored.server !== null);
+    expect(await site.askAt(restored, "DBSIZE")).toBe(String(KEYS.length));
+    expect(digestOf(restored)).toEqual(backedUp);
+  },
+);
+
+test("a node that joins does not wait for one who is slow to read his file", async () => {
+  const { site, first, join, syncPhases, pins } = await start("none");
+  const file = await FileReader.open(site, first);
+  await site.until(() => pins.count === 1);
+  const joining = join();
+  joining.host.storage.faults = {};
+  await site.until(() => site.fleet.equal && site.lines.includes("snapshot sent"));
+  expect(syncPhases()).toEqual(["send_bulk"]);
+  file.connection.resume();
+  await site.until(() => file.isEnded);
+  expect(file.keys).toEqual(KEYS.toSorted());
+});

@@ -1,0 +1,70 @@
+// A simulated cluster without faults, and a machine beside it for its clients.
+import { expect } from "vitest";
+import { defaultNodeOptions } from "../../../src/cluster/node-environment.ts";
+import type { SimProcess } from "../../../src/platform/simulated/sim-process.ts";
+import { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
+import { SimWorld } from "../../../src/platform/simulated/sim-world.ts";
+import type { ReplyValue } from "../../../src/resp/reply-reader.ts";
+import { LocalClient } from "../../../src/server/local-client.ts";
+import { MessageFaults } from "../../../src/transport/testing/message-faults.ts";
+import { drawPlan } from "../../run/plan.ts";
+import { Fleet } from "../fleet.ts";
+import type { Machine, MachineEvents } from "../machine.ts";
+import type { ServerKnobs } from "../server.ts";
+
+function plain(reply: ReplyValue): unknown {
+  if ("items" in reply) return reply.items.map(plain);
+  if ("bytes" in reply) return reply.bytes.toString();
+  return "text" in reply ? reply.text : null;
+}
+
+export class Site {
+  readonly world: SimWorld = new SimWorld(1);
+  readonly knobs: ServerKnobs;
+  readonly fleet: Fleet;
+  readonly process: SimProcess = this.world.host("beside").start();
+  /** What all servers have said. */
+  readonly lines: string[] = [];
+
+  private constructor(knobs: Partial<ServerKnobs>) {
+    const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
+    this.knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01, ...knobs };
+    const messages = new MessageFaults(new SimRandom(1));
+    const events: MachineEvents = {
+      onLine: (_machine, _level, message) => void this.lines.push(message),
+      onGoing: () => {},
+      onEnding: (_machine, { error }) => expect.fail(`a server ends: ${error.message}`),
+    };
+    this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events);
+  }
+
+  static async of(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
+    const site = new Site(knobs);
+    await site.fleet.form(nodes, false);
+    await site.pass(500);
+    return site;
+  }
+
+  async pass(ms: number): Promise<void> {
+    await this.world.runUntil(() => false, ms);
+  }
+
+  async until(isDone: () => boolean): Promise<void> {
+    if (!(await this.world.runUntil(isDone, 60_000))) throw new Error("not within a minute");
+  }
+
+  run<T>(work: Promise<T>): Promise<T> {
+    return this.world.settle(work, 120_000);
+  }
+
+  clientAt({ server }: Machine): LocalClient {
+    return new LocalClient(server!.resp, { remote: "test", user: "default" });
+  }
+
+  async askAt(machine: Machine, ...words: string[]): Promise<unknown> {
+    const client = this.clientAt(machine);
+    const reply = plain(await this.run(client.call(...words)));
+    client.close();
+    return reply;
+  }
+}
