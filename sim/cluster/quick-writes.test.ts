@@ -1,0 +1,78 @@
+// What `log-keep` costs pipelines of writes, in counts: `bench/changes.ts` has the time.
+import { afterEach, expect, test, vi } from "vitest";
+import { limits } from "../../src/base/limits/limits.ts";
+import { OperationRunner } from "../../src/replica/apply/operation-runner.ts";
+import { LoadConnection } from "../load/connection.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { Site } from "./testing/site.ts";
+
+const NODES = 3;
+const PIPELINES = 20;
+const PIPELINE = 256;
+const WRITES = PIPELINES * PIPELINE;
+const VALUE = "v".repeat(64);
+/** Of a change beside the words of its command. */
+const CHANGE_HEAD_BYTES_MAX = 64;
+
+afterEach(() => void vi.restoreAllMocks());
+
+const commands = {
+  SET: (at: number): string[] => ["SET", `key:${at}`, VALUE],
+  // Few hashes that grow: a change must not be the whole value.
+  HSET: (at: number): string[] => ["HSET", `key:${at % 4}`, `field:${at}`, VALUE],
+};
+
+async function connect(site: Site): Promise<LoadConnection> {
+  const connection = new LoadConnection(site.process);
+  expect(await site.run(connection.connect(site.fleet.leader!.name, CLIENT_PORT, 1_000))).toBe(
+    true,
+  );
+  return connection;
+}
+
+test.each([
+  ["SET", "nobody"],
+  ["SET", "a reader"],
+  ["HSET", "nobody"],
+  ["HSET", "a reader"],
+] as const)(
+  "pipelines of %s run together while their changes are kept for %s",
+  async (name, who) => {
+    const site = await Site.of(NODES);
+    const leader = site.fleet.leader!;
+    expect(await site.askAt(leader, "CONFIG", "SET", "log-keep", "64mb")).toBe("OK");
+    if (who === "a reader") {
+      void site
+        .clientAt(leader)
+        .call("XREAD", "BLOCK", "0", "STREAMS", "__changes@0__:other*", "$");
+    }
+    const connection = await connect(site);
+    await site.pass(500);
+    expect(leader.server!.cluster.node.changes.readers.size).toBe(who === "nobody" ? 0 : 1);
+    const alone = vi.spyOn(OperationRunner.prototype, "run");
+    const together = vi.spyOn(OperationRunner.prototype, "runAlike");
+    const writes = vi.spyOn(leader.host.storage, "write");
+    const syncs = vi.spyOn(leader.host.storage, "sync");
+
+    for (let from = 0; from < WRITES; from += PIPELINE) {
+      const pipeline = Array.from({ length: PIPELINE }, (_, at) => commands[name](from + at));
+      const replies = await site.run(connection.ask(pipeline, 5_000));
+      expect(replies!.filter(({ kind }) => kind === "error")).toEqual([]);
+    }
+    await site.until(() => site.fleet.equal);
+
+    // At the leader, and at its followers.
+    expect(alone.mock.calls.length).toBeLessThan((NODES * WRITES) / 100);
+    expect(together.mock.calls.length).toBeLessThan((NODES * WRITES) / 16);
+    const isKept = (words: unknown[]): boolean =>
+      words.some((word) => typeof word === "string" && word.includes("/kept/"));
+    const { bytes } = leader.server!.cluster.node.kept;
+    const wordBytes = commands[name](WRITES).join("").length;
+    expect(bytes).toBeGreaterThan(WRITES * VALUE.length - limits.keptBlockBytes);
+    expect(bytes).toBeLessThan(WRITES * (wordBytes + CHANGE_HEAD_BYTES_MAX));
+    const keptWrites = writes.mock.calls.filter(isKept).length;
+    expect(keptWrites).toBeGreaterThan(0);
+    expect(keptWrites).toBeLessThanOrEqual(bytes / limits.keptBlockBytes);
+    expect(syncs.mock.calls.filter(isKept)).toEqual([]);
+  },
+);
