@@ -10,6 +10,8 @@ export interface Failure {
   readonly outcome: "notDone" | "unknown";
   /** It has not reached a leader that stayed one: the next may take it. */
   readonly lacksLeader: boolean;
+  /** Its keys hold too much to be lent: with fewer of them it may go. Only its own node knows. */
+  readonly isTooLarge?: true;
   /** For the client, with its code: `TRYAGAIN ...`. */
   readonly error: string;
 }

@@ -131,7 +131,7 @@ export class Home {
     }
     void this.end(id, lenders, UNCHANGED);
     if (typeof parts !== "number") return parts;
-    if (parts === LoanStatus.tooLarge) return tooLarge();
+    if (parts === LoanStatus.tooLarge) return this.#refuseAsTooLarge(transaction);
     const isMet = noWait && parts === LoanStatus.locked;
     return isMet ? this.#attempt(transaction, false) : this.#refuse(transaction);
   }
@@ -145,6 +145,13 @@ export class Home {
     const flags = { ...NO_FLAGS, isRefused: true };
     const empty = { asker, protocol, flags, isScript: false, shards, operation: NOTHING };
     return this.#decide(empty, this.begin(), []);
+  }
+
+  /** By a status, which reaches the asker as it is: of a failure only the text gets there. */
+  async #refuseAsTooLarge(transaction: Transaction): Promise<Outcome> {
+    const outcome = await this.#refuse(transaction);
+    if (outcome.outcome !== "done" || outcome.reply[0] !== LoanStatus.over) return outcome;
+    return { ...outcome, reply: Uint8Array.of(LoanStatus.tooLarge) };
   }
 
   async #decide(transaction: Transaction, id: LoanId, parts: LoanPart[]): Promise<Outcome> {
@@ -182,10 +189,10 @@ export interface Borrowed {
 
 /** Of an operation whose keys hold too much. */
 export function tooLarge(): Failure {
-  return refused(
+  const error =
     "ERR the keys of this command are in several shards and hold more than " +
-      `${bytesText(limits.loanBytesMax)}: a hash tag keeps them in one`,
-  );
+    `${bytesText(limits.loanBytesMax)}: a hash tag keeps them in one`;
+  return { ...refused(error), isTooLarge: true };
 }
 
 /**

@@ -76,10 +76,10 @@ describe("a batch", () => {
     expect(lengths).toEqual([":2\r\n", ":2\r\n", ":2\r\n"]);
   });
 
-  it("is divided where its keys are too large to be lent, and names what fails", async () => {
+  it.each(MACHINES)("is divided at node %i where too much is to be lent", async (machine) => {
     changeLimits({ loanBytesMax: 4096 });
     const cluster = await DividedCluster.of(2, 2);
-    const apply = writerAt(cluster, 3);
+    const apply = writerAt(cluster, machine);
     const [a, b] = [cluster.keyIn(1), cluster.keyIn(2)];
     await apply(changesOf(1, `SET ${a} ${"x".repeat(5000)}`));
     const pair = [`APPEND ${a} y +`, `APPEND ${b} y`];

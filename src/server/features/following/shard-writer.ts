@@ -1,6 +1,5 @@
 // Brings the changes of a stored batch into the shards. Anybody may, at any time and again.
 import { DbError } from "../../../base/errors.ts";
-import { tooLarge } from "../../../cluster/transactions/home.ts";
 import { followArguments, followCommand } from "../../../commands/log/follow.ts";
 import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
 import { itemsOf, ReplyReader, textOf } from "../../../resp/reply-reader.ts";
@@ -34,7 +33,7 @@ export class ShardWriter extends RawReplyTarget {
   async #run(part: readonly StoredChange[], passesFailures: boolean): Promise<void> {
     const outcome = await this.#submit(part);
     if (outcome.outcome !== "done") {
-      if (part.length === 1 || outcome.error !== tooLarge().error) throw errorOf(outcome);
+      if (part.length === 1 || outcome.isTooLarge !== true) throw errorOf(outcome);
       for (const half of halvesOf(part)) await this.apply(half, passesFailures);
       return;
     }
