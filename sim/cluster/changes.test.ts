@@ -1,66 +1,10 @@
 // The feed as clients of a simulated cluster meet it: the setting, the commands, and rights.
-import { assert, describe, expect, test } from "vitest";
-import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
-import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
-import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
-import type { ReplyValue } from "../../src/resp/reply-reader.ts";
-import { LocalClient } from "../../src/server/local-client.ts";
-import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
-import { drawPlan } from "../run/plan.ts";
-import { Fleet } from "./fleet.ts";
+import { afterEach, describe, expect, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { FeedSite } from "./testing/feed-site.ts";
+import type { Plain } from "./testing/site.ts";
 
-type Plain = string | number | null | Plain[];
-
-function plain(reply: ReplyValue): Plain {
-  if ("items" in reply) return reply.items.map(plain);
-  if ("bytes" in reply) return reply.bytes.toString();
-  return "text" in reply ? reply.text : null;
-}
-
-class Site {
-  readonly world = new SimWorld(1);
-  readonly fleet: Fleet;
-
-  private constructor() {
-    const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
-    const knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01 };
-    const messages = new MessageFaults(new SimRandom(1));
-    const events = { onLine() {}, onGoing() {}, onEnding: () => expect.fail("a server ends") };
-    this.fleet = new Fleet(this.world, { knobs, messages }, events);
-  }
-
-  static async of(nodes: number, shards = 1, keep = "1mb 1h"): Promise<Site> {
-    const site = new Site();
-    await site.fleet.form(nodes, false);
-    await site.pass(500);
-    const { sharding, system } = site.fleet.leader!.server!.cluster.node;
-    const { voters } = system.replica.raft.conf;
-    await site.world.settle(sharding.change((plan) => spreadPlan(plan, shards, voters)));
-    await site.pass(shards > 1 ? 5_000 : 0);
-    assert.equal(await site.ask("CONFIG", "SET", "log-keep", keep), "OK");
-    return site;
-  }
-
-  async pass(ms: number): Promise<void> {
-    await this.world.runUntil(() => false, ms);
-  }
-
-  client(user = "default"): LocalClient {
-    return new LocalClient(this.fleet.serving.at(-1)!.server!.resp, { remote: "test", user });
-  }
-
-  async reply(call: Promise<ReplyValue>): Promise<Plain> {
-    return plain(await this.world.settle(call, 60_000));
-  }
-
-  async ask(...words: string[]): Promise<Plain> {
-    const client = this.client();
-    const reply = await this.reply(client.call(...words));
-    client.close();
-    return reply;
-  }
-}
+afterEach(() => changeLimits({}));
 
 /** Of the reply to XREAD: the commands, and the last id. */
 function entriesOf(reply: Plain): { commands: Plain[]; last: string } {
@@ -81,7 +25,7 @@ describe.each([
   [3, 3],
 ])("%i nodes, %i shards", (nodes, shards) => {
   test("XREAD waits for a pattern, goes on by its ids, and sees what was answered", async () => {
-    const site = await Site.of(nodes, shards);
+    const site = await FeedSite.keeping(nodes, shards);
     const name = "__changes@0__:user:?";
     const waiting = site.client().call("XREAD", "BLOCK", "0", "STREAMS", name, "$");
     await site.pass(200);
@@ -102,7 +46,7 @@ describe.each([
   });
 
   test("a flush is told once, before what follows it; a swap begins a copy anew", async () => {
-    const site = await Site.of(nodes, shards);
+    const site = await FeedSite.keeping(nodes, shards);
     const client = site.client();
     let from = ((await site.reply(client.call("KV.CHANGES"))) as string[][])[0]![0]!;
     const rest = async (...words: string[]): Promise<string[]> => {
@@ -122,7 +66,7 @@ describe.each([
 });
 
 test("a reader gets the keys that he may read, and waits no longer without rights", async () => {
-  const site = await Site.of(1);
+  const site = await FeedSite.keeping(1);
   await site.ask("ACL", "SETUSER", "ann", "on", "nopass", "%R~{t}ann:*", "+@read", "+multi");
   const ann = site.client("ann");
   await site.ask("MSET", "{t}ann:1", "a", "{t}bob:1", "b", "{t}ann:2", "c", "{t}bob:2", "d");
@@ -139,7 +83,7 @@ test("a reader gets the keys that he may read, and waits no longer without right
 });
 
 test("a feed's name opens no other key, nor does a selector for other commands", async () => {
-  const site = await Site.of(1);
+  const site = await FeedSite.keeping(1);
   const rules = ["on", "nopass", "+@all", "~pub:*", "(+exists ~secret*)"];
   await site.ask("ACL", "SETUSER", "ann", ...rules);
   await site.ask("MSET", "pub:1", "a", "secret:1", "b", "secret:2", "c");
@@ -163,7 +107,7 @@ test("a feed's name opens no other key, nor does a selector for other commands",
 });
 
 test("what cannot be is refused by name", async () => {
-  const site = await Site.of(1);
+  const site = await FeedSite.keeping(1);
   const name = "__changes@0__:*";
   expect(await site.ask("XREAD", "STREAMS", name, "s", "0", "0")).toMatch(/of its own/);
   expect(await site.ask("XREAD", "STREAMS", "__changes@16__:*", "0")).toMatch(/is called/);
@@ -180,4 +124,27 @@ test("what cannot be is refused by name", async () => {
   await site.pass(100);
   const { environment, options } = site.fleet.leader!.server!.cluster.node;
   expect(await site.world.settle(environment.disk.list(`${options.directory}/kept`))).toEqual([]);
+});
+
+test("who asks for many changes gets them in replies of a bounded size, each once", async () => {
+  changeLimits({ feedAnswerBytes: 2_000, feedReplyBytes: 10_000 });
+  const site = await FeedSite.keeping(3, 3);
+  const keys = Array.from({ length: 100 }, (_, at) => `key:${at}`);
+  const start = ((await site.ask("KV.CHANGES")) as string[][])[0]![0]!;
+  for (const key of keys) await site.ask("SET", key, "x".repeat(500));
+  for (const [first, ...words] of [[start], ["0", "COPY"]]) {
+    const client = site.client();
+    const replies: string[][][] = [];
+    for (let from = first!; replies.at(-1)?.length !== 0;) {
+      const asked = client.call("KV.CHANGES", "FROM", from, "COUNT", "10000", ...words);
+      replies.push((await site.reply(asked)) as string[][]);
+      from = replies.at(-1)!.at(-1)?.[0] ?? from;
+    }
+    const told = replies.map((events) => events.flatMap(([, , , key]) => key ?? []));
+    expect(told.flat().toSorted()).toEqual(keys.toSorted());
+    // One answer of each shard may come on top.
+    const longest = Math.max(...told.map(({ length }) => length));
+    expect(longest).toBeGreaterThanOrEqual(19);
+    expect(longest).toBeLessThanOrEqual(20 + 3 * 4);
+  }
 });

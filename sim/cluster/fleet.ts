@@ -25,8 +25,11 @@ export class Fleet {
   readonly machines: Machine[] = [];
   readonly #setting: FleetSetting;
   readonly #events: MachineEvents;
+  readonly #prefix: string;
 
-  constructor(world: SimWorld, setting: FleetSetting, events: MachineEvents) {
+  /** @param prefix Of the machines' names: each cluster of a world has its own. */
+  constructor(world: SimWorld, setting: FleetSetting, events: MachineEvents, prefix: string = "n") {
+    this.#prefix = prefix;
     this.world = world;
     this.#setting = setting;
     this.#events = events;
@@ -35,7 +38,7 @@ export class Fleet {
   /** A machine more; it joins through those there are. Not started. */
   add(): Machine {
     const number = this.machines.length + 1;
-    const host = this.world.host(`n${number}`);
+    const host = this.world.host(`${this.#prefix}${number}`);
     const machine = new Machine(number, host, this.#setting, this.#events);
     machine.join = this.machines.map(({ name }) => name);
     this.machines.push(machine);

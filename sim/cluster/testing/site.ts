@@ -12,21 +12,26 @@ import { Fleet } from "../fleet.ts";
 import type { Machine, MachineEvents } from "../machine.ts";
 import type { ServerKnobs } from "../server.ts";
 
-function plain(reply: ReplyValue): unknown {
+export type Plain = string | number | null | Plain[];
+
+export function plain(reply: ReplyValue): Plain {
   if ("items" in reply) return reply.items.map(plain);
   if ("bytes" in reply) return reply.bytes.toString();
   return "text" in reply ? reply.text : null;
 }
 
 export class Site {
-  readonly world: SimWorld = new SimWorld(1);
+  readonly world: SimWorld;
   readonly knobs: ServerKnobs;
   readonly fleet: Fleet;
-  readonly process: SimProcess = this.world.host("beside").start();
+  readonly process: SimProcess;
   /** What all servers have said. */
   readonly lines: string[] = [];
 
-  private constructor(knobs: Partial<ServerKnobs>) {
+  protected constructor(knobs: Partial<ServerKnobs>, world: SimWorld = new SimWorld(1), prefix?: string) {
+    const beside = world.host("beside");
+    this.world = world;
+    this.process = beside.process ?? beside.start();
     const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
     this.knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01, ...knobs };
     const messages = new MessageFaults(new SimRandom(1));
@@ -35,7 +40,7 @@ export class Site {
       onGoing: () => {},
       onEnding: (_machine, { error }) => expect.fail(`a server ends: ${error.message}`),
     };
-    this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events);
+    this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events, prefix);
   }
 
   static async of(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
@@ -61,7 +66,7 @@ export class Site {
     return new LocalClient(server!.resp, { remote: "test", user: "default" });
   }
 
-  async askAt(machine: Machine, ...words: string[]): Promise<unknown> {
+  async askAt(machine: Machine, ...words: string[]): Promise<Plain> {
     const client = this.clientAt(machine);
     const reply = plain(await this.run(client.call(...words)));
     client.close();

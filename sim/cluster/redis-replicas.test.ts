@@ -1,0 +1,146 @@
+// Replicas of Redis that are silent, away, or ask again and again, at a simulated node.
+import { afterEach, expect, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import type { Connection } from "../../src/platform/network.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { FeedSite } from "./testing/feed-site.ts";
+
+afterEach(() => changeLimits({}));
+
+/** Speaks as much of Redis's replication as a node needs to go on. */
+class Replica {
+  heard = "";
+  isClosed = false;
+  connection!: Connection;
+  readonly #site: FeedSite;
+
+  private constructor(site: FeedSite) {
+    this.#site = site;
+  }
+
+  /** @param port Of its own: a node tells replicas of one machine apart by it. */
+  static async asking(site: FeedSite, port: number, command = "PSYNC ? -1"): Promise<Replica> {
+    const replica = new Replica(site);
+    const connecting = site.world.network("redis").connect("n1", CLIENT_PORT, 1_000, () => ({
+      onData(bytes, _view, length) {
+        replica.heard += Buffer.from(bytes.subarray(0, length)).toString("latin1");
+      },
+      onDrain() {},
+      onClose: () => void (replica.isClosed = true),
+    }));
+    replica.connection = await site.world.settle(connecting);
+    replica.say(`REPLCONF capa eof${port === 0 ? "" : ` listening-port ${port}`}`);
+    replica.say(command);
+    return replica;
+  }
+
+  say(line: string): void {
+    this.connection.write(Buffer.from(`${line}\r\n`));
+  }
+
+  /** Resolves with how long it took, in ms. */
+  hears(pattern: RegExp): Promise<number> {
+    return this.#site.poll(`${pattern} comes`, async () => pattern.test(this.heard));
+  }
+
+  hasFile(): Promise<number> {
+    return this.hears(/\$EOF:(\w{40})\r\nREDIS.*\1/s);
+  }
+
+  async goOnline(): Promise<this> {
+    await this.hasFile();
+    this.say("REPLCONF ACK 0");
+    await this.hears(/PING/);
+    return this;
+  }
+
+  /** Resolves with the command by which it goes on. */
+  async leave(): Promise<string> {
+    this.connection.destroy();
+    await this.#site.pass(20);
+    return `PSYNC ${/(?:FULLRESYNC|CONTINUE) (\w+)/.exec(this.heard)![1]} 1`;
+  }
+}
+
+test("a reader that stands still in the file is cut off, and the next has its turn", async () => {
+  changeLimits({ redisReplicaSilentMsMax: 3_000 });
+  const site = await FeedSite.keeping(1);
+  for (let at = 0; at < 8; at++) await site.ask("SETRANGE", `long:${at}`, "500000", "x");
+  const stuck = await Replica.asking(site, 0, "SYNC");
+  stuck.connection.pause();
+  await site.pass(100);
+  const next = await Replica.asking(site, 1);
+  for (let second = 0; second < 2; second++) {
+    // Talking is no reading.
+    stuck.say("REPLCONF ACK 0");
+    await site.pass(1_000);
+  }
+  expect(await site.field("redis_replica0")).toContain("state=send_bulk");
+  // Who waits hears that the node is alive.
+  expect(next.heard).toMatch(/^\+OK\r\n\n+$/);
+  expect(await next.hears(/FULLRESYNC/)).toBeLessThan(2_500);
+  await next.goOnline();
+  expect([await site.field("redis_replica0"), await site.field("redis_replica1")]).toEqual([
+    expect.stringContaining("port=1,state=online"),
+    "",
+  ]);
+});
+
+test("replicas that say nothing are cut off, and may go on; one that answers stays", async () => {
+  changeLimits({ redisReplicaSilentMsMax: 3_000 });
+  const site = await FeedSite.keeping(1);
+  const loading = await Replica.asking(site, 1);
+  const silent = await (await Replica.asking(site, 2)).goOnline();
+  const alive = await (await Replica.asking(site, 3)).goOnline();
+  const closed: string[] = [];
+  for (let second = 0; second < 6; second++) {
+    alive.say("REPLCONF ACK 0");
+    await site.pass(1_000);
+    closed.push([loading, silent, alive].map(({ isClosed }) => Number(isClosed)).join(""));
+  }
+  expect([closed[1], closed[5]]).toEqual(["000", "110"]);
+  await site.ask("SET", "missed", "1");
+  await (await Replica.asking(site, 2, await silent.leave())).hears(/CONTINUE.*missed/s);
+});
+
+test("who needs all data again and again waits ever longer, up to a limit, alone", async () => {
+  // A pause is no silence of the replica's.
+  changeLimits({ redisReplicaPauseMsMax: 3_000, redisReplicaSilentMsMax: 1_500 });
+  const site = await FeedSite.keeping(1);
+  const secondsFor = async (port: number): Promise<number> => {
+    const replica = await Replica.asking(site, port);
+    const waitedMs = await replica.hasFile();
+    await replica.goOnline();
+    await replica.leave();
+    return Math.round(waitedMs / 1_000);
+  };
+  const seconds: number[] = [];
+  while (seconds.length < 6) seconds.push(await secondsFor(1));
+  expect(seconds).toEqual([0, 0, 1, 2, 3, 3]);
+  await Replica.asking(site, 1);
+  expect(await secondsFor(2)).toBe(0);
+  await site.pass(20_000);
+  expect(await secondsFor(1)).toBe(0);
+});
+
+test("of too many replicas that are away, the one that left first gets all anew", async () => {
+  changeLimits({ redisReplicasAwayMax: 2 });
+  const site = await FeedSite.keeping(1);
+  const replicas: Replica[] = [];
+  for (const port of [1, 2, 3, 4])
+    replicas.push(await (await Replica.asking(site, port)).goOnline());
+  const commands: string[] = [];
+  for (const at of [2, 1, 3]) commands[at] = await replicas[at]!.leave();
+  await site.ask("SET", "missed", "1");
+  const answers: string[] = [];
+  const comeBack = async (at: number): Promise<void> => {
+    const back = await Replica.asking(site, at + 1, commands[at]);
+    await back.hears(/missed/);
+    answers[at] = /FULLRESYNC|CONTINUE/.exec(back.heard)![0];
+  };
+  for (const at of [2, 1, 3]) await comeBack(at);
+  // It was there first, and connected all the time.
+  commands[0] = await replicas[0]!.leave();
+  await comeBack(0);
+  expect(answers).toEqual(["CONTINUE", "CONTINUE", "FULLRESYNC", "CONTINUE"]);
+});
