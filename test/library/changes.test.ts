@@ -1,7 +1,8 @@
 // The feed of changes: in the process and over a socket, with consumers, while a node is killed.
 import { getEventListeners } from "node:events";
 import { createServer } from "node:net";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import {
   type Change,
   type Changes,
@@ -18,6 +19,7 @@ const SOON = { timeout: 30_000, interval: 10 };
 const logKeep = "64mb";
 
 afterAll(() => lab.close());
+afterEach(() => changeLimits({}));
 
 function urlOf(...ports: readonly number[]): string {
   return `kvorum://${ports.map((port) => `127.0.0.1:${port}`).join(",")}`;
@@ -245,6 +247,31 @@ describe("in the process", () => {
     expect(stored!.seen.length).toBeLessThanOrEqual(10);
   });
 
+  test("a consumer's position is written once in a while, and behind its last change", async () => {
+    changeLimits({ consumerStoreMs: 200 });
+    await using db = await open(":memory:", { clock: "virtual", logKeep });
+    await using changes = db.changes({ prefix: "n", consumer: "n" });
+    await changes.ready;
+    await using writes = db.changes({ prefix: "kvorum:consumer:n" });
+    await writes.ready;
+    const [{ seen }, stored] = [follow(changes), follow(writes)];
+    const positions: unknown[] = [];
+    for (let round = 0; round < 50; round++) {
+      await db.incr("n");
+      await db.advance(20);
+      positions.push(await db.get("kvorum:consumer:n"));
+    }
+    await db.advance(200);
+    const ids = seen.map(({ id }) => id);
+    expect(ids).toHaveLength(50);
+    // What would come again after a crash: the changes of 200 ms at most.
+    const repeats = positions.map((position, round) => round - ids.indexOf(position as string));
+    expect(Math.min(...repeats)).toBeGreaterThanOrEqual(0);
+    expect(Math.max(...repeats)).toBeLessThanOrEqual(10);
+    expect(stored.seen.length).toBeLessThanOrEqual(7);
+    expect(await db.get("kvorum:consumer:n")).toBe(ids.at(-1));
+  });
+
   test("a consumer goes on through a flush, which takes its position and its lock", async () => {
     await using db = await open(":memory:", { logKeep });
     const changes = db.changes({ consumer: "all" });
@@ -295,6 +322,38 @@ describe("over sockets", () => {
     stuck.close();
     await owner.close();
     await expect(changes.next()).rejects.toMatchObject({ code: "UNREACHABLE" });
+  });
+
+  test("a node that tells nothing is left; one that is only quiet loses no change", async () => {
+    changeLimits({ feedSilenceMsMax: 30 });
+    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    await using first = owner.changes();
+    await first.ready;
+    await owner.set("1", "x");
+    const from = (await next(first)).id;
+    const asked: string[] = [];
+    const mute = createServer((socket) => {
+      socket.on("error", () => null);
+      socket.on("data", (bytes) => {
+        if (bytes.includes("BLOCK")) asked.push(String(bytes));
+        socket.write(bytes.includes("KV.CHANGES") ? "*0\r\n" : "+OK\r\n");
+      });
+    });
+    onTestFinished(() => void mute.close());
+    await new Promise<void>((resolve) => void mute.listen(0, "127.0.0.1", resolve));
+    const { port } = mute.address() as { port: number };
+    await using db = await connect(urlOf(port, owner.port!));
+    await using changes = db.changes({ prefix: "n", from });
+    const { seen } = follow(changes);
+    const keys = ["n1", "n2", "n3"];
+    for (const key of keys) {
+      // Once round all addresses.
+      const before = asked.length;
+      await expect.poll(() => asked.length, SOON).toBeGreaterThan(before);
+      await owner.set(key, "x");
+    }
+    await expect.poll(() => seen.map(({ key }) => key), SOON).toEqual(keys);
+    expect(asked[0]).toContain("BLOCK\r\n$2\r\n30\r\n");
   });
 
   test("each change comes once and in order when the leader that tells is killed", async () => {

@@ -269,6 +269,71 @@ test("a damaged file is dropped, and its changes come from another node", async 
   expect(fed.cluster.machine(1).said("kept changes are dropped")).toBe(true);
 });
 
+describe("more changes than may wait for the disk", () => {
+  const FEW = { ...SMALL, keptUnwrittenBytesMax: 2_000, keptPauseMs: 1_000 };
+
+  test("are dropped by the node whose disk is slow; its readers miss none", async () => {
+    changeLimits(FEW);
+    const fed = await Fed.of(1);
+    const from = await fed.now();
+    const disk = fed.cluster.world.host(fed.cluster.machine(1).name).storage;
+    const usual = disk.drawLatencyMs.bind(disk);
+    const latency = vi.spyOn(disk, "drawLatencyMs");
+    latency.mockImplementation((path) => (path.includes("/kept/") ? 500 : usual(path)));
+    const reader = fed.open(1, from);
+    await fed.write(10);
+    const early = await fed.read(reader);
+    await fed.write(90);
+    const said = MACHINES.map((at) => fed.cluster.machine(at).said("kept changes are dropped"));
+    expect(said).toEqual([true, false, false]);
+    expect([...early, ...(await fed.read(reader))].map(textOf)).toEqual(fed.written);
+    latency.mockRestore();
+    await fed.pass(10_000);
+    await fed.write(100);
+    await fed.expectAll(1, from);
+    expect(fed.cluster.nodeOf(1).kept.bytes).toBeGreaterThan(FEW.keptUnwrittenBytesMax);
+  });
+
+  test.each([1, 3])("at all nodes are told as too old, with %i shards", async (shards) => {
+    changeLimits(FEW);
+    const fed = await Fed.of(shards);
+    const from = await fed.now();
+    await fed.write(5);
+    const waiting = fed.open(2, await fed.now(), false, "long").next(1, Infinity);
+    const refusal = waiting.catch((error: unknown) => error);
+    expect(await fed.cluster.run(1, "SET", "long", "x".repeat(3_000))).toBe("+OK\r\n");
+    expect(await fed.settle(refusal)).toMatchObject({ code: "TOO_OLD" });
+    await expect(fed.read(fed.open(1, from))).rejects.toMatchObject({ code: "TOO_OLD" });
+    const copying = fed.open(3, from, true, "long");
+    expect((await fed.read(copying)).map(({ event }) => event)).toEqual([
+      "reset",
+      "copy",
+      "copied",
+    ]);
+    await fed.cluster.run(1, "DEL", "long");
+    expect((await fed.read(copying)).map(textOf)).toEqual(["DEL long"]);
+  });
+});
+
+test("the only node with older changes is waited for, but not for ever", async () => {
+  changeLimits({ feedAwayMsMax: 10_000, feedStallMsMax: 2_000, keptPauseMs: 200 });
+  const fed = await Fed.of(1);
+  const from = await fed.now();
+  await fed.write(10);
+  await fed.settle(fed.cluster.nodeOf(3).saveSnapshot());
+  for (const at of [1, 2]) fed.cluster.nodeOf(at).kept.histories.get(1)!.giveUp("a test");
+  await fed.pass(1_000);
+  await fed.write(10);
+  fed.cluster.kill(3);
+  await fed.pass(4_000);
+  await expect(fed.read(fed.open(1, from))).rejects.toThrow(/^TRYAGAIN /);
+  await fed.pass(6_000);
+  await expect(fed.read(fed.open(1, from))).rejects.toMatchObject({ code: "TOO_OLD" });
+  await fed.restart(3);
+  await fed.pass(4_000);
+  await fed.expectAll(1, from);
+});
+
 test.each([false, true])("a key that goes while a copy is broken off (bug: %s)", async (hasBug) => {
   plantedBugs.copyMissesRemovals = hasBug;
   const fed = await Fed.of(1);
