@@ -12,7 +12,7 @@ import type { Plain } from "./testing/site.ts";
 type Shape = readonly [number, number];
 
 const KEYS = Array.from({ length: 60 }, (_, at) => `key:${at}`);
-/** In slots 3300 and 7365: of one shard among two, and of two among three. */
+/** In slots 3300 and 7365. */
 const PAIR = ["{b}list", "{c}list"];
 
 afterEach(() => changeLimits({}));
@@ -88,6 +88,8 @@ function leaderOf({ fleet }: FeedSite, shard: number): Machine {
 test("batches that are full end between transactions", async () => {
   changeLimits({ followBatchBytes: 1 });
   const regions = await Regions.of([1, 1], [1, 3]);
+  const { map } = regions.follower.fleet.leader!.server!.cluster.node.router;
+  expect(map.ownerOf(3_300)).not.toBe(map.ownerOf(7_365));
   await regions.write(40);
   const seen = new Set<string>();
   while (!seen.has("40")) {
@@ -226,15 +228,21 @@ test.each([1, 2])("kills of leaders and moves on both sides lose nothing (%i)", 
   changeLimits({ followBatchBytes: 200 });
   const regions = await Regions.of([3, 2], [3, 3], seed);
   const { source, follower } = regions;
+  // Where, whose leader falls, and which shard takes which slots.
   const steps = [
-    [source, 1, "2 0-2000"],
-    [follower, 1, "3 2000-6000"],
-    [source, 2, "1 9000-12000"],
-    [follower, 2, "1 7000-9000"],
+    [source, 1, 2, 0, 2_000],
+    [follower, 1, 3, 2_000, 6_000],
+    [source, 2, 1, 9_000, 12_000],
+    [follower, 2, 1, 7_000, 9_000],
   ] as const;
-  for (const [site, shard, move] of steps) {
-    expect(await site.ask("KV.SHARD", "MOVE", ...move.split(" "))).not.toMatch(/^ERR/);
+  for (const [site, shard, taker, first, last] of steps) {
+    const hasMoved = async (): Promise<boolean> => {
+      const { map } = site.fleet.serving[0]!.server!.cluster.node.router;
+      return map.ownerOf(first) === taker && map.ownerOf(last) === taker;
+    };
     await regions.write(30);
+    await site.askAt(site.fleet.leader!, "KV.SHARD", "MOVE", `${taker}`, `${first}-${last}`);
+    expect(await hasMoved()).toBe(false);
     const killed = leaderOf(site, shard);
     killed.powerCut();
     await regions.write(10);
@@ -243,6 +251,7 @@ test.each([1, 2])("kills of leaders and moves on both sides lose nothing (%i)", 
     expect(one).toBe(other);
     killed.start();
     await site.poll("it is back", async () => site.fleet.isBeside(killed));
+    await site.poll("the slots have moved", hasMoved);
     await site.pass(3_000);
   }
   await regions.write(30);

@@ -28,7 +28,11 @@ export class Site {
   /** What all servers have said. */
   readonly lines: string[] = [];
 
-  protected constructor(knobs: Partial<ServerKnobs>, world: SimWorld = new SimWorld(1), prefix?: string) {
+  protected constructor(
+    knobs: Partial<ServerKnobs>,
+    world: SimWorld = new SimWorld(1),
+    prefix?: string,
+  ) {
     const beside = world.host("beside");
     this.world = world;
     this.process = beside.process ?? beside.start();
