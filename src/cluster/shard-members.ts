@@ -147,7 +147,7 @@ function stepsAmongMembers(facts: MembershipFacts): readonly ConfStep[] {
   return steps.length > 0 ? steps : stepsToOdd(facts);
 }
 
-/** An odd number of members all vote, and may: nobody is missing, and nobody could take a vote over. */
+/** The members, an odd number, all vote and may: nobody is missing, or could take a vote over. */
 function isSettled(
   { voters, learners }: ConfState,
   members: ReadonlySet<number>,
