@@ -50,6 +50,9 @@ export const LOG_MESSAGES = [
   // Disk and log
   "disk full: this node takes no writes",
   "disk has room again: writes resume",
+  "the disk takes no more data",
+  "the disk takes data again",
+  "room on the disk is not looked after",
   "the log cannot be read back: a member that is behind gets all data",
   "this node may have lost writes that it acknowledged",
   "no leader: voters are missing beside this one, which may have lost writes",

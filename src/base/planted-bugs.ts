@@ -117,6 +117,10 @@ export const plantedBugs = {
   oldPlanMoves: false,
   /** A shard that has ended takes slots. */
   endedShardTakes: false,
+  /** Data may take the last room on the disk. */
+  dataTakesReserve: false,
+  /** Writers go on at their pace, whatever waste they leave on the disk. */
+  writersNeverBraked: false,
 };
 
 /** The name of one bug. */

@@ -10,6 +10,7 @@ const FULL: HeartbeatFacts = {
   memoryPressurePermille: 1100,
   maxMemoryBytes: 0,
   isLogFull: false,
+  isDiskFull: false,
   usage: undefined,
   lags: [],
   isEnding: false,
@@ -32,6 +33,10 @@ class Owner implements HeartbeatsOwner {
   maxMemoryBytes(): number {
     return 0;
   }
+  isDiskFull(): boolean {
+    return false;
+  }
+
   isLogFull(): boolean {
     return false;
   }
@@ -72,6 +77,7 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       memoryPressurePermille: 0,
       maxMemoryBytes: 0,
       isLogFull: false,
+      isDiskFull: false,
       usage: undefined,
       lags: [],
       isEnding: false,
@@ -132,6 +138,7 @@ describe("Heartbeats", () => {
       memoryPressurePermille: 0,
       maxMemoryBytes: 0,
       isLogFull: false,
+      isDiskFull: false,
       usage: undefined,
       lags: [],
       isEnding: true,

@@ -27,6 +27,8 @@ export interface HeartbeatFacts {
   readonly maxMemoryBytes: number;
   /** The disk of its log is full: it takes no entries. */
   readonly isLogFull: boolean;
+  /** Its disk takes no more data, but deletions. */
+  readonly isDiskFull: boolean;
   /** What the other members lack; empty unless the sender leads. */
   readonly lags: readonly MemberLag[];
   readonly isEnding: boolean;
@@ -45,6 +47,7 @@ export interface HeartbeatsOwner {
   memoryPressurePermille(): number;
   maxMemoryBytes(): number;
   isLogFull(): boolean;
+  isDiskFull(): boolean;
   /** Bytes of data at this node. */
   dataBytes(): number;
   /** Bytes of each shard here, where nodes have copies of different ones; null: all have all. */
@@ -92,6 +95,8 @@ export class Heartbeats {
   readonly #heard = new Map<number, Heard>();
   /** Peers have said that their logs cannot grow: seldom true, and asked for with each write. */
   hasFullLogs = false;
+  /** The same of disks that take no more data. */
+  hasFullDisks = false;
   /** What goes on at this node; set by whoever has its server. */
   usage: () => NodeUsage | undefined = () => undefined;
   #sentMs = Number.NEGATIVE_INFINITY;
@@ -125,6 +130,7 @@ export class Heartbeats {
       memoryPressurePermille,
       maxMemoryBytes,
       isLogFull,
+      isDiskFull: facts.isDiskFull,
       limitBytes: parts === null ? this.#limitBytesOf(facts) : Infinity,
       parts,
       lags,
@@ -199,6 +205,7 @@ export class Heartbeats {
   mayLead(id: number): boolean {
     const heard = this.#heard.get(id);
     if (heard === undefined || heard.isEnding || heard.isLogFull) return false;
+    if (heard.isDiskFull && !this.#owner.isDiskFull()) return false;
     if (this.silentMs(id) > LIVELY_MS) return false;
     return Math.abs(heard.offsetMs - this.clockOffsetMs()) <= CLOCK_OFFSET_MS_MAX / 2;
   }
@@ -244,6 +251,13 @@ export class Heartbeats {
     return heard?.isLogFull === true && this.#isFresh(heard.atMs);
   }
 
+  /** Whether the disk of a node takes no more data, by its last word. */
+  isDiskFull(id: number): boolean {
+    if (id === this.#owner.nodeId) return this.#owner.isDiskFull();
+    const heard = this.#heard.get(id);
+    return heard?.isDiskFull === true && this.#isFresh(heard.atMs);
+  }
+
   /**
    * Bytes of a shard at which the first other node that has a copy is at its limit, if all its
    * shards give up as large a part of theirs. `Infinity` where all nodes have the same data.
@@ -276,6 +290,7 @@ export class Heartbeats {
     this.#isBusy = false;
     this.#sentMs = nowMs;
     this.hasFullLogs = [...this.#heard.keys()].some((id) => this.isLogFull(id));
+    this.hasFullDisks = [...this.#heard.keys()].some((id) => this.isDiskFull(id));
     const lags = owner.lags();
     const lagsOfOnline = lags.filter(({ nodeId }) => this.#lastOf(nodeId) !== undefined);
     for (const { nodeId, bytes } of this.#lagWatch.late(nowMs, lagsOfOnline)) {
@@ -283,7 +298,7 @@ export class Heartbeats {
     }
     this.#send(lags);
     if (!owner.isLeader() || nowMs - this.#steppedAsideMs < ASIDE_PAUSE_MS) return;
-    if (owner.isLogFull()) {
+    if (owner.isLogFull() || owner.isDiskFull()) {
       this.#steppedAsideMs = nowMs;
       owner.leaveToOthers();
       return;
@@ -302,6 +317,7 @@ export class Heartbeats {
       memoryPressurePermille: owner.memoryPressurePermille(),
       maxMemoryBytes: owner.maxMemoryBytes(),
       isLogFull: owner.isLogFull(),
+      isDiskFull: owner.isDiskFull(),
       lags,
       isEnding: owner.isEnding(),
       isBusy: this.#isBusy,

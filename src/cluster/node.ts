@@ -125,10 +125,10 @@ export class KvorumNode {
     this.heartbeats = new Heartbeats({
       clock: environment.clock,
       send: (facts) => this.#sendHeartbeat(facts),
-      memoryPressurePermille: () =>
-        Math.max(...[...this.shards.values()].map(({ memory }) => memory.pressurePermille)),
+      memoryPressurePermille: () => this.#pressurePermille(),
       maxMemoryBytes: () => this.system.memory.settings.maxMemoryBytes,
       isLogFull: () => this.isLogFull,
+      isDiskFull: () => this.shardSet.room.isFull,
       dataBytes: () => this.shardSet.dataBytesBeside(null),
       parts: () => this.shardSet.parts(),
       holds: (node, shard) => this.shardSet.holds(node, shard),
@@ -196,6 +196,10 @@ export class KvorumNode {
     this.router.tick();
     this.#trust.watch(this.system.replica.raft, (id) => this.#transport?.isUp(id) ?? false);
     this.onTick();
+  }
+
+  #pressurePermille(): number {
+    return Math.max(...[...this.shards.values()].map(({ memory }) => memory.pressurePermille));
   }
 
   #shardOf({ options }: Replica): Shard {
@@ -345,6 +349,7 @@ export class KvorumNode {
   async #recover(): Promise<void> {
     const { sync, segmentBytes } = this.options;
     const recovery = new Recovery();
+    await this.shardSet.room.open();
     const last = await readLastRun(this.environment.disk, this.options.directory);
     const mustExist = last !== null || (await this.shardSet.hasSnapshots());
     const lastFrame = last === null || last === "damaged" ? 0 : (last.lastFrame ?? 0);
@@ -368,7 +373,7 @@ export class KvorumNode {
     // A copy may be dropped while its leader is at work on a request.
     if (this.shards.get(replica.options.shard)?.replica !== replica) return;
     const shard = this.#shardOf(replica);
-    shard.upkeep.afterApply();
+    shard.afterApply();
     if (this.router.onApplied(shard)) this.newsTeller.look(shard);
     if (replica === this.system.replica) this.shardSet.follow();
     this.applied.onApplied();

@@ -11,6 +11,7 @@ import { type Recovery, RecoveredShard } from "./directory/recovery.ts";
 import { KeptTokens } from "./kept-tokens.ts";
 import type { ShardEntrance } from "./routing/entrance.ts";
 import { LogKeeper } from "./log-keeper.ts";
+import { DiskRoom } from "./room/disk-room.ts";
 import { Shard } from "./shard.ts";
 import { bornAs, type BornShard, loadShards, saveShards } from "./shard-list.ts";
 import {
@@ -38,6 +39,8 @@ interface Changes {
 export class ShardSet {
   readonly byId: Map<number, Shard> = new Map();
   readonly tokens: KeptTokens = new KeptTokens(this.byId);
+  /** On the disk that they share. */
+  readonly room: DiskRoom;
   /** Which shards there shall be, as far as this node knows. */
   plan: ShardPlan = UNDIVIDED;
   #planText: string | undefined;
@@ -55,6 +58,7 @@ export class ShardSet {
 
   constructor(node: KvorumNode) {
     this.#node = node;
+    this.room = new DiskRoom(node);
   }
 
   /** The first shard, which has what all nodes share. */
@@ -110,6 +114,7 @@ export class ShardSet {
   /** With the node's tick. */
   tick(): void {
     this.logKeeper.tick();
+    this.room.tick();
     this.settle();
   }
 
@@ -213,6 +218,7 @@ export class ShardSet {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#making;
+    await this.room.close();
     for (const shard of this.byId.values()) await shard.close();
   }
 

@@ -140,7 +140,7 @@ export class Shard implements ShardEntrance {
     this.snapshots = new Snapshots(this.replica, store, log, clock, file, values, valuesBytesMin);
     this.upkeep = new Upkeep(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
-    this.#valueUpkeep = values === null ? null : new ShardValues(values, this, environment);
+    this.#valueUpkeep = values === null ? null : new ShardValues(values, this, node);
   }
 
   // ---- operations
@@ -178,6 +178,12 @@ export class Shard implements ShardEntrance {
     if (this.id === FIRST_SHARD || !this.upkeep.isIdle || !this.replica.isIdle) return false;
     if (this.#valueUpkeep?.isIdle === false) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
+  }
+
+  /** Entries were applied. */
+  afterApply(): void {
+    this.upkeep.afterApply();
+    this.#valueUpkeep?.afterApply();
   }
 
   /** With the node's tick, unless it is idle. */
@@ -304,12 +310,13 @@ export class Shard implements ShardEntrance {
 
 /** Files for values that leave memory; null where all stay. */
 async function openValues(
-  { environment, options }: KvorumNode,
+  { environment, options, wal }: KvorumNode,
   shard: number,
 ): Promise<ValueFiles | null> {
   if (options.engine === "memory") return null;
   const directory = `${options.directory}/values/shard-${shard}`;
-  return ValueFiles.open(environment, directory, options.segmentBytes);
+  // As long as the segments of the log, which suit the disk.
+  return ValueFiles.open(environment, directory, wal.options.segmentBytes);
 }
 
 function bytesOf(entries: readonly Entry[]): number {

@@ -21,11 +21,13 @@ export function stepAside(node: KvorumNode, offsetMs: number): void {
 /** Hands shards over whose other voters have room on their disks, as many as a write needs. */
 export function leaveToOthers(node: KvorumNode): void {
   const { environment, identity, shards, heartbeats } = node;
+  const isBetter = (id: number): boolean =>
+    heartbeats.mayLead(id) && (node.isLogFull || !heartbeats.isDiskFull(id));
   for (const { id, replica } of shards.values()) {
     const { raft } = replica;
     if (!replica.isLeader) continue;
     const { voters } = raft.conf;
-    const able = voters.filter((each) => each !== identity.nodeId && heartbeats.mayLead(each));
+    const able = voters.filter((each) => each !== identity.nodeId && isBetter(each));
     if (able.length <= voters.length / 2) continue;
     const facts = { shard: id, heir: able[0]! };
     environment.report("warn", "this node's disk is full: it gives up leadership", facts);

@@ -34,6 +34,9 @@ const CHANGES_BYTES_MIN = 8 * 1024 * 1024;
 /** A shard's share of the log before a snapshot is due, at least. */
 const SHARE_BYTES_MIN = 16 * 1024 * 1024;
 
+/** After a snapshot that has failed, where files of values wait for the next one. */
+const RETRY_MS = 2_000;
+
 /** The upkeep of one replica. */
 export class Upkeep {
   readonly #node: KvorumNode;
@@ -45,6 +48,9 @@ export class Upkeep {
   #cleaning = false;
   /** Of `appendedBytes`; negative for a log from before the start. */
   #logBytesAtSnapshot = 0;
+  /** The same of the last one that has succeeded. */
+  #savedLogBytes = 0;
+  #retryMs = Number.NEGATIVE_INFINITY;
   #lookedMs = 0;
   /** Of `appendedBytes`, when it was last looked whether the shard is quiet. */
   #lookedBytes = 0;
@@ -61,7 +67,12 @@ export class Upkeep {
     this.#shard = shard;
     this.#replica = shard.replica;
     this.#snapshots = shard.snapshots;
-    this.#logBytesAtSnapshot = -foundBytes;
+    this.#logBytesAtSnapshot = this.#savedLogBytes = -foundBytes;
+  }
+
+  /** Bytes of the log that a snapshot would let go. */
+  get logBytes(): number {
+    return this.#replica.persister.appendedBytes - this.#savedLogBytes;
   }
 
   /** So long a log makes a snapshot due: the logs of all shards share the disk. */
@@ -86,8 +97,11 @@ export class Upkeep {
   get unsavedBytes(): number {
     const { applier, persister } = this.#replica;
     const isSaved = persister.appendedBytes === this.#logBytesAtSnapshot;
-    if (isSaved && this.#snapshots.view(0).lastOk) return 0;
-    return applier.keyspace.stats().liveBytes;
+    const { lastOk, lastBytes } = this.#snapshots.view(0);
+    if (isSaved && lastOk) return 0;
+    const { liveBytes } = applier.keyspace.stats();
+    // Files of values have most of a cache already, and what a try adds to them is not lost.
+    return this.#shard.values === null ? liveBytes : Math.min(liveBytes, lastBytes);
   }
 
   /** What a snapshot takes, more or less: of values that have left memory it has the places. */
@@ -148,8 +162,19 @@ export class Upkeep {
   }
 
   #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
-    this.#logBytesAtSnapshot = this.#replica.persister.appendedBytes;
-    return this.#snapshots.save(pace);
+    const { appendedBytes } = this.#replica.persister;
+    const joins = this.#snapshots.saving;
+    this.#logBytesAtSnapshot = appendedBytes;
+    const saving = this.#snapshots.save(pace);
+    const onSaved = (): void => {
+      this.#savedLogBytes = appendedBytes;
+    };
+    const onFailed = (): void => {
+      if (this.#shard.values === null) return;
+      this.#retryMs = this.#node.environment.clock.monotonicMs() + RETRY_MS;
+    };
+    if (!joins) saving.then(onSaved, onFailed);
+    return saving;
   }
 
   /** The next one is due when the log has grown by what makes it worth its work. */
@@ -163,9 +188,14 @@ export class Upkeep {
     });
   }
 
-  /** Saves a snapshot, unless a save runs, and says how that went. */
-  saveInBackground(): void {
+  /**
+   * Saves a snapshot, unless a save runs, and says how that went.
+   *
+   * @param isUrgent Room on the disk waits for it: it is not spread over time.
+   */
+  saveInBackground(isUrgent = false): void {
     const { clock, report } = this.#node.environment;
+    if (isUrgent) this.#snapshots.hurry();
     if (this.#snapshots.saving || this.#shard.transfers.isReceiving) return;
     if (!this.#node.hasRoomToSave) return;
     // A node that starts has entries to apply: it should serve first.
@@ -173,7 +203,8 @@ export class Upkeep {
     this.#wanted = raft.commitIndex - raft.appliedIndex > CATCHING_UP_ENTRIES || raft.leader === 0;
     if (this.#wanted) return;
     // The disk is for one shard at a time.
-    this.#waits = this.#node.isSaving || this.#yieldsToExpiry;
+    const rests = this.#shard.values !== null && clock.monotonicMs() < this.#retryMs;
+    this.#waits = this.#node.isSaving || rests || (!isUrgent && this.#yieldsToExpiry);
     if (this.#waits) {
       this.isIdle = false;
       this.#node.wantTurn(this.#replica);
@@ -187,7 +218,7 @@ export class Upkeep {
     const onFailed = (error: unknown): void => {
       report("error", "snapshot failed", { error: String(error) });
     };
-    void this.#save(this.#newPace()).then(onSaved, onFailed);
+    void this.#save(isUrgent ? null : this.#newPace()).then(onSaved, onFailed);
   }
 
   /** Lets the keyspace give back dead space, a little each turn, while there is some. */

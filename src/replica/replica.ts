@@ -127,8 +127,9 @@ export class Replica {
 
   /** Operations that one session may have open now; see `Backend.openMax`. */
   get openMax(): number {
-    if (this.#serving) return SESSION_OPERATIONS_MAX;
-    return followerOpenMax(this.raft.conf, this.operations, this.#forwarder);
+    const { openMax } = this.proposer.brake;
+    if (this.#serving) return Math.min(openMax, SESSION_OPERATIONS_MAX);
+    return Math.min(openMax, followerOpenMax(this.raft.conf, this.operations, this.#forwarder));
   }
 
   // ---- clients
@@ -169,7 +170,7 @@ export class Replica {
   ): void {
     const operations = this.operations;
     operations.add(command, isWrite, this.#serving, database, args, target, sequence);
-    if (this.#serving && operations.full) this.#closeBatch();
+    if (this.#serving && operations.full && !this.proposer.brakes(operations)) this.#closeBatch();
     this.#host.wantTurn(this);
   }
 
@@ -188,7 +189,7 @@ export class Replica {
     operations.epoch = epoch;
     operations.addEncoded(isWrite, canRead, bytes, view, 0, bytes.length, target, sequence);
     operations.epoch = present;
-    if (canRead && operations.full) this.#closeBatch();
+    if (canRead && operations.full && !this.proposer.brakes(operations)) this.#closeBatch();
     this.#host.wantTurn(this);
   }
 

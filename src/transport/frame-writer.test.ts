@@ -20,6 +20,7 @@ const MESSAGES: readonly PeerMessage[] = [
     memoryPressurePermille: 0,
     maxMemoryBytes: 0,
     isLogFull: false,
+    isDiskFull: false,
     usage: undefined,
     address: undefined,
     release: "",

@@ -93,6 +93,7 @@ describe.each<{ network: string; make: () => Harness }>([
       isEnding: true,
       maxMemoryBytes: 0,
       isLogFull: false,
+      isDiskFull: false,
       usage: undefined,
       isBusy: true,
     } as const;

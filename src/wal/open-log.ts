@@ -25,6 +25,8 @@ const MIB = 1024 * 1024;
 /** The first segment of a new log is small, so that a first start need not wait for its zeros. */
 const FIRST_SEGMENT_BYTES = 8 * MIB;
 const FIRST_FILLED_BYTES = 2 * MIB;
+/** Less of them where the disk is all but full: the node starts, and reads go on. */
+const FIRST_FILLED_BYTES_MIN = MIB / 4;
 /**
  * A segment takes no more than this part of the room that the disk has: a log between two snapshots
  * is several of them, and the snapshot that makes it shorter needs room, too.
@@ -66,9 +68,10 @@ export async function openLog(
     failpoints.reached?.("recovery.log.found");
     if (options.mustExist && found.segments.length === 0) throw logLost(directory);
     requireFrame(found, options.lastFrame);
-    const segmentBytes = await fittingSegmentBytes(disk, directory, options.segmentBytes);
+    const freeBytes = await disk.freeBytes(directory);
+    const segmentBytes = fittingSegmentBytes(freeBytes, options.segmentBytes);
     const fitting = { ...options, segmentBytes };
-    return await assemble(environment, directory, fitting, visitor, events, found);
+    return await assemble(environment, directory, fitting, visitor, events, found, freeBytes);
   } catch (error) {
     if (error instanceof DbError) throw error;
     const facts = { what: "open", file: directory };
@@ -76,8 +79,8 @@ export async function openLog(
   }
 }
 
-async function fittingSegmentBytes(disk: Disk, directory: string, most: number): Promise<number> {
-  const roomBytes = (await disk.freeBytes(directory)) * ROOM_PART;
+function fittingSegmentBytes(freeBytes: number, most: number): number {
+  const roomBytes = freeBytes * ROOM_PART;
   return Math.min(most, Math.max(ROOM_SEGMENT_BYTES_MIN, Math.floor(roomBytes / MIB) * MIB));
 }
 
@@ -95,6 +98,7 @@ async function assemble(
   visitor: WalVisitor,
   events: SegmentPoolEvents,
   found: FoundLog,
+  freeBytes: number,
 ): Promise<OpenedLog> {
   const { disk, random } = environment;
   const dsync = options.sync === "always" && !plantedBugs.acknowledgedBeforeSync;
@@ -124,7 +128,9 @@ async function assemble(
   } else {
     const capacity =
       known.length === 0 ? Math.min(segmentBytes, FIRST_SEGMENT_BYTES) : segmentBytes;
-    const spare = await pool.makeFirst(Math.min(capacity, FIRST_FILLED_BYTES));
+    const isShort = freeBytes < ROOM_SEGMENT_BYTES_MIN;
+    const filledBytes = isShort ? FIRST_FILLED_BYTES_MIN : FIRST_FILLED_BYTES;
+    const spare = await pool.makeFirst(Math.min(capacity, filledBytes));
     segments.begin(spare, capacity, random.uint32(), lastSequence + 1, lastSequence);
   }
   failpoints.reached?.("recovery.segment.chosen");

@@ -12,6 +12,7 @@ export type WaitLimit =
   | "lenderAsksMs"
   | "homeSendsMs"
   | "stepsHoldMsMax"
+  | "brakeMsMax"
   | "endedLoansMax"
   | "keptChangesBytesMax"
   | "otherShardAheadMsMax"
@@ -86,6 +87,12 @@ export const waits: Record<WaitLimit, Limit> = {
     protects: "the steps of such commands, which wait for the entry before them to share the next",
     beyond: "they get an entry of their own",
     drawn: [1, 8],
+  },
+  brakeMsMax: {
+    value: 500,
+    unit: "ms",
+    protects: "a write that is held up, since files of values are written anew too slowly",
+    beyond: "it goes on, and the files take more than twice the data",
   },
   endedLoansMax: {
     value: 64,

@@ -25,7 +25,9 @@ export type ScriptedBug =
   | "takenInSameMs"
   | "endedShardUnread"
   | "copyMissesRemovals"
-  | "fullLenderRefuses";
+  | "fullLenderRefuses"
+  | "dataTakesReserve"
+  | "writersNeverBraked";
 
 /** Those of the log: random crashes of a log alone find them. */
 export const LOG_BUGS = ["tornTailAccepted"] as const;

@@ -19,6 +19,7 @@ import { replay } from "../../wal/replay.ts";
 import { type Identity, IDENTITY_FILE, loadNode, saveIdentity } from "./identity.ts";
 import { defaultNodeOptions, type Engine } from "../node-environment.ts";
 import { Recovery } from "./recovery.ts";
+import { RESERVE_FILE } from "../room/reserve-file.ts";
 import { takeDirectory } from "./take-directory.ts";
 
 /** What a conversion stands on. */
@@ -72,6 +73,7 @@ export async function convertDirectory(
     await saveIdentity(disk, directory, identity, to);
     if (to === "memory") {
       for (const path of await listValues(disk, directory)) await disk.remove(path);
+      if (names.includes(RESERVE_FILE)) await disk.remove(`${directory}/${RESERVE_FILE}`);
     }
     return { directory, from, to, writtenBytes };
   } finally {

@@ -8,6 +8,7 @@ import { operationBytes } from "../../commands/log/operation.ts";
 import type { Args } from "../../resp/args.ts";
 
 const LOG_FULL = "writes are refused until there is room again; reads go on";
+const DISK_FULL = "delete keys, or make room; deletions and reads go on";
 const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
 const ALL_ADDRESSED =
   "OOM command not allowed when a shard has all the data that its memory can address: " +
@@ -38,24 +39,45 @@ export class WriteRefusals {
       const refusal = this.#ofLogs();
       if (refusal !== null) return refusal;
     }
-    return growsMemory ? this.#ofMemory(bytesTaken) : null;
+    if (!growsMemory) return null;
+    const { shardSet, heartbeats } = this.#node;
+    const refusal = shardSet.room.isFull || heartbeats.hasFullDisks ? this.#ofDisks() : null;
+    return refusal ?? this.#ofMemory(bytesTaken);
+  }
+
+  #ofLogs(): string | null {
+    const full = this.#blocking((id) => this.#node.heartbeats.isLogFull(id), this.isLogFull);
+    return full && `MISCONF the disk of the log${this.#placeOf(full)} is full: ${LOG_FULL}`;
+  }
+
+  #ofDisks(): string | null {
+    const { shardSet, heartbeats } = this.#node;
+    const full = this.#blocking((id) => heartbeats.isDiskFull(id), shardSet.room.isFull);
+    return full && this.#diskError(full);
+  }
+
+  #diskError(full: readonly number[]): string {
+    return `MISCONF the disk${this.#placeOf(full)} is full, or fails: ${DISK_FULL}`;
   }
 
   /**
    * Who follows needs no room for the writes of its clients: they go to the leader. That one needs
    * room itself and at a majority.
+   *
+   * @returns The voters without room of a shard that takes no writes for that; null: there is none.
    */
-  #ofLogs(): string | null {
-    const { shards, heartbeats, nameOf } = this.#node;
-    for (const { replica } of shards.values()) {
+  #blocking(isFull: (id: number) => boolean, isFullHere: boolean): number[] | null {
+    for (const { replica } of this.#node.shards.values()) {
       if (!replica.isLeader) continue;
       const { voters } = replica.raft.conf;
-      const full = voters.filter((id) => heartbeats.isLogFull(id));
-      if (!this.isLogFull && full.length < voters.length / 2) continue;
-      const place = this.#isAlone ? "" : ` of ${full.map(nameOf).join(" and ")}`;
-      return `MISCONF the disk of the log${place} is full: ${LOG_FULL}`;
+      const full = voters.filter(isFull);
+      if (isFullHere || full.length >= voters.length / 2) return full;
     }
     return null;
+  }
+
+  #placeOf(ids: readonly number[]): string {
+    return this.#isAlone ? "" : ` of ${ids.map(this.#node.nameOf).join(" and ")}`;
   }
 
   get #isAlone(): boolean {
@@ -63,14 +85,17 @@ export class WriteRefusals {
   }
 
   #ofMemory(bytesTaken: (() => number) | undefined): string | null {
-    const { system, shards } = this.#node;
+    const { system, shards, shardSet, identity } = this.#node;
     const { isLimited } = system.memory;
     const bytes = isLimited ? (bytesTaken?.() ?? 0) : 0;
     for (const shard of shards.values()) {
       const { isAddressed } = shard.memory;
       if (!isLimited && !isAddressed) continue;
       if (!shard.memory.refuses(bytes)) continue;
-      return isAddressed ? ALL_ADDRESSED : `${OUT_OF_MEMORY}${this.#reason(shard)}`;
+      if (isAddressed) return ALL_ADDRESSED;
+      // More memory would not help.
+      if (shardSet.room.hasStuckValues) return this.#diskError([identity.nodeId]);
+      return `${OUT_OF_MEMORY}${this.#reason(shard)}`;
     }
     return null;
   }

@@ -3,7 +3,7 @@
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import type { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
 import { fetchAhead } from "../../replica/apply/look-ahead.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import type { KvorumNode } from "../node.ts";
 import { StateRepair } from "./state-repair.ts";
 import { ValueRewriting } from "./value-rewriting.ts";
 import type { Shard } from "../shard.ts";
@@ -13,11 +13,11 @@ export class ShardValues {
   readonly #rewriting: ValueRewriting;
   readonly #repair: StateRepair;
 
-  constructor(files: ValueFiles, shard: Shard, environment: NodeEnvironment) {
+  constructor(files: ValueFiles, shard: Shard, node: KvorumNode) {
     const { replica } = shard;
     this.#files = files;
-    this.#rewriting = new ValueRewriting(files, shard, environment);
-    this.#repair = new StateRepair(shard, environment);
+    this.#rewriting = new ValueRewriting(files, shard, node);
+    this.#repair = new StateRepair(shard, node.environment);
     replica.persister.onEntries = (entries) => {
       const { keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, entries);
@@ -32,6 +32,11 @@ export class ShardValues {
 
   get isIdle(): boolean {
     return this.#rewriting.isIdle && this.#repair.isIdle;
+  }
+
+  /** Entries were applied. */
+  afterApply(): void {
+    this.#rewriting.afterApply();
   }
 
   /** With the shard's tick. */

@@ -7,6 +7,7 @@ import type { Raft } from "../../raft/raft-core.ts";
 import { scriptEngine } from "../../scripts/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { Batch } from "./batch.ts";
+import { Brake } from "./brake.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, type EntryHeader } from "../apply/entry-header.ts";
 import type { Operations } from "./operations.ts";
 import type { ReplicaHost } from "../replica-host.ts";
@@ -29,6 +30,9 @@ const AHEAD_BYTES_MAX = 256 * 1024;
 /** So long after the last entry the next one follows whatever it has: others may be far away. */
 const HOLD_MS_MAX = 2;
 
+/** Between looks at a batch that the brake holds: all shards share one timer. */
+const BRAKE_LOOK_MS = 10;
+
 type ProposerHost = Pick<
   ReplicaHost,
   "clock" | "random" | "threads" | "wantTurn" | "wantTurnIn" | "workMax" | "semantics" | "order"
@@ -40,6 +44,7 @@ export class Proposer {
   readonly #clock: ShardClock;
   readonly #host: ProposerHost;
   readonly scripts: ScriptRunner;
+  readonly brake: Brake = new Brake();
   readonly #header: EntryHeader = emptyHeader();
   readonly #nothing = new Batch();
   /** The script that runs beside the loop; nothing else is proposed meanwhile. */
@@ -58,11 +63,20 @@ export class Proposer {
 
   /** Whether the open batch waits for what is under way; a turn comes when that is over. */
   holds(operations: Operations): boolean {
+    if (this.brakes(operations)) return true;
     const holdMs = holdMsOf(operations, this.#raft.conf, this.#host.clock.monotonicMs());
     if (holdMs === 0) return false;
     failpoints.reached?.("batch.held");
     this.#host.wantTurnIn(holdMs);
     return true;
+  }
+
+  /** The same for the brake, for which a batch waits also when it is full. */
+  brakes({ open }: Operations): boolean {
+    if (!this.brake.isOn || this.#raft.leader !== this.#raft.id) return false;
+    const waitMs = this.brake.waitMs(open, this.#host.clock.monotonicMs());
+    if (waitMs > 0) this.#host.wantTurnIn(Math.min(waitMs, BRAKE_LOOK_MS));
+    return waitMs > 0;
   }
 
   /** Whether the open batch can become an entry now. */

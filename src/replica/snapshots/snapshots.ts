@@ -6,6 +6,7 @@ import { plantedBugs } from "../../base/planted-bugs.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { SnapshotLoader } from "../../keyspace/memory/snapshots/loader.ts";
 import type { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
+import { isNoSpace } from "../../wal/segment-pool.ts";
 import type { Applier } from "../apply/applier.ts";
 import { SessionReader } from "../apply/session-format.ts";
 import type { Replica } from "../replica.ts";
@@ -47,7 +48,7 @@ export class SnapshotInstaller implements SectionSink {
   readonly #applier: Applier;
   readonly #loader: SnapshotLoader;
   readonly #parser: SectionParser;
-  readonly #limitBytes: number;
+  #limitBytes: number;
   #meta: SnapshotMeta | null = null;
   #sessions = new SessionReader();
   #restedRecords = 0;
@@ -91,7 +92,13 @@ export class SnapshotInstaller implements SectionSink {
     for (;;) {
       const excessBytes = keyspace.stats().liveBytes - this.#limitBytes;
       if (excessBytes <= 0 || cooler.turns - from > 1 || !this.#loader.settle()) return;
-      await cooler.cool(excessBytes);
+      try {
+        await cooler.cool(excessBytes);
+      } catch (error) {
+        if (!isNoSpace(error)) throw error;
+        // A node with a full disk starts. A snapshot that is received ends with its own file.
+        this.#limitBytes = Infinity;
+      }
     }
   }
 
@@ -209,7 +216,7 @@ export class Snapshots {
 
   /** Saves the state as it is now, unless a save runs: then resolves with that one. */
   save(pace: SnapshotPace | null = null): Promise<SnapshotFile> {
-    if (pace === null && this.#pace !== null) this.#pace.isHurried = true;
+    if (pace === null) this.hurry();
     if (this.#running !== null) return this.#running;
     this.#pace = pace;
     this.#running = this.#save(pace).finally(() => {
@@ -217,6 +224,11 @@ export class Snapshots {
       this.#pace = null;
     });
     return this.#running;
+  }
+
+  /** The one that runs takes no more time than it needs. */
+  hurry(): void {
+    if (this.#pace !== null) this.#pace.isHurried = true;
   }
 
   /** A snapshot from a leader was installed. */

@@ -995,6 +995,7 @@ export interface NodeHeartbeat {
   readonly isLogFull: boolean;
   readonly usage: NodeUsage | undefined;
   readonly isBusy: boolean;
+  readonly isDiskFull: boolean;
 }
 
 /** Reads a `NodeHeartbeat`; what is missing is zero, empty or undefined. */
@@ -1012,6 +1013,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     isLogFull: false,
     usage: undefined,
     isBusy: false,
+    isDiskFull: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1027,6 +1029,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 10) obj.isLogFull = pbf.readBoolean();
     else if (field === 11) obj.usage = readNodeUsage(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 12) obj.isBusy = pbf.readBoolean();
+    else if (field === 14) obj.isDiskFull = pbf.readBoolean();
   }
   return obj;
 }
@@ -1045,6 +1048,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.isLogFull) pbf.writeBooleanField(10, obj.isLogFull);
   if (obj.usage) pbf.writeMessage(11, writeNodeUsage, obj.usage);
   if (obj.isBusy) pbf.writeBooleanField(12, obj.isBusy);
+  if (obj.isDiskFull) pbf.writeBooleanField(14, obj.isDiskFull);
 }
 
 /** `NodeUsage` of the schema. */

@@ -169,6 +169,7 @@ export const messagesByKind: {
     memoryPressurePermille: fc.nat(2000),
     maxMemoryBytes: uint53,
     isLogFull: fc.boolean(),
+    isDiskFull: fc.boolean(),
     usage: fc.option(usage, { nil: undefined }),
     address: optionalAddress,
     release: text,

@@ -11,7 +11,7 @@ import type { LoggedBytes } from "./logged-bytes.ts";
 import { type EntryPlace, isEntrySound, type ValueLog } from "./value-log.ts";
 
 /** A file that is longer than this part of all is followed by another one. */
-const FILES_WANTED = 32;
+const FILES_WANTED = 64;
 /** A longer entry has memory of its own, and is read while others run. */
 const SHORT_BYTES_MAX = 64 * 1024;
 /** Entries with so little between them are read together, up to so many bytes in one go. */
@@ -51,8 +51,25 @@ export interface HeldValueFiles {
   release(): void;
 }
 
+/** How much of a file is of use. */
+export interface FileUse {
+  readonly number: number;
+  readonly bytes: number;
+  readonly usedBytes: number;
+  /** It stays, whatever is in it. */
+  readonly isHeld: boolean;
+  /** It waits for a snapshot, and goes then. */
+  readonly isUnused: boolean;
+}
+
 export class ValueFiles implements ValueLog {
   readonly directory: string;
+  /** Bytes of all files. */
+  diskBytes = 0;
+  /** The disk has refused the last write. */
+  hasFailed = false;
+  /** Told of the bytes that files take; negative when they give them back. */
+  onGrowth: (bytes: number) => void = () => {};
   readonly #disk: Disk;
   readonly #onFatal: (error: Error) => void;
   /** No file is followed by another one before it is so long. */
@@ -83,7 +100,10 @@ export class ValueFiles implements ValueLog {
     this.#onFatal = onFatal;
     this.#fileBytesMin = fileBytesMin;
     this.directory = directory;
-    for (const file of files) this.#files.set(file.number, file);
+    for (const file of files) {
+      this.#files.set(file.number, file);
+      this.diskBytes += file.bytes;
+    }
     this.#current = current;
   }
 
@@ -111,11 +131,23 @@ export class ValueFiles implements ValueLog {
     return this.#isClosed;
   }
 
-  /** Bytes of all files. */
-  get diskBytes(): number {
+  /** Bytes that somebody refers to. */
+  get usedBytes(): number {
     let bytes = 0;
-    for (const file of this.#files.values()) bytes += file.bytes;
+    for (const user of this.#users) bytes += user.bytes;
     return bytes;
+  }
+
+  /** How long a file is at most, but for one with a single value that is longer than all others. */
+  get fileBytes(): number {
+    let bytes = 0;
+    for (const file of this.#files.values()) bytes = Math.max(bytes, file.bytes);
+    return Math.max(this.#fileBytesMin, Math.min(bytes, this.diskBytes / 8));
+  }
+
+  #grow(bytes: number): void {
+    this.diskBytes += bytes;
+    this.onGrowth(bytes);
   }
 
   /** Whoever refers to entries keeps them, until {@link leave}. */
@@ -180,8 +212,24 @@ export class ValueFiles implements ValueLog {
 
   async append(entries: Uint8Array): Promise<EntryPlace> {
     const place = this.reserve(entries.length);
-    await this.write(entries, place);
+    try {
+      await this.write(entries, place);
+    } catch (error) {
+      this.#giveBack(place);
+      throw error;
+    }
     return place;
+  }
+
+  /**
+   * Else each try on a full disk would leave a gap. What follows writes over what is there of it.
+   */
+  #giveBack({ file, offset, length }: EntryPlace): void {
+    const target = this.#current;
+    if (target.number !== file || target.bytes !== offset + length) return;
+    target.bytes = offset;
+    target.unwrittenBytes -= length;
+    this.diskBytes -= length;
   }
 
   async write(entries: Uint8Array, { file, offset }: EntryPlace): Promise<void> {
@@ -189,6 +237,10 @@ export class ValueFiles implements ValueLog {
     target.writing++;
     try {
       await this.#track(() => writeAll(target.file, entries, offset));
+      this.hasFailed = false;
+    } catch (error) {
+      this.hasFailed = true;
+      throw error;
     } finally {
       target.writing--;
       // Not before: a sync that ran meanwhile did not have to cover it.
@@ -200,30 +252,39 @@ export class ValueFiles implements ValueLog {
   }
 
   reserve(length: number): EntryPlace {
-    this.#rotate();
+    // Where there is no next file yet, this one grows longer.
+    if (this.#next !== null && this.#current.bytes >= this.#wantedBytes) this.#goOnIn(this.#next);
     // Only while no other file can be made.
-    if (this.#current.bytes + length >= 2 ** 32) {
-      throw new Error("no further file of values can be made", { cause: this.#failure });
-    }
+    if (this.#current.bytes + length >= 2 ** 32) throw noFurtherFile(this.#failure);
     const target = this.#current;
     const place = { file: target.number, offset: target.bytes, length };
     target.bytes += length;
     target.unwrittenBytes += length;
+    this.#grow(length);
+    const wantsNext = this.#next === null && target.bytes * 2 >= this.#wantedBytes;
+    if (wantsNext && !this.#isClosed) this.#opening ??= this.#openNext();
     return place;
   }
 
-  /** Goes on in the next file where that is due and there is one; else this one grows longer. */
-  #rotate(): void {
-    const wanted = Math.max(this.#fileBytesMin, this.diskBytes / FILES_WANTED);
-    const isFull = this.#current.bytes >= Math.min(wanted, limits.valueFileBytesMax);
-    if (isFull && this.#next !== null) {
-      this.#files.set(this.#next.number, this.#next);
-      this.#current = this.#next;
-      this.#next = null;
-    }
-    const isHalfFull = this.#current.bytes * 2 >= Math.min(wanted, limits.valueFileBytesMax);
-    if (!isHalfFull || this.#next !== null || this.#opening !== null) return;
-    this.#opening = this.#openNext();
+  /** So long a file is followed by another one. */
+  get #wantedBytes(): number {
+    const bytes = Math.max(this.#fileBytesMin, this.diskBytes / FILES_WANTED);
+    return Math.min(bytes, limits.valueFileBytesMax);
+  }
+
+  #goOnIn(next: LogFile): void {
+    this.#files.set(next.number, next);
+    this.#current = next;
+    this.#next = null;
+  }
+
+  /** No entry goes into these files any more. Rejects with the disk's error. */
+  async leaveFiles(numbers: ReadonlySet<number>): Promise<void> {
+    if (!numbers.has(this.#current.number) || this.#isClosed) return;
+    if (this.#next === null) await (this.#opening ??= this.#openNext());
+    if (!numbers.has(this.#current.number)) return;
+    if (this.#next === null) throw noFurtherFile(this.#failure);
+    this.#goOnIn(this.#next);
   }
 
   async #openNext(): Promise<void> {
@@ -293,50 +354,42 @@ export class ValueFiles implements ValueLog {
 
   /** Files that nobody refers to now. Once a state that is pinned now is durable, they may go. */
   unused(): number[] {
-    const numbers: number[] = [];
-    for (const { number, writing, holders } of this.#files.values()) {
-      const isClosed = number !== this.#current.number && writing + holders === 0;
-      if (isClosed && this.#usedBytes(number) === 0) numbers.push(number);
-    }
-    return numbers;
+    return this.uses().flatMap(({ number, isUnused }) => (isUnused ? [number] : []));
   }
 
-  /** Bytes of those files. */
-  get unusedBytes(): number {
-    return this.unused().reduce((sum, number) => sum + this.#files.get(number)!.bytes, 0);
+  uses(): FileUse[] {
+    return [...this.#files.values()].map(({ number, bytes, writing, holders }) => {
+      const usedBytes = this.usedBytesOf(number);
+      const isClosed = number !== this.#current.number && writing + holders === 0;
+      const isUnused = isClosed && usedBytes === 0;
+      return { number, bytes, usedBytes, isHeld: holders > 0, isUnused };
+    });
   }
 
   /** Bytes of a file that somebody refers to. */
-  #usedBytes(number: number): number {
+  usedBytesOf(number: number): number {
     let bytes = 0;
     for (const user of this.#users) bytes += user.in(number);
     return bytes;
-  }
-
-  /** Files of which less than a part is of use: that should be elsewhere. */
-  wasteful(usedPartMin: number): Set<number> {
-    const found = new Set<number>();
-    for (const { number, bytes } of this.#files.values()) {
-      if (number === this.#current.number) continue;
-      const usedBytes = this.#usedBytes(number);
-      if (usedBytes > 0 && usedBytes < bytes * usedPartMin) found.add(number);
-    }
-    return found;
   }
 
   async remove(numbers: readonly number[]): Promise<void> {
     for (const number of numbers) {
       const found = this.#files.get(number);
       // Its last entries may have found their records since.
-      if (found === undefined || found.holders > 0 || this.#usedBytes(number) > 0) continue;
+      if (found === undefined || found.holders > 0 || this.usedBytesOf(number) > 0) continue;
       this.#files.delete(number);
+      this.diskBytes -= found.bytes;
       for (const user of this.#users) user.forget(number);
       // Somebody may be reading a value that has another place since.
       await Promise.allSettled(this.#work);
       await found.file.close();
       await this.#disk.remove(found.file.path);
+      this.onGrowth(-found.bytes);
       failpoints.reached?.("values.removed");
     }
+    // A file system with a journal may keep their room until this is in it.
+    if (numbers.length > 0) await this.#disk.syncDirectory(this.directory);
   }
 
   async close(): Promise<void> {
@@ -363,6 +416,10 @@ export class ValueFiles implements ValueLog {
  */
 function numberAfter(last: number, clock: Clock): number {
   return Math.max(last + 1, Math.floor(clock.wallMs() / 1000));
+}
+
+function noFurtherFile(cause: unknown): Error {
+  return new Error(`no further file of values can be made: ${String(cause)}`, { cause });
 }
 
 function readEntry(file: DiskFile, entry: Buffer, offset: number): Buffer {

@@ -1,0 +1,195 @@
+// The free room on the disk of a node. With the engine on disk, data may not take the last of it:
+// to give room back takes room. Why so: docs/decisions/0043-room-is-kept-to-give-room-back.md.
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { isNoSpace } from "../../wal/segment-pool.ts";
+import type { KvorumNode } from "../node.ts";
+import { ReserveFile } from "./reserve-file.ts";
+import { RoomTrend } from "./room-trend.ts";
+
+/** Between looks while nothing is written, or nothing depends on them; and while it is full. */
+const LOOK_MS = 1_000;
+const FULL_LOOK_MS = 200;
+/** After a failure. */
+const REST_MS = 10_000;
+/** What a start writes: the beginning of a segment of the log, and small files. */
+const START_BYTES_MAX = 1024 * 1024;
+/** The file of the reserve is good for so many of them, also when the rest of it is spent. */
+const STARTS = 2;
+/** That rest, in segments of the log. */
+const SPENT_SEGMENTS = 2;
+/** To empty a file takes its values, and the images of all leaves that name one of them. */
+const FILES_NEEDED = 3;
+/**
+ * Free room, as a multiple of what is needed: below the first it is short, above the second not
+ * full any more.
+ */
+const SHORT = 2;
+const RESUMING = 1.125;
+
+export class DiskRoom {
+  /** As last seen, less what files of values have taken since; infinite before the first look. */
+  freeBytes: number = Infinity;
+  /** What the node needs of it for its own work: snapshots, rewriting, the log of deletions. */
+  neededBytes = 0;
+  /** It is looked at also where nothing depends on it, for people. */
+  isWatched = false;
+  /** Its disk takes no more data: the rest of it is needed, or values cannot be written. */
+  isFull = false;
+  /** A shard writes files of values anew; where room is short, the others wait for it. */
+  rewritings = 0;
+  readonly #node: KvorumNode;
+  readonly #trend = new RoomTrend();
+  /** Null with the engine in memory. */
+  #reserve: ReserveFile | null = null;
+  #isUsedUp = false;
+  #wasShort = false;
+  #wantsReserve = false;
+  #looking: Promise<void> | null = null;
+  #lookedMs = Number.NEGATIVE_INFINITY;
+  #restsUntilMs = Number.NEGATIVE_INFINITY;
+  /** Of the log, at the last look; -1: files of values have changed since. */
+  #lookedLogBytes = 0;
+  #isClosed = false;
+
+  constructor(node: KvorumNode) {
+    this.#node = node;
+  }
+
+  /** Before anything is written: makes room for a start where there is none. */
+  async open(): Promise<void> {
+    const { environment, options } = this.#node;
+    if (options.engine === "memory") return;
+    const reserve = await ReserveFile.find(environment.disk, options.directory);
+    this.#reserve = reserve;
+    const missingBytes = this.#startBytes - (await environment.disk.freeBytes(options.directory));
+    if (missingBytes > 0 && reserve.bytes > 0) {
+      await reserve.approach(Math.max(0, reserve.bytes - missingBytes));
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#looking;
+  }
+
+  /** Whatever is waste should go now. */
+  get isShort(): boolean {
+    return this.freeBytes < this.neededBytes * SHORT;
+  }
+
+  /** How long until only what is needed is left, in ms; null: room does not shrink. */
+  get leftMs(): number | null {
+    return this.#trend.lastsMs(this.freeBytes - this.neededBytes);
+  }
+
+  /** Files of values have taken so many bytes, or given them back. */
+  take(bytes: number): void {
+    this.freeBytes = Math.max(0, this.freeBytes - bytes);
+    this.#lookedLogBytes = -1;
+    if (bytes > 0 && !this.#isUsedUp && this.freeBytes < this.neededBytes) this.#judge();
+  }
+
+  /** There is room to be won: what is kept in a file may be used for that. */
+  wantReserve(): void {
+    this.#wantsReserve = this.freeBytes < this.neededBytes / 2;
+  }
+
+  /** With the node's tick. */
+  tick(): void {
+    const reserve = this.#reserve;
+    if ((reserve === null && !this.isWatched) || this.#looking !== null || this.#isClosed) return;
+    const { environment, replicas } = this.#node;
+    const nowMs = environment.clock.monotonicMs();
+    const { appendedBytes } = replicas.log;
+    const changes =
+      reserve !== null &&
+      (appendedBytes !== this.#lookedLogBytes || this.#reserveBytes(reserve) !== reserve.bytes);
+    if (!changes && nowMs - this.#lookedMs < (this.isFull ? FULL_LOOK_MS : LOOK_MS)) return;
+    this.#lookedMs = nowMs;
+    this.#lookedLogBytes = appendedBytes;
+    this.#looking = this.#look(nowMs);
+  }
+
+  async #look(nowMs: number): Promise<void> {
+    const { environment, options } = this.#node;
+    const reserve = this.#reserve;
+    try {
+      if (reserve !== null) {
+        const bytes = this.#reserveBytes(reserve);
+        this.#wantsReserve = false;
+        if (bytes !== reserve.bytes) await reserve.approach(bytes);
+      }
+      this.freeBytes = await environment.disk.freeBytes(options.directory);
+      this.#trend.add(nowMs, this.freeBytes);
+      this.neededBytes = this.#needs();
+      if (reserve !== null && !this.#isClosed) this.#judge();
+    } catch (error) {
+      if (nowMs >= this.#restsUntilMs) {
+        this.#restsUntilMs = nowMs + REST_MS;
+        // That it is full is said when the next look finds it so.
+        if (!isNoSpace(error)) {
+          environment.report("warn", "room on the disk is not looked after", {
+            error: String(error),
+          });
+        }
+      }
+    }
+    this.#looking = null;
+  }
+
+  get #startBytes(): number {
+    return Math.min(START_BYTES_MAX, 2 * this.#node.options.segmentBytes);
+  }
+
+  /** How long the file of the reserve should be. */
+  #reserveBytes({ bytes }: ReserveFile): number {
+    const { environment, wal } = this.#node;
+    if (environment.clock.monotonicMs() < this.#restsUntilMs) return bytes;
+    const keptBytes = STARTS * this.#startBytes;
+    if (this.#wantsReserve) return Math.min(bytes, keptBytes);
+    const wholeBytes = keptBytes + SPENT_SEGMENTS * wal.options.segmentBytes;
+    const isKnown = this.neededBytes > 0;
+    const fits = isKnown && this.freeBytes - (wholeBytes - bytes) > this.neededBytes * RESUMING;
+    return fits ? Math.max(bytes, wholeBytes) : bytes;
+  }
+
+  /** Shards save and rewrite one at a time where room is short: the one that needs most counts. */
+  #needs(): number {
+    const { shards, shardSet, wal } = this.#node;
+    const { segmentBytes } = wal.options;
+    if (this.#reserve === null) return segmentBytes + shardSet.dataBytesBeside(null);
+    let most = 0;
+    for (const { values, snapshots } of shards.values()) {
+      // The next snapshot may be longer than the last one.
+      const bytes = FILES_NEEDED * values!.fileBytes + 2 * snapshots.view(0).lastBytes;
+      most = Math.max(most, bytes);
+    }
+    return segmentBytes + most;
+  }
+
+  #judge(): void {
+    const { environment, shards, replicas } = this.#node;
+    const { freeBytes, neededBytes, isShort } = this;
+    const leastBytes = neededBytes * (this.#isUsedUp ? RESUMING : 1);
+    this.#isUsedUp = freeBytes < leastBytes && !plantedBugs.dataTakesReserve;
+    const isFull = this.#isUsedUp || this.hasStuckValues;
+    if (isFull === this.isFull && isShort === this.#wasShort) return;
+    if (isFull !== this.isFull) {
+      const facts = { freeBytes, neededBytes };
+      if (isFull) environment.report("error", "the disk takes no more data", facts);
+      else environment.report("info", "the disk takes data again", facts);
+    }
+    this.isFull = isFull;
+    this.#wasShort = isShort;
+    for (const { upkeep } of shards.values()) upkeep.isIdle = false;
+    replicas.tickAll();
+  }
+
+  /** Values should leave memory, and the disk has not taken the last ones. */
+  get hasStuckValues(): boolean {
+    for (const { values, memory } of this.#node.shards.values()) {
+      if (values?.hasFailed === true && memory.cache!.excessBytes > 0) return true;
+    }
+    return false;
+  }
+}
