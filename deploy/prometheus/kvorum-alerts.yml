@@ -60,8 +60,15 @@ groups:
         annotations:
           summary: "one log write in a hundred takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
           runbook: docs/troubleshooting.md#writes-are-slow
+      - alert: KvorumDiskShort
+        expr: kvorum_disk_free_bytes < 2 * kvorum_disk_needed_bytes or kvorum_disk_left_seconds < 6 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has little room, or is full within six hours"
+          runbook: docs/troubleshooting.md#the-disk-is-full
       - alert: KvorumDiskFull
-        expr: kvorum_log_writable == 0
+        expr: kvorum_log_writable == 0 or kvorum_disk_full == 1
         labels: { severity: critical }
         annotations:
           summary: "the disk of {{ $labels.instance }} is full: it takes no writes"

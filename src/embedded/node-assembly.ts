@@ -141,6 +141,7 @@ export function openServer(
 ): RespServer {
   const meter = new ProcessMeter();
   meter.start();
+  cluster.node.shardSet.room.isWatched = true;
   const server = serveNode(
     cluster,
     { clock: on.clock, scheduler: on.scheduler, network, random: nodeRandom, report, connect },

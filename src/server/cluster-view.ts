@@ -9,6 +9,7 @@ import type {
   NodeIdentity,
   NodeSettings,
   ProcessView,
+  RoomView,
   SnapshotView,
   StallView,
   ValuesView,
@@ -113,6 +114,12 @@ export class ClusterView {
     const { engine, cacheBytes } = this.#cluster.node.options;
     if (engine === "memory") return null;
     return { ...this.#data.values(), limitBytes: this.#settings.maxMemoryBytes || cacheBytes };
+  }
+
+  /** Null before the first look. */
+  room(): RoomView | null {
+    const { freeBytes, neededBytes, leftMs, isFull } = this.#cluster.node.shardSet.room;
+    return freeBytes === Infinity ? null : { freeBytes, neededBytes, leftMs, isFull };
   }
 
   log(): LogView {

@@ -66,6 +66,7 @@ function lags(
   });
 }
 
+const ROOM = { freeBytes: 9 * 2 ** 30, neededBytes: 2 ** 30, leftMs: null, isFull: false };
 const LEADER = node(1, "leader");
 
 /** A whole state on its way, as its receiver tells it. */
@@ -190,6 +191,23 @@ test.each([
     says: [
       "the disk of node 2 (127.0.0.1:7002) is full: it falls behind until there is room again",
       "3 voters: any one of them may fail",
+    ],
+  },
+  {
+    name: "disks with little room",
+    status: cluster(
+      node(1, "leader", { room: { ...ROOM, leftMs: 3 * 3_600_000 } }),
+      node(2, "follower", { room: { ...ROOM, freeBytes: 1.5 * 2 ** 30 } }),
+      node(3, "follower", { room: { ...ROOM, freeBytes: 2 ** 29, isFull: true } }),
+    ),
+    says: [
+      "healthy: 3 voters: any one of them may fail",
+      "the disk of node 1 (127.0.0.1:7001) is full in 3.0 h at the present rate: " +
+        "9.0 GiB free, and it needs 1.0 GiB for itself",
+      "the disk of node 2 (127.0.0.1:7002) has little room: " +
+        "1.5 GiB free, and it needs 1.0 GiB for itself",
+      "the disk of node 3 (127.0.0.1:7003) takes no more data: " +
+        "512.0 MiB free, and it needs 1.0 GiB for itself. Delete keys, or make room",
     ],
   },
   {

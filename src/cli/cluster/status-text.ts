@@ -19,6 +19,7 @@ const COLUMNS: readonly Column[] = [
   { heading: "KEYS", side: "right" },
   { heading: "MEMORY", side: "right" },
   { heading: "DISK", side: "right" },
+  { heading: "FREE", side: "right" },
 ];
 /** A member of an older release, which tells no more than indexes, may be so much behind. */
 const LAG_ENTRIES = 100;
@@ -26,6 +27,7 @@ const LAG_ENTRIES = 100;
 const DAY_MS = 24 * 60 * 60_000;
 /** As the node's own log. */
 const CERTIFICATE_NOTICE_MS = 14 * DAY_MS;
+const ROOM_NOTICE_MS = 2 * DAY_MS;
 
 /** For people. */
 export function statusText(nodes: Cluster): string {
@@ -33,6 +35,7 @@ export function statusText(nodes: Cluster): string {
   const hidden = new Set<string>();
   if (nodes.every(({ zone }) => zone === "")) hidden.add("ZONE");
   if (nodes.every(({ report }) => (report?.diskBytes ?? null) === null)) hidden.add("DISK");
+  if (nodes.every(({ report }) => report?.room === undefined)) hidden.add("FREE");
   const isShown = (_: unknown, at: number): boolean => !hidden.has(COLUMNS[at]!.heading);
   const rows = nodes.map((node) => rowOf(node, leader).filter(isShown));
   const following = followingOf(nodes);
@@ -81,10 +84,10 @@ function rowOf(
     const follows = isVoter ? "follower" : "learner";
     const role = leader.leaderId === nodeId ? "leader" : follows;
     const lacks = lagBytes === null ? "-" : lagText(lagBytes, lagMs!);
-    return [...place, role, "?", "?", lacks, "?", "?", "?"];
+    return [...place, role, "?", "?", lacks, "?", "?", "?", "?"];
   }
   const absence = start === null ? "down" : "starts";
-  if (report === null) return [...place, absence, "-", "-", "-", "-", "-", "-"];
+  if (report === null) return [...place, absence, "-", "-", "-", "-", "-", "-", "-"];
   return [
     ...place,
     report.role === "follower" && !votes(report, leader) ? "learner" : report.role,
@@ -97,6 +100,7 @@ function rowOf(
     String(report.keys),
     bytesText(report.residentBytes),
     report.diskBytes === null ? "-" : bytesText(report.diskBytes),
+    report.room === undefined ? "-" : bytesText(report.room.freeBytes),
   ];
 }
 
@@ -186,6 +190,7 @@ export function adviceOn(nodes: Cluster): string[] {
     first,
     ...reachWords(down),
     ...silent.filter(({ isHeard }) => isHeard).map(unreachedWords),
+    ...nodes.flatMap(roomWords),
     ...certificateWords(nodes),
     ...startingWords(nodes),
     ...transfers.map((transfer) => transferWords(transfer, leader.shards.length > 0)),
@@ -333,6 +338,19 @@ function fullDiskWords(nodes: Cluster): string[] {
     const who = `node ${nodeId} (${address})`;
     return `the disk of ${who} is full: it falls behind until there is room again`;
   });
+}
+
+/** Of a disk that has little room, or will have. */
+function roomWords({ nodeId, address, report }: AskedNode): string[] {
+  if (report?.room === undefined || report.isLogFull) return [];
+  const { freeBytes, neededBytes, leftMs, isFull } = report.room;
+  const disk = `the disk of node ${nodeId} (${address})`;
+  const room = `${bytesText(freeBytes)} free, and it needs ${bytesText(neededBytes)} for itself`;
+  if (isFull) return [`${disk} takes no more data: ${room}. Delete keys, or make room`];
+  if (leftMs !== null && leftMs > 0 && leftMs < ROOM_NOTICE_MS) {
+    return [`${disk} is full in ${durationText(leftMs)} at the present rate: ${room}`];
+  }
+  return freeBytes < 2 * neededBytes ? [`${disk} has little room: ${room}`] : [];
 }
 
 /** Whether the cluster takes writes. */

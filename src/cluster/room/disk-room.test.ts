@@ -135,7 +135,7 @@ describe("a full disk", () => {
     }
   });
 
-  test("of a leader lets another one lead; those of a majority refuse data, not deletions", async () => {
+  test("lets another node lead; a majority of them refuses data, not deletions", async () => {
     const cluster = new SimCluster(2);
     await cluster.form(3, 3, NODE);
     await cluster.world.advance(2_000);
@@ -164,6 +164,25 @@ test("a disk that takes no values is named to writers, until it does again", asy
   expect(refusal).toMatch(DISK_FULL);
   await untilWritable(cluster);
   await expectKeys(cluster, 0, keys, 7);
+});
+
+test("the time that is left follows the rate, whatever comes and goes meanwhile", async () => {
+  const cluster = new SimCluster(1);
+  await cluster.form(1, 1);
+  const [storage, { room }] = [storageOf(cluster), nodeOf(cluster).shardSet];
+  room.isWatched = true;
+  const pass = async (seconds: number, freeMibAt: (second: number) => number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      const passingMib = second % 10 < 3 ? 50 : 0;
+      storage.limitBytes = storage.usedBytes + (freeMibAt(second) - passingMib) * MIB;
+      await cluster.world.advance(1_000);
+    }
+  };
+  await pass(320, (second) => 1_320 - second);
+  expect(room.freeBytes / MIB).toBeCloseTo(1_001, -1);
+  expect(room.leftMs! / 1_000_000).toBeCloseTo(1, 0.5);
+  await pass(10, () => 5_000);
+  expect(room.leftMs).toBeNull();
 });
 
 describe("use on disk", () => {

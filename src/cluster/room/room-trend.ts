@@ -1,8 +1,8 @@
 // How quickly the free room of a disk shrinks, apart from what snapshots take and give back.
 
 const SAMPLE_MS = 5_000;
-/** A minute at least, and the last half of an hour at most. */
-const SAMPLES_MIN = 12;
+/** Five minutes at least, and the last half of an hour at most. */
+const SAMPLES_MIN = 60;
 const SAMPLES_MAX = 360;
 
 export class RoomTrend {

@@ -1,6 +1,6 @@
 // Metrics of what a node keeps: data in memory, its log and its snapshots on disk.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { ValuesView } from "../node-view.ts";
+import type { RoomView, ValuesView } from "../node-view.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { plain } from "./rows.ts";
 
@@ -45,6 +45,43 @@ const logMetrics = plain(
     ],
   ],
 );
+
+/** They have no sample where there is no such figure. */
+function roomMetric(
+  name: string,
+  help: string,
+  valueOf: (room: RoomView) => number | null,
+): Metric<RespServer> {
+  const read: Metric<RespServer>["read"] = ({ node }, samples) => {
+    const room = node.room();
+    const value = room === null ? null : valueOf(room);
+    if (value !== null) samples.add(value);
+  };
+  return { name, type: "gauge", help, read };
+}
+
+const roomMetrics: readonly Metric<RespServer>[] = [
+  roomMetric(
+    "kvorum_disk_free_bytes",
+    "Free room on the disk of the data directory.",
+    ({ freeBytes }) => freeBytes,
+  ),
+  roomMetric(
+    "kvorum_disk_needed_bytes",
+    "Free room that the node needs for snapshots, its log, and to write files of values anew.",
+    ({ neededBytes }) => neededBytes,
+  ),
+  roomMetric(
+    "kvorum_disk_left_seconds",
+    "Until no more than that is free, at the rate of the last 30 minutes; only while room shrinks.",
+    ({ leftMs }) => (leftMs === null ? null : leftMs / 1000),
+  ),
+  roomMetric(
+    "kvorum_disk_full",
+    "1 while a node with the engine on disk takes no more data; deletions go on.",
+    ({ isFull }) => (isFull ? 1 : 0),
+  ),
+];
 
 const snapshotMetrics = plain(
   ({ node }) => node.snapshots(),
@@ -176,6 +213,7 @@ export const dataMetrics: readonly Metric<RespServer>[] = [
   },
   ...keyspaceMetrics,
   ...valueMetrics,
+  ...roomMetrics,
   ...logMetrics,
   {
     name: "kvorum_log_write_seconds",

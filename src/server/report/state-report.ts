@@ -43,6 +43,7 @@ export function statusReport(server: RespServer): StatusReport {
   const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];
   const { retriedWriteBytes: _a, leaseMs: _b, ...progress } = report.progress();
   const mayVote = nodes.filter(({ isReplica }) => !isReplica);
+  const room = node.room();
   const ends = certificates.map(({ endsAtMs }) => endsAtMs);
   return {
     nodeId: identity.nodeId,
@@ -57,6 +58,7 @@ export function statusReport(server: RespServer): StatusReport {
     usedBytes: usedBytes(node),
     residentBytes: node.process().rssBytes,
     diskBytes: node.values()?.diskBytes ?? null,
+    ...(room !== null && { room }),
     keys: keyCount(node.keyspace()),
     writeRefusal: backend.writeRefusal(true) ?? "",
     isLogFull: !node.log().healthy,

@@ -1,6 +1,7 @@
 // The picture of a cluster as plain data: what INFO, metrics, HTTP, the command line and the
 // dashboard render. It imports nothing, so that browser code can use it. Users get these objects
 // as JSON: fields may be added, and none renamed.
+import type { RoomView } from "../node-view.ts";
 
 /** Neighbouring slots, both ends included. */
 export type SlotRange = readonly [first: number, last: number];
@@ -293,6 +294,8 @@ export interface StatusReport extends LogProgress {
   readonly residentBytes: number;
   /** What its values take on disk; null: all are in memory. */
   readonly diskBytes: number | null;
+  /** Missing at earlier releases, and right after a start. */
+  readonly room?: RoomView;
   readonly keys: number;
   /** What clients are told that write; empty while all is well. */
   readonly writeRefusal: string;

@@ -14,6 +14,7 @@ import type {
   NodeSettings,
   NodeView,
   ProcessView,
+  RoomView,
   SnapshotView,
   StallView,
   ValuesView,
@@ -144,6 +145,7 @@ export class FakeNode implements NodeView, Reports {
     count: 0,
   };
   /** Null: all are in memory. */
+  roomNow: RoomView | null = null;
   valuesNow: ValuesView | null = null;
   keyCounts: Map<number, number> = new Map();
   slotKeys: Uint8Array[] = [];
@@ -238,6 +240,10 @@ export class FakeNode implements NodeView, Reports {
 
   values(): ValuesView | null {
     return this.valuesNow;
+  }
+
+  room(): RoomView | null {
+    return this.roomNow;
   }
 
   log(): LogView {
