@@ -73,6 +73,25 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} is full: it takes no writes"
           runbook: docs/troubleshooting.md#the-disk-is-full
+      - alert: KvorumDataDamaged
+        expr: kvorum_damaged_entries > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} entries on the disk of {{ $labels.instance }} are damaged, and no other copy gives them"
+          runbook: docs/troubleshooting.md#values-on-disk-are-damaged
+      - alert: KvorumDiskDamages
+        expr: increase(kvorum_mended_entries_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has damaged values, which are mended"
+          runbook: docs/troubleshooting.md#values-on-disk-are-damaged
+      - alert: KvorumScrubLate
+        expr: kvorum_scrub_late_seconds > 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} late with reading its values through"
+          runbook: docs/troubleshooting.md#values-on-disk-are-damaged
       - alert: KvorumCertificateEnds
         expr: min by (instance) (kvorum_certificate_end_seconds) - time() < 14 * 86400
         labels: { severity: warning }

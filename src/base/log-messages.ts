@@ -73,6 +73,7 @@ export const LOG_MESSAGES = [
   "snapshot not received",
   "snapshot not adopted",
   "snapshot file not removed",
+  "damaged data: mended",
   "damaged data: another copy takes the place of this one",
   "damaged data: no other copy can help, and commands that need it are refused",
   "values cannot leave memory",

@@ -121,6 +121,10 @@ export const plantedBugs = {
   dataTakesReserve: false,
   /** Writers go on at their pace, whatever waste they leave on the disk. */
   writersNeverBraked: false,
+  /** A copy that has not applied the last write to a damaged entry gives what it has. */
+  mendedFromBehind: false,
+  /** A copy gives records for a damaged entry that later writes have changed. */
+  mendedFromAhead: false,
 };
 
 /** The name of one bug. */

@@ -15,9 +15,13 @@ const FULL: HeartbeatFacts = {
   lags: [],
   isEnding: false,
   isBusy: false,
+  statelessShards: [],
+  isOnDisk: false,
 };
 
 class Owner implements HeartbeatsOwner {
+  isOnDisk = false;
+  statelessShards = (): number[] => [];
   nowMs = 1_000_000;
   readonly nodeId = 1;
   isServing = true;
@@ -82,6 +86,8 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       lags: [],
       isEnding: false,
       isBusy: false,
+      statelessShards: [],
+      isOnDisk: false,
     };
     heartbeats.onHeartbeat(index + 2, facts);
   });
@@ -143,6 +149,8 @@ describe("Heartbeats", () => {
       lags: [],
       isEnding: true,
       isBusy: false,
+      statelessShards: [],
+      isOnDisk: false,
     };
     heartbeats.onHeartbeat(5, ends);
     expect([2, 3, 4, 5, 6].filter((id) => heartbeats.mayLead(id))).toEqual([2, 3]);

@@ -32,6 +32,10 @@ export interface HeartbeatFacts {
   /** What the other members lack; empty unless the sender leads. */
   readonly lags: readonly MemberLag[];
   readonly isEnding: boolean;
+  /** Shards whose copies there have no state, or are getting one. */
+  readonly statelessShards: readonly number[];
+  /** It has the engine on disk. */
+  readonly isOnDisk: boolean;
   /** It begins long work, and is silent until its next heartbeat. */
   readonly isBusy: boolean;
   /** Undefined: the sender does not measure it, or is too old to tell it. */
@@ -54,6 +58,8 @@ export interface HeartbeatsOwner {
   parts(): ReadonlyMap<number, number> | null;
   /** Whether a node has a copy of a shard, by the copy here. */
   holds(node: number, shard: number): boolean;
+  readonly isOnDisk: boolean;
+  statelessShards(): readonly number[];
   /** It is about to end. */
   isEnding(): boolean;
   /** It leads any shard. */
@@ -79,7 +85,7 @@ export interface FullMemory {
   readonly maxMemoryBytes: number;
 }
 
-interface Heard extends Omit<HeartbeatFacts, "wallMs" | "isBusy"> {
+interface Heard extends Omit<HeartbeatFacts, "wallMs" | "isBusy" | "isOnDisk"> {
   readonly atMs: number;
   /** The peer's clock less ours. */
   readonly offsetMs: number;
@@ -97,6 +103,8 @@ export class Heartbeats {
   hasFullLogs = false;
   /** The same of disks that take no more data. */
   hasFullDisks = false;
+  /** Any peer has had the engine on disk, since the start: one that is away may come back. */
+  hasPeersOnDisk = false;
   /** What goes on at this node; set by whoever has its server. */
   usage: () => NodeUsage | undefined = () => undefined;
   #sentMs = Number.NEGATIVE_INFINITY;
@@ -115,6 +123,7 @@ export class Heartbeats {
   onHeartbeat(from: number, facts: HeartbeatFacts): void {
     const { clock } = this.#owner;
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isEnding } = facts;
+    this.hasPeersOnDisk ||= facts.isOnDisk;
     // Around long work, memory there and here differs by what the work does: the two would not
     // compare. So of what is said before it, and right behind it, nothing else counts.
     if (facts.isBusy) {
@@ -135,6 +144,7 @@ export class Heartbeats {
       parts,
       lags,
       isEnding,
+      statelessShards: facts.statelessShards,
       usage: facts.usage,
     });
   }
@@ -244,6 +254,11 @@ export class Heartbeats {
     return fullest;
   }
 
+  /** Whether the copy of a shard at a peer has no state, by what that has said of late. */
+  lacksState(id: number, shard: number): boolean {
+    return this.#lastOf(id)?.statelessShards.includes(shard) === true;
+  }
+
   /** Whether the log of a node cannot grow, by its last word. */
   isLogFull(id: number): boolean {
     if (id === this.#owner.nodeId) return this.#owner.isLogFull();
@@ -320,6 +335,8 @@ export class Heartbeats {
       isDiskFull: owner.isDiskFull(),
       lags,
       isEnding: owner.isEnding(),
+      statelessShards: owner.statelessShards(),
+      isOnDisk: owner.isOnDisk,
       isBusy: this.#isBusy,
       // A node that is alone measures nothing.
       usage: this.#heard.size === 0 ? undefined : this.usage(),

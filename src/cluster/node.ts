@@ -44,6 +44,7 @@ import { TransferTurns } from "./transfers/transfer-turns.ts";
 import { leaveToOthers, stepAside } from "./step-aside.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { readLastRun, Trust } from "./directory/trust.ts";
+import { NodeDamage } from "./values/node-damage.ts";
 import { takeDirectory } from "./directory/take-directory.ts";
 
 /** A node that runs. Open one with {@link KvorumNode.open}. */
@@ -101,6 +102,7 @@ export class KvorumNode {
   readonly applied: ApplyWaiters;
   readonly kept: KeptChanges = new KeptChanges(this);
   readonly changes: ChangeFeed;
+  readonly damage: NodeDamage;
   readonly #lock: DiskLock;
   #transport: PeerTransport | null = null;
   #trust!: Trust;
@@ -121,26 +123,9 @@ export class KvorumNode {
     this.peers = new Peers(this);
     this.applied = new ApplyWaiters(environment.scheduler);
     this.changes = new ChangeFeed(this);
+    this.damage = new NodeDamage(this);
     this.farShards = new FarShards(this);
-    this.heartbeats = new Heartbeats({
-      clock: environment.clock,
-      send: (facts) => this.#sendHeartbeat(facts),
-      memoryPressurePermille: () => this.#pressurePermille(),
-      maxMemoryBytes: () => this.system.memory.settings.maxMemoryBytes,
-      isLogFull: () => this.isLogFull,
-      isDiskFull: () => this.shardSet.room.isFull,
-      dataBytes: () => this.shardSet.dataBytesBeside(null),
-      parts: () => this.shardSet.parts(),
-      holds: (node, shard) => this.shardSet.holds(node, shard),
-      nodeId: identity.nodeId,
-      isEnding: () => this.isEnding,
-      isLeader: () => this.#led().length > 0,
-      serves: () => this.system.replica.serving,
-      lags: () => addLags(this.#led().map(({ lags }) => lags.list(this.members()))),
-      stepAside: (offsetMs) => stepAside(this, offsetMs),
-      leaveToOthers: () => leaveToOthers(this),
-      warn: (text, details) => environment.report("warn", text, details),
-    });
+    this.heartbeats = this.#newHeartbeats();
     this.replicas = new ReplicaSet({
       clock: environment.clock,
       scheduler: environment.scheduler,
@@ -176,6 +161,31 @@ export class KvorumNode {
     });
   }
 
+  #newHeartbeats(): Heartbeats {
+    const { environment, identity, options } = this;
+    return new Heartbeats({
+      clock: environment.clock,
+      send: (facts) => this.#sendHeartbeat(facts),
+      memoryPressurePermille: () => this.#pressurePermille(),
+      maxMemoryBytes: () => this.system.memory.settings.maxMemoryBytes,
+      isLogFull: () => this.isLogFull,
+      isDiskFull: () => this.shardSet.room.isFull,
+      dataBytes: () => this.shardSet.dataBytesBeside(null),
+      parts: () => this.shardSet.parts(),
+      holds: (node, shard) => this.shardSet.holds(node, shard),
+      nodeId: identity.nodeId,
+      isOnDisk: options.engine === "disk",
+      statelessShards: () => this.damage.statelessShards,
+      isEnding: () => this.isEnding,
+      isLeader: () => this.#led().length > 0,
+      serves: () => this.system.replica.serving,
+      lags: () => addLags(this.#led().map(({ lags }) => lags.list(this.members()))),
+      stepAside: (offsetMs) => stepAside(this, offsetMs),
+      leaveToOthers: () => leaveToOthers(this),
+      warn: (text, details) => environment.report("warn", text, details),
+    });
+  }
+
   #tick(): void {
     for (const shard of this.shards.values()) {
       if (this.replicas.isTicked(shard.replica)) shard.tick();
@@ -186,6 +196,7 @@ export class KvorumNode {
     this.keyRelay.tick();
     this.shardSet.tick();
     this.kept.tick();
+    this.damage.scrub?.tick();
     this.transactions.tick();
     this.sessionEnds.tick();
     this.sharding.tick();

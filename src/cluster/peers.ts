@@ -206,6 +206,12 @@ export class Peers {
       case "feedReply":
         this.#node.changes.sources.far.onReply(from, message);
         break;
+      case "mendRequest":
+        this.#node.damage.onRequest(from, message);
+        break;
+      case "mendReply":
+        this.#node.damage.onReply(from, message);
+        break;
       case "nodeLoad":
         this.#node.figures.onLoad(from, message);
         break;

@@ -64,7 +64,7 @@ export class Shard implements ShardEntrance {
   readonly transfers: SnapshotTransfers;
   /** What may have left memory; null: nothing has, or may. */
   readonly values: ValueFiles | null;
-  readonly #valueUpkeep: ShardValues | null;
+  readonly valueUpkeep: ShardValues | null;
   readonly #node: KvorumNode;
 
   /** Reads the snapshot that the log begins behind, and makes a replica that goes on from there. */
@@ -126,6 +126,7 @@ export class Shard implements ShardEntrance {
       (bytes, target, request) => this.longReads.takeEncoded(bytes, target, request),
     );
     this.replica = this.#newReplica(applier, initial);
+    this.replica.mayApply = (entry) => node.damage.mayApply(this, entry);
     this.expirer = new Expirer(
       this.replica,
       scheduler,
@@ -140,7 +141,7 @@ export class Shard implements ShardEntrance {
     this.snapshots = new Snapshots(this.replica, store, log, clock, file, values, valuesBytesMin);
     this.upkeep = new Upkeep(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
-    this.#valueUpkeep = values === null ? null : new ShardValues(values, this, node);
+    this.valueUpkeep = values === null ? null : new ShardValues(values, this, node);
   }
 
   // ---- operations
@@ -176,14 +177,14 @@ export class Shard implements ShardEntrance {
   /** It needs no ticks until something happens to it. The first shard is always looked after. */
   get isIdle(): boolean {
     if (this.id === FIRST_SHARD || !this.upkeep.isIdle || !this.replica.isIdle) return false;
-    if (this.#valueUpkeep?.isIdle === false) return false;
+    if (this.valueUpkeep?.isIdle === false) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
   }
 
   /** Entries were applied. */
   afterApply(): void {
     this.upkeep.afterApply();
-    this.#valueUpkeep?.afterApply();
+    this.valueUpkeep?.afterApply();
   }
 
   /** With the node's tick, unless it is idle. */
@@ -191,7 +192,7 @@ export class Shard implements ShardEntrance {
     this.transfers.tick();
     if (!this.#node.keepsKeys()) this.expirer.run();
     this.upkeep.tick();
-    this.#valueUpkeep?.tick();
+    this.valueUpkeep?.tick();
     this.lags.tick();
   }
 
@@ -226,7 +227,7 @@ export class Shard implements ShardEntrance {
     this.#node.signals.signalAll();
     this.#release(before);
     this.memory.attach(applier.keyspace);
-    this.#valueUpkeep?.attach(applier.keyspace);
+    this.valueUpkeep?.attach(applier.keyspace);
     this.#node.environment.report("info", "snapshot installed", { index: mark.index });
     return applier;
   }
@@ -240,14 +241,14 @@ export class Shard implements ShardEntrance {
   async close(): Promise<void> {
     this.transfers.sender.close();
     this.memory.cache?.close();
-    await this.#valueUpkeep?.close();
+    await this.valueUpkeep?.close();
   }
 
   /** The same, and what only the value log has is gone. */
   async clearValues(): Promise<void> {
     this.transfers.sender.close();
     this.memory.cache?.close();
-    await this.#valueUpkeep?.clear();
+    await this.valueUpkeep?.clear();
   }
 
   // ---- its parts

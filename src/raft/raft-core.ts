@@ -368,6 +368,21 @@ export class Raft {
     loseState(this.#state);
   }
 
+  /** Takes back the committed entries that were handed out and are not applied. */
+  holdApplying(): void {
+    const raft = this.#state;
+    raft.isApplyingHeld = true;
+    // A snapshot that is about to be installed has taken them back already.
+    if (raft.installing !== 0) return;
+    raft.applying = raft.applied;
+    raft.applyingBytes = 0;
+  }
+
+  /** They are handed out again. */
+  resumeApplying(): void {
+    this.#state.isApplyingHeld = false;
+  }
+
   progress(id: NodeId): ProgressView | null {
     return this.#state.members.get(id)?.view() ?? null;
   }

@@ -174,6 +174,7 @@ export class ReadyBuilder {
   #applicableUpTo(): Index {
     const { installing, isStateLost, config, commit, durable } = this.#raft;
     const { applyingBytes, applying, confIndexes } = this.#raft;
+    if (this.#raft.isApplyingHeld) return applying;
     if (isStateLost || installing !== 0 || applyingBytes >= config.applyingBytesMax)
       return applying;
     let index = config.applyBeforePersist ? commit : Math.min(commit, durable.persistedIndex);

@@ -50,6 +50,8 @@ export class Replica {
   readonly roles: { elections: number; leaderChanges: number } = { elections: 0, leaderChanges: 0 };
   /** Called before writes go into the log: the node may submit some of its own with them. */
   beforeWrites: () => void = () => {};
+  /** False: a committed entry has to wait, until somebody calls `raft.resumeApplying`. */
+  mayApply: (entry: Entry) => boolean = () => true;
   /** An entry could not be applied: true when this copy waits for the state of another one. */
   onApplyFailed: (error: unknown) => boolean = () => false;
   /** Turns visit it; kept by the node's set of replicas. */
@@ -396,6 +398,11 @@ export class Replica {
   #applyAll(committed: readonly Entry[]): void {
     for (let i = 0; i < committed.length; i++) {
       const entry = committed[i]!;
+      if (!this.mayApply(entry)) {
+        this.raft.applied(entry.index - 1);
+        this.raft.holdApplying();
+        return;
+      }
       if (entry.type === EntryType.normal) this.#applyNormal(entry);
       else {
         if (this.operations.retryVoid(entry)) this.#host.wantTurn(this);

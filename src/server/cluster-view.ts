@@ -113,7 +113,13 @@ export class ClusterView {
   values(): ValuesView | null {
     const { engine, cacheBytes } = this.#cluster.node.options;
     if (engine === "memory") return null;
-    return { ...this.#data.values(), limitBytes: this.#settings.maxMemoryBytes || cacheBytes };
+    const { scrub, mended: mendedEntries, unmended: damagedEntries } = this.#cluster.node.damage;
+    const { donePart: doneRatio, lateMs, readBytes } = scrub!;
+    return {
+      ...this.#data.values(),
+      limitBytes: this.#settings.maxMemoryBytes || cacheBytes,
+      scrub: { doneRatio, lateMs, readBytes, mendedEntries, damagedEntries },
+    };
   }
 
   /** Null before the first look. */

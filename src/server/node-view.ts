@@ -1,5 +1,6 @@
 // What the server's own commands (INFO, ROLE, CONFIG, SHUTDOWN) see of the node they run on, as
 // plain data. Nodes and shards are in `report/`.
+import type { ScrubReport } from "./report/types.ts";
 import type { EvictionSettings } from "../replica/removals/eviction-policy.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
@@ -113,6 +114,7 @@ export interface ValuesView {
   /** Room that the value log takes on disk, and the part of it that keys refer to. */
   readonly diskBytes: number;
   readonly liveDiskBytes: number;
+  readonly scrub: ScrubReport;
 }
 
 /** Room on the disk of the data directory. */

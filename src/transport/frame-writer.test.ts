@@ -27,6 +27,8 @@ const MESSAGES: readonly PeerMessage[] = [
     lags: [],
     isEnding: false,
     isBusy: false,
+    statelessShards: [],
+    isOnDisk: false,
   },
   {
     kind: "snapshotStatus",

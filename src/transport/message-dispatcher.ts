@@ -104,6 +104,8 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "forwardsLeft":
     case "feedRequest":
     case "feedReply":
+    case "mendRequest":
+    case "mendReply":
       return true;
     default:
       return message satisfies never;

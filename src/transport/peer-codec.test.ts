@@ -68,7 +68,7 @@ describe("peer message codec", () => {
   });
 
   test("gives null for a frame type that is no message", () => {
-    for (const type of [0, 1, 27, 99, 240, 243, 255])
+    for (const type of [0, 1, 29, 99, 240, 243, 255])
       expect(decode(type, encodeEmpty())).toBeNull();
   });
 

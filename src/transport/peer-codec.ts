@@ -40,6 +40,8 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: Codec<Body<Kind>> }
   forwardsLeft: [wire.readForwardsLeft, wire.writeForwardsLeft],
   feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
   feedReply: [wire.readFeedReply, wire.writeFeedReply],
+  mendRequest: [wire.readMendRequest, wire.writeMendRequest],
+  mendReply: [wire.readMendReply, wire.writeMendReply],
 };
 
 /** By the type byte of their frames. */

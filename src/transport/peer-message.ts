@@ -129,6 +129,8 @@ export type ForwardsHeld = { readonly kind: "forwardsHeld" } & wire.ForwardsHeld
 export type ForwardsLeft = { readonly kind: "forwardsLeft" } & wire.ForwardsLeft;
 export type FeedRequest = { readonly kind: "feedRequest" } & wire.FeedRequest;
 export type FeedReply = { readonly kind: "feedReply" } & wire.FeedReply;
+export type MendRequest = { readonly kind: "mendRequest" } & wire.MendRequest;
+export type MendReply = { readonly kind: "mendReply" } & wire.MendReply;
 export type ShardNews = { readonly kind: "shardNews" } & wire.ShardNews;
 
 /** Everything but Raft's own messages, which have their own path. */
@@ -157,4 +159,6 @@ export type PeerMessage =
   | NodeLoad
   | FeedRequest
   | FeedReply
+  | MendRequest
+  | MendReply
   | KeyNews;

@@ -96,6 +96,8 @@ describe.each<{ network: string; make: () => Harness }>([
       isDiskFull: false,
       usage: undefined,
       isBusy: true,
+      statelessShards: [],
+      isOnDisk: false,
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },

@@ -8,6 +8,10 @@ export type DataLimit =
   | "valueEntryBytesMax"
   | "wholeValueEntryBytesMax"
   | "valueFileBytesMax"
+  | "formerRecordBytesMax"
+  | "mendBytesMax"
+  | "mendWaitMsMax"
+  | "scrubRoundMs"
   | "changeValueBytesMax"
   | "entryChangeValueBytesMax"
   | "memoryPiecesMax"
@@ -53,6 +57,30 @@ export const data: Record<DataLimit, Limit> = {
     unit: "bytes",
     protects: "the size of a place in a file of values",
     beyond: "the next values go into another file",
+  },
+  formerRecordBytesMax: {
+    value: 8 * MIB,
+    unit: "bytes",
+    protects: "memory, for what the latest writes have replaced and a node on disk may ask for",
+    beyond: "the oldest goes: a damaged copy that is further behind gets the whole state",
+  },
+  mendBytesMax: {
+    value: 64 * MIB,
+    unit: "bytes",
+    protects: "clients of a node that reads what another one has lost to damage, in one piece",
+    beyond: "the damaged copy gets the whole state of the leader",
+  },
+  mendWaitMsMax: {
+    value: 1_000,
+    unit: "ms",
+    protects: "commands that wait while a damaged value comes from another copy",
+    beyond: "they are refused, and the others are asked again every 5 s",
+  },
+  scrubRoundMs: {
+    value: 7 * 24 * 3_600_000,
+    unit: "ms",
+    protects: "values on disk that nobody reads: each is read once in this time, to find damage",
+    beyond: "`kvorum_scrub_late_seconds` rises, and `kvorum status` says so",
   },
   changeValueBytesMax: {
     value: 16 * MIB,

@@ -16,6 +16,8 @@ export const SHARD_BUGS = [
 
 /** Those whose schedule chance hardly gives: each has a test that plays it. */
 export type ScriptedBug =
+  | "mendedFromAhead"
+  | "mendedFromBehind"
   | "refusedLendsLater"
   | "tokensStay"
   | "refusalForAllSendings"

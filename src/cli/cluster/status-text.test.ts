@@ -67,6 +67,7 @@ function lags(
 }
 
 const ROOM = { freeBytes: 9 * 2 ** 30, neededBytes: 2 ** 30, leftMs: null, isFull: false };
+const SCRUB = { doneRatio: 0.257, lateMs: 0, readBytes: 0, mendedEntries: 0, damagedEntries: 0 };
 const LEADER = node(1, "leader");
 
 /** A whole state on its way, as its receiver tells it. */
@@ -183,6 +184,20 @@ test.each([
       "healthy: 3 voters: any one of them may fail",
       "node 1 (127.0.0.1:7001) is up, but cannot be reached from here: getaddrinfo ENOTFOUND node1",
       "node 3 (127.0.0.1:7003) is up, but cannot be reached from here: getaddrinfo ENOTFOUND node3",
+    ],
+  },
+  {
+    name: "disks that have damaged values",
+    status: cluster(
+      LEADER,
+      node(2, "follower", { scrub: { ...SCRUB, mendedEntries: 1 } }),
+      node(3, "follower", { scrub: { ...SCRUB, mendedEntries: 1, damagedEntries: 2 } }),
+    ),
+    says: [
+      "the disk of node 2 has damaged 1 entry, and nothing is lost: look at that disk",
+      "the disk of node 3 has damaged 3 entries, 2 not mended: " +
+        "commands that need those are refused there",
+      "healthy: 3 voters: any one of them may fail",
     ],
   },
   {
@@ -428,4 +443,11 @@ test("JSON holds the same", () => {
     [true, 0],
     [false, null],
   ]);
+});
+
+test("the scrub has one line, which says who is late", () => {
+  const late = node(3, "follower", { scrub: { ...SCRUB, lateMs: 30 * 3_600_000 } });
+  expect(statusText(cluster(LEADER, node(2, "follower", { scrub: SCRUB }), late))).toMatch(
+    /\n {2}scrub of values on disk: node 2 at 25 %, node 3 at 25 % \(.+ late\)/,
+  );
 });

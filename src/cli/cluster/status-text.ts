@@ -2,6 +2,7 @@
 import type { BackupReport, FollowingReport, StatusReport } from "../../server/report/types.ts";
 import { type AskedNode, startWords } from "./cluster-status.ts";
 import { followingWords } from "./following-words.ts";
+import { damageWords, scrubWords } from "./scrub-words.ts";
 import { durationText, transferWords, uniqueTransfers } from "./transfer-words.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, lagText, textTable } from "../text-table.ts";
@@ -40,7 +41,8 @@ export function statusText(nodes: Cluster): string {
   const rows = nodes.map((node) => rowOf(node, leader).filter(isShown));
   const following = followingOf(nodes);
   const follows = following === null ? [] : [`this cluster ${followingWords(following)}`];
-  const advice = [...adviceOn(nodes), ...follows, ...backupWords(nodes)].map((line) => `  ${line}`);
+  const lines = [...adviceOn(nodes), ...follows, ...scrubWords(nodes), ...backupWords(nodes)];
+  const advice = lines.map((line) => `  ${line}`);
   return [...textTable(COLUMNS.filter(isShown), rows), "", ...advice].join("\n");
 }
 
@@ -186,6 +188,7 @@ export function adviceOn(nodes: Cluster): string[] {
   return [
     ...refusalWords(nodes),
     ...fullDiskWords(nodes),
+    ...damageWords(nodes),
     ...shardWords(leader),
     first,
     ...reachWords(down),

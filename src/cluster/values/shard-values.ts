@@ -1,9 +1,12 @@
 // What a shard does for values that have left memory: asks for them ahead, keeps their files small,
 // and has a copy mended whose disk has damaged one.
+import type { DbError } from "../../base/errors.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import type { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
 import { fetchAhead } from "../../replica/apply/look-ahead.ts";
+import type { MendReply } from "../../transport/peer-message.ts";
 import type { KvorumNode } from "../node.ts";
+import { EntryRepair } from "./entry-repair.ts";
 import { StateRepair } from "./state-repair.ts";
 import { ValueRewriting } from "./value-rewriting.ts";
 import type { Shard } from "../shard.ts";
@@ -11,13 +14,15 @@ import type { Shard } from "../shard.ts";
 export class ShardValues {
   readonly #files: ValueFiles;
   readonly #rewriting: ValueRewriting;
-  readonly #repair: StateRepair;
+  readonly #state: StateRepair;
+  readonly #entries: EntryRepair;
 
   constructor(files: ValueFiles, shard: Shard, node: KvorumNode) {
     const { replica } = shard;
     this.#files = files;
     this.#rewriting = new ValueRewriting(files, shard, node);
-    this.#repair = new StateRepair(shard, node.environment);
+    this.#state = new StateRepair(node, shard);
+    this.#entries = new EntryRepair(node, shard, this.#state);
     replica.persister.onEntries = (entries) => {
       const { keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, entries);
@@ -27,11 +32,31 @@ export class ShardValues {
 
   /** The shard has these data now. */
   attach({ store }: MemoryKeyspace): void {
-    store.residency!.reader.onDamaged = (error) => this.#repair.onDamaged(error);
+    this.#state.isTorn = false;
+    this.#entries.attach(store);
+  }
+
+  /** Damage was met in the midst of an entry: nothing of the state is to be believed. */
+  get isTorn(): boolean {
+    return this.#state.isTorn;
+  }
+
+  /** Entries that are known to be damaged, and are not mended. */
+  get unmended(): number {
+    return this.#entries.count;
+  }
+
+  /** The next entry of the log waits until this is mended. */
+  holdFor(error: DbError): void {
+    this.#entries.holdFor(error);
+  }
+
+  onMendReply(from: number, reply: MendReply): void {
+    this.#entries.onReply(from, reply);
   }
 
   get isIdle(): boolean {
-    return this.#rewriting.isIdle && this.#repair.isIdle;
+    return this.#rewriting.isIdle && this.#state.isIdle && this.#entries.isIdle;
   }
 
   /** Entries were applied. */
@@ -42,18 +67,21 @@ export class ShardValues {
   /** With the shard's tick. */
   tick(): void {
     this.#rewriting.look();
-    this.#repair.tick();
+    this.#entries.tick();
+    this.#state.tick();
   }
 
   /** Nothing is read or written any more. */
   async close(): Promise<void> {
     this.#rewriting.close();
+    this.#entries.close();
     await this.#files.close();
   }
 
   /** The same, and all values are gone. */
   async clear(): Promise<void> {
     this.#rewriting.close();
+    this.#entries.close();
     await this.#files.clear();
   }
 }

@@ -1,22 +1,24 @@
-// Mends a copy of a shard whose disk has damaged a value: the state of another copy takes the place
-// of its own, and nobody is ever given what is damaged.
+// The last resort of a copy with damaged data: the state of the leader takes the place of its own.
+// A leader never gives its state up by choice, so that one is always left.
 import type { DbError } from "../../base/errors.ts";
 import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
-import { standsAlone } from "../../raft/conf-change.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import { membersOf, standsAlone } from "../../raft/conf-change.ts";
+import type { KvorumNode } from "../node.ts";
 import type { Shard } from "../shard.ts";
 
 /** The leader is asked again when nothing has come for so long. */
 const ASK_AGAIN_MS = 5_000;
 
 export class StateRepair {
+  /** An entry is applied in part: nothing of this state is to be believed. */
+  isTorn = false;
   readonly #shard: Shard;
-  readonly #environment: NodeEnvironment;
+  readonly #node: KvorumNode;
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(shard: Shard, environment: NodeEnvironment) {
+  constructor(node: KvorumNode, shard: Shard) {
     this.#shard = shard;
-    this.#environment = environment;
+    this.#node = node;
     shard.replica.onApplyFailed = (error) => this.#onApplyFailed(error);
   }
 
@@ -24,40 +26,48 @@ export class StateRepair {
     return !this.#shard.replica.raft.isStateLost;
   }
 
-  /** A value was read and is damaged. Without another copy that can lead, all others are served. */
-  onDamaged(error: DbError): void {
-    const { raft } = this.#shard.replica;
-    if (raft.isStateLost) return;
-    const isHelped = raft.leader === raft.id ? this.#canResign() : raft.leader !== 0;
-    this.#say(error, isHelped);
-    if (isHelped) raft.loseState();
+  /**
+   * No copy gives what a damaged entry had.
+   *
+   * @param helps Whether the whole state of a node would do.
+   * @returns False: there is no way now.
+   */
+  resort(error: DbError, helps: (id: number) => boolean): boolean {
+    const { id: shard, replica } = this.#shard;
+    const { raft } = replica;
+    const { heartbeats } = this.#node;
+    const others = [...membersOf(raft.conf)].filter((id) => id !== raft.id);
+    if (replica.isLeader) {
+      const heir = others.find((id) => {
+        const mayLead = raft.conf.voters.includes(id) && heartbeats.mayLead(id);
+        return mayLead && !heartbeats.lacksState(id, shard) && helps(id);
+      });
+      if (heir === undefined || !raft.transferLeadership(heir)) return false;
+    } else {
+      if (raft.leader === 0 || !helps(raft.leader)) return false;
+      // One at a time: what the leader finds damaged while it sends, this copy may have to give.
+      if (others.some((id) => heartbeats.lacksState(id, shard))) return false;
+      this.#giveUp(error);
+    }
+    this.#node.wantTurn(replica);
+    return true;
   }
 
   /** What entries have changed so far is void: there is no way on but another state. */
   #onApplyFailed(error: unknown): boolean {
     const { raft } = this.#shard.replica;
     if (!isValueDamage(error) || standsAlone(raft.conf, raft.id)) return false;
-    if (!raft.isStateLost) this.#say(error, true);
-    raft.loseState();
+    this.isTorn = true;
+    this.#giveUp(error);
     return true;
   }
 
-  /** Others can choose a leader among themselves. */
-  #canResign(): boolean {
-    const { raft } = this.#shard.replica;
-    const { voters, votersOutgoing } = raft.conf;
-    const isActive = (id: number): boolean => id !== raft.id && raft.progress(id)?.active === true;
-    return [voters, votersOutgoing].every(
-      (ids) => ids.length === 0 || ids.filter(isActive).length * 2 > ids.length,
-    );
-  }
-
-  #say({ message, facts }: DbError, isHelped: boolean): void {
-    const { shard } = this.#shard.replica.options;
-    const outcome = isHelped
-      ? "damaged data: another copy takes the place of this one"
-      : "damaged data: no other copy can help, and commands that need it are refused";
-    this.#environment.report("error", outcome, { shard, why: message, ...facts });
+  #giveUp({ message, facts }: DbError): void {
+    const { id: shard, replica } = this.#shard;
+    if (replica.raft.isStateLost) return;
+    const text = "damaged data: another copy takes the place of this one";
+    this.#node.environment.report("error", text, { shard, why: message, ...facts });
+    replica.raft.loseState();
   }
 
   /** With the node's tick. */
@@ -65,7 +75,7 @@ export class StateRepair {
     const { replica, transfers } = this.#shard;
     const { isStateLost, leader, id } = replica.raft;
     if (!isStateLost || leader === 0 || leader === id || transfers.isReceiving) return;
-    const nowMs = this.#environment.clock.monotonicMs();
+    const nowMs = this.#node.environment.clock.monotonicMs();
     if (nowMs - this.#askedMs < ASK_AGAIN_MS) return;
     this.#askedMs = nowMs;
     transfers.receiver.ask(leader);

@@ -10,7 +10,7 @@ import { appliedCommands } from "./applied-commands.ts";
 import { isSlotStep } from "./before-log.ts";
 import { followedSlots, lastNumberName } from "./follow.ts";
 import { isQuestion, slotOfStamp } from "./once.ts";
-import { decodeOperation, operationCommandId } from "./operation.ts";
+import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { isScripted, SCRIPT_KEYS, unscripted } from "./script.ts";
 import { visitWatched } from "./transaction.ts";
 import { addKey } from "./loan-format.ts";
@@ -50,6 +50,8 @@ const STAR = 0x2a;
 /** Arguments by how deep an operation stands in others, so that no walk needs new ones. */
 const spare: Args[] = [];
 let depth = 0;
+/** Of the encoded operation that a walk has come to last. */
+let walkedDatabase = 0;
 
 /** Walks through an operation and those in it, in order; false: a visitor has stopped. */
 function walk(
@@ -80,6 +82,7 @@ function walkEncoded(
   decodeOperation(bytes, view, at, args);
   const command = appliedCommands.byId(operationCommandId(view, at));
   if (command === undefined) return true;
+  walkedDatabase = operationDatabase(bytes, at);
   depth++;
   try {
     return walk(command, args, onOperation, onKey);
@@ -118,6 +121,20 @@ export function visitSlotsOfEncoded(
   visit: KeyVisitor,
 ): boolean {
   return walkEncoded(bytes, view, at, null, visit);
+}
+
+/** Visits an encoded operation and those in it, each with its database. */
+export function visitSteps(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  visit: (command: DataCommand, args: Args, database: number) => void,
+): void {
+  const onOperation = (command: DataCommand, args: Args): true => {
+    visit(command, args, walkedDatabase);
+    return true;
+  };
+  walkEncoded(bytes, view, at, onOperation, null);
 }
 
 /**

@@ -160,6 +160,11 @@ export function visitWatched(
   return true;
 }
 
+/** The database of a key that {@link visitWatched} has come to. */
+export function watchedDatabase(bytes: Uint8Array, keyAt: number): number {
+  return bytes[keyAt - WATCH_HEADER_BYTES + DATABASE_AT]!;
+}
+
 function keyHasChanged(
   context: CommandContext,
   view: DataView,

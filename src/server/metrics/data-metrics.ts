@@ -164,6 +164,30 @@ const valueMetrics: readonly Metric<RespServer>[] = [
     ],
     "state",
   ),
+  valueMetric(
+    "kvorum_damaged_entries",
+    "gauge",
+    "Values, and groups of keys, that are known to be damaged on disk and are not mended.",
+    ({ scrub }) => [[scrub.damagedEntries]],
+  ),
+  valueMetric(
+    "kvorum_mended_entries_total",
+    "counter",
+    "Values, and groups of keys, that were damaged on disk and are mended.",
+    ({ scrub }) => [[scrub.mendedEntries]],
+  ),
+  valueMetric(
+    "kvorum_scrub_read_bytes_total",
+    "counter",
+    "Bytes of values and keys that were read in the background, to find damage.",
+    ({ scrub }) => [[scrub.readBytes]],
+  ),
+  valueMetric(
+    "kvorum_scrub_late_seconds",
+    "gauge",
+    "How far that is behind its plan of reading everything once a week.",
+    ({ scrub }) => [[scrub.lateMs / 1000]],
+  ),
 ];
 
 /** Metrics of memory, log and snapshots. */

@@ -66,7 +66,7 @@ test("values on disk have samples where they are there", async () => {
   const { server, node } = await ServerTester.start();
   expect(serverMetricsText(server)).not.toMatch(/^kvorum_value_/m);
   node.valuesNow = fakeValues;
-  const samples = serverMetricsText(server).match(/^kvorum_value_.*/gm);
+  const samples = serverMetricsText(server).match(/^kvorum_(value|damaged|mended|scrub)_.*/gm);
   expect(samples).toEqual([
     "kvorum_value_hits_total 90",
     'kvorum_value_reads_total{kind="ahead"} 7',
@@ -75,6 +75,10 @@ test("values on disk have samples where they are there", async () => {
     "kvorum_value_cache_limit_bytes 1000000",
     'kvorum_value_log_bytes{state="live"} 40000',
     'kvorum_value_log_bytes{state="dead"} 10000',
+    "kvorum_damaged_entries 1",
+    "kvorum_mended_entries_total 4",
+    "kvorum_scrub_read_bytes_total 10000",
+    "kvorum_scrub_late_seconds 2",
   ]);
 });
 

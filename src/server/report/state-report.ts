@@ -45,6 +45,7 @@ export function statusReport(server: RespServer): StatusReport {
   const mayVote = nodes.filter(({ isReplica }) => !isReplica);
   const room = node.room();
   const ends = certificates.map(({ endsAtMs }) => endsAtMs);
+  const values = node.values();
   return {
     nodeId: identity.nodeId,
     role: report.role(),
@@ -57,8 +58,9 @@ export function statusReport(server: RespServer): StatusReport {
     version: identity.version,
     usedBytes: usedBytes(node),
     residentBytes: node.process().rssBytes,
-    diskBytes: node.values()?.diskBytes ?? null,
     ...(room !== null && { room }),
+    diskBytes: values?.diskBytes ?? null,
+    ...(values !== null && { scrub: values.scrub }),
     keys: keyCount(node.keyspace()),
     writeRefusal: backend.writeRefusal(true) ?? "",
     isLogFull: !node.log().healthy,

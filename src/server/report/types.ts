@@ -114,6 +114,19 @@ export interface BackupReport {
   readonly isOld: boolean;
 }
 
+/** How far a node is with reading its values on disk through, and what was damaged. */
+export interface ScrubReport {
+  /** Of the present round, from 0 to 1. */
+  readonly doneRatio: number;
+  /** For how long the next part has been due. */
+  readonly lateMs: number;
+  /** These two since the node's start. */
+  readonly readBytes: number;
+  readonly mendedEntries: number;
+  /** Values, and groups of keys, that are known to be damaged and are not mended. */
+  readonly damagedEntries: number;
+}
+
 /** The feed of changes at one node. */
 export interface FeedReport {
   /** The setting `log-keep`; null: it is off, and there is no feed. */
@@ -296,6 +309,8 @@ export interface StatusReport extends LogProgress {
   readonly diskBytes: number | null;
   /** Missing at earlier releases, and right after a start. */
   readonly room?: RoomView;
+  /** Missing: all values are in memory, or an earlier release does not say. */
+  readonly scrub?: ScrubReport;
   readonly keys: number;
   /** What clients are told that write; empty while all is well. */
   readonly writeRefusal: string;

@@ -73,6 +73,7 @@ export const fakeValues: ValuesView = {
   limitBytes: 1_000_000,
   diskBytes: 50_000,
   liveDiskBytes: 40_000,
+  scrub: { doneRatio: 0.25, lateMs: 2_000, readBytes: 10_000, mendedEntries: 4, damagedEntries: 1 },
 };
 
 const identity: NodeIdentity = {

@@ -35,6 +35,8 @@ export const FrameType = {
   forwardsLeft: 24,
   feedRequest: 25,
   feedReply: 26,
+  mendRequest: 27,
+  mendReply: 28,
   ping: 240,
   pong: 241,
   pieceFirst: 242,
@@ -99,6 +101,14 @@ export const FeedQuestion = {
   changes: 0,
   keys: 1,
   stretches: 2,
+} as const;
+
+/** `MendOutcome` of the schema. */
+export const MendOutcome = {
+  mendUnable: 0,
+  mendGiven: 1,
+  mendChanged: 2,
+  mendTooLong: 3,
 } as const;
 
 /** `RaftMessage` of the schema. */
@@ -996,6 +1006,8 @@ export interface NodeHeartbeat {
   readonly usage: NodeUsage | undefined;
   readonly isBusy: boolean;
   readonly isDiskFull: boolean;
+  readonly statelessShards: readonly number[];
+  readonly isOnDisk: boolean;
 }
 
 /** Reads a `NodeHeartbeat`; what is missing is zero, empty or undefined. */
@@ -1014,6 +1026,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     usage: undefined,
     isBusy: false,
     isDiskFull: false,
+    statelessShards: [],
+    isOnDisk: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1030,6 +1044,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 11) obj.usage = readNodeUsage(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 12) obj.isBusy = pbf.readBoolean();
     else if (field === 14) obj.isDiskFull = pbf.readBoolean();
+    else if (field === 13) pbf.readPackedVarint(obj.statelessShards);
+    else if (field === 15) obj.isOnDisk = pbf.readBoolean();
   }
   return obj;
 }
@@ -1049,6 +1065,8 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.usage) pbf.writeMessage(11, writeNodeUsage, obj.usage);
   if (obj.isBusy) pbf.writeBooleanField(12, obj.isBusy);
   if (obj.isDiskFull) pbf.writeBooleanField(14, obj.isDiskFull);
+  if (obj.statelessShards) pbf.writePackedVarint(13, obj.statelessShards as number[]);
+  if (obj.isOnDisk) pbf.writeBooleanField(15, obj.isOnDisk);
 }
 
 /** `NodeUsage` of the schema. */
@@ -1673,4 +1691,96 @@ export function writeFeedReply(obj: FeedReply, pbf: PbfWriter): void {
   if (obj.cursor) pbf.writeVarintField(6, obj.cursor);
   if (obj.stretches) pbf.writePackedVarint(7, obj.stretches as number[]);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
+}
+
+/** `MendRequest` of the schema. */
+export interface MendRequest {
+  readonly request: number;
+  readonly shard: number;
+  readonly database: number;
+  readonly slot: number;
+  readonly hashFrom: number;
+  readonly hashEnd: number;
+  readonly version: number;
+  readonly count: number;
+  readonly askerVersion: number;
+  readonly flushVersion: number;
+}
+
+/** Reads a `MendRequest`; what is missing is zero, empty or undefined. */
+export function readMendRequest(pbf: PbfReader, end?: number): MendRequest {
+  const obj: Filling<MendRequest> = {
+    request: 0,
+    shard: 0,
+    database: 0,
+    slot: 0,
+    hashFrom: 0,
+    hashEnd: 0,
+    version: 0,
+    count: 0,
+    askerVersion: 0,
+    flushVersion: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.shard = pbf.readVarint();
+    else if (field === 3) obj.database = pbf.readVarint();
+    else if (field === 4) obj.slot = pbf.readVarint();
+    else if (field === 5) obj.hashFrom = pbf.readVarint();
+    else if (field === 6) obj.hashEnd = pbf.readVarint();
+    else if (field === 7) obj.version = pbf.readVarint();
+    else if (field === 8) obj.count = pbf.readVarint();
+    else if (field === 9) obj.askerVersion = pbf.readVarint();
+    else if (field === 10) obj.flushVersion = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Writes a `MendRequest`, zeros and empties left out. */
+export function writeMendRequest(obj: MendRequest, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.shard) pbf.writeVarintField(2, obj.shard);
+  if (obj.database) pbf.writeVarintField(3, obj.database);
+  if (obj.slot) pbf.writeVarintField(4, obj.slot);
+  if (obj.hashFrom) pbf.writeVarintField(5, obj.hashFrom);
+  if (obj.hashEnd) pbf.writeVarintField(6, obj.hashEnd);
+  if (obj.version) pbf.writeVarintField(7, obj.version);
+  if (obj.count) pbf.writeVarintField(8, obj.count);
+  if (obj.askerVersion) pbf.writeVarintField(9, obj.askerVersion);
+  if (obj.flushVersion) pbf.writeVarintField(10, obj.flushVersion);
+}
+
+/** `MendReply` of the schema. */
+export interface MendReply {
+  readonly request: number;
+  readonly shard: number;
+  readonly outcome: number;
+  readonly records: Uint8Array | undefined;
+}
+
+/** Reads a `MendReply`; what is missing is zero, empty or undefined. */
+export function readMendReply(pbf: PbfReader, end?: number): MendReply {
+  const obj: Filling<MendReply> = {
+    request: 0,
+    shard: 0,
+    outcome: 0,
+    records: undefined,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.shard = pbf.readVarint();
+    else if (field === 3) obj.outcome = pbf.readVarint();
+    else if (field === 15) obj.records = pbf.readBytes();
+  }
+  return obj;
+}
+
+/** Writes a `MendReply`, zeros and empties left out. */
+export function writeMendReply(obj: MendReply, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.shard) pbf.writeVarintField(2, obj.shard);
+  if (obj.outcome) pbf.writeVarintField(3, obj.outcome);
+  if (obj.records != null) pbf.writeBytesField(15, obj.records);
 }

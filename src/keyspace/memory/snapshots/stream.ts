@@ -259,6 +259,7 @@ export class SnapshotStream {
       if (outcome === AS_RECORDS && !this.#walkLeaf(end)) return false;
       pin.hash = end;
       if (steps <= 0 || this.#leaves?.isFull === true) return false;
+      if (this.#ahead?.isUsedUp() === true) return false;
     }
     return this.#images.length === 0 && this.#leaves?.isWriting !== true;
   }

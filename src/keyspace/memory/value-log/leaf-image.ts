@@ -8,12 +8,15 @@ import { entryFormOf } from "../collections/root.ts";
 import {
   DATABASE_MASK,
   DATABASE_SHIFT,
+  FIELD_BYTES,
   FLAG_IMAGE,
   FLAG_LOGGED,
+  FLAG_LONG_KEY,
   FLAG_TIME,
   FLAG_TIMED_FIELDS,
   FLAG_TREE,
   FLAG_USED,
+  HEADER_BYTES,
   TYPE_COLD,
   TYPE_MASK,
   WORD_NEXT,
@@ -31,7 +34,7 @@ import {
   WORD_PREFIX,
   WORD_SLOT,
 } from "../tables/table-page.ts";
-import { isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
+import { getPlace, isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
 import { ENTRY_HEAD_BYTES, type EntryPlace, sealEntry } from "./value-log.ts";
 
 const FORMAT = 1;
@@ -236,6 +239,24 @@ export function readImage(
     at += bytes;
   }
   return count;
+}
+
+/** Visits the places of the values that the records of an image have elsewhere in the log. */
+export function eachPlaceInImage(
+  entry: Uint8Array,
+  visit: (place: EntryPlace, hash: number) => void,
+): void {
+  const view = viewOf(entry);
+  const count = view.getUint32(ENTRY_HEAD_BYTES + 8, true);
+  let rowAt = ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES;
+  let at = rowAt + count * ROW_BYTES;
+  for (let number = 0; number < count; number++, rowAt += ROW_BYTES) {
+    const head = view.getInt32(at, true);
+    const fields = 1 + Number((head & FLAG_TIME) !== 0) + Number((head & FLAG_LONG_KEY) !== 0);
+    const keyAt = at + HEADER_BYTES + fields * FIELD_BYTES;
+    if ((head & TYPE_MASK) === TYPE_COLD) visit(getPlace(view, keyAt), view.getInt32(rowAt, true));
+    at += view.getUint32(rowAt + 4, true);
+  }
 }
 
 /** Whether a record has a later version than one that is given in two words. */

@@ -1,9 +1,15 @@
 // Goes over the leaves of all tables in turn, a little at a time, while they change.
-import { SLOT_COUNT } from "../../../base/slot.ts";
-import { DATABASE_COUNT } from "../../keyspace.ts";
+import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
+import { DATABASE_COUNT, type Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
-import { hashEndOf, leafOf } from "../tables/table-page.ts";
+import {
+  hashEndOf,
+  leafOf,
+  PAGE_DATABASE_SHIFT,
+  WORD_PREFIX,
+  WORD_SLOT,
+} from "../tables/table-page.ts";
 
 /**
  * Called for a leaf, cold or not, with its place in the table; may change its page, but no other.
@@ -24,6 +30,21 @@ export function leafAt(store: Store, { db, slot, hash }: LeafPlace): number {
   const root = db.roots[slot]!;
   if (!store.holds(db) || root === 0) return 0;
   return leafOf(store.arena.words, root, hash | 0);
+}
+
+/** Where a leaf stands, cold or not. */
+export function placeOfLeaf({ arena, byId }: Store, leaf: number): LeafPlace {
+  const [words, base] = [arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2];
+  const db = byId[words[base]! >>> PAGE_DATABASE_SHIFT]!;
+  return { db, slot: words[base + WORD_SLOT]! & 0xffff, hash: words[base + WORD_PREFIX]! };
+}
+
+/** Where a record stands, or stood. */
+export function placeOfRecord(store: Store, ref: Ref): LeafPlace {
+  const { arena, byId } = store;
+  const [view, at, length] = [arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref)];
+  const db = byId[arena.databaseOf(ref)]!;
+  return { db, slot: slotOf(view, at, length), hash: store.hashOf(view, at, length) };
 }
 
 /** Leaves out the system's own database, which stays in memory. */

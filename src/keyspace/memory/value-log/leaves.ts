@@ -17,7 +17,7 @@ import {
 } from "../tables/table-page.ts";
 import type { EntryReader } from "./entry-reader.ts";
 import { eachEntry, isImageOf, readImage, recordsOf, summaryOf } from "./leaf-image.ts";
-import type { LeafPlace } from "./leaf-walk.ts";
+import { type LeafPlace, placeOfLeaf } from "./leaf-walk.ts";
 import { byPlace, type EntryPlace } from "./value-log.ts";
 
 /** How often what a command needed was in memory, or had to be read. */
@@ -70,7 +70,8 @@ export class Leaves {
     const words = this.#store.arena.words[cold >>> 16]!;
     const base = (cold & 0xffff) << 2;
     const isRight = (entry: Uint8Array): boolean => isImageOf(words, base, entry);
-    const entry = this.#reader.now(imageOf(words, base), isRight, true);
+    const ownerOf = (): LeafPlace => placeOfLeaf(this.#store, cold);
+    const entry = this.#reader.now(imageOf(words, base), isRight, ownerOf, true);
     this.#uses.awaited++;
     return this.#enter(cold, entry);
   }
@@ -94,7 +95,7 @@ export class Leaves {
     // The page may be another one's when it comes.
     const header = words.slice(base, base + PAGE_HEADER_WORDS);
     return this.#reader.fetch(
-      place,
+      { db, slot, hash, place },
       (entry) => isImageOf(header, 0, entry),
       (entry) => this.#arrive(db, slot, hash, place, entry),
     );

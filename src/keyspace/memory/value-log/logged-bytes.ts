@@ -134,6 +134,16 @@ export function putPlace(view: DataView, keyAt: number, place: EntryPlace, flags
   view.setInt32(at + WORD_FLAGS * 4, flags, true);
 }
 
+/** Reads what {@link putPlace} has written. */
+export function getPlace(view: DataView, keyAt: number): EntryPlace {
+  const at = keyAt - FIELD_WORDS * 4;
+  return {
+    file: view.getUint32(at + WORD_FILE * 4, true),
+    offset: view.getUint32(at + WORD_OFFSET * 4, true),
+    length: view.getUint32(at + WORD_LENGTH * 4, true),
+  };
+}
+
 /** Type of a value that is in the log alone. */
 export function typeInLog(arena: Arena, ref: Ref): number {
   return entryFlagsOf(arena, ref) & ENTRY_TYPE_MASK;

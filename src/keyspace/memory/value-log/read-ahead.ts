@@ -5,10 +5,10 @@ import type { Database } from "../tables/database.ts";
 import type { Pin } from "../snapshots/pins.ts";
 import type { Store } from "../store.ts";
 import { hashEndOf, isColdLeaf, leafOf, WORD_COUNT } from "../tables/table-page.ts";
+import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry } from "./leaf-image.ts";
 import { type LeafPlace, LeafWalk } from "./leaf-walk.ts";
 import { placeOf } from "./logged-bytes.ts";
-import type { EntryPlace } from "./value-log.ts";
 
 /** Records that are looked at in one go, and bytes of their values. */
 const RECORDS_MAX = 8192;
@@ -23,6 +23,8 @@ export class KeysAhead {
   #at = 0;
   #slot = 0;
   #hash = 0;
+  /** Values were read, and the walk has not come to their end. */
+  #isLeading = false;
 
   constructor(store: Store, pin: Pin, withValues: boolean) {
     this.#store = store;
@@ -40,7 +42,18 @@ export class KeysAhead {
     const cold = this.#findCold();
     if (!this.#withValues) return cold.length === 0 ? null : residency.leaves.fetchAll(cold);
     this.#begin();
+    this.#isLeading = true;
     return cold.length === 0 ? this.#readValues() : this.#readLater(cold);
+  }
+
+  /**
+   * True, once, when the walk has come to the end of what was read. It should {@link read} again:
+   * damage that it meets by itself ends it, and what is read ahead is mended first.
+   */
+  isUsedUp(): boolean {
+    if (!this.#isLeading || this.#isAhead()) return false;
+    this.#isLeading = false;
+    return true;
   }
 
   #begin(): void {
@@ -74,14 +87,14 @@ export class KeysAhead {
 
   #readValues(): Promise<void> | null {
     const { arena, residency } = this.#store;
-    const places: EntryPlace[] = [];
+    const places: OwnedEntry[] = [];
     let bytes = 0;
     let left = RECORDS_MAX;
     this.#eachLeaf((db, slot, hash, count) => {
-      eachEntry(arena, leafOf(arena.words, db.roots[slot]!, hash | 0), (ref) => {
+      eachEntry(arena, leafOf(arena.words, db.roots[slot]!, hash | 0), (ref, own) => {
         if (!arena.isCold(ref)) return;
         const place = placeOf(arena, ref);
-        places.push(place);
+        places.push({ db, slot, hash: own, place });
         bytes += place.length;
       });
       left -= count;

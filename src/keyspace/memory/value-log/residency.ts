@@ -27,7 +27,7 @@ import {
 } from "./value-log.ts";
 import { dueSecondsOf } from "../tables/cold-page.ts";
 import { PageKind } from "../tables/table-page.ts";
-import { LeafWalk } from "./leaf-walk.ts";
+import { LeafWalk, placeOfRecord } from "./leaf-walk.ts";
 
 export class Residency {
   readonly uses: ValueUses = { hits: 0, fetched: 0, awaited: 0 };
@@ -65,7 +65,8 @@ export class Residency {
   /** What the log has of a record, at once. */
   entryOf(ref: Ref): Buffer {
     const { arena } = this.#store;
-    return this.reader.now(placeOf(arena, ref), (entry) => isEntryOf(arena, ref, entry, 0));
+    const isRight = (entry: Buffer): boolean => isEntryOf(arena, ref, entry, 0);
+    return this.reader.now(placeOf(arena, ref), isRight, () => placeOfRecord(this.#store, ref));
   }
 
   /** Puts the value back into a record of the table, at slot and hash of the last key. */
@@ -129,7 +130,7 @@ export class Residency {
     }
     const key = Buffer.from(keyOf(arena, ref));
     return this.reader.fetch(
-      place,
+      { db, slot, hash, place },
       (entry) => isEntryWith(key, entry, 0),
       (entry) => this.#arrive(db, slot, hash, place, entry),
     );

@@ -7,8 +7,9 @@ import { imageOf, isInFiles } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
 import { isColdLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
+import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry, hasPlace } from "./leaf-image.ts";
-import { leafAt, type LeafPlace, LeafWalk } from "./leaf-walk.ts";
+import { leafAt, type LeafPlace, LeafWalk, placeOfRecord } from "./leaf-walk.ts";
 import { placeOf } from "./logged-bytes.ts";
 import { BATCH_BYTES } from "./value-batch.ts";
 import { byPlace, ENTRY_HEAD_BYTES, type EntryPlace, keyLengthOf } from "./value-log.ts";
@@ -20,10 +21,7 @@ const COLD_LOOKS = 4;
 const LEAVES_MAX = 256;
 
 /** A value that is on its way from one file to another. */
-interface Moving {
-  readonly db: Database;
-  readonly place: EntryPlace;
-}
+type Moving = OwnedEntry;
 
 export class Rewriter {
   readonly #store: Store;
@@ -57,7 +55,7 @@ export class Rewriter {
       let to = from;
       while (to < taken.length && bytes < BATCH_BYTES) bytes += taken[to++]!.place.length;
       const moving = taken.slice(from, to);
-      const read = await log.readMany(moving.map(({ place }) => place));
+      const read = await this.#store.residency!.reader.readAll(moving);
       const entries = read.filter((entry) => entry !== null);
       if (entries.length > 0) {
         const { file, offset: start } = await log.append(Buffer.concat(entries));
@@ -115,7 +113,7 @@ export class Rewriter {
       if (!files.has(place.file)) return;
       isChanged = true;
       // What is in memory is written again when it leaves.
-      if (arena.isCold(ref)) moving.push({ db, place });
+      if (arena.isCold(ref)) moving.push({ ...placeOfRecord(this.#store, ref), db, place });
       else arena.logged.leave(arena, ref);
     });
     if (isChanged) tableGrowth.dropImage(leaf);

@@ -48,7 +48,7 @@ export interface ValueLog {
 /** What a client hears whose command needs a value that is damaged. */
 export const DAMAGED_VALUE_ERROR: string =
   "ERR the value of a key is damaged on the disk of this node, whose log names the file; " +
-  "try again if there are other nodes: one of them takes over";
+  "try again if there are other nodes: one of them mends it";
 
 /** For an entry that is whole, and not what its record says. */
 export function damagedValue({ file, offset }: EntryPlace): DbError {

@@ -1,0 +1,33 @@
+// What `kvorum status` says of values on disk: how far they are read through, and what is damaged.
+import type { ScrubReport } from "../../server/report/types.ts";
+import type { AskedNode } from "./cluster-status.ts";
+import { durationText } from "./transfer-words.ts";
+
+/** As the alert has it. */
+const LATE_MS = 24 * 3_600_000;
+
+function scrubsOf(nodes: readonly AskedNode[]): (readonly [number, ScrubReport])[] {
+  return nodes.flatMap(({ report }) =>
+    report?.scrub === undefined ? [] : [[report.nodeId, report.scrub] as const],
+  );
+}
+
+/** One line for all nodes with the engine on disk; none without any. */
+export function scrubWords(nodes: readonly AskedNode[]): string[] {
+  const parts = scrubsOf(nodes).map(([id, { doneRatio, lateMs }]) => {
+    const late = lateMs < LATE_MS ? "" : ` (${durationText(lateMs)} late)`;
+    return `node ${id} at ${Math.floor(doneRatio * 100)} %${late}`;
+  });
+  return parts.length === 0 ? [] : [`scrub of values on disk: ${parts.join(", ")}`];
+}
+
+/** A sentence for each node whose disk has damaged anything since its start. */
+export function damageWords(nodes: readonly AskedNode[]): string[] {
+  return scrubsOf(nodes).flatMap(([id, { damagedEntries, mendedEntries }]) => {
+    const all = damagedEntries + mendedEntries;
+    if (all === 0) return [];
+    const what = `the disk of node ${id} has damaged ${all} ${all === 1 ? "entry" : "entries"}`;
+    if (damagedEntries === 0) return [`${what}, and nothing is lost: look at that disk`];
+    return [`${what}, ${damagedEntries} not mended: commands that need those are refused there`];
+  });
+}

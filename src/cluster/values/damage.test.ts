@@ -1,0 +1,312 @@
+// Damaged entries in clusters on simulated machines: each costs itself, wherever it is met.
+import { afterEach, describe, expect, test } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
+import { invariant } from "../../base/invariant.ts";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { plant } from "../../base/testing/plant.ts";
+import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
+import { nameOf } from "../../keyspace/memory/value-log/value-files.ts";
+import type { EntryPlace } from "../../keyspace/memory/value-log/value-log.ts";
+import type { NodeRequest } from "../node-environment.ts";
+import type { KvorumNode } from "../node.ts";
+import { SimCluster } from "../testing/sim-cluster.ts";
+
+const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const;
+const KEYS = 60;
+const MENDED = "damaged data: mended";
+const GIVEN_UP = "damaged data: another copy takes the place of this one";
+const UNHELPED = "damaged data: no other copy can help, and commands that need it are refused";
+
+/** All in one slot, so that leaves have several keys; each third value stands in its leaf. */
+const keyOf = (number: number): string => `{a}${number}`;
+const valueOf = (number: number): string => `${number}:`.padEnd(number % 3 === 0 ? 20 : 900, "x");
+const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+
+class Trio {
+  readonly cluster = new SimCluster(5);
+
+  /** Node 1 is on disk, and leads. */
+  static async start(others: Partial<NodeRequest> = DISK): Promise<Trio> {
+    const trio = new Trio();
+    const { cluster } = trio;
+    cluster.boot(1, { node: DISK });
+    for (const number of [2, 3]) cluster.boot(number, { join: [1], node: others });
+    await cluster.untilVoters(3);
+    invariant(cluster.leader() === 1, "the first node leads");
+    for (let key = 0; key < KEYS; key++) {
+      const expiry = key % 2 === 0 ? [] : ["EX", "100000000"];
+      await cluster.run(1, "SET", keyOf(key), valueOf(key), ...expiry);
+    }
+    const members = Array.from({ length: 600 }, (_, at) => [String(at), `member ${at}`]);
+    await cluster.run(1, "ZADD", "{a}tree", ...members.flat());
+    await trio.rest();
+    return trio;
+  }
+
+  /** Until all has left memory, and a snapshot names it. */
+  async rest(numbers = [1, 2, 3]): Promise<void> {
+    await this.cluster.world.advance(3_000);
+    for (const each of numbers) await this.cluster.world.settle(this.node(each).saveSnapshot());
+  }
+
+  node(number: number): KvorumNode {
+    return this.cluster.machine(number).node!.node;
+  }
+
+  /** Flips a bit in the entry with the value of a key, or with its leaf. */
+  async damage(number: number, key: string, what: "value" | "leaf"): Promise<void> {
+    const { store } = this.node(number).system.replica.applier.keyspace;
+    const { leaves } = store.residency!;
+    const [db, bytes] = [store.databases[0]!, Buffer.from(key)];
+    store.noteKey(viewOf(bytes), 0, bytes.length);
+    const { slot, keyHash } = store;
+    const leaf = leaves.find(db, slot, keyHash);
+    invariant(leaf !== 0, "what is damaged has left memory");
+    let place: EntryPlace = leaves.placeOf(leaf);
+    if (what === "value") {
+      place = placeOf(store.arena, store.locate(db, bytes, viewOf(bytes), 0, bytes.length));
+      leaves.chill(db, store.table.leaf);
+    }
+    const { storage } = this.cluster.world.host(`n${number}`);
+    const path = `/data/values/shard-1/${nameOf(place.file)}`;
+    storage.flipBit(path, place.offset + place.length - 1);
+    await this.cluster.world.advance(1);
+  }
+
+  /** Machines that have said it. */
+  who(message: string): number[] {
+    return [1, 2, 3].filter((number) => this.cluster.machine(number).said(message));
+  }
+}
+
+/** Reads all data: any damage that is left fails it. */
+async function expectEqual({ cluster }: Trio): Promise<void> {
+  await cluster.untilEqual();
+  expect(new Set(cluster.digests()).size).toBe(1);
+  for (const number of [1, 2, 3]) expect(cluster.machine(number).fatal).toBeNull();
+}
+
+afterEach(() => changeLimits({}));
+
+describe.each(["value", "leaf"] as const)("a damaged %s", (what) => {
+  test("on each of three nodes is mended while writes need it", async () => {
+    const trio = await Trio.start();
+    const { cluster } = trio;
+    const { term } = trio.node(1).system.replica.raft;
+    const keys = [1, 20, 32];
+    for (const [at, key] of keys.entries()) await trio.damage(at + 1, keyOf(key), what);
+    const startMs = trio.node(1).environment.clock.monotonicMs();
+    for (const key of keys) {
+      expect(await cluster.run(2, "APPEND", keyOf(key), "!")).toBe(":901\r\n");
+    }
+    await expectEqual(trio);
+    expect(trio.node(1).environment.clock.monotonicMs() - startMs).toBeLessThan(500);
+    expect(trio.who(MENDED)).toEqual([1, 2, 3]);
+    expect(trio.who(GIVEN_UP)).toEqual([]);
+    expect(trio.node(1).system.replica.raft.term).toBe(term);
+  });
+
+  test("comes from a copy in memory, and stays mended after a start", async () => {
+    const trio = await Trio.start({ engine: "memory" });
+    const { cluster } = trio;
+    await trio.damage(1, "{a}tree", what);
+    // As a session waits for it.
+    const key = Buffer.from("{a}tree");
+    const { keyspace } = trio.node(1).system.replica.applier;
+    await cluster.world.settle(keyspace.fetch(0, viewOf(key), 0, key.length)!);
+    expect(await cluster.run(1, "ZSCORE", "{a}tree", "member 599")).toBe(bulk("599"));
+    await cluster.world.advance(2_000);
+    cluster.kill(1);
+    cluster.boot(1, { node: DISK });
+    await cluster.until("it is back", () => cluster.machine(1).node !== null);
+    await expectEqual(trio);
+    expect(trio.who(GIVEN_UP)).toEqual([]);
+  });
+
+  test("at the leader does not keep a new node from its data", async () => {
+    const trio = await Trio.start();
+    const { cluster } = trio;
+    await trio.damage(1, keyOf(1), what);
+    trio.node(3).system.replica.raft.loseState();
+    await cluster.until("a state", () => cluster.machine(3).said("snapshot installed"));
+    await expectEqual(trio);
+    expect(trio.who("snapshot not sent")).toEqual([]);
+    expect(trio.who(GIVEN_UP)).toEqual([]);
+  });
+
+  test("that nobody reads is found by the scrub, which fills no cache", async () => {
+    changeLimits({ scrubRoundMs: 30_000 });
+    const trio = await Trio.start();
+    await trio.damage(2, keyOf(1), what);
+    const { uses } = trio.node(3).system.replica.applier.keyspace.store.residency!;
+    const before = { ...uses };
+    await trio.cluster.world.advance(31_000);
+    expect(trio.who(MENDED)).toEqual([2]);
+    expect(trio.node(2).damage).toMatchObject({ mended: 1, unmended: 0 });
+    const { scrub } = trio.node(3).damage;
+    expect(scrub!.readBytes).toBeGreaterThan((KEYS * 900 * 2) / 3);
+    expect(scrub!.lateMs).toBeLessThan(1_000);
+    // But for what node 2 has asked for.
+    expect(uses.fetched).toBe(before.fetched);
+    expect(uses.awaited - before.awaited).toBeLessThan(2);
+    await expectEqual(trio);
+  });
+
+  /** Node 1 applies a write to what is damaged there when the others have done so long ago. */
+  async function meetLate(
+    others: Partial<NodeRequest> = DISK,
+    more?: (trio: Trio) => Promise<void>,
+  ): Promise<Trio> {
+    const trio = await Trio.start(others);
+    const { raft } = trio.node(1).system.replica;
+    raft.transferLeadership(trio.node(2).identity.nodeId);
+    await trio.cluster.untilLeader(1);
+    await trio.cluster.untilEqual();
+    raft.holdApplying();
+    await trio.cluster.run(2, "APPEND", keyOf(1), "!");
+    await more?.(trio);
+    await trio.cluster.world.advance(3_000);
+    await trio.damage(1, keyOf(1), what);
+    raft.resumeApplying();
+    return trio;
+  }
+
+  test.each([DISK, { engine: "memory" }] as const)(
+    "that all others have changed since comes from what they have kept: $engine",
+    async (others) => {
+      const trio = await meetLate(others, async (late) => {
+        const { cluster } = late;
+        // So few data would be written anew in a moment.
+        late.node(2).system.values?.hold();
+        await late.damage(1, "{a}tree", "value");
+        await cluster.run(2, "ZINCRBY", "{a}tree", "1", "member 7");
+        for (let key = 0; key < KEYS; key += 3) {
+          await cluster.run(2, "RENAME", keyOf(key + 2), keyOf(key + KEYS));
+          await cluster.run(2, "APPEND", keyOf(key), "!");
+          await cluster.run(2, "DEL", keyOf(key + 4));
+        }
+      });
+      await expectEqual(trio);
+      expect(trio.who(MENDED)).toEqual([1]);
+      expect(trio.who(GIVEN_UP)).toEqual([]);
+    },
+  );
+
+  test("of which they have kept nothing costs the state, as the last resort", async () => {
+    changeLimits({ formerRecordBytesMax: 0 });
+    const trio = await meetLate();
+    await expectEqual(trio);
+    expect(trio.who(GIVEN_UP)).toEqual([1]);
+  });
+
+  test("whose former values have left the files of the others does so, too", async () => {
+    const trio = await meetLate(DISK, async (late) => {
+      for (let key = 0; key < KEYS; key++) await late.cluster.run(2, "SET", keyOf(key), "short");
+      await late.cluster.run(2, "DEL", "{a}tree");
+      for (let key = 0; key < 100; key++) await late.cluster.run(2, "SET", `b${key}`, valueOf(1));
+      await late.rest([2, 3]);
+      await late.rest([2, 3]);
+    });
+    await expectEqual(trio);
+    expect(trio.who(GIVEN_UP)).toEqual([1]);
+  });
+
+  test("mendedFromAhead: a write happens twice", async () => {
+    plant("mendedFromAhead");
+    const trio = await meetLate();
+    await trio.cluster.untilEqual();
+    expect(new Set(trio.cluster.digests()).size).toBe(2);
+  });
+
+  /** Of the others only one is there, which has not applied the last write to it. */
+  async function askBehind(): Promise<[Trio, string]> {
+    const trio = await Trio.start();
+    trio.cluster.kill(3);
+    trio.node(2).system.replica.raft.holdApplying();
+    await trio.cluster.run(1, "SET", keyOf(2), valueOf(4));
+    await trio.rest([1]);
+    await trio.damage(1, keyOf(2), what);
+    await trio.cluster.run(1, "GET", keyOf(2));
+    await trio.cluster.world.advance(2_000);
+    return [trio, await trio.cluster.run(1, "GET", keyOf(2))];
+  }
+
+  test("is not taken from a copy that is behind, until it has caught up", async () => {
+    const [trio, reply] = await askBehind();
+    expect(reply).toMatch(/^-ERR the value of a key is damaged/);
+    expect(trio.who(UNHELPED)).toEqual([1]);
+    expect(trio.node(1).damage.unmended).toBe(1);
+    trio.node(2).system.replica.raft.resumeApplying();
+    await trio.cluster.world.advance(6_000);
+    expect(await trio.cluster.run(1, "GET", keyOf(2))).toBe(bulk(valueOf(4)));
+    expect(trio.who(GIVEN_UP)).toEqual([]);
+  });
+
+  test("mendedFromBehind: an acknowledged write is lost", async () => {
+    plant("mendedFromBehind");
+    const [, reply] = await askBehind();
+    expect(reply).toBe(bulk(valueOf(2)));
+  });
+});
+
+test("rewriting has a value mended that it meets", async () => {
+  const trio = await Trio.start();
+  const { cluster } = trio;
+  // Its file is closed when others have followed it.
+  for (let key = 0; key < 200; key++) await cluster.run(1, "SET", `b${key}`, valueOf(1));
+  await trio.rest();
+  await trio.damage(2, "b7", "value");
+  for (let key = 8; key < 200; key++) await cluster.run(1, "DEL", `b${key}`);
+  await cluster.until("it is mended", () => cluster.machine(2).said(MENDED));
+  await expectEqual(trio);
+  expect(trio.who(GIVEN_UP)).toEqual([]);
+});
+
+test("files that are damaged all over come back entry by entry, once one is missed", async () => {
+  const trio = await Trio.start();
+  const { cluster } = trio;
+  cluster.kill(2);
+  const { storage } = cluster.world.host("n2");
+  for (const path of storage.names.paths().filter((each) => each.endsWith(".values"))) {
+    const { length } = storage.contents(path);
+    for (let at = 0; at < length; at += 100) storage.flipBit(path, at);
+  }
+  cluster.boot(2, { node: DISK });
+  await cluster.world.advance(3_000);
+  await cluster.run(1, "APPEND", keyOf(1), "!");
+  await cluster.world.advance(5_000);
+  await expectEqual(trio);
+  expect(trio.who(GIVEN_UP)).toEqual([]);
+});
+
+test("what is too long to be sent costs states one after the other, and never all", async () => {
+  changeLimits({ mendBytesMax: 100 });
+  const trio = await Trio.start();
+  const { cluster } = trio;
+  await trio.damage(1, keyOf(1), "value");
+  await cluster.run(1, "GET", keyOf(1));
+  let mostLost = 0;
+  await cluster.until("a state", () => {
+    const lost = [1, 2, 3].filter((each) => trio.node(each).system.replica.raft.isStateLost);
+    mostLost = Math.max(mostLost, lost.length);
+    return cluster.machine(1).said("snapshot installed");
+  });
+  expect(mostLost).toBe(1);
+  await expectEqual(trio);
+});
+
+test("a copy keeps its state while another one says that it has none", async () => {
+  changeLimits({ mendBytesMax: 100 });
+  const trio = await Trio.start();
+  const { cluster } = trio;
+  // The leader cannot send its own: so node 3 stays without.
+  for (const number of [1, 2]) await trio.damage(number, keyOf(number), "value");
+  trio.node(3).system.replica.raft.loseState();
+  await cluster.world.advance(1_500);
+  expect(trio.node(2).heartbeats.lacksState(trio.node(3).identity.nodeId, 1)).toBe(true);
+  for (const number of [1, 2]) trio.node(number).damage.scrub!.hurry();
+  await cluster.world.advance(10_000);
+  expect(trio.who(GIVEN_UP)).toEqual([]);
+  await cluster.untilLeader();
+  expect(await cluster.run(1, "GET", keyOf(4))).toBe(bulk(valueOf(4)));
+});

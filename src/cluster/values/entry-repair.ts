@@ -1,0 +1,251 @@
+// Mends the damaged entries of one copy, each by itself, with what another copy has of it. A log
+// entry that needs one waits meanwhile, with those behind it.
+import type { DbError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { LogMessage } from "../../base/log-messages.ts";
+import type { Store } from "../../keyspace/memory/store.ts";
+import type { Damage } from "../../keyspace/memory/value-log/entry-reader.ts";
+import {
+  mendAlone,
+  mendWith,
+  type WantedRecords,
+  wantedFor,
+} from "../../keyspace/memory/value-log/mending.ts";
+import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import { membersOf } from "../../raft/conf-change.ts";
+import { MendOutcome } from "../../transport/generated/messages.ts";
+import type { MendReply } from "../../transport/peer-message.ts";
+import type { KvorumNode } from "../node.ts";
+import type { Shard } from "../shard.ts";
+import { appliedVersionOf, MEND_VERSION } from "./mend-answers.ts";
+import type { StateRepair } from "./state-repair.ts";
+
+/** What no copy has given at once is asked for so seldom; an answer is missed after so long. */
+const ASK_AGAIN_MS = 5_000;
+/** Entries that are looked after with one tick: a file that is gone had millions. */
+const REPAIRS_PER_TICK = 64;
+/** For the same reason the log has no more of each message than this in `LINES_MS`. */
+const LINES_MAX = 10;
+const LINES_MS = 10_000;
+/** Pause between snapshots that are saved because of what was mended. */
+const SAVE_PAUSE_MS = 5_000;
+
+/** One entry that is to be mended. */
+interface Repair {
+  readonly damage: Damage;
+  readonly sinceMs: number;
+  /** Lets those go on who wait for it. */
+  readonly release: () => void;
+  /** Questions without an answer, and the last answers; by node. */
+  readonly asked: Map<number, Question>;
+  readonly answers: Map<number, number>;
+  dueMs: number;
+  /** The log has said that nobody helps. */
+  isTold: boolean;
+}
+
+interface Question {
+  readonly request: number;
+  readonly repair: Repair;
+  readonly wanted: WantedRecords;
+  readonly sentMs: number;
+}
+
+export class EntryRepair {
+  readonly #node: KvorumNode;
+  readonly #shard: Shard;
+  readonly #state: StateRepair;
+  #store!: Store;
+  /** By their errors; who has waited longest for a turn comes first. */
+  readonly #repairs = new Map<DbError, Repair>();
+  readonly #questions = new Map<number, Question>();
+  /** What the next entry of the log waits for. */
+  #awaited: Repair | null = null;
+  /** The newest snapshot names an entry that was mended since: a start would meet it again. */
+  #isUnsaved = false;
+  #savedMs = Number.NEGATIVE_INFINITY;
+  readonly #lines = new Map<LogMessage, { sinceMs: number; count: number }>();
+
+  constructor(node: KvorumNode, shard: Shard, state: StateRepair) {
+    this.#node = node;
+    this.#shard = shard;
+    this.#state = state;
+  }
+
+  /** The shard has these data now. */
+  attach(store: Store): void {
+    this.close();
+    this.#store = store;
+    const { reader } = store.residency!;
+    reader.onDamaged = (damage) => (this.#store === store ? this.#begin(damage) : null);
+    for (const damage of reader.damages) void this.#begin(damage);
+  }
+
+  /** Nothing more is done for the present data. */
+  close(): void {
+    for (const repair of this.#repairs.values()) this.#end(repair);
+  }
+
+  get isIdle(): boolean {
+    return this.#repairs.size === 0 && !this.#isUnsaved;
+  }
+
+  /** Entries that are known to be damaged, and are not mended. */
+  get count(): number {
+    return this.#repairs.size;
+  }
+
+  get #nowMs(): number {
+    return this.#node.environment.clock.monotonicMs();
+  }
+
+  get #others(): number[] {
+    const { conf, id } = this.#shard.replica.raft;
+    return [...membersOf(conf)].filter((each) => each !== id);
+  }
+
+  /** May be called in the midst of a command. */
+  #begin(damage: Damage): Promise<void> | null {
+    const { scheduler } = this.#node.environment;
+    let release = (): void => {};
+    const ended = new Promise<void>((resolve) => (release = resolve));
+    const [sinceMs, asked, answers] = [this.#nowMs, new Map(), new Map()];
+    const repair = { damage, sinceMs, release, asked, answers, dueMs: sinceMs, isTold: false };
+    this.#repairs.set(damage.error, repair);
+    if (!this.#ask(repair)) scheduler.soon(() => this.#step(repair));
+    this.#node.wantTurn(this.#shard.replica);
+    if (this.#others.length === 0) return null;
+    scheduler.after(limits.mendWaitMsMax, release);
+    return ended;
+  }
+
+  /** The next entry of the log waits until this is mended. */
+  holdFor(error: DbError): void {
+    this.#awaited = this.#repairs.get(error)!;
+  }
+
+  /** With the shard's tick. */
+  tick(): void {
+    if (this.#shard.replica.raft.isStateLost) return;
+    if (this.#awaited !== null) this.#step(this.#awaited);
+    let left = Math.min(REPAIRS_PER_TICK, this.#repairs.size);
+    for (const [error, repair] of this.#repairs) {
+      if (left-- === 0) break;
+      this.#repairs.delete(error);
+      this.#repairs.set(error, repair);
+      if (repair !== this.#awaited && this.#nowMs >= repair.dueMs) this.#step(repair);
+    }
+    if (this.#isUnsaved) this.#save();
+  }
+
+  #step(repair: Repair): void {
+    const { damage, sinceMs, answers } = repair;
+    if (this.#repairs.get(damage.error) !== repair || this.#state.isTorn) return;
+    const outcome = this.#mendAlone(damage);
+    if (outcome === "mended") this.#onMended(repair, this.#node.identity.nodeId);
+    if (outcome === "unused") this.#end(repair);
+    if (outcome !== "needed") return;
+    const isLate = this.#nowMs - sinceMs >= limits.mendWaitMsMax || this.#others.length === 0;
+    if (isLate) repair.dueMs = this.#nowMs + ASK_AGAIN_MS;
+    this.#ask(repair);
+    if (!isLate) return;
+    const helps = (id: number): boolean => {
+      const [answer, version] = [answers.get(id), this.#node.versionOf(id)];
+      if (answer === MendOutcome.mendTooLong || (version > 0 && version < MEND_VERSION))
+        return true;
+      // Else the write that has changed it will come here, and may need nothing of it.
+      return answer === MendOutcome.mendChanged && repair === this.#awaited;
+    };
+    if (this.#state.resort(damage.error, helps) || repair.isTold) return;
+    repair.isTold = true;
+    this.#node.damage.onFound();
+    const text = "damaged data: no other copy can help, and commands that need it are refused";
+    this.#say("error", text, damage, {});
+  }
+
+  #mendAlone(damage: Damage): ReturnType<typeof mendAlone> {
+    try {
+      return mendAlone(this.#store, damage);
+    } catch (error) {
+      // Its leaf has a repair of its own now, which comes first.
+      if (isValueDamage(error)) return "needed";
+      throw error;
+    }
+  }
+
+  /** Asks all at once: a write may be about to change it at any of them. False: not as it is. */
+  #ask(repair: Repair): boolean {
+    const node = this.#node;
+    const { id: shard, replica } = this.#shard;
+    const wanted = wantedFor(this.#store, repair.damage, appliedVersionOf(replica.applier));
+    if (wanted === null) return false;
+    const sentMs = this.#nowMs;
+    for (const to of this.#others) {
+      const before = repair.asked.get(to);
+      if (before !== undefined && sentMs - before.sentMs < ASK_AGAIN_MS) continue;
+      if (node.versionOf(to) < MEND_VERSION) continue;
+      const request = node.damage.nextRequest();
+      if (!node.send(to, { kind: "mendRequest", request, shard, ...wanted })) continue;
+      if (before !== undefined) this.#questions.delete(before.request);
+      const question = { request, repair, wanted, sentMs };
+      repair.asked.set(to, question);
+      this.#questions.set(request, question);
+    }
+    return true;
+  }
+
+  onReply(from: number, { request, outcome, records }: MendReply): void {
+    const question = this.#questions.get(request);
+    if (question === undefined || this.#state.isTorn) return;
+    const { repair, wanted } = question;
+    this.#questions.delete(request);
+    repair.asked.delete(from);
+    const isGiven = outcome === MendOutcome.mendGiven;
+    if (isGiven && mendWith(this.#store, repair.damage, wanted, records!)) {
+      this.#onMended(repair, from);
+    } else repair.answers.set(from, isGiven ? MendOutcome.mendChanged : outcome);
+  }
+
+  #onMended(repair: Repair, from: number): void {
+    this.#isUnsaved = true;
+    this.#node.damage.mended++;
+    this.#node.damage.onFound();
+    this.#say("warn", "damaged data: mended", repair.damage, { from });
+    this.#end(repair);
+  }
+
+  #end(repair: Repair): void {
+    const { replica } = this.#shard;
+    this.#repairs.delete(repair.damage.error);
+    this.#store.residency!.reader.forget(repair.damage.place);
+    for (const { request } of repair.asked.values()) this.#questions.delete(request);
+    repair.release();
+    if (repair !== this.#awaited) return;
+    this.#awaited = null;
+    replica.raft.resumeApplying();
+    this.#node.wantTurn(replica);
+  }
+
+  #save(): void {
+    const { snapshots, upkeep } = this.#shard;
+    // One that runs may have passed the entry.
+    const isRunning = (): boolean => snapshots.saving;
+    if (isRunning() || this.#nowMs - this.#savedMs < SAVE_PAUSE_MS) return;
+    upkeep.saveInBackground();
+    if (!isRunning()) return;
+    this.#isUnsaved = false;
+    this.#savedMs = this.#nowMs;
+  }
+
+  #say(level: "warn" | "error", text: LogMessage, damage: Damage, more: object): void {
+    let lines = this.#lines.get(text);
+    if (lines === undefined || this.#nowMs - lines.sinceMs > LINES_MS) {
+      lines = { sinceMs: this.#nowMs, count: 0 };
+      this.#lines.set(text, lines);
+    }
+    if (lines.count++ >= LINES_MAX) return;
+    const { message: why, facts } = damage.error;
+    const all = { shard: this.#shard.id, slot: damage.slot, why, ...facts, ...more };
+    this.#node.environment.report(level, text, all);
+  }
+}

@@ -1,0 +1,45 @@
+// What a copy, on any engine, answers to one whose disk has damaged an entry.
+import { SLOT_COUNT } from "../../base/slot.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
+import type { FormerRecords } from "../../keyspace/memory/value-log/former-records.ts";
+import { recordsFor } from "../../keyspace/memory/value-log/mending.ts";
+import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
+import { MendOutcome } from "../../transport/generated/messages.ts";
+import type { MendReply, MendRequest } from "../../transport/peer-message.ts";
+import type { Shard } from "../shard.ts";
+
+/** From this version of the protocol on, nodes answer. */
+export const MEND_VERSION = 9;
+
+const OUTCOMES = {
+  behind: MendOutcome.mendUnable,
+  changed: MendOutcome.mendChanged,
+  tooLong: MendOutcome.mendTooLong,
+} as const;
+const UNABLE = { outcome: MendOutcome.mendUnable, records: undefined };
+
+/** The version that records have which the last applied entry has written. */
+export function appliedVersionOf({ appliedIndex, keyspace }: Applier): number {
+  return appliedIndex + keyspace.store.ownership.versionBase;
+}
+
+/** At once, whatever the disk takes: the next entry may overwrite what is asked for. */
+export function answerTo(
+  request: MendRequest,
+  shard: Shard | undefined,
+  former: FormerRecords,
+): Pick<MendReply, "outcome" | "records"> {
+  if (shard === undefined || shard.valueUpkeep?.isTorn === true) return UNABLE;
+  const { database, slot, hashEnd } = request;
+  if (database >= DATABASE_COUNT || slot >= SLOT_COUNT || hashEnd > 2 ** 32) return UNABLE;
+  const { applier } = shard.replica;
+  try {
+    const records = recordsFor(applier.keyspace.store, former, request, appliedVersionOf(applier));
+    if (typeof records === "string") return { outcome: OUTCOMES[records], records: undefined };
+    return { outcome: MendOutcome.mendGiven, records };
+  } catch (error) {
+    if (isValueDamage(error)) return UNABLE;
+    throw error;
+  }
+}

@@ -1,0 +1,80 @@
+// Brings what a log entry names into memory before any of it is applied: damage that is met in the
+// midst of an entry leaves a state that is of no use, and damage before it only has to be mended.
+import { viewOf } from "../../base/bytes.ts";
+import type { DbError } from "../../base/errors.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { operationLength } from "../../commands/log/operation.ts";
+import { visitSteps } from "../../commands/log/operation-keys.ts";
+import { visitWatched, watchedDatabase } from "../../commands/log/transaction.ts";
+import { visitKeys } from "../../commands/table.ts";
+import type { Ref } from "../../keyspace/keyspace.ts";
+import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
+import {
+  emptyHeader,
+  ENTRY_HEADER_BYTES,
+  readEntryHeader,
+} from "../../replica/apply/entry-header.ts";
+import type { Args } from "../../resp/args.ts";
+
+/** Writes that replace or remove a value without a look at it. */
+const BLIND: ReadonlySet<number> = new Set([
+  CommandId.del,
+  CommandId.expireKeys,
+  CommandId.mset,
+  CommandId.psetex,
+  CommandId.setex,
+  CommandId.unlink,
+]);
+const EXPIRY_WORDS = ["EX", "PX", "EXAT", "PXAT"];
+const header = emptyHeader();
+
+/**
+ * Why a normal entry cannot be applied now; null: all that it names is there.
+ *
+ * @param keep Gets each record that it names.
+ */
+export function damageBefore(
+  { keyspace, context }: Applier,
+  data: Uint8Array,
+  keep: ((database: number, ref: Ref) => void) | null,
+): DbError | null {
+  const { store } = keyspace;
+  const view = viewOf(data);
+  // Who tells of events looks at what was there.
+  const isObserved = context.observer !== null;
+  const bring = (database: number, offset: number, length: number, withValue: boolean): true => {
+    const db = store.databases[database]!;
+    store.noteKey(view, offset, length);
+    const ref = store.table.find(db.roots[store.slot]!, store.keyHash, view, offset, length);
+    if (ref === 0) return true;
+    keep?.(database, ref);
+    if (withValue && store.arena.isCold(ref)) store.withValue(db, ref);
+    return true;
+  };
+  const visit = (command: DataCommand, args: Args, database: number): void => {
+    const withValue = isObserved || !isBlind(command, args);
+    visitKeys(command.keys, args, (at) =>
+      bring(database, args.offset(at), args.length(at), withValue),
+    );
+    if (command.id !== CommandId.exec) return;
+    visitWatched(args, (at, length) => bring(watchedDatabase(data, at), at, length, true));
+  };
+  readEntryHeader(view, header);
+  try {
+    for (let left = header.operations, at = ENTRY_HEADER_BYTES; left > 0; left--) {
+      visitSteps(data, view, at, visit);
+      at += operationLength(view, at);
+    }
+  } catch (error) {
+    if (isValueDamage(error)) return error;
+    throw error;
+  }
+  return null;
+}
+
+function isBlind({ id }: DataCommand, args: Args): boolean {
+  if (id !== CommandId.set) return BLIND.has(id);
+  return args.count === 3 || (args.count === 5 && EXPIRY_WORDS.some((word) => args.is(3, word)));
+}

@@ -1,0 +1,77 @@
+// What the shards of a node share against damaged values: the scrub, the questions of other nodes,
+// and the figures for people.
+import { FormerRecords } from "../../keyspace/memory/value-log/former-records.ts";
+import { standsAlone } from "../../raft/conf-change.ts";
+import { type Entry, EntryType } from "../../raft/types.ts";
+import type { MendReply, MendRequest } from "../../transport/peer-message.ts";
+import type { KvorumNode } from "../node.ts";
+import type { Shard } from "../shard.ts";
+import { answerTo, appliedVersionOf } from "./mend-answers.ts";
+import { damageBefore } from "./needed-keys.ts";
+import { Scrub } from "./scrub.ts";
+
+export class NodeDamage {
+  /** Entries, since the start. */
+  mended = 0;
+  /** Null: all values are in memory. */
+  readonly scrub: Scrub | null;
+  readonly #node: KvorumNode;
+  readonly #former = new FormerRecords();
+  #lastRequest: number;
+
+  constructor(node: KvorumNode) {
+    this.#node = node;
+    this.#lastRequest = node.countsFrom;
+    this.scrub = node.options.engine === "disk" ? new Scrub(node) : null;
+  }
+
+  /** Entries that are known to be damaged, and are not mended. */
+  get unmended(): number {
+    let count = 0;
+    for (const { valueUpkeep } of this.#node.shards.values()) count += valueUpkeep?.unmended ?? 0;
+    return count;
+  }
+
+  /** Shards whose copies here have no state, or are getting one. */
+  get statelessShards(): number[] {
+    return [...this.#node.shards.values()]
+      .filter(({ replica, transfers }) => replica.raft.isStateLost || transfers.isReceiving)
+      .map(({ id }) => id);
+  }
+
+  /** Before each entry: keeps what it changes for other copies; false: it needs what is damaged. */
+  mayApply({ replica, valueUpkeep }: Shard, { type, data }: Entry): boolean {
+    const { applier, raft } = replica;
+    const { keyspace } = applier;
+    const { heartbeats, environment } = this.#node;
+    const keeps = heartbeats.hasPeersOnDisk;
+    if (type !== EntryType.normal || !(keeps || keyspace.hasColdValues)) return true;
+    // Its sessions refuse what is damaged, and there is nobody to wait for.
+    if (standsAlone(raft.conf, raft.id) && raft.conf.learners.length === 0) return true;
+    const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
+    const keep = keeps ? this.#former.keeper(keyspace.store, applied, nowMs) : null;
+    const error = damageBefore(applier, data, keep);
+    if (error !== null) valueUpkeep!.holdFor(error);
+    return error === null;
+  }
+
+  nextRequest(): number {
+    return ++this.#lastRequest;
+  }
+
+  /** An entry that is in use was damaged. */
+  onFound(): void {
+    this.scrub?.hurry();
+  }
+
+  onRequest(from: number, asked: MendRequest): void {
+    const { request, shard } = asked;
+    const answer = answerTo(asked, this.#node.shards.get(shard), this.#former);
+    // Who gets none asks again.
+    this.#node.send(from, { kind: "mendReply", request, shard, ...answer });
+  }
+
+  onReply(from: number, reply: MendReply): void {
+    this.#node.shards.get(reply.shard)?.valueUpkeep?.onMendReply(from, reply);
+  }
+}
