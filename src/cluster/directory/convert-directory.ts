@@ -18,7 +18,7 @@ import { findLog } from "../../wal/recovery.ts";
 import { replay } from "../../wal/replay.ts";
 import { type Identity, IDENTITY_FILE, loadNode, saveIdentity } from "./identity.ts";
 import { defaultNodeOptions, type Engine } from "../node-environment.ts";
-import { Recovery } from "./recovery.ts";
+import { type RecoveredShard, Recovery } from "./recovery.ts";
 import { RESERVE_FILE } from "../room/reserve-file.ts";
 import { takeDirectory } from "./take-directory.ts";
 
@@ -55,12 +55,7 @@ export async function convertDirectory(
   to: Engine,
 ): Promise<Conversion> {
   const { disk } = host;
-  const names = await disk.list(directory);
-  // Nothing is written into a folder that is somebody else's, not even a lock.
-  if (!names.includes(IDENTITY_FILE)) {
-    const what = names.length === 0 ? "is empty or does not exist" : "holds no data of a node";
-    throw new DbError("NOT_A_DATA_DIRECTORY", `${directory} ${what}`);
-  }
+  await requireDataDirectory(disk, directory);
   const lock = await takeDirectory(disk, directory);
   try {
     const { identity, engine: from } = (await loadNode(disk, directory))!;
@@ -73,12 +68,39 @@ export async function convertDirectory(
     await saveIdentity(disk, directory, identity, to);
     if (to === "memory") {
       for (const path of await listValues(disk, directory)) await disk.remove(path);
+      const names = await disk.list(directory);
       if (names.includes(RESERVE_FILE)) await disk.remove(`${directory}/${RESERVE_FILE}`);
     }
     return { directory, from, to, writtenBytes };
   } finally {
     await lock.release();
   }
+}
+
+/** @throws DbError `NOT_A_DATA_DIRECTORY`. */
+export async function requireDataDirectory(disk: Disk, directory: string): Promise<void> {
+  const names = await disk.list(directory);
+  // Nothing is written into a folder that is somebody else's, not even a lock.
+  if (!names.includes(IDENTITY_FILE)) {
+    const what = names.length === 0 ? "is empty or does not exist" : "holds no data of a node";
+    throw new DbError("NOT_A_DATA_DIRECTORY", `${directory} ${what}`);
+  }
+}
+
+/** What the log says of the shards that it begins behind a snapshot of: other ones do not count. */
+export async function recoverShards(
+  disk: Disk,
+  data: string,
+): Promise<Map<number, RecoveredShard>> {
+  const directory = `${data}/log`;
+  const log = await findLog(disk, directory);
+  const snapshots = await disk.list(`${data}/snapshots`);
+  if (log.segments.length === 0 && snapshots.length > 0) {
+    throw new DbError("LOG_LOST", `nothing is left of the log in ${directory}`, { directory });
+  }
+  const recovery = new Recovery();
+  await replay(log, recovery, () => null);
+  return new Map([...recovery.shards].filter(([, { snapshotIndex }]) => snapshotIndex > 0));
 }
 
 /** Files of the value log, of all shards. */
@@ -108,13 +130,13 @@ class Rewriting {
   async run(): Promise<number> {
     const writers = this.#writers;
     try {
-      const indexes = await this.#snapshotIndexes();
-      for (const [shard, index] of indexes) {
+      const shards = await recoverShards(this.#host.disk, this.#directory);
+      for (const [shard, { snapshotIndex: index }] of shards) {
         await this.#write(shard, index, (done) => {
-          this.#host.onProgress((writers.length - 1 + done) / indexes.size);
+          this.#host.onProgress((writers.length - 1 + done) / shards.size);
         });
       }
-      invariant(writers.length === indexes.size, "no snapshot is replaced before all are written");
+      invariant(writers.length === shards.size, "no snapshot is replaced before all are written");
       // One that holds its values is as good for the disk engine: it may end in the midst of this.
       for (const writer of writers) await writer.finish();
     } catch (error) {
@@ -122,20 +144,6 @@ class Rewriting {
       throw error;
     }
     return writers.reduce((sum, { bytesWritten }) => sum + bytesWritten, 0);
-  }
-
-  /** By shard the snapshot that the log begins behind: there may be others, which do not count. */
-  async #snapshotIndexes(): Promise<ReadonlyMap<number, number>> {
-    const directory = `${this.#directory}/log`;
-    const log = await findLog(this.#host.disk, directory);
-    const snapshots = await this.#host.disk.list(`${this.#directory}/snapshots`);
-    if (log.segments.length === 0 && snapshots.length > 0) {
-      throw new DbError("LOG_LOST", `nothing is left of the log in ${directory}`, { directory });
-    }
-    const recovery = new Recovery();
-    await replay(log, recovery, () => null);
-    const found = [...recovery.shards].map(([id, shard]) => [id, shard.snapshotIndex] as const);
-    return new Map(found.filter(([, index]) => index > 0));
   }
 
   async #write(shard: number, index: number, onProgress: (done: number) => void): Promise<void> {

@@ -17,6 +17,7 @@ import {
   FLAG_TREE,
   FLAG_USED,
   HEADER_BYTES,
+  KEY_LENGTH_SHIFT,
   TYPE_COLD,
   TYPE_MASK,
   WORD_NEXT,
@@ -252,11 +253,37 @@ export function eachPlaceInImage(
   let at = rowAt + count * ROW_BYTES;
   for (let number = 0; number < count; number++, rowAt += ROW_BYTES) {
     const head = view.getInt32(at, true);
-    const fields = 1 + Number((head & FLAG_TIME) !== 0) + Number((head & FLAG_LONG_KEY) !== 0);
-    const keyAt = at + HEADER_BYTES + fields * FIELD_BYTES;
+    const keyAt = at + keyOffsetOf(head);
     if ((head & TYPE_MASK) === TYPE_COLD) visit(getPlace(view, keyAt), view.getInt32(rowAt, true));
     at += view.getUint32(rowAt + 4, true);
   }
+}
+
+/** Visits what stands where a damaged image had its keys, and their hashes: none of it is sure. */
+export function eachRowOf(
+  bytes: Uint8Array,
+  count: number,
+  visit: (key: Uint8Array, hash: number) => void,
+): void {
+  const view = viewOf(bytes);
+  let rowAt = ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES;
+  let at = rowAt + count * ROW_BYTES;
+  for (
+    let left = count;
+    left > 0 && at + HEADER_BYTES <= bytes.length;
+    left--, rowAt += ROW_BYTES
+  ) {
+    const head = view.getInt32(at, true);
+    const keyAt = at + keyOffsetOf(head);
+    visit(bytes.subarray(keyAt, keyAt + (head >>> KEY_LENGTH_SHIFT)), view.getInt32(rowAt, true));
+    at += view.getUint32(rowAt + 4, true);
+  }
+}
+
+/** Where the key begins in a record with this first word. */
+function keyOffsetOf(head: number): number {
+  const fields = [FLAG_TIME, FLAG_LONG_KEY, FLAG_LOGGED].filter((flag) => (head & flag) !== 0);
+  return HEADER_BYTES + fields.length * FIELD_BYTES;
 }
 
 /** Whether a record has a later version than one that is given in two words. */

@@ -40,12 +40,13 @@ export interface WantedRecords {
 export type NoRecords = "behind" | "changed" | "tooLong";
 
 /** Who refers to a damaged entry: a leaf to its image (`ref` 0), or a record in it to its value. */
-interface Referrer {
+export interface Referrer {
   readonly leaf: number;
   readonly ref: Ref;
 }
 
-function referrerOf(store: Store, damage: Damage): Referrer | null {
+/** Null: nothing in memory does. */
+export function referrerOf(store: Store, damage: Damage): Referrer | null {
   const { arena } = store;
   const leaf = leafAt(store, damage);
   if (leaf === 0) return null;

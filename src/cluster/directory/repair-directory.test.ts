@@ -1,0 +1,93 @@
+// A lone node gives up what is damaged, names it, and has all else; a node with others does not.
+import { expect, test } from "vitest";
+import { SimCluster } from "../testing/sim-cluster.ts";
+import { ColdNode, valueOf } from "../testing/cold-node.ts";
+import { type Loss, repairDirectory } from "./repair-directory.ts";
+
+const KEYS = 60;
+
+async function repair(cluster: SimCluster): Promise<Loss[]> {
+  const host = cluster.world.host("n1");
+  const { disk, clock, scheduler } = host.start();
+  const losses: Loss[] = [];
+  const told = { onProgress: () => {}, onLoss: (loss: Loss) => void losses.push(loss) };
+  try {
+    const machine = { disk, clock, scheduler, cacheBytes: 1, ...told };
+    await cluster.world.settle(repairDirectory(machine, "/data"));
+  } finally {
+    host.kill();
+  }
+  return losses;
+}
+
+/** Flips a bit of a text wherever the files of values have it. */
+function damage(cluster: SimCluster, text: string): void {
+  const { storage } = cluster.world.host("n1");
+  for (const path of storage.names.paths().filter((each) => each.endsWith(".values"))) {
+    const bytes = storage.contents(path);
+    for (let at = bytes.indexOf(text); at !== -1; at = bytes.indexOf(text, at + 1)) {
+      storage.flipBit(path, at + text.length - 1);
+    }
+  }
+}
+
+/** Short values in one slot, half of them with an expiry, and long ones in others. */
+async function filled(): Promise<ColdNode> {
+  const node = new ColdNode();
+  await node.start();
+  await node.fill(5);
+  for (let at = 0; at < KEYS; at++) {
+    await node.run("set", `{a}${at}.`, "short", ...(at % 2 === 0 ? ["ex", "100000"] : []));
+  }
+  await node.save();
+  await node.run("set", "late", "in the log alone");
+  await node.kill();
+  return node;
+}
+
+test("a damaged value and a damaged leaf go, with the names that are legible", async () => {
+  const node = await filled();
+  damage(node.cluster, valueOf(3));
+  damage(node.cluster, "{a}7.");
+  expect((await node.check()).findings).toHaveLength(2);
+  const losses = await repair(node.cluster);
+  const named = losses.flatMap(({ keys }) => keys.map(String));
+  const count = losses.reduce((sum, loss) => sum + loss.count, 0);
+  expect(named).toContain("key:3");
+  expect(count).toBeGreaterThan(3);
+  expect(count).toBe(named.length + 1);
+  expect((await node.check()).findings).toEqual([]);
+  expect(await repair(node.cluster)).toEqual([]);
+  await node.start();
+  const all = [
+    ...Array.from({ length: 5 }, (_, at) => `key:${at}`),
+    ...Array.from({ length: KEYS }, (_, at) => `{a}${at}.`),
+    "late",
+  ];
+  const left = all.filter((key) => key !== "{a}7." && !named.includes(key));
+  const found = (await node.run("keys", "*")).split("\r\n").filter((line) => /^[^*$]/.test(line));
+  expect(found.toSorted()).toEqual(left.toSorted());
+  expect(await node.run("dbsize")).toBe(`:${left.length}\r\n`);
+  expect(await node.run("set", "{a}7.", "anew")).toBe("+OK\r\n");
+});
+
+test("files that are gone cost all that they had, and no more", async () => {
+  const node = await filled();
+  const { names } = node.storage;
+  for (const path of names.paths()) if (path.endsWith(".values")) names.remove(path);
+  const losses = await repair(node.cluster);
+  expect(losses.reduce((sum, { count }) => sum + count, 0)).toBe(KEYS + 5);
+  await node.start();
+  expect(await node.run("keys", "*")).toBe("*1\r\n$4\r\nlate\r\n");
+});
+
+test("a node with others gives up nothing", async () => {
+  const cluster = new SimCluster(3);
+  await cluster.form(3, 3, { engine: "disk", cacheBytes: 1 });
+  await cluster.run(1, "set", "key", valueOf(1));
+  await cluster.world.advance(2_000);
+  await cluster.world.settle(cluster.machine(1).node!.node.saveSnapshot());
+  cluster.kill(1);
+  damage(cluster, valueOf(1));
+  await expect(repair(cluster)).rejects.toThrow("other nodes may have shard 1");
+});

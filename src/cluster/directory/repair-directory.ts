@@ -1,0 +1,136 @@
+// `kvorum check --repair`: gives up the keys whose values, or leaves, are damaged on the disk of a
+// node without others, so that all else can be walked over, copied and converted again.
+import { Buffer } from "node:buffer";
+import { codeOf, DbError } from "../../base/errors.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import type { Damage } from "../../keyspace/memory/value-log/entry-reader.ts";
+import { type GivenUp, giveUp } from "../../keyspace/memory/value-log/giving-up.ts";
+import { ScrubWalk } from "../../keyspace/memory/value-log/scrub-walk.ts";
+import { nameOf, ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
+import { membersOf } from "../../raft/conf-change.ts";
+import { EntryType } from "../../raft/types.ts";
+import { Applier } from "../../replica/apply/applier.ts";
+import { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
+import { SnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
+import { SnapshotInstaller } from "../../replica/snapshots/snapshots.ts";
+import { defaultNodeOptions } from "../node-environment.ts";
+import { type ConversionHost, recoverShards, requireDataDirectory } from "./convert-directory.ts";
+import { type Identity, loadNode } from "./identity.ts";
+import type { RecoveredShard } from "./recovery.ts";
+import { takeDirectory } from "./take-directory.ts";
+
+/** Of a damaged entry so much is searched for keys. */
+const LEGIBLE_BYTES_MAX = 1024 * 1024;
+
+/** What one damaged entry has cost. */
+export interface Loss extends GivenUp {
+  readonly database: number;
+  readonly slot: number;
+}
+
+/** What a repair stands on. */
+export interface RepairHost extends ConversionHost {
+  /** Told before anything is given up for good. */
+  readonly onLoss: (loss: Loss) => void;
+}
+
+/**
+ * Writes the snapshots anew without what is damaged, shard by shard.
+ *
+ * @throws DbError `VALUE_CORRUPT` for a shard with other copies, which stays as it is; other
+ *   damage, with file and offset; `NOT_A_DATA_DIRECTORY`; `EBUSY` when a server uses the directory.
+ */
+export async function repairDirectory(host: RepairHost, directory: string): Promise<void> {
+  const { disk } = host;
+  await requireDataDirectory(disk, directory);
+  const lock = await takeDirectory(disk, directory);
+  try {
+    const { identity, engine } = (await loadNode(disk, directory))!;
+    if (engine === "memory") return;
+    const shards = [...(await recoverShards(disk, directory))];
+    for (const [done, [shard, recovered]] of shards.entries()) {
+      const onProgress = (part: number): void => host.onProgress((done + part) / shards.length);
+      await repairShard({ ...host, onProgress }, directory, identity, shard, recovered);
+    }
+  } finally {
+    await lock.release();
+  }
+}
+
+async function repairShard(
+  host: RepairHost,
+  directory: string,
+  { hashSeed: [seed0, seed1] }: Identity,
+  shard: number,
+  recovered: RecoveredShard,
+): Promise<void> {
+  const { disk, clock, scheduler, cacheBytes } = host;
+  const snapshots = new SnapshotStore(disk, scheduler, `${directory}/snapshots/shard-${shard}`);
+  const file = await snapshots.find(recovered.snapshotIndex);
+  // The sync that has failed rejects, too.
+  const environment = { disk, clock, onFatal: (): void => {} };
+  const folder = `${directory}/values/shard-${shard}`;
+  const values = await ValueFiles.open(environment, folder, defaultNodeOptions.segmentBytes);
+  try {
+    const keyspace = new MemoryKeyspace({ seed0, seed1, shard, valueLog: values });
+    const { store } = keyspace;
+    values.join(store.arena.logged);
+    const applier = new Applier(keyspace, appliedCommands);
+    const meta = await snapshots.read(file, new SnapshotInstaller(applier, cacheBytes));
+    const damages = await findDamage(keyspace, host.onProgress);
+    if (damages.length === 0) return;
+    const mayHaveChanged = recovered.tailAfter(meta.index).some(({ type }) => {
+      return type === EntryType.config;
+    });
+    if (membersOf(meta.conf).size > 1 || mayHaveChanged) throw notAlone(shard, damages[0]!);
+    for (const damage of damages) {
+      const lost = giveUp(store, damage, await bytesAt(host, folder, damage));
+      const database = store.databases.indexOf(damage.db);
+      if (lost.count > 0) host.onLoss({ ...lost, database, slot: damage.slot });
+      const excessBytes = keyspace.stats().liveBytes - cacheBytes;
+      if (excessBytes > 0) await keyspace.cooler!.cool(excessBytes);
+    }
+    await snapshots.save(new SnapshotStream(applier, meta, true), () => values.sync());
+  } finally {
+    await values.close();
+  }
+}
+
+async function findDamage(
+  { store }: MemoryKeyspace,
+  onProgress: (done: number) => void,
+): Promise<Damage[]> {
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    const walk = new ScrubWalk(store, slot);
+    for (let reading = walk.step(); reading !== null; reading = walk.step()) await reading;
+    onProgress(slot / SLOT_COUNT);
+  }
+  return [...store.residency!.reader.damages];
+}
+
+/** Keys that went at one copy alone would be there at the others. */
+function notAlone(shard: number, { error }: Damage): DbError {
+  const text =
+    `${error.message}, and other nodes may have shard ${shard}, which stays as it is. Start the ` +
+    "node: it gets what is damaged from them. If it is alone by now, run `kvorum snapshot` then, " +
+    "stop it, and repair again";
+  return new DbError("VALUE_CORRUPT", text, error.facts);
+}
+
+/** Whatever is in the place of an entry; nothing where the file is gone or cannot be read. */
+async function bytesAt({ disk }: RepairHost, folder: string, { place }: Damage): Promise<Buffer> {
+  const bytes = Buffer.alloc(Math.min(place.length, LEGIBLE_BYTES_MAX));
+  try {
+    const file = await disk.open(`${folder}/${nameOf(place.file)}`, { mode: "read" });
+    try {
+      return bytes.subarray(0, await file.read(bytes, 0, bytes.length, place.offset));
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    if (codeOf(error) !== "ENOENT" && codeOf(error) !== "EIO") throw error;
+    return Buffer.alloc(0);
+  }
+}
