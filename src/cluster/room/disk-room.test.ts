@@ -102,7 +102,8 @@ describe("a full disk", () => {
 
   test("serves again when room comes", async () => {
     const cluster = await lone(MIB);
-    const [keys] = await fill(cluster);
+    const [keys, refusal] = await fill(cluster);
+    expect(refusal).toMatch(DISK_FULL);
     await cluster.world.advance(5_000);
     storageOf(cluster).limitBytes += MIB;
     await untilWritable(cluster);
@@ -132,6 +133,7 @@ describe("a full disk", () => {
       cluster.boot(1, { node: { ...NODE, sync: "everysec", cacheBytes: 1 } });
       await cluster.untilLeader();
       await expectKeys(cluster, 0, keys, 7);
+      expect(cluster.machine(1).fatal).toBeNull();
     }
   });
 
@@ -212,7 +214,9 @@ describe("use on disk", () => {
       const writer = async (): Promise<void> => {
         const client = cluster.client(1);
         while (next < count) {
-          const names = Array.from({ length: together }, () => keyOf(keyAt(next++) % keys));
+          const from = next;
+          next += together;
+          const names = Array.from({ length: together }, (_, at) => keyOf(keyAt(from + at) % keys));
           const pairs = names.flatMap((name) => [name, valueOf(next, valueBytes)]);
           expect(await client.run("MSET", ...pairs)).toBe(OK);
           mostBytes = Math.max(mostBytes, storage.usedBytes);
