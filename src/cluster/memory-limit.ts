@@ -12,7 +12,8 @@ import {
 } from "../replica/removals/eviction-policy.ts";
 import { Evictor } from "../replica/removals/evictor.ts";
 import type { Replica } from "../replica/replica.ts";
-import { ValueCache } from "./values/value-cache.ts";
+import { DataOnDisk } from "./values/data-on-disk.ts";
+import type { ValueCache } from "./values/value-cache.ts";
 import type { Heartbeats } from "./heartbeats.ts";
 import type { KvorumNode } from "./node.ts";
 import type { Shard } from "./shard.ts";
@@ -31,11 +32,14 @@ const EXCESS_BYTES_MIN = 8 * 1024 * 1024;
 const AHEAD_PART = 1 / 16;
 /** So far above the limit eviction cannot keep up: clients wait for it. */
 const BEHIND_PART = 1 / 50;
-/** A cache of values so far above its limit takes no more writes. */
-const CACHE_EXCESS_PART = 1 / 4;
 /** Part of the limit that operations on their way may take near it, and what they may always. */
 const PENDING_PART = 1 / 32;
 const PENDING_BYTES_MIN = 64 * 1024;
+/** So many times less with the disk engine. */
+const LEAF_FACTOR = 4;
+
+/** With the disk engine, a key has a clock for each so many bytes of the cache: they take 8. */
+const CACHE_BYTES_PER_CLOCK = 256;
 
 /** So far above what its memory can address a shard takes no writes though eviction works. */
 const ADDRESSED_EXCESS = 1.05;
@@ -57,34 +61,24 @@ export class Memory {
   readonly #node: KvorumNode;
   readonly #shard: Shard;
   readonly #evictor: Evictor;
-  /** Memory for values that may leave it, where no limit is set; 0: they stay. */
-  readonly #cacheBytes: number;
   /** Where values may leave memory; null: all stay. */
   readonly cache: ValueCache | null;
+  readonly #onDisk = new DataOnDisk();
   /** Data as part of the limit when it was last looked at, if there was something to evict. */
   #filled = 0;
 
   constructor(node: KvorumNode, shard: Shard) {
     const { replica } = shard;
     const { incarnation, identities } = node.replicas;
-    const { clock, random, scheduler, report } = node.environment;
-    const cacheBytes = node.options.engine === "disk" ? node.options.cacheBytes : 0;
+    const { clock, random } = node.environment;
     this.#replica = replica;
     this.#clock = clock;
     this.#peers = node.heartbeats;
     this.#node = node;
     this.#shard = shard;
     this.access = new AccessClocks(incarnation);
-    this.#cacheBytes = cacheBytes;
-    const cache = {
-      keyspace: () => replica.applier.keyspace,
-      ownBytes: () => this.dataBytes,
-      allBytes: () => this.dataBytes + this.#otherBytes,
-      limitBytes: () => this.#cacheLimitBytes,
-      scheduler,
-      report,
-    };
-    this.cache = cacheBytes === 0 ? null : new ValueCache(cache);
+    this.cache = node.shardSet.cache;
+    if (this.cache !== null) replica.hold(false);
     const sessionId = identities.takeForCopy("evictor", replica.options.shard);
     this.#evictor = new Evictor(replica, sessionId, this.settings, this.access, random);
     // With the writes that need the room: an entry of its own would cost a write of the log.
@@ -108,8 +102,7 @@ export class Memory {
   attach(keyspace: MemoryKeyspace): void {
     keyspace.access = this.#accessKind === null ? null : this.access;
     const { residency } = keyspace.store;
-    if (this.cache !== null && residency !== null)
-      residency.leaves.onWarm = () => this.cache!.look();
+    if (this.cache !== null) residency!.reader.room = this.cache;
   }
 
   /** What the policy has to know of keys. */
@@ -131,13 +124,18 @@ export class Memory {
   }
 
   #tickAccess({ keys }: KeyspaceStats): void {
-    this.access.tick(this.#clock.monotonicMs(), keys);
+    const cacheBytes = (this.cache?.limitBytes ?? Infinity) / Math.max(1, this.#node.shards.size);
+    this.access.tick(this.#clock.monotonicMs(), Math.min(keys, cacheBytes / CACHE_BYTES_PER_CLOCK));
   }
 
   /** Looks how full memory is, and evicts when this node leads and that is too much. */
   maybeEvict(): void {
     this.#filled = 0;
-    if (this.#letsValuesGo()) return;
+    if (this.cache !== null) {
+      this.cache.look();
+      if (this.settings.maxDiskBytes > 0) this.#maybeEvictFromDisk();
+      return;
+    }
     const [limitBytes, partBytes] = [this.#nodeBytes(), this.#partBytes()];
     if (limitBytes === Infinity && partBytes === Infinity) return;
     const stats = this.#stats();
@@ -156,25 +154,38 @@ export class Memory {
     if (most > 0) this.#evictor.evict(most);
   }
 
-  /** Values leave memory instead of keys that go: true unless not even the keys fit. */
-  #letsValuesGo(): boolean {
-    const { cache } = this;
-    if (cache === null) return false;
-    cache.look();
-    if (cache.isStuck) return false;
-    // A cache is always full: clients wait only when values do not leave as quickly as they come.
-    this.#filled = 1 + this.#cacheExcessPart / 2;
-    return true;
+  /** With the disk engine a full memory is no reason for a key to go: only `maxdisk` is. */
+  #maybeEvictFromDisk(): void {
+    const stats = this.#stats();
+    if (!this.#hasVictims(stats)) return;
+    if (this.#accessKind !== null) this.#tickAccess(stats);
+    const { maxDiskBytes } = this.settings;
+    const bytes = this.#allDiskBytes;
+    this.#filled = bytes / maxDiskBytes;
+    if (bytes <= maxDiskBytes || !this.#evictor.ready || this.cache!.isFull) return;
+    this.#evictor.evict(((bytes - maxDiskBytes) * this.diskBytes) / bytes);
   }
 
-  get #cacheLimitBytes(): number {
-    return this.settings.maxMemoryBytes || this.#cacheBytes;
+  /** Bytes of this shard's keys and values in the value log. */
+  get diskBytes(): number {
+    return this.#onDisk.bytesOf(this.#replica.applier.keyspace);
   }
 
-  /** How far the cache is above its limit: 0 to 1, where no more writes are taken. */
-  get #cacheExcessPart(): number {
-    const mostBytes = Math.max(this.#cacheLimitBytes * CACHE_EXCESS_PART, EXCESS_BYTES_MIN);
-    return Math.max(0, this.cache!.allExcessBytes / mostBytes);
+  get #allDiskBytes(): number {
+    let bytes = 0;
+    for (const { memory } of this.#node.shards.values()) bytes += memory.diskBytes;
+    return bytes;
+  }
+
+  /** Whether writes that need room are refused for `maxdisk`: the same for all shards. */
+  get isAtMaxDisk(): boolean {
+    const { maxDiskBytes } = this.settings;
+    if (this.cache === null || maxDiskBytes === 0) return false;
+    const bytes = this.#allDiskBytes;
+    if (bytes <= maxDiskBytes) return false;
+    const all = [...this.#node.shards.values()];
+    const evicts = all.some(({ memory }) => memory.#hasVictims(memory.#stats()));
+    return !evicts || isFarAbove(bytes, maxDiskBytes);
   }
 
   #withAhead(bytes: number, limitBytes: number): number {
@@ -183,8 +194,13 @@ export class Memory {
 
   /** Bytes of operations that may be on their way: near the limit fewer than else. */
   get pendingBytesMax(): number {
-    if (this.#filled < 1 - AHEAD_PART) return Infinity;
-    return Math.max(PENDING_BYTES_MIN, this.#limitBytes() * PENDING_PART);
+    // A cache is always at its limit, and a short write holds the whole leaf of its key in it.
+    if (this.cache !== null) return this.#pendingBytesAt(this.cache.limitBytes) / LEAF_FACTOR;
+    return this.#filled < 1 - AHEAD_PART ? Infinity : this.#pendingBytesAt(this.#limitBytes());
+  }
+
+  #pendingBytesAt(limitBytes: number): number {
+    return Math.max(PENDING_BYTES_MIN, limitBytes * PENDING_PART);
   }
 
   /** Operations that each session may have open: where eviction falls behind, the least. */
@@ -194,7 +210,7 @@ export class Memory {
 
   /** Bytes of data here at which this node is full, or the first peer with the same data. */
   #nodeBytes(): number {
-    const isFree = this.settings.maxMemoryBytes === 0 || this.cache?.isStuck === false;
+    const isFree = this.settings.maxMemoryBytes === 0 || this.cache !== null;
     const ownBytes = isFree ? Infinity : this.settings.maxMemoryBytes;
     return Math.min(ownBytes, this.#peers.limitBytes());
   }
@@ -230,8 +246,9 @@ export class Memory {
    * @param bytesTaken What one of them needs, where that is known before.
    */
   refuses(bytesTaken = 0): boolean {
-    // Values that cannot leave, for the disk is full or slow, must not fill the machine's memory.
-    if (this.cache?.isStuck === false && this.#cacheExcessPart > 1) return true;
+    const { cache } = this;
+    // What cannot leave, for the disk is full, must not fill the machine's memory.
+    if (cache?.hasFailed === true && cache.excessBytes > 0) return true;
     if (this.#addressed > ADDRESSED_EXCESS) return true;
     // Asked for every burst of writes: without a limit anywhere nothing has to be added up.
     const [limitBytes, partBytes] = [this.#nodeBytes(), this.#partBytes()];
@@ -273,7 +290,7 @@ export class Memory {
   #pressurePermille(stats: KeyspaceStats): number {
     if (this.isAddressed) return Math.ceil(this.#addressed * FULL_PERMILLE);
     const { maxMemoryBytes } = this.settings;
-    if (maxMemoryBytes === 0 || this.cache?.isStuck === false) return 0;
+    if (maxMemoryBytes === 0 || this.cache !== null) return 0;
     // Where nothing makes room for them, operations on their way count too.
     const used =
       this.#evicts(stats) || this.#node.shardSet.hasVictimsBeside(this.#shard)
@@ -287,7 +304,12 @@ export class Memory {
     return this.#evicts(this.#stats());
   }
 
+  /** For room in memory. */
   #evicts(stats: KeyspaceStats): boolean {
+    return this.cache === null && this.#hasVictims(stats);
+  }
+
+  #hasVictims(stats: KeyspaceStats): boolean {
     const rule = evictionRules[this.settings.maxMemoryPolicy];
     return hasVictims(rule, stats) && !this.#node.keepsKeys();
   }

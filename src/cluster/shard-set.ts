@@ -24,6 +24,7 @@ import {
 } from "./sharding/shard-plan.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KvorumNode } from "./node.ts";
+import { ValueCache } from "./values/value-cache.ts";
 
 interface Changes {
   /** To be made here. */
@@ -37,6 +38,8 @@ interface Changes {
 }
 
 export class ShardSet {
+  /** What all of them have in memory, where data may leave it; null: all stays. */
+  cache: ValueCache | null = null;
   readonly byId: Map<number, Shard> = new Map();
   readonly tokens: KeptTokens = new KeptTokens(this.byId);
   /** On the disk that they share. */
@@ -85,6 +88,7 @@ export class ShardSet {
    */
   async restore(recovery: Recovery): Promise<void> {
     const { environment, identity, options } = this.#node;
+    if (options.engine === "disk") this.cache = new ValueCache(this.#node);
     const first = { id: FIRST_SHARD, voters: identity.firstVoters };
     await this.#make(first, recovery.shards.get(FIRST_SHARD));
     this.logKeeper = new LogKeeper(this.#node);

@@ -240,14 +240,12 @@ export class Shard implements ShardEntrance {
   /** Nothing is read or written any more. */
   async close(): Promise<void> {
     this.transfers.sender.close();
-    this.memory.cache?.close();
     await this.valueUpkeep?.close();
   }
 
   /** The same, and what only the value log has is gone. */
   async clearValues(): Promise<void> {
     this.transfers.sender.close();
-    this.memory.cache?.close();
     await this.valueUpkeep?.clear();
   }
 

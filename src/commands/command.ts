@@ -1,5 +1,5 @@
 // What a command is: one record of data and, for data commands, one function that applies it.
-import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { Keyspace, KeySpan } from "../keyspace/keyspace.ts";
 import type { Workbench } from "../keyspace/memory/slots/workbench.ts";
 import type { Args } from "../resp/args.ts";
 import type { Reply } from "../resp/reply.ts";
@@ -353,6 +353,13 @@ export interface DataCommand extends CommandDescription {
   readonly tellsTime?: boolean | undefined;
   /** Of a read whose work may be long: gives the same reply in steps. */
   readonly long?: LongForm | undefined;
+  /** Of a read that walks over keys: which; null for wrong arguments. */
+  readonly spanOf?: ((args: Args) => KeySpan | null) | undefined;
   /** Of a command that may wait until there is something to take. */
   readonly waits?: WaitForm | undefined;
+}
+
+/** What has to be in memory for a command to run without waiting for the disk. */
+export interface KeyNeed extends Pick<DataCommand, "keys" | "spanOf"> {
+  readonly withValues: boolean;
 }

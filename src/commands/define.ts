@@ -52,6 +52,7 @@ export function defineCommand(group: string, row: DataRow): DataCommand {
     bytesTaken: row.bytesTaken,
     tellsTime: row.tellsTime,
     long: row.long,
+    spanOf: row.spanOf,
     waits: row.waits,
   };
 }

@@ -7,7 +7,7 @@ import type { Command, Link, LinkSession, Listening, Repeat } from "../client/li
 import { type Message, ReceivedMessage } from "../client/message.ts";
 import { errorFrom, type Value, valueFrom, valueOrThrow } from "../client/values.ts";
 import { wrongArity } from "../commands/errors.ts";
-import type { CommandContext, DataCommand } from "../commands/command.ts";
+import type { CommandContext, DataCommand, KeyNeed } from "../commands/command.ts";
 import { isValueDamage } from "../keyspace/memory/value-log/value-log.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
@@ -105,16 +105,19 @@ export class NodeLink implements Link, ReplyTarget {
 
   /** Whether a key's value has to come into memory first. */
   isAway(key: string | Uint8Array): boolean {
+    const { hasColdValues } = this.#backend;
     return (
-      this.#backend.hasColdValues && this.#areAway(this.#get, this.words.encode(["GET", key]), true)
+      hasColdValues &&
+      this.#areAway(this.#direct.get("GET")!.need!, this.words.encode(["GET", key]))
     );
   }
 
   /** Then a session waits for it, or answers that it is damaged. */
-  #areAway({ keys }: DataCommand, args: Args, withValues: boolean): boolean {
+  #areAway(need: KeyNeed, args: Args): boolean {
     if (!this.#backend.hasColdValues) return false;
+    if (this.#backend.isCacheFull) return true;
     try {
-      return this.#backend.fetch(keys, DATABASE, args, withValues) !== null;
+      return this.#backend.fetch(need, DATABASE, args) !== null;
     } catch (error) {
       if (isValueDamage(error)) return true;
       throw error;
@@ -138,7 +141,7 @@ export class NodeLink implements Link, ReplyTarget {
     if (entry.mayBeLong && this.#backend.isLong(data, DATABASE, args)) {
       return this.#callShared(command, asBytes);
     }
-    if (entry.usesKeys && this.#areAway(data, args, entry.usesValues)) {
+    if (entry.need !== null && this.#areAway(entry.need, args)) {
       return this.#callShared(command, asBytes);
     }
     entry.calls++;

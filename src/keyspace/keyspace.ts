@@ -58,6 +58,11 @@ export interface ScanPosition {
   hash: number;
 }
 
+/** So many keys from a place on, in the order of a walk. */
+export interface KeySpan extends Readonly<ScanPosition> {
+  readonly keys: number;
+}
+
 /**
  * Hears what a write does to keys, the same on all copies of a shard, wherever records lie. Must
  * not touch the keyspace. Names are the listener's to keep.

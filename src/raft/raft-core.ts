@@ -363,6 +363,11 @@ export class Raft {
     this.#state.trustedFrom = Number.POSITIVE_INFINITY;
   }
 
+  /** Committed entries are handed out so many bytes at a time, and one entry; 0: none for now. */
+  limitApplying(bytes: number): void {
+    this.#state.applicableBytes = bytes;
+  }
+
   /** What was applied is damaged: until a snapshot replaces it, it leads nobody. */
   loseState(): void {
     loseState(this.#state);

@@ -175,8 +175,7 @@ export class ReadyBuilder {
     const { installing, isStateLost, config, commit, durable } = this.#raft;
     const { applyingBytes, applying, confIndexes } = this.#raft;
     if (this.#raft.isApplyingHeld) return applying;
-    if (isStateLost || installing !== 0 || applyingBytes >= config.applyingBytesMax)
-      return applying;
+    if (isStateLost || installing !== 0 || applyingBytes >= this.#applyingBytesMax) return applying;
     let index = config.applyBeforePersist ? commit : Math.min(commit, durable.persistedIndex);
     const conf = confIndexes[0];
     if (conf === undefined || conf > index) return index;
@@ -187,12 +186,16 @@ export class ReadyBuilder {
     return index;
   }
 
+  get #applyingBytesMax(): number {
+    return Math.min(this.#raft.config.applyingBytesMax, this.#raft.applicableBytes);
+  }
+
   #takeCommitted(): void {
     const raft = this.#raft;
     const { committed } = this.#work;
     committed.length = 0;
     const last = this.#applicableUpTo();
-    while (raft.applying < last && raft.applyingBytes < raft.config.applyingBytesMax) {
+    while (raft.applying < last && raft.applyingBytes < this.#applyingBytesMax) {
       const entry = raft.log.get(raft.applying + 1);
       committed.push(entry);
       raft.applying = entry.index;

@@ -63,6 +63,8 @@ export class RaftState {
   /** Handed to the shell for applying. */
   applying: Index;
   applyingBytes = 0;
+  /** The shell takes no more than this at a time, and one entry; 0: none now. */
+  applicableBytes: number = Number.POSITIVE_INFINITY;
   /** `config` entries in the log that are not applied yet, rising. */
   confIndexes: Index[] = [];
   /** What was applied is damaged: see `lost-state.ts`. */

@@ -1,6 +1,7 @@
 // One shard on one node: feeds the consensus core, the log and the state machine, and answers who
 // asked.
 import { invariant } from "../base/invariant.ts";
+import { limits } from "../base/limits/limits.ts";
 import { plantedBugs } from "../base/planted-bugs.ts";
 import type { CommandContext, DataCommand } from "../commands/command.ts";
 import {
@@ -9,6 +10,7 @@ import {
   EntryType,
   type HardState,
   type Message,
+  MessageType,
   type Ready,
   Role,
   type SnapshotMark,
@@ -38,6 +40,8 @@ import { entryBytes } from "../raft/log.ts";
 const TURN_MS_MAX = 20;
 /** Bytes of entries that a node without followers keeps in memory at most. */
 const LONE_LOG_BYTES = 256 * 1024;
+/** Of entries, where memory may fill: a small write brings a whole leaf into it. */
+const APPLIED_AT_ONCE_BYTES = 16 * 1024;
 
 /** One replica. All methods run on the node's one loop; none waits. */
 export class Replica {
@@ -71,6 +75,8 @@ export class Replica {
   #ready: Ready | null = null;
   /** The core took no proposal at the last try: wait for something to be applied. */
   #refused = false;
+  /** See {@link hold}; null: nobody ever holds it. */
+  #isHeld: boolean | null = null;
   /** Time of the reads of the present batch of input. */
   #readMs = 0;
   #electionTerm = 0;
@@ -297,9 +303,36 @@ export class Replica {
     this.#host.onApplied(this);
   }
 
+  /**
+   * While memory has no room for more, a leader that serves proposes no writes, and all others
+   * apply nothing. What a leader has committed it applies all the same: reads must see it.
+   */
+  hold(isHeld: boolean): void {
+    const wasHeld = this.#isHeld === true;
+    this.#isHeld = isHeld;
+    this.#limitApplying();
+    if (!wasHeld || isHeld) return;
+    this.#refused = false;
+    this.#host.wantTurn(this);
+  }
+
+  #limitApplying(): void {
+    if (this.#isHeld === null) return;
+    const bytes = this.#isHeld ? 0 : APPLIED_AT_ONCE_BYTES;
+    this.raft.limitApplying(this.#serving ? Infinity : bytes);
+  }
+
+  /** Entries that wait to be applied are in memory, too. Who sends more sends them again. */
+  #hasNoRoomFor({ type }: Message): boolean {
+    const { raft } = this;
+    if (this.#isHeld !== true || type !== MessageType.append) return false;
+    const bytesMax = this.options.cachedLogBytes + limits.heldLogBytesMax;
+    return raft.appliedIndex < raft.commitIndex && raft.logBytes > bytesMax;
+  }
+
   /** A message from a peer. */
   onMessage(message: Message): void {
-    if (this.#leaseGuard.refuses(message)) return;
+    if (this.#leaseGuard.refuses(message) || this.#hasNoRoomFor(message)) return;
     this.raft.step(message);
     this.#leaseGuard.heard(message, this.raft.term);
   }
@@ -330,6 +363,10 @@ export class Replica {
       const { last } = this.operations.proposed;
       if (last === null) this.#reads.take(this.operations.takeOpen());
       else this.operations.putBehind(last);
+      return;
+    }
+    if (this.#isHeld === true && !isRunning) {
+      this.#refused = true;
       return;
     }
     const index = this.proposer.proposeOpen(this.operations, this.applier);
@@ -448,6 +485,7 @@ export class Replica {
   #startServing(): void {
     if (!this.isLeader || this.#serving) return;
     this.#serving = true;
+    this.#limitApplying();
     this.#awaitsTime = false;
     this.operations.putFirst(this.#forwarder.comeBack());
     this.#host.wantTurn(this);
@@ -472,6 +510,7 @@ export class Replica {
     this.proposer.dropLong();
     this.slots.onRoleChanged();
     this.#serving = false;
+    this.#limitApplying();
     this.#awaitsTime = false;
     const { leader, term } = this.raft;
     if (!this.isLeader && leader !== 0) this.#forwarder.sendAll(leader, term);

@@ -111,13 +111,14 @@ export class ClusterView {
 
   /** Null: the engine has all values in memory. */
   values(): ValuesView | null {
-    const { engine, cacheBytes } = this.#cluster.node.options;
-    if (engine === "memory") return null;
+    const { cache } = this.#cluster.node.shardSet;
+    if (cache === null) return null;
     const { scrub, mended: mendedEntries, unmended: damagedEntries } = this.#cluster.node.damage;
     const { donePart: doneRatio, lateMs, readBytes } = scrub!;
     return {
       ...this.#data.values(),
-      limitBytes: this.#settings.maxMemoryBytes || cacheBytes,
+      limitBytes: cache.limitBytes,
+      roomWaits: cache.waits,
       scrub: { doneRatio, lateMs, readBytes, mendedEntries, damagedEntries },
     };
   }

@@ -109,6 +109,8 @@ export interface ValuesView {
   readonly readBlocking: number;
   /** Values that are being read. */
   readonly waiting: number;
+  /** Times that a read, or rewriting, waited for room in memory. */
+  readonly roomWaits: number;
   /** Bytes of data in memory above which values leave it. */
   readonly limitBytes: number;
   /** Room that the value log takes on disk, and the part of it that keys refer to. */

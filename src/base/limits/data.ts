@@ -12,6 +12,8 @@ export type DataLimit =
   | "mendBytesMax"
   | "mendWaitMsMax"
   | "scrubRoundMs"
+  | "cacheMarginBytesMin"
+  | "heldLogBytesMax"
   | "changeValueBytesMax"
   | "entryChangeValueBytesMax"
   | "memoryPiecesMax"
@@ -81,6 +83,18 @@ export const data: Record<DataLimit, Limit> = {
     unit: "ms",
     protects: "values on disk that nobody reads: each is read once in this time, to find damage",
     beyond: "`kvorum_scrub_late_seconds` rises, and `kvorum status` says so",
+  },
+  cacheMarginBytesMin: {
+    value: 256 * KIB,
+    unit: "bytes",
+    protects: "a small cache of the disk engine: it is full this far above its limit, or a 32nd",
+    beyond: "writes, and reads of what is not in memory, wait until enough has left it",
+  },
+  heldLogBytesMax: {
+    value: 32 * MIB,
+    unit: "bytes",
+    protects: "the memory of a follower whose cache is full, where entries wait to be applied",
+    beyond: "it takes no more entries meanwhile: the leader sends them again",
   },
   changeValueBytesMax: {
     value: 16 * MIB,

@@ -1,14 +1,13 @@
 // The database behind the sessions of one node: finds the shard of each command. While one shard
 // has all slots, which is the rule, that costs nothing.
-import { visitKeys } from "../../commands/table.ts";
+import { bytesAway, fetchKeys } from "./cold-keys.ts";
 import { OperationLimit, WriteRefusals } from "./write-refusals.ts";
 import type {
   CommandContext,
   CommandObserver,
   DataCommand,
-  KeySpecification,
+  KeyNeed,
 } from "../../commands/command.ts";
-import { slotOf } from "../../base/slot.ts";
 import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { isScripted } from "../../commands/log/script.ts";
 import type { KeySignals } from "../../keyspace/key-signals.ts";
@@ -118,23 +117,17 @@ export class Router {
     return false;
   }
 
-  fetch(
-    keys: KeySpecification,
-    database: number,
-    args: Args,
-    withValues: boolean,
-  ): Promise<unknown> | null {
-    const { view } = args;
-    const arrivals: Promise<void>[] = [];
-    visitKeys(keys, args, (index) => {
-      const [at, length] = [args.offset(index), args.length(index)];
-      const copy = this.map.only ?? this.map.shardAt(slotOf(view, at, length));
-      const keyspace = copy?.replica.applier.keyspace;
-      const arrival = keyspace?.fetch(database, view, at, length, withValues);
-      if (arrival) arrivals.push(arrival);
-      return true;
-    });
-    return arrivals.length === 0 ? null : Promise.all(arrivals);
+  fetch(need: KeyNeed, database: number, args: Args): Promise<unknown> | null {
+    return fetchKeys(this.map, need, database, args);
+  }
+
+  get isCacheFull(): boolean {
+    return this.#first.memory.cache?.isFull === true;
+  }
+
+  roomFor(need: KeyNeed, database: number, args: Args): Promise<void> | null {
+    const bytes = this.isCacheFull ? bytesAway(this.map, need, database, args) : 0;
+    return bytes === 0 ? null : this.#first.memory.cache!.roomFor(bytes);
   }
 
   localContext(database: number, slot?: number): CommandContext {

@@ -13,8 +13,16 @@ const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
 const ALL_ADDRESSED =
   "OOM command not allowed when a shard has all the data that its memory can address: " +
   "delete keys, or divide the cluster into more shards.";
+const AT_MAX_DISK =
+  "OOM command not allowed when data on disk > 'maxdisk': " +
+  "delete keys, raise maxdisk, or let keys go by a maxmemory-policy.";
 /** A node that uses less of its memory, in thousandths, is not the reason. */
 const FULL_PERMILLE_MIN = 900;
+
+function mustStay(bytes: number): string {
+  const what = "what finds the keys on disk, and hashes in which fields expire";
+  return `The disk engine has to keep ${bytesText(bytes)} in memory (${what}): raise maxmemory`;
+}
 
 /** Refusals of one node. */
 export class WriteRefusals {
@@ -86,7 +94,11 @@ export class WriteRefusals {
 
   #ofMemory(bytesTaken: (() => number) | undefined): string | null {
     const { system, shards, shardSet, identity } = this.#node;
-    const { isLimited } = system.memory;
+    const { isLimited, cache, settings } = system.memory;
+    if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
+      return `${OUT_OF_MEMORY} ${mustStay(cache.stuckBytes)}`;
+    }
+    if (system.memory.isAtMaxDisk) return AT_MAX_DISK;
     const bytes = isLimited ? (bytesTaken?.() ?? 0) : 0;
     for (const shard of shards.values()) {
       const { isAddressed } = shard.memory;

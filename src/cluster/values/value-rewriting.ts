@@ -307,6 +307,7 @@ export class ValueRewriting {
     const rewriter = new Rewriter(store);
     while (rewriter.turns === 0 && this.#spareBytes > 0) {
       await nextTurn(this.#node.environment.scheduler);
+      await store.residency!.reader.room.roomFor(0);
       if (this.#isClosed || replica.applier.keyspace.store !== store) return;
       await rewriter.step(files);
     }

@@ -1,6 +1,6 @@
 // Commands that walk a database: SCAN, KEYS.
 import { SLOT_COUNT } from "../../base/slot.ts";
-import type { Keyspace, Ref, ScanPosition } from "../../keyspace/keyspace.ts";
+import type { Keyspace, KeySpan, Ref, ScanPosition } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { integerArgument, replyKey } from "../arguments.ts";
@@ -52,6 +52,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a whole walk",
     apply: scan,
+    spanOf,
   },
 ]);
 
@@ -139,24 +140,32 @@ function keys(context: CommandContext, args: Args, reply: Reply): void {
   walk.replyKeys(context.keyspace, reply);
 }
 
-function scan(context: CommandContext, args: Args, reply: Reply): void {
+/** Sets the walk to what a `SCAN` asks for: the error's text, or undefined. */
+function beginScan(args: Args): string | undefined {
   const cursor = parseCursor(args, 1);
-  if (Number.isNaN(cursor)) {
-    reply.error(BAD_CURSOR);
-    return;
-  }
+  if (Number.isNaN(cursor)) return BAD_CURSOR;
   const { place } = partOfCursor(cursor);
   const slot = Math.min(SLOT_COUNT, Math.floor(place / HASH_RANGE));
   walk.reset(slot, slot === SLOT_COUNT ? 0 : place % HASH_RANGE, DEFAULT_COUNT);
   const error = parseScanOptions(args);
+  const patternWork = walk.patternIndex === 0 ? 1 : patternWorkOf(args.length(walk.patternIndex));
+  // Whatever COUNT asks for, a call takes no longer than other reads in one piece.
+  walk.budget = Math.min(walk.budget, Math.ceil(LONG_READ_KEYS / patternWork));
+  return error;
+}
+
+function spanOf(args: Args): KeySpan | null {
+  // One more: the cursor of the reply is its place.
+  return beginScan(args) === undefined ? { ...walk.position, keys: walk.budget + 1 } : null;
+}
+
+function scan(context: CommandContext, args: Args, reply: Reply): void {
+  const error = beginScan(args);
   if (error !== undefined) {
     reply.error(error);
     return;
   }
-  const patternWork = walk.patternIndex === 0 ? 1 : patternWorkOf(args.length(walk.patternIndex));
-  // Whatever COUNT asks for, a call takes no longer than other reads in one piece.
-  walk.budget = Math.min(walk.budget, Math.ceil(LONG_READ_KEYS / patternWork));
-  if (slot < SLOT_COUNT) walk.run(context, args);
+  if (walk.position.slot < SLOT_COUNT) walk.run(context, args);
   const { position } = walk;
   const ended = position.slot >= SLOT_COUNT;
   reply.array(2);

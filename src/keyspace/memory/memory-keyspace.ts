@@ -12,6 +12,7 @@ import {
   NO_EXPIRY,
   RecordType,
   type Ref,
+  type KeySpan,
   type ScanPosition,
 } from "../keyspace.ts";
 import { ValuePool } from "./collections/pool.ts";
@@ -155,6 +156,26 @@ export class MemoryKeyspace implements Keyspace {
     const damage = residency.damageOf(db, view, offset, length);
     if (damage !== undefined) throw damage;
     return residency.fetch(db, view, offset, length);
+  }
+
+  /** As {@link fetch}, for the keys that a walk comes to, without their values. */
+  fetchSpan(database: number, span: KeySpan): Promise<unknown> | null {
+    const { store } = this;
+    return store.residency?.leaves.fetchSpan(store.databases[database]!, span) ?? null;
+  }
+
+  /** About so many bytes would {@link fetch} bring into memory. */
+  bytesAway(
+    database: number,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue: boolean,
+  ): number {
+    const { store } = this;
+    store.noteKey(view, offset, length);
+    const db = store.databases[database]!;
+    return store.residency?.bytesAway(db, view, offset, length, withValue) ?? 0;
   }
 
   typeOf(ref: Ref): number {
@@ -493,10 +514,11 @@ export class MemoryKeyspace implements Keyspace {
 
   expired(limit: number, visit: (database: number, ref: Ref) => void): boolean {
     const { databases, expiry, nowMs, residency } = this.store;
-    residency?.coldExpiry.look(nowMs);
-    return expiry.expired(nowMs, limit, (database, ref) => {
+    const hasMore = expiry.expired(nowMs, limit, (database, ref) => {
       visit(databases.indexOf(database), ref);
     });
+    // No more come into memory than go from it.
+    return hasMore || residency?.coldExpiry.look(nowMs) === true;
   }
 
   bytesOfKey(ref: Ref, samples: number): number {

@@ -41,6 +41,8 @@ export interface EvictionSettings {
   maxMemoryPolicy: EvictionPolicy;
   /** Keys looked at for each one that goes, 1 to 64. */
   maxMemorySamples: number;
+  /** With the disk engine the policy holds at so many bytes of data on disk; 0: no limit. */
+  maxDiskBytes: number;
   /** See `AccessClocks`. */
   lfuLogFactor: number;
   lfuDecayMinutes: number;
@@ -50,6 +52,7 @@ export interface EvictionSettings {
 export const evictionDefaults: EvictionSettings = {
   maxMemoryPolicy: "noeviction",
   maxMemorySamples: 5,
+  maxDiskBytes: 0,
   lfuLogFactor: 10,
   lfuDecayMinutes: 1,
 };

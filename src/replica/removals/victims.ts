@@ -2,12 +2,15 @@
 import type { Ref } from "../../keyspace/keyspace.ts";
 import type { AccessClocks } from "../../keyspace/memory/records/access-clocks.ts";
 import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
 import type { Random } from "../../platform/random.ts";
 import { EvictionPool } from "./eviction-pool.ts";
 import type { EvictionRule } from "./eviction-policy.ts";
 
 /** Keys chosen at a time, and bytes of their names. */
 const KEYS_MAX = 4_096;
+/** The same where each may cost a read of the disk. */
+const COLD_KEYS_MAX = 256;
 const KEY_BYTES_MAX = 512 * 1024;
 const COUNTER_MAX = 255;
 
@@ -38,7 +41,9 @@ export class Victims {
    */
   choose(keyspace: MemoryKeyspace, rule: EvictionRule, samples: number, bytes: number): Victim[] {
     if (rule.from === "none") return [];
-    const soonest = rule.by === "expiry" ? this.#chooseSoonest(keyspace, samples, bytes) : [];
+    // The index of expiries knows nothing of keys that are not in memory.
+    const isIndexed = rule.by === "expiry" && !keyspace.hasColdValues;
+    const soonest = isIndexed ? this.#chooseSoonest(keyspace, samples, bytes) : [];
     // There are none when those of the system, which stay, come before all of the clients'.
     if (soonest.length > 0) return soonest;
     return this.#chooseBest(keyspace, rule, samples, bytes);
@@ -98,18 +103,21 @@ export class Victims {
 class Room {
   readonly #keyspace: MemoryKeyspace;
   #bytes: number;
-  #keys = KEYS_MAX;
+  #keys: number;
   #keyBytes = KEY_BYTES_MAX;
 
   constructor(keyspace: MemoryKeyspace, bytes: number) {
     this.#keyspace = keyspace;
     this.#bytes = bytes;
+    this.#keys = keyspace.hasColdValues ? COLD_KEYS_MAX : KEYS_MAX;
   }
 
   /** Counts a key; false when there is no need or no room for it. */
   take(ref: Ref): boolean {
     if (this.#bytes <= 0 || this.#keys === 0 || this.#keyBytes <= 0) return false;
+    const { arena } = this.#keyspace.store;
     this.#bytes -= this.#keyspace.footprintOf(ref);
+    if (arena.isCold(ref)) this.#bytes -= placeOf(arena, ref).length;
     this.#keyBytes -= this.#keyspace.keyLengthOf(ref);
     this.#keys--;
     return true;

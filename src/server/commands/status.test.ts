@@ -111,6 +111,7 @@ describe("INFO", () => {
     tester.node.valuesNow = fakeValues;
     expect(client.ask("INFO kvorum")).toContain(
       " value_hits:90 value_reads_ahead:7 value_reads_blocking:3 value_reads_waiting:2 " +
+        "value_cache_waits:5 " +
         "value_cache_limit_bytes:1000000 value_log_bytes:50000 value_log_live_bytes:40000 ",
     );
   });

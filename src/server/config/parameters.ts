@@ -129,6 +129,16 @@ const evictionParameters: readonly Parameter[] = [
     set: ({ node }, value) => node.change("maxMemoryPolicy", value),
   }),
   tunable({
+    name: "maxdisk",
+    value: "bytes",
+    standard: "0",
+    summary:
+      "With --engine disk: bytes of data on disk above which maxmemory-policy holds; 0: no limit.",
+    get: ({ node }) => String(node.settings.maxDiskBytes),
+    read: (text) => readMemory(text, 0, UNBOUNDED),
+    set: ({ node }, value) => node.change("maxDiskBytes", value),
+  }),
+  tunable({
     name: "maxmemory-samples",
     value: "n",
     standard: "5",

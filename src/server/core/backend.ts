@@ -3,7 +3,7 @@ import type {
   CommandContext,
   CommandObserver,
   DataCommand,
-  KeySpecification,
+  KeyNeed,
 } from "../../commands/command.ts";
 import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";
 import type { KeySignals } from "../../keyspace/key-signals.ts";
@@ -39,17 +39,16 @@ export interface Backend {
   /** Some keys here, or values of them, are not in memory. */
   readonly hasColdValues: boolean;
   /**
-   * Brings a command's keys into memory, with their values or without; only after `readable`.
+   * Brings what a command needs into memory; only after `readable`.
    *
    * @returns Null: they are there. Else it resolves when they are, or cannot be read.
    * @throws DbError `VALUE_CORRUPT` when one is known to be damaged.
    */
-  fetch(
-    keys: KeySpecification,
-    database: number,
-    args: Args,
-    withValues: boolean,
-  ): Promise<unknown> | null;
+  fetch(need: KeyNeed, database: number, args: Args): Promise<unknown> | null;
+  /** Who needs them has to ask for room first. */
+  readonly isCacheFull: boolean;
+  /** Null: memory has room for what {@link fetch} would bring. Else it resolves when it has. */
+  roomFor(need: KeyNeed, database: number, args: Args): Promise<void> | null;
   /** Whether the reads that run now are no use of keys (`CLIENT NO-TOUCH`). */
   mute(isMuted: boolean): void;
   /** Lets somebody see what commands do to keys as they are applied here; null: nobody. */

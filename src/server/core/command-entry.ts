@@ -1,5 +1,5 @@
 // A command as the server runs it: the table's description with its hot facts as plain fields.
-import type { CommandDescription, DataCommand } from "../../commands/command.ts";
+import type { CommandDescription, DataCommand, KeyNeed } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
@@ -76,10 +76,8 @@ export class CommandEntry {
   readonly hidesArguments: boolean;
   /** Constant time: only one in some runs is timed, unless all are. */
   isFast: boolean;
-  /** It works with keys that may not be in memory. */
-  readonly usesKeys: boolean;
-  /** And asks for what they have: writes that only replace or remove that do not. */
-  readonly usesValues: boolean;
+  /** What the disk engine reads for it first; null: nothing. */
+  readonly need: KeyNeed | null;
   /** It has a long form, for when it would take too long in one piece. */
   readonly mayBeLong: boolean;
   /** Who did that is asked afterwards. */
@@ -140,8 +138,9 @@ export class CommandEntry {
     this.channels = this.session?.channels ?? null;
     this.isFast = flags.has("fast");
     const { data } = this;
-    this.usesKeys = (data !== null || this.operation !== null) && hasKeys(command);
-    this.usesValues = this.usesKeys && usesValues(command);
+    const usesKeys = (data !== null || this.operation !== null) && hasKeys(command);
+    const need = { keys: command.keys, spanOf: data?.spanOf, withValues: usesValues(command) };
+    this.need = usesKeys || need.spanOf !== undefined ? need : null;
     this.mayBeLong = this.data?.long !== undefined;
     this.emptiesData = /^flush(all|db)$/.test(command.name);
     this.isOnce = data?.id === CommandId.once;

@@ -198,8 +198,8 @@ export class InputHolds {
   held = false;
   /** Values that the next command needs are on their way into memory. */
   awaitsValues = false;
-  /** The next command has waited for them. */
-  hasAwaited = false;
+  /** What the next command has waited for last: room for them in memory, or them. */
+  awaited: "nothing" | "room" | "values" = "nothing";
   /** A command took charge of its reply; input waits until it is given. */
   deferred = false;
   /** That command waits for data, which may never come. */

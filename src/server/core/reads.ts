@@ -1,7 +1,7 @@
 // Reads that do not go through the log: at once, in steps when they are long, or when their values
 // have come into memory.
 import { invariant } from "../../base/invariant.ts";
-import type { CommandContext, DataCommand } from "../../commands/command.ts";
+import type { CommandContext, DataCommand, KeyNeed } from "../../commands/command.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
@@ -117,29 +117,33 @@ export function submitLong(session: Session, entry: CommandEntry, args: Args): b
  * @returns Null: they are. False: the command is to be seen again. True: it is answered, with an
  *   error, since a value is damaged.
  */
-export function awaitValues(
-  session: Session,
-  { description, usesValues }: CommandEntry,
-  args: Args,
-): boolean | null {
+export function awaitValues(session: Session, need: KeyNeed, args: Args): boolean | null {
   const { holds, server, state } = session;
-  // More than there is room for in memory never come together: once is enough.
-  const { hasAwaited } = holds;
-  holds.hasAwaited = false;
+  // More than there is room for in memory never come together: once is enough for each.
+  const { awaited } = holds;
+  holds.awaited = "nothing";
+  if (awaited === "nothing") {
+    const room = server.backend.roomFor(need, state.database, args);
+    if (room !== null) return pauseFor(session, "room", room);
+  }
   let arrival: Promise<unknown> | null;
   try {
-    arrival = server.backend.fetch(description.keys, state.database, args, usesValues);
+    arrival = server.backend.fetch(need, state.database, args);
   } catch (error) {
     if (!isValueDamage(error)) throw error;
     session.refuse(DAMAGED_VALUE_ERROR);
     return true;
   }
-  if (arrival === null || hasAwaited) return null;
+  return arrival === null || awaited === "values" ? null : pauseFor(session, "values", arrival);
+}
+
+function pauseFor(session: Session, what: "room" | "values", arrival: Promise<unknown>): false {
+  const { holds, server } = session;
   holds.awaitsValues = true;
   holds.pause();
   const goOn = (): void => {
     holds.awaitsValues = false;
-    holds.hasAwaited = true;
+    holds.awaited = what;
     server.replies.resumeSoon(session);
     server.replies.wantFlush();
   };

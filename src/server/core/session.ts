@@ -174,8 +174,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const entry = admit(this, args);
     if (entry === null) return true;
     if (entry === undefined) return false;
-    if (entry.usesKeys && this.server.hasColdValues) {
-      const isAnswered = awaitValues(this, entry, args);
+    if (this.server.hasColdValues && entry.need !== null) {
+      const isAnswered = awaitValues(this, entry.need, args);
       if (isAnswered !== null) return isAnswered;
     }
     if (this.state.transaction?.take(this, entry, args) === true) return true;

@@ -287,6 +287,7 @@ function valueFields(node: NodeView): InfoField[] {
     ["value_reads_ahead", values.readAhead],
     ["value_reads_blocking", values.readBlocking],
     ["value_reads_waiting", values.waiting],
+    ["value_cache_waits", values.roomWaits],
     ["value_cache_limit_bytes", values.limitBytes],
     ["value_log_bytes", values.diskBytes],
     ["value_log_live_bytes", values.liveDiskBytes],

@@ -149,6 +149,12 @@ const valueMetrics: readonly Metric<RespServer>[] = [
     ({ waiting }) => [[waiting]],
   ),
   valueMetric(
+    "kvorum_value_cache_waits_total",
+    "counter",
+    "Times that a command had to wait for room in the cache before its keys were read.",
+    ({ roomWaits }) => [[roomWaits]],
+  ),
+  valueMetric(
     "kvorum_value_cache_limit_bytes",
     "gauge",
     "Data in memory (`kvorum_data_bytes`, `live`) above which values and keys leave it.",

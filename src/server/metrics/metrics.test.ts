@@ -72,6 +72,7 @@ test("values on disk have samples where they are there", async () => {
     'kvorum_value_reads_total{kind="ahead"} 7',
     'kvorum_value_reads_total{kind="blocking"} 3',
     "kvorum_value_reads_waiting 2",
+    "kvorum_value_cache_waits_total 5",
     "kvorum_value_cache_limit_bytes 1000000",
     'kvorum_value_log_bytes{state="live"} 40000',
     'kvorum_value_log_bytes{state="dead"} 10000',

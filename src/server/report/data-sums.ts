@@ -128,7 +128,7 @@ export class DataSums {
   }
 
   /** Of values that may leave memory. */
-  values(): Omit<ValuesView, "limitBytes" | "scrub"> {
+  values(): Omit<ValuesView, "limitBytes" | "roomWaits" | "scrub"> {
     const { hits, fetched, awaited } = this.#valueUses.sum(this.#usesOfValues());
     let [waiting, diskBytes, liveDiskBytes] = [0, 0, 0];
     for (const { replica, values } of this.#shards.values()) {

@@ -58,6 +58,8 @@ export class FakeBackend implements Backend {
   }
 
   readonly hasColdValues = false;
+  readonly isCacheFull = false;
+  readonly roomFor = (): null => null;
 
   fetch(): null {
     return null;

@@ -70,6 +70,7 @@ export const fakeValues: ValuesView = {
   readAhead: 7,
   readBlocking: 3,
   waiting: 2,
+  roomWaits: 5,
   limitBytes: 1_000_000,
   diskBytes: 50_000,
   liveDiskBytes: 40_000,

@@ -186,7 +186,9 @@ export class Pins {
 
   /** Whether a snapshot has written a part of a record. */
   isBeingWritten(ref: number): boolean {
-    return this.#list.some(({ span }) => span === ref);
+    const list = this.#list;
+    for (let at = 0; at < list.length; at++) if (list[at]!.span === ref) return true;
+    return false;
   }
 
   /** A record of a table is elsewhere now. */

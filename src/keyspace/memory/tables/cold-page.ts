@@ -63,7 +63,7 @@ export function fillColdPage(
   words[base + WORD_EXPIRING] = facts.expiring;
   words[base + WORD_DUE] = facts.dueSeconds;
   words[base + WORD_USES] = uses.length;
-  words.set(uses, base + USES_FROM);
+  for (let at = 0; at < uses.length; at++) words[base + USES_FROM + at] = uses[at]!;
   logged.change(image.file, image.length);
   countUses(words, base, logged, 1);
 }
@@ -81,9 +81,8 @@ export function countUses(
   }
 }
 
-/** Whether a cold leaf, or a value of its records, is in any of these files. */
-export function isInFiles(words: Int32Array, base: number, files: ReadonlySet<number>): boolean {
-  if (files.has(words[base + WORD_IMAGE_FILE]! >>> 0)) return true;
+/** Whether a value of a cold leaf's records is in any of these files. */
+export function hasValuesIn(words: Int32Array, base: number, files: ReadonlySet<number>): boolean {
   const end = base + USES_FROM + words[base + WORD_USES]!;
   for (let at = base + USES_FROM; at < end; at += 2) if (files.has(words[at]! >>> 0)) return true;
   return false;
@@ -92,7 +91,8 @@ export function isInFiles(words: Int32Array, base: number, files: ReadonlySet<nu
 /** Reads a page. */
 export function coldFactsOf(words: Int32Array, base: number): ColdFacts {
   const from = base + USES_FROM;
-  const uses = words.subarray(from, from + words[base + WORD_USES]!);
+  const uses: number[] = [];
+  for (let at = from; at < from + words[base + WORD_USES]!; at++) uses.push(words[at]! >>> 0);
   return {
     count: words[base + WORD_COUNT]!,
     expiring: words[base + WORD_EXPIRING]!,
@@ -100,7 +100,7 @@ export function coldFactsOf(words: Int32Array, base: number): ColdFacts {
     image: imageOf(words, base),
     versionLow: words[base + WORD_IMAGE_VERSION]!,
     versionHigh: words[base + WORD_IMAGE_VERSION + 1]!,
-    uses: Array.from(uses, (each) => each >>> 0),
+    uses,
   };
 }
 

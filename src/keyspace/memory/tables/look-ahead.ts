@@ -64,7 +64,7 @@ export class LookAhead implements KeyPrefetch {
     const { databases, residency } = store;
     if (residency === null) return;
     this.#hash(count);
-    for (let place = 0; place < count; place++) {
+    for (let place = 0; place < count && !residency.reader.room.isFull; place++) {
       if (this.#refs[place] === 0) continue;
       const db = databases[this.#databases[place]!]!;
       [store.slot, store.keyHash] = [this.#slots[place]!, this.#hashes[place]!];

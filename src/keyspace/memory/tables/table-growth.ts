@@ -205,15 +205,19 @@ export class TableGrowth {
   #passImage(from: number, to: number): void {
     const words = this.#words[from >>> 16]!;
     const at = ((from & 0xffff) << 2) + WORD_IMAGE_FILE;
-    const image = words.subarray(at, at + IMAGE_WORDS);
-    this.#words[to >>> 16]!.set(image, ((to & 0xffff) << 2) + WORD_IMAGE_FILE);
+    const target = this.#words[to >>> 16]!;
+    const targetAt = ((to & 0xffff) << 2) + WORD_IMAGE_FILE;
+    for (let word = 0; word < IMAGE_WORDS; word++) target[targetAt + word] = words[at + word]!;
     this.#countImage(to, 1);
   }
 
   /** The value log has an image of a leaf that is as the leaf is. */
   setImage(leaf: number, { file, offset, length }: EntryPlace): void {
     const at = ((leaf & 0xffff) << 2) + WORD_IMAGE_FILE;
-    this.#words[leaf >>> 16]!.set([file, offset, length], at);
+    const words = this.#words[leaf >>> 16]!;
+    words[at] = file;
+    words[at + 1] = offset;
+    words[at + 2] = length;
     this.#countImage(leaf, 1);
   }
 
@@ -298,7 +302,7 @@ export class TableGrowth {
     const base = (cold & 0xffff) << 2;
     const slot = words[base + WORD_SLOT]! & 0xffff;
     this.#needScratch(count);
-    this.#scratch.set(entries.subarray(0, count * 2));
+    for (let word = 0; word < count * 2; word++) this.#scratch[word] = entries[word]!;
     const leaf = this.#newLeaf(
       database,
       slot,

@@ -77,6 +77,16 @@ export function leafOf(words: readonly Int32Array[], root: number, hash: number)
   return page[base + PAGE_HEADER_WORDS + (hash >>> (32 - depth))]! >>> 0;
 }
 
+/** The word of a leaf's first entry, in its memory. */
+export function entriesStart(leaf: number): number {
+  return ((leaf & 0xffff) << 2) + PAGE_HEADER_WORDS;
+}
+
+/** The word behind its last one. */
+export function entriesEnd(words: Int32Array, leaf: number): number {
+  return entriesStart(leaf) + words[((leaf & 0xffff) << 2) + WORD_CAPACITY]! * 2;
+}
+
 /** Whether a leaf stands for records that the value log has. */
 export function isColdLeaf(words: readonly Int32Array[], leaf: number): boolean {
   return (words[leaf >>> 16]![(leaf & 0xffff) << 2]! & 0xff) === PageKind.cold;

@@ -4,12 +4,12 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { Ref } from "../../keyspace.ts";
 import { entriesBytes } from "../collections/root.ts";
 import type { Database } from "../tables/database.ts";
-import { FLAG_TIMED_FIELDS, FLAG_USED } from "../records/record.ts";
+import { FLAG_LOGGED, FLAG_TIMED_FIELDS, FLAG_TREE, FLAG_USED } from "../records/record.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
 import type { Store } from "../store.ts";
-import { isColdLeaf } from "../tables/table-page.ts";
+import { entriesEnd, entriesStart } from "../tables/table-page.ts";
 import { LeafBatch, hasImage } from "./leaf-batch.ts";
-import { eachEntry, hasPlace, isSettled } from "./leaf-image.ts";
+import { hasPlace, isSettled } from "./leaf-image.ts";
 import { LeafWalk } from "./leaf-walk.ts";
 import { coolLong } from "./long-entry.ts";
 import type { Residency } from "./residency.ts";
@@ -22,10 +22,18 @@ import {
   writeBatches,
 } from "./value-batch.ts";
 
-/** Looking at a leaf that is not in memory takes as long as at so many records. */
-const COLD_LOOKS = 2;
 /** What a record takes whose value is elsewhere, with its part of a table. */
 const COLD_RECORD_BYTES = 72;
+
+/** What may leave. */
+export interface Cooling {
+  /** Also what was used since the last pass: all may be, however little room there is. */
+  readonly takesUsed: boolean;
+  /** False: only what the log has already. */
+  readonly writes: boolean;
+}
+
+const USUAL: Cooling = { takesUsed: false, writes: true };
 
 /** What leaves memory together. */
 export interface Leaving {
@@ -35,6 +43,13 @@ export interface Leaving {
   readonly long: Ref;
   /** Bytes in memory that are free when all has left. */
   readonly freedBytes: number;
+}
+
+/** What has left, or would have if nobody had changed it meanwhile. */
+export interface Cooled {
+  readonly freedBytes: number;
+  /** Of these, what had to be written for it. */
+  readonly writtenBytes: number;
 }
 
 export class Cooler {
@@ -62,25 +77,24 @@ export class Cooler {
   /**
    * Lets about so many bytes leave memory, between commands. Resolves when a batch is through;
    * rejects with the disk's error: then all stays as it is.
-   *
-   * @returns Bytes that have left, or would have if nobody had changed them meanwhile.
    */
-  async cool(bytes: number): Promise<number> {
-    const { batches, freedBytes, long } = this.take(bytes);
+  async cool(bytes: number, cooling: Cooling = USUAL): Promise<Cooled> {
+    const { batches, freedBytes, long } = this.take(bytes, cooling);
+    let writtenBytes = long === 0 ? 0 : this.#residency.entryBytesOf(long);
+    for (const { entries } of batches) writtenBytes += entries.length;
     // At once: another command could move it.
     const left = long === 0 ? null : coolLong(this.#store, long);
-    await writeBatches(this.#residency.reader.log, batches);
-    await left;
-    return freedBytes;
+    await Promise.all([writeBatches(this.#residency.reader.log, batches), left]);
+    return { freedBytes, writtenBytes };
   }
 
   /** Chooses what is to leave. What the log has already leaves at once. */
-  take(bytes: number): Leaving {
+  take(bytes: number, cooling: Cooling = USUAL): Leaving {
     const store = this.#store;
     // A record that has just left its table looks like any other.
     store.settle();
-    const leaving = new Choice(store, this.#residency, this.#keysMayLeave);
-    this.#walk.run(LOOKS_MAX, (db, leaf, slot) => {
+    const leaving = new Choice(store, this.#residency, cooling, this.#keysMayLeave);
+    this.#walk.runInMemory(LOOKS_MAX, (db, leaf, slot) => {
       if (store.ownership.isLocked(slot)) return 1;
       const looked = leaving.add(db, leaf);
       return leaving.isFull || leaving.freedBytes >= bytes ? Infinity : looked;
@@ -116,18 +130,19 @@ class Choice {
   long: Ref = 0;
   readonly #store: Store;
   readonly #residency: Residency;
+  readonly #writes: boolean;
+  /** Flags that keep a record in memory. */
+  readonly #keeping: number;
   readonly #keysMayLeave: boolean;
   readonly #values: Ref[] = [];
   readonly #leaves: number[] = [];
   #entryBytes = 0;
-  /** Of the leaf that is looked at: values that may leave, and its bytes. */
-  #unused: Ref[] = [];
-  #leafBytes = 0;
-  #isWhole = true;
 
-  constructor(store: Store, residency: Residency, keysMayLeave: boolean) {
+  constructor(store: Store, residency: Residency, cooling: Cooling, keysMayLeave: boolean) {
     this.#store = store;
     this.#residency = residency;
+    this.#writes = cooling.writes;
+    this.#keeping = FLAG_TIMED_FIELDS | (cooling.takesUsed ? 0 : FLAG_USED);
     this.#keysMayLeave = keysMayLeave;
   }
 
@@ -151,39 +166,56 @@ class Choice {
     if (this.#leaves.length > 0) {
       batches.push(
         new LeafBatch(store, this.#leaves, (db, leaf) => {
-          if (!isInUse(store, leaf)) residency.leaves.chill(db, leaf);
+          if (!this.#isKept(leaf)) residency.leaves.chill(db, leaf);
         }),
       );
     }
     return batches;
   }
 
-  /** Looks at a leaf; returns how many records were looked at. */
+  /** Looks at a leaf in memory; returns how many records were looked at. */
   add(db: Database, leaf: number): number {
-    const { arena } = this.#store;
-    const isCold = isColdLeaf(arena.words, leaf);
-    if (isCold) return COLD_LOOKS;
-    this.#unused = [];
-    this.#leafBytes = 0;
-    this.#isWhole = this.#keysMayLeave;
+    const { arena, pins } = this.#store;
+    const page = arena.words[leaf >>> 16]!;
+    const end = entriesEnd(page, leaf);
+    /** Values that may leave without their keys. */
+    let unused: Ref[] | null = null;
+    let isWhole = this.#keysMayLeave;
+    let leafBytes = 0;
     let looked = 0;
-    eachEntry(arena, leaf, (ref) => {
+    for (let at = entriesStart(leaf); at < end; at += 2) {
+      const ref = page[at + 1]! >>> 0;
+      if (ref === 0) continue;
       looked++;
-      this.#look(ref);
-    });
-    const toLog = this.#unused.filter((ref) => !hasPlace(arena, ref));
-    if (looked > 0 && this.#isWhole && toLog.length === 0) {
-      this.#takeLeaf(db, leaf);
-      return looked;
+      const words = arena.words[ref >>> 16]!;
+      const head = words[(ref & 0xffff) << 2]!;
+      if ((head & FLAG_USED) !== 0) words[(ref & 0xffff) << 2] = head & ~FLAG_USED;
+      if ((head & this.#keeping) !== 0 || pins.isBeingWritten(ref)) {
+        isWhole = false;
+        continue;
+      }
+      if (isWhole) leafBytes += bytesInMemory(this.#store, ref);
+      // A short value has no entry of its own: it leaves with all records of the leaf.
+      if ((head & (FLAG_LOGGED | FLAG_TREE)) === 0 || arena.isCold(ref)) continue;
+      if (hasPlace(arena, ref)) (unused ??= []).push(ref);
+      else if (!isSettled(arena, ref)) {
+        (unused ??= []).push(ref);
+        isWhole = false;
+      }
     }
-    for (const ref of this.#unused) {
+    const hasLeft = looked > 0 && isWhole && this.#takeLeaf(db, leaf, leafBytes);
+    if (!hasLeft && unused !== null) this.#takeValues(db, unused);
+    return Math.max(1, looked);
+  }
+
+  #takeValues(db: Database, unused: readonly Ref[]): void {
+    for (const ref of unused) {
       const bytes = bytesInMemory(this.#store, ref);
-      if (hasPlace(arena, ref)) this.#residency.cool(db, ref, null);
-      else if (!this.#takeValue(ref)) continue;
+      if (hasPlace(this.#store.arena, ref)) this.#residency.cool(db, ref, null);
+      else if (!this.#writes || !this.#takeValue(ref)) continue;
       this.freedBytes += bytes;
       this.valueBytes += bytes;
     }
-    return looked;
   }
 
   /** Chooses a value that the log does not have; false: it stays. */
@@ -200,47 +232,34 @@ class Choice {
     return true;
   }
 
-  #takeLeaf(db: Database, leaf: number): void {
-    const store = this.#store;
-    this.freedBytes += this.#leafBytes;
-    if (hasImage(store, leaf)) {
-      this.#residency.leaves.chill(db, leaf);
-      return;
-    }
-    this.#leaves.push(leaf);
-    // An image has all but values that are elsewhere already.
-    this.#entryBytes += this.#leafBytes;
+  /** False: it stays. */
+  #takeLeaf(db: Database, leaf: number, bytes: number): boolean {
+    if (hasImage(this.#store, leaf)) this.#residency.leaves.chill(db, leaf);
+    else if (this.#writes) {
+      this.#leaves.push(leaf);
+      // An image has all but values that are elsewhere already.
+      this.#entryBytes += bytes;
+    } else return false;
+    this.freedBytes += bytes;
+    return true;
   }
 
-  #look(ref: Ref): void {
+  /** Any record was used while the image was written, or a snapshot is in the midst of one. */
+  #isKept(leaf: number): boolean {
     const { arena, pins } = this.#store;
-    const words = arena.words[ref >>> 16]!;
-    const base = (ref & 0xffff) << 2;
-    const head = words[base]!;
-    const isHeld = (head & FLAG_TIMED_FIELDS) !== 0 || pins.isBeingWritten(ref);
-    if (isHeld || (head & FLAG_USED) !== 0) {
-      words[base] = head & ~FLAG_USED;
-      this.#isWhole = false;
-      return;
+    const page = arena.words[leaf >>> 16]!;
+    const end = entriesEnd(page, leaf);
+    for (let at = entriesStart(leaf); at < end; at += 2) {
+      const ref = page[at + 1]! >>> 0;
+      if (ref === 0) continue;
+      const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+      if ((head & this.#keeping) !== 0 || pins.isBeingWritten(ref)) return true;
     }
-    this.#leafBytes += bytesInMemory(this.#store, ref);
-    if (arena.isCold(ref)) return;
-    // A short value has no entry of its own: it leaves with all records of the leaf.
-    if (hasPlace(arena, ref) || !isSettled(arena, ref)) this.#unused.push(ref);
+    return false;
   }
 }
 
 function bytesInMemory({ arena }: Store, ref: Ref): number {
   const bytes = arena.unitsOf(ref) * UNIT_BYTES;
   return arena.isTree(ref) ? bytes + entriesBytes(arena, ref) : bytes;
-}
-
-/** Any record was used while the image was written, or a snapshot is in the midst of one. */
-function isInUse({ arena, pins }: Store, leaf: number): boolean {
-  let isUsed = false;
-  eachEntry(arena, leaf, (ref) => {
-    const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
-    isUsed ||= (head & FLAG_USED) !== 0 || pins.isBeingWritten(ref);
-  });
-  return isUsed;
 }

@@ -4,7 +4,9 @@ import type { Buffer } from "node:buffer";
 import type { DbError } from "../../../base/errors.ts";
 import type { LeafPlace } from "./leaf-walk.ts";
 import {
+  ANY_ROOM,
   byPlace,
+  type CacheRoom,
   damagedValue,
   type EntryPlace,
   isValueDamage,
@@ -26,6 +28,9 @@ export interface Damage extends OwnedEntry {
 
 export class EntryReader {
   readonly log: ValueLog;
+  room: CacheRoom = ANY_ROOM;
+  /** Of the entries that are being read. */
+  comingBytes = 0;
   /** Told once of each damage. Who needs the entry waits for what it returns; null: nobody does. */
   onDamaged: (damage: Damage) => Promise<void> | null = () => null;
   /** On their way, by file and offset. */
@@ -96,6 +101,7 @@ export class EntryReader {
     if (before !== undefined) return before;
     const fail = (error: unknown): Promise<void> | undefined => {
       this.#coming.delete(name);
+      this.comingBytes -= place.length;
       // Errors of the disk come as damage: anything else means that the node has ended.
       if (isValueDamage(error)) this.#note({ ...owned, error });
       return this.#mending.get(name);
@@ -103,11 +109,14 @@ export class EntryReader {
     const end = (entry: Buffer): Promise<void> | undefined => {
       if (!isRight(entry)) return fail(damagedValue(place));
       this.#coming.delete(name);
+      this.comingBytes -= place.length;
       arrive(entry);
       return undefined;
     };
     const coming = this.log.read(place).then(end, fail);
     this.#coming.set(name, coming);
+    this.comingBytes += place.length;
+    this.room.onComing(place.length);
     return coming;
   }
 

@@ -1,17 +1,21 @@
 // Images of leaves that go to the log together, while their records go on changing.
-import { Buffer } from "node:buffer";
+import type { Buffer } from "node:buffer";
+import { viewOf } from "../../../base/bytes.ts";
+import { largeBuffers } from "../../../base/large-buffers.ts";
 import { TWO_32 } from "../records/record.ts";
 import { IMAGE_COMING, imageOf } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
 import {
+  entriesEnd,
+  entriesStart,
   PAGE_DATABASE_SHIFT,
   PageKind,
   WORD_IMAGE_FILE,
   WORD_IMAGE_OFFSET,
   WORD_IMAGE_VERSION,
 } from "../tables/table-page.ts";
-import { eachEntry, imageBytesOf, isLater, recordsOf, writeImage } from "./leaf-image.ts";
+import { imageBytesOf, isLater, recordsOf, writeImage } from "./leaf-image.ts";
 import { leafAt, type LeafPlace } from "./leaf-walk.ts";
 import type { LogBatch } from "./value-batch.ts";
 import type { EntryPlace } from "./value-log.ts";
@@ -47,11 +51,12 @@ export class LeafBatch implements LogBatch {
     const records = leaves.map((leaf) => recordsOf(arena, leaf));
     let bytes = 0;
     for (const { refs } of records) bytes += imageBytesOf(arena, refs);
-    this.entries = Buffer.allocUnsafeSlow(bytes);
+    this.entries = largeBuffers.take(bytes).subarray(0, bytes);
+    const view = viewOf(this.entries);
     let at = 0;
     for (const [number, leaf] of leaves.entries()) {
       const { slot, prefix } = records[number]!;
-      const end = writeImage(arena, records[number]!, this.entries, at);
+      const end = writeImage(arena, records[number]!, this.entries, at, view);
       const words = arena.words[leaf >>> 16]!;
       const db = byId[words[(leaf & 0xffff) << 2]! >>> PAGE_DATABASE_SHIFT]!;
       expectImage(store, leaf, this.#number, writeIndex, writePosition);
@@ -115,11 +120,12 @@ export function isCurrent({ arena }: Store, leaf: number): boolean {
   const base = (leaf & 0xffff) << 2;
   const low = words[base + WORD_IMAGE_VERSION]!;
   const high = words[base + WORD_IMAGE_VERSION + 1]!;
-  let isSame = true;
-  eachEntry(arena, leaf, (ref) => {
-    if (isSame && isLater(arena, ref, low, high)) isSame = false;
-  });
-  return isSame;
+  const end = entriesEnd(words, leaf);
+  for (let at = entriesStart(leaf); at < end; at += 2) {
+    const ref = words[at + 1]! >>> 0;
+    if (ref !== 0 && isLater(arena, ref, low, high)) return false;
+  }
+  return true;
 }
 
 /** Whether the log has an image of a leaf that is as the leaf is now. */

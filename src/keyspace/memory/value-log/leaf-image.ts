@@ -29,14 +29,14 @@ import {
 import {
   DEPTH_MASK,
   DEPTH_SHIFT,
-  PAGE_HEADER_WORDS,
-  WORD_CAPACITY,
+  entriesEnd,
+  entriesStart,
   WORD_COUNT,
   WORD_PREFIX,
   WORD_SLOT,
 } from "../tables/table-page.ts";
 import { getPlace, isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
-import { ENTRY_HEAD_BYTES, type EntryPlace, sealEntry } from "./value-log.ts";
+import { ENTRY_HEAD_BYTES, type EntryPlace, sealEntry, wordAt } from "./value-log.ts";
 
 const FORMAT = 1;
 /** Format, depth, slot, prefix and how many records. */
@@ -45,6 +45,7 @@ const IMAGE_HEAD_BYTES = 12;
 const ROW_BYTES = 8;
 /** What a record in memory has that says nothing of its key and value. */
 const PASSING_FLAGS = FLAG_USED | FLAG_IMAGE | FLAG_TREE | (DATABASE_MASK << DATABASE_SHIFT);
+const NOTHING: readonly never[] = [];
 
 /** Visits the entries of a leaf in order. */
 export function eachEntry(
@@ -53,9 +54,8 @@ export function eachEntry(
   visit: (ref: number, hash: number) => void,
 ): void {
   const words = arena.words[leaf >>> 16]!;
-  const base = (leaf & 0xffff) << 2;
-  const end = base + PAGE_HEADER_WORDS + words[base + WORD_CAPACITY]! * 2;
-  for (let at = base + PAGE_HEADER_WORDS; at < end; at += 2) {
+  const end = entriesEnd(words, leaf);
+  for (let at = entriesStart(leaf); at < end; at += 2) {
     const ref = words[at + 1]! >>> 0;
     if (ref !== 0) visit(ref, words[at]!);
   }
@@ -92,35 +92,61 @@ export function recordsOf(arena: Arena, leaf: number): LeafRecords {
   const base = (leaf & 0xffff) << 2;
   const refs: Ref[] = [];
   const hashes: number[] = [];
-  eachEntry(arena, leaf, (ref, hash) => {
-    refs.push(ref);
-    hashes.push(hash);
-  });
+  const end = entriesEnd(words, leaf);
+  for (let at = entriesStart(leaf); at < end; at += 2) {
+    if (words[at + 1] === 0) continue;
+    refs.push(words[at + 1]! >>> 0);
+    hashes.push(words[at]!);
+  }
   const depth = (words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK;
   const slot = words[base + WORD_SLOT]! & 0xffff;
-  return { slot, depth, prefix: words[base + WORD_PREFIX]!, refs, hashes, places: [] };
+  return { slot, depth, prefix: words[base + WORD_PREFIX]!, refs, hashes, places: NOTHING };
 }
 
 /** What a table has to know of records that are not in memory, without reading them. */
+type Summary = Pick<ColdFacts, "count" | "expiring" | "dueSeconds" | "uses">;
+
+/** That of some records. */
 export function summaryOf(
   arena: Arena,
   refs: readonly Ref[],
   places: LeafRecords["places"],
-): Pick<ColdFacts, "count" | "expiring" | "dueSeconds" | "uses"> {
-  const usedBytes = new Map<number, number>();
+): Summary {
+  const uses: number[] = [];
   let expiring = 0;
   let due = Infinity;
-  for (const [number, ref] of refs.entries()) {
+  for (let number = 0; number < refs.length; number++) {
+    const ref = refs[number]!;
     const expireAt = arena.expireAt(ref);
     if (expireAt !== NO_EXPIRY) {
       expiring++;
       due = Math.min(due, expireAt);
     }
     const place = places[number] ?? (hasPlace(arena, ref) ? placeOf(arena, ref) : null);
-    if (place !== null) usedBytes.set(place.file, (usedBytes.get(place.file) ?? 0) + place.length);
+    if (place === null) continue;
+    let at = 0;
+    while (at < uses.length && uses[at] !== place.file) at += 2;
+    if (at === uses.length) uses.push(place.file, place.length);
+    else uses[at + 1]! += place.length;
   }
   const dueSeconds = expiring === 0 ? 0 : Math.max(1, Math.floor(due / 1000));
-  return { count: refs.length, expiring, dueSeconds, uses: [...usedBytes].flat() };
+  return { count: refs.length, expiring, dueSeconds, uses };
+}
+
+/** That of a leaf in memory. */
+export function summaryOfLeaf(arena: Arena, leaf: number): Summary {
+  const page = arena.words[leaf >>> 16]!;
+  const end = entriesEnd(page, leaf);
+  let flags = 0;
+  for (let at = entriesStart(leaf); at < end; at += 2) {
+    const ref = page[at + 1]! >>> 0;
+    if (ref !== 0) flags |= arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+  }
+  if ((flags & (FLAG_TIME | FLAG_LOGGED)) !== 0) {
+    return summaryOf(arena, recordsOf(arena, leaf).refs, NOTHING);
+  }
+  const count = page[((leaf & 0xffff) << 2) + WORD_COUNT]!;
+  return { count, expiring: 0, dueSeconds: 0, uses: NOTHING };
 }
 
 /** Bytes of a record in an image, with its value or without. */
@@ -149,8 +175,8 @@ export function writeImage(
   { slot, depth, prefix, refs, hashes, places }: LeafRecords,
   target: Uint8Array,
   from: number,
+  view: DataView = viewOf(target),
 ): number {
-  const view = viewOf(target);
   const headAt = from + ENTRY_HEAD_BYTES;
   view.setUint8(headAt, FORMAT);
   view.setUint8(headAt + 1, depth);
@@ -167,7 +193,7 @@ export function writeImage(
     writeRecord(arena, ref, place, target, view, at, length);
     at += length;
   }
-  sealEntry(target, from, at - from, 0);
+  sealEntry(target, from, at - from, 0, view);
   return at;
 }
 
@@ -200,14 +226,13 @@ function writeRecord(
 /** Whether an entry of the log is the image that a page stands for. */
 export function isImageOf(words: Int32Array, base: number, entry: Uint8Array): boolean {
   if (entry.length < ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES) return false;
-  const view = viewOf(entry);
   const at = ENTRY_HEAD_BYTES;
   return (
-    view.getUint8(at) === FORMAT &&
-    view.getUint8(at + 1) === ((words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK) &&
-    view.getUint16(at + 2, true) === (words[base + WORD_SLOT]! & 0xffff) &&
-    view.getInt32(at + 4, true) === words[base + WORD_PREFIX]! &&
-    view.getUint32(at + 8, true) === words[base + WORD_COUNT]!
+    entry[at] === FORMAT &&
+    entry[at + 1] === ((words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK) &&
+    wordAt(entry, at) >>> 16 === (words[base + WORD_SLOT]! & 0xffff) &&
+    (wordAt(entry, at + 4) | 0) === words[base + WORD_PREFIX]! &&
+    wordAt(entry, at + 8) === words[base + WORD_COUNT]!
   );
 }
 

@@ -2,11 +2,14 @@
 // whose images the value log has.
 import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
-import { NO_EXPIRY } from "../../keyspace.ts";
+import { type KeySpan, NO_EXPIRY } from "../../keyspace.ts";
 import { type ColdFacts, coldFactsOf, IMAGE_COMING, imageOf } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
+import { FLAG_TIME, FLAG_TREE, FLAG_USED } from "../records/record.ts";
 import type { Store } from "../store.ts";
 import {
+  entriesEnd,
+  entriesStart,
   leafOf,
   PAGE_DATABASE_SHIFT,
   PAGE_HEADER_WORDS,
@@ -16,8 +19,8 @@ import {
   WORD_IMAGE_VERSION,
 } from "../tables/table-page.ts";
 import type { EntryReader } from "./entry-reader.ts";
-import { eachEntry, isImageOf, readImage, recordsOf, summaryOf } from "./leaf-image.ts";
-import { type LeafPlace, placeOfLeaf } from "./leaf-walk.ts";
+import { isImageOf, readImage, summaryOfLeaf } from "./leaf-image.ts";
+import { coldLeavesIn, type LeafPlace, placeOfLeaf } from "./leaf-walk.ts";
 import { byPlace, type EntryPlace } from "./value-log.ts";
 
 /** How often what a command needed was in memory, or had to be read. */
@@ -31,8 +34,6 @@ export interface ValueUses {
 }
 
 export class Leaves {
-  /** Told when records have come back. */
-  onWarm: () => void = () => {};
   readonly #store: Store;
   readonly #reader: EntryReader;
   readonly #uses: ValueUses;
@@ -101,14 +102,19 @@ export class Leaves {
     );
   }
 
-  /** The same for many: resolves when all have come, or cannot be read. */
-  async fetchAll(places: readonly LeafPlace[]): Promise<void> {
+  /** The same for many. */
+  fetchAll(places: readonly LeafPlace[]): Promise<void> | null {
     const coming: Promise<void>[] = [];
     for (const { db, slot, hash } of places) {
       const arrival = this.fetch(db, slot, hash | 0);
       if (arrival !== null) coming.push(arrival);
     }
-    await Promise.all(coming);
+    return coming.length === 0 ? null : Promise.all(coming).then(() => {});
+  }
+
+  /** The same for those that a walk comes to. */
+  fetchSpan(db: Database, span: KeySpan): Promise<void> | null {
+    return this.fetchAll(coldLeavesIn(this.#store, db, span));
   }
 
   /**
@@ -174,8 +180,11 @@ export class Leaves {
       const expireAt = arena.expireAt(ref);
       if (expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);
     }
+    const first = this.#entries[1]! >>> 0;
+    // It stays until the cooler has come by twice: a write needs it again when it is applied.
+    if (count > 0) arena.words[first >>> 16]![(first & 0xffff) << 2]! |= FLAG_USED;
     const leaf = tableGrowth.thaw(db, cold, this.#entries, count);
-    this.onWarm();
+    this.#reader.room.onComing(entry.length);
     failpoints.reached?.("keys.returned");
     return leaf;
   }
@@ -185,11 +194,16 @@ export class Leaves {
     const { arena, expiry, isSetOpen, tableGrowth } = this.#store;
     invariant(!isSetOpen, "nothing leaves memory within a working set");
     const facts = this.factsOf(leaf);
-    eachEntry(arena, leaf, (ref) => {
-      if (arena.isTimed(ref)) expiry.unlink(ref);
-      if (arena.isTree(ref)) this.#store.doomTree(ref);
+    const page = arena.words[leaf >>> 16]!;
+    const end = entriesEnd(page, leaf);
+    for (let at = entriesStart(leaf); at < end; at += 2) {
+      const ref = page[at + 1]! >>> 0;
+      if (ref === 0) continue;
+      const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+      if ((head & FLAG_TIME) !== 0) expiry.unlink(ref);
+      if ((head & FLAG_TREE) !== 0) this.#store.doomTree(ref);
       arena.retire(ref);
-    });
+    }
     tableGrowth.freeze(db, leaf, facts);
     failpoints.reached?.("keys.left");
   }
@@ -202,8 +216,12 @@ export class Leaves {
     if ((words[base]! & 0xff) === PageKind.cold) return coldFactsOf(words, base);
     const image = imageOf(words, base);
     invariant(image.file !== 0 && image.file !== IMAGE_COMING, "the log has what leaves memory");
+    const { count, expiring, dueSeconds, uses } = summaryOfLeaf(arena, leaf);
     return {
-      ...summaryOf(arena, recordsOf(arena, leaf).refs, []),
+      count,
+      expiring,
+      dueSeconds,
+      uses,
       image,
       versionLow: words[base + WORD_IMAGE_VERSION]!,
       versionHigh: words[base + WORD_IMAGE_VERSION + 1]!,

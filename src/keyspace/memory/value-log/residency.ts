@@ -80,7 +80,7 @@ export class Residency {
     if (arena.expireAt(ref) !== NO_EXPIRY) expiry.replace(ref, made);
     pins.moved(ref, made);
     arena.retire(ref);
-    this.leaves.onWarm();
+    this.reader.room.onComing(entry.length);
     return made;
   }
 
@@ -134,6 +134,25 @@ export class Residency {
       (entry) => isEntryWith(key, entry, 0),
       (entry) => this.#arrive(db, slot, hash, place, entry),
     );
+  }
+
+  /** About so many bytes would come into memory with the last key; 0: it is there. */
+  bytesAway(
+    db: Database,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue: boolean,
+  ): number {
+    const { arena, keyHash: hash, slot, table } = this.#store;
+    const cold = this.leaves.find(db, slot, hash);
+    if (cold !== 0) {
+      const { count, image, uses } = this.leaves.factsOf(cold);
+      const valueBytes = uses.reduce((sum, each, at) => sum + (at % 2) * each, 0);
+      return image.length + (withValue ? valueBytes / count : 0);
+    }
+    const ref = withValue ? table.find(db.roots[slot]!, hash, view, offset, length) : 0;
+    return ref !== 0 && arena.isCold(ref) ? placeOf(arena, ref).length : 0;
   }
 
   /** Why the last key or its value cannot be had; undefined: nothing is known against them. */
@@ -269,7 +288,7 @@ function copyVersion({ arena }: Store, from: Ref, to: Ref): void {
 const LOOKS = 64;
 const LEAVES_MIN = 1024;
 /** Leaves that come back at once. */
-const FETCHED_MAX = 64;
+const FETCHED_MAX = 256;
 
 /**
  * Finds keys whose time has come while their records are not in memory, where the expiry index does
@@ -279,6 +298,7 @@ export class ColdExpiry {
   readonly #store: Store;
   readonly #leaves: Leaves;
   readonly #walk: LeafWalk;
+  #hasMany = false;
 
   constructor(store: Store, leaves: Leaves) {
     this.#store = store;
@@ -286,11 +306,14 @@ export class ColdExpiry {
     this.#walk = new LeafWalk(store);
   }
 
-  /** Looks at the next leaves. */
-  look(nowMs: number): void {
-    const { arena, tableGrowth } = this.#store;
+  /** Looks at the next leaves. True: many are due, and the next look should come at once. */
+  look(nowMs: number): boolean {
+    const { arena, residency, tableGrowth } = this.#store;
     const { coldLeaves } = tableGrowth;
-    if (coldLeaves === 0) return;
+    const { reader } = residency!;
+    if (coldLeaves === 0) return false;
+    if (reader.room.isFull || reader.waiting >= FETCHED_MAX) return this.#hasMany;
+    const { turns } = this.#walk;
     let fetched = 0;
     this.#walk.run(Math.max(LEAVES_MIN, coldLeaves / LOOKS), (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
@@ -299,7 +322,11 @@ export class ColdExpiry {
       const dueSeconds = dueSecondsOf(words, base);
       if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;
       void this.#leaves.fetch(db, slot, hash | 0);
-      return ++fetched < FETCHED_MAX ? 1 : Infinity;
+      return ++fetched < FETCHED_MAX && !reader.room.isFull ? 1 : Infinity;
     });
+    // Not round and round: what is due within this second, or locked, may leave memory again.
+    const isCut = fetched === FETCHED_MAX || (fetched > 0 && reader.room.isFull);
+    this.#hasMany = isCut && this.#walk.turns === turns;
+    return this.#hasMany;
   }
 }

@@ -1,9 +1,10 @@
 // Empties files of the value log that are mostly waste: what is still of use in them is written
 // anew, many values at a time, without coming into memory for good.
-import { Buffer } from "node:buffer";
+import type { Buffer } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
+import { largeBuffers } from "../../../base/large-buffers.ts";
 import type { Ref } from "../../keyspace.ts";
-import { imageOf, isInFiles } from "../tables/cold-page.ts";
+import { hasValuesIn, imageOf } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
 import { isColdLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
@@ -12,7 +13,13 @@ import { eachEntry, hasPlace } from "./leaf-image.ts";
 import { leafAt, type LeafPlace, LeafWalk, placeOfRecord } from "./leaf-walk.ts";
 import { placeOf } from "./logged-bytes.ts";
 import { BATCH_BYTES } from "./value-batch.ts";
-import { byPlace, ENTRY_HEAD_BYTES, type EntryPlace, keyLengthOf } from "./value-log.ts";
+import {
+  byPlace,
+  ENTRY_HEAD_BYTES,
+  type EntryPlace,
+  keyLengthOf,
+  type ValueLog,
+} from "./value-log.ts";
 
 /** Records looked at in one go: some milliseconds. A cold leaf takes as long as some. */
 const LOOKS_MAX = 16_384;
@@ -20,8 +27,10 @@ const COLD_LOOKS = 4;
 /** Leaves that come into memory together. */
 const LEAVES_MAX = 256;
 
-/** A value that is on its way from one file to another. */
-type Moving = OwnedEntry;
+/** An entry that is on its way from one file to another: a value, or the image of a cold leaf. */
+interface Moving extends OwnedEntry {
+  readonly isImage: boolean;
+}
 
 export class Rewriter {
   readonly #store: Store;
@@ -58,12 +67,14 @@ export class Rewriter {
       const read = await this.#store.residency!.reader.readAll(moving);
       const entries = read.filter((entry) => entry !== null);
       if (entries.length > 0) {
-        const { file, offset: start } = await log.append(Buffer.concat(entries));
+        const { file, offset: start } = await appendAll(log, entries);
         let offset = start;
         for (const [number, entry] of read.entries()) {
           if (entry === null) continue;
           const { length } = entry;
-          this.#settle(moving[number]!, entry, { file, offset, length });
+          const each = moving[number]!;
+          if (each.isImage) this.#settleImage(each, { file, offset, length });
+          else this.#settleValue(each, entry, { file, offset, length });
           offset += length;
         }
       }
@@ -73,7 +84,7 @@ export class Rewriter {
     return damaged;
   }
 
-  /** The values of the next leaves that are in these files; and how many leaves are damaged. */
+  /** The entries of the next leaves that are in these files; and how many leaves are damaged. */
   async #take(files: ReadonlySet<number>): Promise<[Moving[], number]> {
     const { arena, residency } = this.#store;
     this.#store.settle();
@@ -83,19 +94,25 @@ export class Rewriter {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(db, leaf, files, moving);
-      if (!isInFiles(words, base, files)) return COLD_LOOKS;
-      cold.push({ db, slot, hash });
-      return cold.length < LEAVES_MAX ? COLD_LOOKS : Infinity;
+      if (hasValuesIn(words, base, files)) {
+        cold.push({ db, slot, hash });
+        return cold.length < LEAVES_MAX ? COLD_LOOKS : Infinity;
+      }
+      if (!files.has(words[base + WORD_IMAGE_FILE]! >>> 0)) return COLD_LOOKS;
+      // It says the same in another place: nothing has to come into memory.
+      moving.push({ db, slot, hash, place: imageOf(words, base), isImage: true });
+      return COLD_LOOKS;
     });
+    if (cold.length === 0) return [moving, 0];
+    const { leaves, reader } = residency!;
     // They leave again with another image.
-    await residency!.leaves.fetchAll(cold);
+    await leaves.fetchAll(cold);
     let damaged = 0;
     for (const place of cold) {
       const leaf = leafAt(this.#store, place);
       if (leaf === 0) continue;
-      const isCold = isColdLeaf(arena.words, leaf);
-      if (isCold) damaged++;
-      else this.#look(place.db, leaf, files, moving);
+      if (!isColdLeaf(arena.words, leaf)) this.#look(place.db, leaf, files, moving);
+      else if (reader.damageAt(leaves.placeOf(leaf)) !== undefined) damaged++;
     }
     return [moving, damaged];
   }
@@ -113,15 +130,27 @@ export class Rewriter {
       if (!files.has(place.file)) return;
       isChanged = true;
       // What is in memory is written again when it leaves.
-      if (arena.isCold(ref)) moving.push({ ...placeOfRecord(this.#store, ref), db, place });
+      if (arena.isCold(ref)) moving.push({ ...placeOfRecord(this.#store, ref), db, place, isImage: false });
       else arena.logged.leave(arena, ref);
     });
     if (isChanged) tableGrowth.dropImage(leaf);
     return looked;
   }
 
+  /** The image has another place, if its leaf, cold or not, still says the old one. */
+  #settleImage(moving: Moving, to: EntryPlace): void {
+    const from = moving.place;
+    const { arena, tableGrowth } = this.#store;
+    const leaf = leafAt(this.#store, moving);
+    if (leaf === 0) return;
+    const now = imageOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
+    if (now.file !== from.file || now.offset !== from.offset) return;
+    tableGrowth.dropImage(leaf);
+    tableGrowth.setImage(leaf, to);
+  }
+
   /** The value has another place, if its record still says the old one. */
-  #settle({ db, place: from }: Moving, entry: Buffer, to: EntryPlace): void {
+  #settleValue({ db, place: from }: Moving, entry: Buffer, to: EntryPlace): void {
     const store = this.#store;
     if (!store.holds(db)) return;
     const view = viewOf(entry);
@@ -135,4 +164,17 @@ export class Rewriter {
       store.arena.words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_IMAGE_FILE] !== 0;
     if (hasImage) store.tableGrowth.dropImage(leaf);
   }
+}
+
+/** Resolves to the place of the first. */
+async function appendAll(log: ValueLog, entries: readonly Buffer[]): Promise<EntryPlace> {
+  const room = largeBuffers.take(entries.reduce((sum, { length }) => sum + length, 0));
+  let end = 0;
+  for (const entry of entries) {
+    room.set(entry, end);
+    end += entry.length;
+  }
+  const place = await log.append(room.subarray(0, end));
+  largeBuffers.give(room);
+  return place;
 }

@@ -1,7 +1,8 @@
 // Values that go to the log together, while their records go on changing: which of them are still
 // the same when they are there.
-import { Buffer } from "node:buffer";
+import type { Buffer } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
+import { largeBuffers } from "../../../base/large-buffers.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
@@ -23,7 +24,10 @@ export interface LogBatch {
 
 /** Writes batches; rejects with the disk's error, and then nothing has changed. */
 export async function writeBatches(log: ValueLog, batches: readonly LogBatch[]): Promise<void> {
-  for (const batch of batches) batch.settle(await log.append(batch.entries));
+  for (const batch of batches) {
+    batch.settle(await log.append(batch.entries));
+    largeBuffers.give(batch.entries);
+  }
 }
 
 /** A value of the batch: its record's database and version, and its entry. */
@@ -52,7 +56,7 @@ export class ValueBatch implements LogBatch {
     const residency = store.residency!;
     let bytes = 0;
     for (const ref of refs) bytes += residency.entryBytesOf(ref);
-    this.entries = Buffer.allocUnsafeSlow(bytes);
+    this.entries = largeBuffers.take(bytes).subarray(0, bytes);
     let at = 0;
     for (const ref of refs) {
       const length = residency.writeEntry(ref, this.entries, at);

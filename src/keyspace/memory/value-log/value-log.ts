@@ -45,6 +45,19 @@ export interface ValueLog {
   write(entries: Uint8Array, place: EntryPlace): Promise<void>;
 }
 
+/** The memory that entries come back to. */
+export interface CacheRoom {
+  /** Nothing is read ahead now. */
+  readonly isFull: boolean;
+  /** Null: there is room for more. Else it resolves when there is. */
+  roomFor(bytes: number): Promise<void> | null;
+  /** So many bytes have come, or are on their way. */
+  onComing(bytes: number): void;
+}
+
+/** For who sees to the memory himself. */
+export const ANY_ROOM: CacheRoom = { isFull: false, roomFor: () => null, onComing: () => {} };
+
 /** What a client hears whose command needs a value that is damaged. */
 export const DAMAGED_VALUE_ERROR: string =
   "ERR the value of a key is damaged on the disk of this node, whose log names the file; " +
@@ -66,8 +79,13 @@ export const ENTRY_HEAD_BYTES = 8;
 const KEY_LENGTH_AT = 4;
 
 /** Fills in the head of an entry whose key and value are there. */
-export function sealEntry(bytes: Uint8Array, at: number, length: number, keyLength: number): void {
-  const view = viewOf(bytes);
+export function sealEntry(
+  bytes: Uint8Array,
+  at: number,
+  length: number,
+  keyLength: number,
+  view: DataView = viewOf(bytes),
+): void {
   view.setUint32(at + KEY_LENGTH_AT, keyLength, true);
   view.setUint32(at, checksumOf(bytes, at, length), true);
 }
@@ -91,14 +109,19 @@ export class EntrySeal {
 /** Whether an entry is as it was written. */
 export function isEntrySound(bytes: Uint8Array, at: number, length: number): boolean {
   if (length < ENTRY_HEAD_BYTES || at + length > bytes.length) return false;
-  const view = viewOf(bytes);
-  const isWhole = view.getUint32(at, true) === checksumOf(bytes, at, length);
+  const isWhole = wordAt(bytes, at) === checksumOf(bytes, at, length);
   return isWhole && keyLengthOf(bytes, at) <= length - ENTRY_HEAD_BYTES;
 }
 
 /** Length of an entry's key. */
 export function keyLengthOf(bytes: Uint8Array, at: number): number {
-  return viewOf(bytes).getUint32(at + KEY_LENGTH_AT, true);
+  return wordAt(bytes, at + KEY_LENGTH_AT);
+}
+
+/** 32 bits, without the cost of making a view for them. */
+export function wordAt(bytes: Uint8Array, at: number): number {
+  const low = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
+  return (low | (bytes[at + 3]! << 24)) >>> 0;
 }
 
 /** The length of the entry is part of it, so that no other stretch of the file passes for it. */

@@ -1,0 +1,193 @@
+// The limits of the disk engine: `maxmemory` holds without refusing or evicting, `maxdisk` evicts.
+import { afterEach, expect, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import type { KvorumNode } from "../../src/cluster/node.ts";
+import { LoadConnection } from "../load/connection.ts";
+import type { Machine } from "./machine.ts";
+import { CLIENT_PORT, type ServerKnobs } from "./server.ts";
+import { type Plain, plain, Site } from "./testing/site.ts";
+
+const MIB = 1024 * 1024;
+const LIMIT_BYTES = 2 * MIB;
+/** Twice as much, in few slots: leaves are full, as with millions of keys. */
+const KEYS = 30_000;
+const VALUE = "v".repeat(100);
+const CLIENTS = 8;
+
+afterEach(() => changeLimits({}));
+
+const keyOf = (number: number): string => `{${number % 16}}${number}`;
+/** All keys once, none beside the one before. */
+const scattered = (at: number): string => keyOf((at * 7_919) % KEYS);
+const nodeOf = ({ server }: Machine): KvorumNode => server!.cluster.node;
+
+async function siteOf(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
+  changeLimits({ cacheMarginBytesMin: 1, heldLogBytesMax: 128 * 1024 });
+  const site = await Site.of(nodes, { onDisk: "all", sync: "always", ...knobs });
+  await configure(site, "maxmemory", `${LIMIT_BYTES}`);
+  return site;
+}
+
+async function configure(site: Site, ...words: string[]): Promise<void> {
+  expect(await site.askAt(site.fleet.leader!, "CONFIG", "SET", ...words)).toBe("OK");
+}
+
+/** Runs the world until something is done; returns the most that any node had in memory. */
+async function peakUntil(site: Site, isDone: () => boolean): Promise<number> {
+  let peakBytes = 0;
+  await site.until(() => {
+    for (const machine of site.fleet.serving) {
+      peakBytes = Math.max(peakBytes, nodeOf(machine).shardSet.dataBytesBeside(null));
+    }
+    return isDone();
+  });
+  return peakBytes;
+}
+
+/** Clients send commands to the leader in pipelines. */
+async function load(
+  site: Site,
+  count: number,
+  commandOf: (at: number) => string[],
+  pipeline = 250,
+): Promise<{ replies: Set<Plain>; peakBytes: number }> {
+  const replies = new Set<Plain>();
+  let next = 0;
+  let ended = 0;
+  const send = async (): Promise<void> => {
+    const connection = new LoadConnection(site.process);
+    await connection.connect(site.fleet.leader!.name, CLIENT_PORT, 1_000);
+    while (next < count) {
+      const length = Math.min(pipeline, count - next);
+      const commands = Array.from({ length }, () => commandOf(next++));
+      for (const reply of (await connection.ask(commands, 30_000))!) replies.add(plain(reply));
+    }
+    connection.close();
+  };
+  const sending = Array.from({ length: CLIENTS }, () => send().finally(() => ended++));
+  const peakBytes = await peakUntil(site, () => ended === CLIENTS);
+  await Promise.all(sending);
+  return { replies, peakBytes };
+}
+
+async function fill(site: Site, ...options: string[]): Promise<void> {
+  const { replies } = await load(site, KEYS, (at) => ["SET", keyOf(at), VALUE, ...options]);
+  expect([...replies]).toEqual(["OK"]);
+}
+
+test("small keys that are written, read and replayed stay within the limit", async () => {
+  const site = await siteOf(1);
+  const machine = site.fleet.leader!;
+  await configure(site, "maxmemory-policy", "allkeys-lru");
+  await fill(site);
+  await site.askAt(machine, "SAVE");
+  machine.host.storage.latencyMs = { min: 2, max: 5 };
+  const reads = await load(site, KEYS / 4, (at) => ["GET", scattered(at)]);
+  const writes = await load(site, KEYS / 4, (at) => ["SET", scattered(at), VALUE]);
+  expect([[...reads.replies], [...writes.replies]]).toEqual([[VALUE], ["OK"]]);
+  expect(nodeOf(machine).shardSet.cache!.waits).toBeGreaterThan(0);
+  expect(Math.max(reads.peakBytes, writes.peakBytes)).toBeLessThan(1.1 * LIMIT_BYTES);
+  machine.kill();
+  machine.start();
+  // Beyond it by what one entry of the log needs.
+  expect(await peakUntil(site, () => site.fleet.leader !== null)).toBeLessThan(1.5 * LIMIT_BYTES);
+  expect(await site.askAt(machine, "DBSIZE")).toBe(`${KEYS}`);
+});
+
+test("a follower with a slow disk keeps the limit, and catches up", async () => {
+  const site = await siteOf(3, { cachedLogBytes: 64 * 1024 });
+  await fill(site);
+  const slow = site.fleet.machines.find((machine) => machine !== site.fleet.leader)!;
+  slow.host.storage.latencyMs = { min: 30, max: 40 };
+  const { replies, peakBytes } = await load(site, KEYS / 4, (at) => ["SET", scattered(at), "new"]);
+  expect([...replies]).toEqual(["OK"]);
+  const laterBytes = await peakUntil(site, () => site.fleet.equal);
+  expect(Math.max(peakBytes, laterBytes)).toBeLessThan(2 * LIMIT_BYTES);
+});
+
+test.each(["noeviction", "allkeys-lru"])(
+  "values in use that do not fit cost no key and no write, with %s",
+  async (policy) => {
+    const site = await siteOf(1);
+    await configure(site, "maxmemory-policy", policy);
+    await fill(site);
+    const long = "x".repeat(MIB / 2);
+    await load(site, 6, (at) => ["SET", `long${at}`, long], 1);
+    const { replies } = await load(
+      site,
+      400,
+      (at) => (at % 10 === 0 ? ["SET", keyOf(at), "new"] : ["GETRANGE", `long${at % 6}`, "0", "0"]),
+      1,
+    );
+    expect(replies).toEqual(new Set(["OK", "x"]));
+    await site.pass(3_000);
+    expect(await site.askAt(site.fleet.leader!, "DBSIZE")).toBe(`${KEYS + 6}`);
+  },
+);
+
+test("what cannot leave memory is refused by name, never evicted", async () => {
+  const site = await siteOf(1);
+  const machine = site.fleet.leader!;
+  await configure(site, "maxmemory-policy", "allkeys-random");
+  await fill(site);
+  await configure(site, "maxmemory", "100kb");
+  await site.pass(3_000);
+  expect(await site.askAt(machine, "SET", "a", "1")).toMatch(/^OOM .* has to keep .* in memory/);
+  expect(await site.askAt(machine, "GET", keyOf(5))).toBe(VALUE);
+  expect(await site.askAt(machine, "DBSIZE")).toBe(`${KEYS}`);
+  await configure(site, "maxmemory", `${LIMIT_BYTES}`);
+  expect(await site.askAt(machine, "SET", "a", "1")).toBe("OK");
+});
+
+test("maxdisk refuses writes, and with a policy evicts no more than it must", async () => {
+  const site = await siteOf(1);
+  const machine = site.fleet.leader!;
+  const { memory } = nodeOf(machine).system;
+  const long = "x".repeat(1_000);
+  await load(site, 12_000, (at) => ["SET", keyOf(at), long]);
+  await site.askAt(machine, "SAVE");
+  await configure(site, "maxdisk", "8mb");
+  expect(await site.askAt(machine, "SET", "a", "1")).toMatch(/^OOM .* 'maxdisk'/);
+  expect(await site.askAt(machine, "DBSIZE")).toBe("12000");
+
+  // A state that is being sent keeps what is evicted on the disk.
+  const pin = nodeOf(machine).system.replica.applier.keyspace.pin();
+  await configure(site, "maxmemory-policy", "allkeys-lru");
+  await site.pass(5_000);
+  pin.release();
+  await site.askAt(machine, "SAVE");
+  await site.pass(5_000);
+  expect(memory.diskBytes).toBeLessThanOrEqual(8 * MIB);
+  expect(Number(await site.askAt(machine, "DBSIZE")) * long.length).toBeGreaterThan(6.5 * MIB);
+  expect(await site.askAt(machine, "SET", "a", "1")).toBe("OK");
+});
+
+test("keys on disk that expire together go as quickly as they can, within the limit", async () => {
+  const site = await siteOf(1);
+  const { keyspace } = nodeOf(site.fleet.leader!).system.replica.applier;
+  await fill(site, "PXAT", `${Math.ceil(site.process.clock.wallMs()) + 10_000}`);
+  await site.until(() => keyspace.size(0) < KEYS - 15_000);
+  const fromMs = site.process.clock.monotonicMs();
+  expect(await peakUntil(site, () => keyspace.size(0) === 0)).toBeLessThan(1.1 * LIMIT_BYTES);
+  expect(site.process.clock.monotonicMs() - fromMs).toBeLessThan(500);
+});
+
+test("SCAN reads its leaves while others run", async () => {
+  const site = await siteOf(1);
+  const machine = site.fleet.leader!;
+  await fill(site);
+  await site.pass(2_000);
+  const { uses } = nodeOf(machine).system.replica.applier.keyspace.store.residency!;
+  const { awaited } = uses;
+  const found = new Set<Plain>();
+  let cursor = "0";
+  do {
+    const reply = await site.askAt(machine, "SCAN", cursor, "COUNT", "500");
+    const [next, keys] = reply as [string, Plain[]];
+    for (const key of keys) found.add(key);
+    cursor = next;
+  } while (cursor !== "0");
+  expect(found.size).toBe(KEYS);
+  // Of some thousand: one that was there may leave while the others come.
+  expect(uses.awaited - awaited).toBeLessThan(10);
+});
