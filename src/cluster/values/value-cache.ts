@@ -42,7 +42,7 @@ interface Waiter {
 export class ValueCache implements CacheRoom {
   /** More must not come into memory now. It ends by itself, whatever the disk does. */
   isFull = false;
-  /** The last write to the value log has failed: only what that has already leaves memory. */
+  /** What should leave memory cannot be written to the value log. */
   hasFailed = false;
   /** Times that somebody had to wait for room, since the start. */
   waits = 0;
@@ -55,6 +55,7 @@ export class ValueCache implements CacheRoom {
   #unseenBytes = 0;
   #isRunning = false;
   #areCopiesHeld = false;
+  #hasSaidFailure = false;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #writesFromMs = Number.NEGATIVE_INFINITY;
   #stuckMs = STUCK_MS_MIN;
@@ -169,6 +170,8 @@ export class ValueCache implements CacheRoom {
 
   #noteFloor(isStuck: boolean): void {
     this.#floorBytes = isStuck ? this.#usedBytes : 0;
+    // Enough has left without a write: no write may come that would tell better.
+    if (!isStuck) this.hasFailed = false;
     this.#isFloorLasting = isStuck && !this.hasFailed;
     for (const { replica } of this.#node.shards.values()) {
       const { keyspace } = replica.applier;
@@ -224,8 +227,9 @@ export class ValueCache implements CacheRoom {
 
   /** Once for each trouble, and for its end. */
   #say(error: string | null): void {
-    if ((error !== null) === this.hasFailed) return;
     this.hasFailed = error !== null;
+    if (this.hasFailed === this.#hasSaidFailure) return;
+    this.#hasSaidFailure = this.hasFailed;
     const { report } = this.#node.environment;
     if (error === null) report("info", "values leave memory again", {});
     else report("error", "values cannot leave memory", { error });

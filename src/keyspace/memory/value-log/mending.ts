@@ -229,7 +229,7 @@ export function mendWith(
   const others = refs.filter((each) => !taken.includes(each));
   discard(store, others);
   if (taken.length === 0) return false;
-  store.residency!.leaves.onWarm();
+  store.residency!.reader.room.onComing(damage.place.length);
   return true;
 }
 

@@ -130,7 +130,8 @@ export class Rewriter {
       if (!files.has(place.file)) return;
       isChanged = true;
       // What is in memory is written again when it leaves.
-      if (arena.isCold(ref)) moving.push({ ...placeOfRecord(this.#store, ref), db, place, isImage: false });
+      if (arena.isCold(ref))
+        moving.push({ ...placeOfRecord(this.#store, ref), db, place, isImage: false });
       else arena.logged.leave(arena, ref);
     });
     if (isChanged) tableGrowth.dropImage(leaf);
