@@ -156,6 +156,12 @@ function drawCachedLogBytes(seed: number): number {
   return isSmall ? SMALL_CACHE_BYTES : defaultNodeOptions.cachedLogBytes;
 }
 
+/** A third of the seeds has both engines in one cluster. */
+export function withDrawnEngines(plan: Plan): Plan {
+  if (plan.seed % 3 !== 0 || isPlanted()) return plan;
+  return { ...plan, knobs: { ...plan.knobs, onDisk: "half" } };
+}
+
 /** The same, with values that leave memory at all machines, or at half of them. */
 export function withValuesOnDisk(plan: Plan): Plan {
   const onDisk = plan.seed % 2 === 0 ? "all" : "half";

@@ -5,7 +5,14 @@ import type { FaultClass } from "../faults/stage.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { BEYOND_LOADS } from "../load/workloads.ts";
 import type { LimitValues } from "./limits.ts";
-import { drawFocusedPlan, drawPlan, type Plan, withTrial, withValuesOnDisk } from "./plan.ts";
+import {
+  drawFocusedPlan,
+  drawPlan,
+  type Plan,
+  withDrawnEngines,
+  withTrial,
+  withValuesOnDisk,
+} from "./plan.ts";
 import type { RunFinding, RunReport } from "./report.ts";
 import { Run } from "./run.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
@@ -76,7 +83,9 @@ function planOf(
 ): Plan {
   const drawn = fault === "" ? drawPlan(seed, commands) : drawFocusedPlan(seed, commands, fault);
   const tried = trial === "" ? drawn : withTrial(drawn, trial);
-  const plan = onDisk ? withValuesOnDisk(tried) : tried;
+  const isFocused = `${fault}${load}${trial}` !== "";
+  const mixed = isFocused ? tried : withDrawnEngines(tried);
+  const plan = onDisk ? withValuesOnDisk(tried) : mixed;
   const small = Object.entries({ ...plan.limits, ...limits }).filter(
     ([name]) => !without.has(name),
   );
@@ -96,7 +105,7 @@ function summarise(report: RunReport, play: Play, wallMs: number): SeedReport {
     seed: plan.seed,
     commandsWanted: play.commands,
     faultWanted: play.fault ?? "",
-    isOnDisk: plan.knobs.onDisk !== "none",
+    isOnDisk: play.onDisk === true,
     loadWanted: play.load ?? "",
     trialWanted: play.trial ?? "",
     trial: plan.trial,

@@ -246,9 +246,8 @@ export class Memory {
    * @param bytesTaken What one of them needs, where that is known before.
    */
   refuses(bytesTaken = 0): boolean {
-    const { cache } = this;
     // What cannot leave, for the disk is full, must not fill the machine's memory.
-    if (cache?.hasFailed === true && cache.excessBytes > 0) return true;
+    if (this.cache?.isStuckOnDisk === true) return true;
     if (this.#addressed > ADDRESSED_EXCESS) return true;
     // Asked for every burst of writes: without a limit anywhere nothing has to be added up.
     const [limitBytes, partBytes] = [this.#nodeBytes(), this.#partBytes()];

@@ -187,9 +187,6 @@ export class DiskRoom {
 
   /** Values should leave memory, and the disk has not taken the last ones. */
   get hasStuckValues(): boolean {
-    for (const { values, memory } of this.#node.shards.values()) {
-      if (values?.hasFailed === true && memory.cache!.excessBytes > 0) return true;
-    }
-    return false;
+    return this.#node.shardSet.cache?.isStuckOnDisk === true;
   }
 }

@@ -42,8 +42,6 @@ interface Waiter {
 export class ValueCache implements CacheRoom {
   /** More must not come into memory now. It ends by itself, whatever the disk does. */
   isFull = false;
-  /** What should leave memory cannot be written to the value log. */
-  hasFailed = false;
   /** Times that somebody had to wait for room, since the start. */
   waits = 0;
   readonly #node: KvorumNode;
@@ -55,6 +53,7 @@ export class ValueCache implements CacheRoom {
   #unseenBytes = 0;
   #isRunning = false;
   #areCopiesHeld = false;
+  #hasFailed = false;
   #hasSaidFailure = false;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #writesFromMs = Number.NEGATIVE_INFINITY;
@@ -77,6 +76,11 @@ export class ValueCache implements CacheRoom {
   /** Bytes that have to stay in memory, where that is more than the limit; else 0. */
   get stuckBytes(): number {
     return this.#isFloorLasting && this.#floorBytes > this.limitBytes ? this.#floorBytes : 0;
+  }
+
+  /** It is above its limit, and what should leave cannot be written to the value log. */
+  get isStuckOnDisk(): boolean {
+    return this.#hasFailed && this.excessBytes > 0;
   }
 
   get #usedBytes(): number {
@@ -171,8 +175,8 @@ export class ValueCache implements CacheRoom {
   #noteFloor(isStuck: boolean): void {
     this.#floorBytes = isStuck ? this.#usedBytes : 0;
     // Enough has left without a write: no write may come that would tell better.
-    if (!isStuck) this.hasFailed = false;
-    this.#isFloorLasting = isStuck && !this.hasFailed;
+    if (!isStuck) this.#hasFailed = false;
+    this.#isFloorLasting = isStuck && !this.#hasFailed;
     for (const { replica } of this.#node.shards.values()) {
       const { keyspace } = replica.applier;
       const isComing = keyspace.store.residency!.reader.comingBytes > 0;
@@ -227,9 +231,9 @@ export class ValueCache implements CacheRoom {
 
   /** Once for each trouble, and for its end. */
   #say(error: string | null): void {
-    this.hasFailed = error !== null;
-    if (this.hasFailed === this.#hasSaidFailure) return;
-    this.#hasSaidFailure = this.hasFailed;
+    this.#hasFailed = error !== null;
+    if (this.#hasFailed === this.#hasSaidFailure) return;
+    this.#hasSaidFailure = this.#hasFailed;
     const { report } = this.#node.environment;
     if (error === null) report("info", "values leave memory again", {});
     else report("error", "values cannot leave memory", { error });

@@ -26,6 +26,7 @@ const LOOKS_MAX = 16_384;
 const COLD_LOOKS = 4;
 /** Leaves that come into memory together. */
 const LEAVES_MAX = 256;
+const FETCHES_MAX = 4;
 
 /** An entry that is on its way from one file to another: a value, or the image of a cold leaf. */
 interface Moving extends OwnedEntry {
@@ -48,17 +49,14 @@ export class Rewriter {
 
   /**
    * Looks at some records, between commands, and moves those of their values that are in the given
-   * files. A whole turn, from beginning to end, leaves next to nothing there.
+   * files. A whole turn, from beginning to end, leaves next to nothing there but what is damaged.
    *
-   * @returns How many are damaged: those stay where they are.
    * @throws The disk's errors: then all stay.
    */
-  async step(files: ReadonlySet<number>): Promise<number> {
+  async step(files: ReadonlySet<number>): Promise<void> {
     const { log } = this.#store.residency!.reader;
-    const [taken, damagedLeaves] = await this.#take(files);
-    if (taken.length === 0) return damagedLeaves;
+    const taken = await this.#take(files);
     taken.sort((left, right) => byPlace(left.place, right.place));
-    let damaged = damagedLeaves;
     for (let from = 0; from < taken.length;) {
       let bytes = 0;
       let to = from;
@@ -78,14 +76,12 @@ export class Rewriter {
           offset += length;
         }
       }
-      damaged += read.length - entries.length;
       from = to;
     }
-    return damaged;
   }
 
-  /** The entries of the next leaves that are in these files; and how many leaves are damaged. */
-  async #take(files: ReadonlySet<number>): Promise<[Moving[], number]> {
+  /** The entries of the next leaves that are in these files. */
+  async #take(files: ReadonlySet<number>): Promise<Moving[]> {
     const { arena, residency } = this.#store;
     this.#store.settle();
     const moving: Moving[] = [];
@@ -103,18 +99,19 @@ export class Rewriter {
       moving.push({ db, slot, hash, place: imageOf(words, base), isImage: true });
       return COLD_LOOKS;
     });
-    if (cold.length === 0) return [moving, 0];
-    const { leaves, reader } = residency!;
-    // They leave again with another image.
-    await leaves.fetchAll(cold);
-    let damaged = 0;
-    for (const place of cold) {
-      const leaf = leafAt(this.#store, place);
-      if (leaf === 0) continue;
-      if (!isColdLeaf(arena.words, leaf)) this.#look(place.db, leaf, files, moving);
-      else if (reader.damageAt(leaves.placeOf(leaf)) !== undefined) damaged++;
+    // They leave again with another image; some do so while the others come.
+    let away = cold;
+    for (let tries = 0; tries < FETCHES_MAX && away.length > 0; tries++) {
+      await residency!.leaves.fetchAll(away);
+      away = away.filter((place) => {
+        const leaf = leafAt(this.#store, place);
+        if (leaf === 0) return false;
+        if (isColdLeaf(arena.words, leaf)) return true;
+        this.#look(place.db, leaf, files, moving);
+        return false;
+      });
     }
-    return [moving, damaged];
+    return moving;
   }
 
   /** Looks at the records of a leaf in memory; returns how many there are. */

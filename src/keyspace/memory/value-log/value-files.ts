@@ -66,8 +66,6 @@ export class ValueFiles implements ValueLog {
   readonly directory: string;
   /** Bytes of all files. */
   diskBytes = 0;
-  /** The disk has refused the last write. */
-  hasFailed = false;
   /** Told of the bytes that files take; negative when they give them back. */
   onGrowth: (bytes: number) => void = () => {};
   readonly #disk: Disk;
@@ -237,10 +235,6 @@ export class ValueFiles implements ValueLog {
     target.writing++;
     try {
       await this.#track(() => writeAll(target.file, entries, offset));
-      this.hasFailed = false;
-    } catch (error) {
-      this.hasFailed = true;
-      throw error;
     } finally {
       target.writing--;
       // Not before: a sync that ran meanwhile did not have to cover it.
