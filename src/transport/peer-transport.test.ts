@@ -93,9 +93,9 @@ describe.each<{ network: string; make: () => Harness }>([
       isEnding: true,
       maxMemoryBytes: 0,
       isLogFull: false,
-      isDiskFull: false,
       usage: undefined,
       isBusy: true,
+      isDiskFull: false,
       statelessShards: [],
       isOnDisk: false,
     } as const;
