@@ -59,7 +59,9 @@ async function load(
     await connection.connect(site.fleet.leader!.name, CLIENT_PORT, 1_000);
     while (next < count) {
       const length = Math.min(pipeline, count - next);
-      const commands = Array.from({ length }, () => commandOf(next++));
+      const from = next;
+      next += length;
+      const commands = Array.from({ length }, (_, at) => commandOf(from + at));
       for (const reply of (await connection.ask(commands, 30_000))!) replies.add(plain(reply));
     }
     connection.close();

@@ -61,7 +61,8 @@ export function coldLeavesIn(store: Store, db: Database, span: KeySpan): LeafPla
   let isFirst = true;
   for (let { slot } = span; slot < SLOT_COUNT && keys > 0; slot++, hash = 0) {
     const root = db.roots[slot]!;
-    while (root !== 0 && hash < 2 ** 32 && keys > 0) {
+    if (root === 0) continue;
+    while (hash < 2 ** 32 && keys > 0) {
       const leaf = leafOf(words, root, hash | 0);
       const [page, base] = [words[leaf >>> 16]!, (leaf & 0xffff) << 2];
       if (isColdLeaf(words, leaf)) cold.push({ db, slot, hash });

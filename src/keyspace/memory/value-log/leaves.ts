@@ -109,7 +109,7 @@ export class Leaves {
       const arrival = this.fetch(db, slot, hash | 0);
       if (arrival !== null) coming.push(arrival);
     }
-    return coming.length === 0 ? null : Promise.all(coming).then(() => {});
+    return coming.length === 0 ? null : allOf(coming);
   }
 
   /** The same for those that a walk comes to. */
@@ -227,4 +227,8 @@ export class Leaves {
       versionHigh: words[base + WORD_IMAGE_VERSION + 1]!,
     };
   }
+}
+
+async function allOf(arrivals: readonly Promise<void>[]): Promise<void> {
+  await Promise.all(arrivals);
 }
