@@ -34,7 +34,9 @@ beforeEach(() => node.repair());
 
 const isLog = (path: string): boolean => path.includes("/log/");
 const isValues = (path: string): boolean => path.endsWith(".values");
-const isOther = (path: string): boolean => !isLog(path) && !isValues(path);
+/** The reserve only takes room: nothing reads it. */
+const isOther = (path: string): boolean =>
+  !isLog(path) && !isValues(path) && path !== "/data/reserve";
 
 function filesWhere(isWanted: (path: string) => boolean): string[] {
   return [...node.files.keys()].filter(isWanted);
