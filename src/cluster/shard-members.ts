@@ -6,6 +6,7 @@ import type { ConfState, ConfStep } from "../raft/types.ts";
 import { keepsMajority } from "./membership/living-majority.ts";
 import { lacksTooMuch } from "./membership/member-lags.ts";
 import {
+  hasVoteTooMany,
   heirOf,
   type MembershipFacts,
   nextSteps,
@@ -147,13 +148,13 @@ function stepsAmongMembers(facts: MembershipFacts): readonly ConfStep[] {
   return steps.length > 0 ? steps : stepsToOdd(facts);
 }
 
-/** The members, an odd number, all vote and may: nobody is missing, or could take a vote over. */
+/** All members vote, as they may and should: nobody is missing, or could take a vote over. */
 function isSettled(
   { voters, learners }: ConfState,
   members: ReadonlySet<number>,
   siteOf: SiteOf,
 ): boolean {
-  if (learners.length > 0 || voters.length !== members.size || voters.length % 2 === 0)
+  if (learners.length > 0 || voters.length !== members.size || hasVoteTooMany({ voters }))
     return false;
   return voters.every((id) => members.has(id) && siteOf(id).isReplica !== true);
 }

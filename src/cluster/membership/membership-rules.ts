@@ -101,13 +101,18 @@ function promotions(facts: MembershipFacts): readonly ConfStep[] {
   return chooseApart(ready, conf.voters, missing, siteOf).map((id) => ({ action: "addVoter", id }));
 }
 
+/** Four votes survive no more losses than three. Two stay: each write is on both disks then. */
+export function hasVoteTooMany({ voters }: Pick<ConfState, "voters">): boolean {
+  return voters.length > 2 && voters.length % 2 === 0;
+}
+
 /**
- * Takes a vote away from an even number of them, which is left when a leader that was to go stays
- * after all. Empty: the number is odd, or a learner may make it so.
+ * Takes one of too many votes away, which is left when a leader that was to go stays after all.
+ * Empty: there is none, or a learner may make their number odd.
  */
 export function stepsToOdd(facts: MembershipFacts): readonly ConfStep[] {
   const { conf, leader } = facts;
-  if (conf.voters.length % 2 === 1 || mayGetHeir(facts, 0)) return [];
+  if (!hasVoteTooMany(conf) || mayGetHeir(facts, 0)) return [];
   return [{ action: "addLearner", id: weakestVoter(facts, without(conf.voters, leader)) }];
 }
 

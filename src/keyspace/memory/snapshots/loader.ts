@@ -165,6 +165,9 @@ export class SnapshotLoader extends RecordLoader {
     }
     this.filler.finish();
     const db = store.databases[database]!;
+    // Records that came before may have left memory, in a leaf that has to be split for this one.
+    const cold = store.residency.leaves.find(db, slot, prefix);
+    if (cold !== 0) store.table.warm(cold);
     if (!store.tableGrowth.graft(db, slot, depth, prefix, facts)) {
       this.refuse("has keys where others are, or is not of the node of this kvorum.json", { slot });
     }

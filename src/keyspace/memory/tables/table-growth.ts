@@ -1,5 +1,6 @@
 // Pages of tables and how they change shape: leaves that are made, grow, split, shrink and merge,
 // and the directories above them.
+import { invariant } from "../../../base/invariant.ts";
 import type { Arena } from "../records/arena.ts";
 import {
   type ColdFacts,
@@ -523,6 +524,7 @@ export class TableGrowth {
   #gather(leaf: number, at: number): number {
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
+    invariant((words[base]! & 0xff) === PageKind.leaf, "only leaves in memory change their shape");
     this.#needScratch(at + words[base + WORD_COUNT]!);
     const scratch = this.#scratch;
     const end = base + PAGE_HEADER_WORDS + words[base + WORD_CAPACITY]! * 2;

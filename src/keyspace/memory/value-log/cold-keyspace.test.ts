@@ -126,6 +126,31 @@ test("a snapshot refers to what the log has, and a start reads none of it", asyn
   checkStore(loaded.store);
 });
 
+test("records that leave memory while a snapshot is loaded stay beside the leaves it names", async () => {
+  const keyspace = new ColdKeyspace(SEEDS);
+  const tester = new KeyspaceTester(keyspace);
+  for (let key = 0; key < 3_000; key++) tester.put(0, `{t}${key}`, "short");
+  keyspace.writeIndex = 1;
+  keyspace.coolAll();
+  const digest = keyspace.digest(true);
+  keyspace.coolAll();
+  const stream = keyspace.pin(true);
+  // Their old records come first, and by themselves.
+  keyspace.writeIndex = 2;
+  for (let key = 0; key < 30; key++) tester.put(0, `{t}${key}`, "changed");
+  const loaded = new ColdKeyspace(SEEDS, keyspace.log);
+  const loader = new SnapshotLoader(loaded);
+  const room = Buffer.alloc(1_024);
+  for (let length = stream.next(room); length > 0; length = stream.next(room)) {
+    loader.add(room.subarray(0, length));
+    if (loader.settle()) loaded.coolAll();
+    await stream.prepare();
+  }
+  loader.finish();
+  expect(loaded.digest(true)).toBe(digest);
+  checkStore(loaded.store);
+});
+
 test("a snapshot that is loaded as another node's is refused", async () => {
   const keyspace = new ColdKeyspace(SEEDS);
   const tester = new KeyspaceTester(keyspace);
