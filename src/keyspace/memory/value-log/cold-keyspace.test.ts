@@ -126,7 +126,7 @@ test("a snapshot refers to what the log has, and a start reads none of it", asyn
   checkStore(loaded.store);
 });
 
-test("records that leave memory while a snapshot is loaded stay beside the leaves it names", async () => {
+test("records that leave memory while a snapshot is loaded are not lost", async () => {
   const keyspace = new ColdKeyspace(SEEDS);
   const tester = new KeyspaceTester(keyspace);
   for (let key = 0; key < 3_000; key++) tester.put(0, `{t}${key}`, "short");
