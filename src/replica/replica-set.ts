@@ -20,6 +20,9 @@ import type { ReplicaHost, ReplicaLog } from "./replica-host.ts";
 import { WriterIdentities } from "./forwarding/writer-identities.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 
+/** What rounding leaves of a wait may be too short to move the clock: it would never end. */
+const WAIT_MS_MIN = 0.001;
+
 /**
  * Under relaxed sync nobody waits for the log: a frame goes out when it is this big, or this old.
  */
@@ -219,7 +222,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   }
 
   wantTurnIn(ms: number): void {
-    this.#laterTurn ??= this.#environment.scheduler.after(ms, () => {
+    this.#laterTurn ??= this.#environment.scheduler.after(Math.max(ms, WAIT_MS_MIN), () => {
       this.#laterTurn = null;
       this.#schedule();
     });
