@@ -10,19 +10,11 @@ import { keepLast, stretchesOf } from "../../src/backup/timeline.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { sealOf } from "../../src/cli/backup/key-seal.ts";
 import { readWhole, replaceFile } from "../../src/cluster/directory/small-file.ts";
-import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { spreadPlan } from "../../src/cluster/sharding/shard-plan.ts";
-import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
-import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
-import type { ReplyValue } from "../../src/resp/reply-reader.ts";
-import { LocalClient } from "../../src/server/local-client.ts";
-import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
-import { drawPlan } from "../run/plan.ts";
 import { connecting, isSettled, startRestored } from "./backup-machines.ts";
-import { Fleet } from "./fleet.ts";
 import type { Machine } from "./machine.ts";
 import type { ServerKnobs } from "./server.ts";
+import { plain, Site as ClusterSite } from "./testing/site.ts";
 
 const HOUR_MS = 3_600_000;
 const KEY = sealOf(Buffer.alloc(32, 1));
@@ -32,30 +24,12 @@ const SHORT_LOG = { segmentBytes: 16 * 1024, cachedLogBytes: 100 };
 
 afterEach(() => changeLimits({}));
 
-function plain(reply: ReplyValue): unknown {
-  if ("items" in reply) return reply.items.map(plain);
-  if ("bytes" in reply) return reply.bytes.toString();
-  return "text" in reply ? reply.text : null;
-}
-
 /** A cluster, and a machine beside it with a folder for its backups. */
-class Site {
-  readonly world = new SimWorld(1);
-  readonly knobs: ServerKnobs;
-  readonly fleet: Fleet;
-  readonly process: SimProcess = this.world.host("backup").start();
+class Site extends ClusterSite {
   shelf: Shelf = { disk: this.process.disk, directory: "/backup", seal: null };
   #restores = 0;
 
-  private constructor(knobs: Partial<ServerKnobs>) {
-    const usual = { ...defaultNodeOptions, segmentBytes: 256 * 1024, maxMemoryBytes: 0 };
-    this.knobs = { ...drawPlan(1, 3).knobs, ...usual, turnMs: 0.01, ...knobs };
-    const messages = new MessageFaults(new SimRandom(1));
-    const events = { onLine() {}, onGoing() {}, onEnding: () => expect.fail("a server ends") };
-    this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events);
-  }
-
-  static async of(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
+  static override async of(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<Site> {
     const site = new Site(knobs);
     await site.fleet.form(nodes, false);
     await site.pass(500);
@@ -64,29 +38,6 @@ class Site {
 
   get nowMs(): number {
     return Math.floor(this.world.clock.wallMs());
-  }
-
-  async pass(ms: number): Promise<void> {
-    await this.world.runUntil(() => false, ms);
-  }
-
-  async until(isDone: () => boolean): Promise<void> {
-    if (!(await this.world.runUntil(isDone, 60_000))) throw new Error("not within a minute");
-  }
-
-  run<T>(work: Promise<T>): Promise<T> {
-    return this.world.settle(work, 120_000);
-  }
-
-  clientAt({ server }: Machine): LocalClient {
-    return new LocalClient(server!.resp, { remote: "test", user: "default" });
-  }
-
-  async askAt(machine: Machine, ...words: string[]): Promise<unknown> {
-    const client = this.clientAt(machine);
-    const reply = plain(await this.run(client.call(...words)));
-    client.close();
-    return reply;
   }
 
   ask(...words: string[]): Promise<unknown> {

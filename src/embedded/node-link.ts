@@ -7,7 +7,7 @@ import type { Command, Link, LinkSession, Listening, Repeat } from "../client/li
 import { type Message, ReceivedMessage } from "../client/message.ts";
 import { errorFrom, type Value, valueFrom, valueOrThrow } from "../client/values.ts";
 import { wrongArity } from "../commands/errors.ts";
-import type { CommandContext, DataCommand, KeyNeed } from "../commands/command.ts";
+import type { CommandContext, KeyNeed } from "../commands/command.ts";
 import { isValueDamage } from "../keyspace/memory/value-log/value-log.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
@@ -41,7 +41,7 @@ export class NodeLink implements Link, ReplyTarget {
   readonly #server: RespServer;
   readonly #backend: Backend;
   readonly #direct = new Map<string, CommandEntry>();
-  readonly #get: DataCommand;
+  readonly #get: CommandEntry;
   readonly #valueBytesMax = limits.valueBytesMax;
   readonly #nothing = new Args();
   readonly #reply = new ValueReply();
@@ -74,7 +74,7 @@ export class NodeLink implements Link, ReplyTarget {
       (client) => this.#end(client),
     );
     this.sessionId = sessionId;
-    this.#get = server.commands.byName("get")!.data!;
+    this.#get = server.commands.byName("get")!;
     this.#closeNode = closeNode;
     for (const entry of server.commands.all) {
       const isPlain = entry.data !== null && (!entry.isSpecial || entry.mayBeLong);
@@ -100,16 +100,13 @@ export class NodeLink implements Link, ReplyTarget {
     if (!backend.readable() || this.#server.following !== null) return null;
     // Where one shard has all keys, nobody looks at the arguments.
     const args = backend.isDivided ? this.words.encode(["GET", key]) : this.#nothing;
-    return backend.readContext(DATABASE, this.#get, args);
+    return backend.readContext(DATABASE, this.#get.data!, args);
   }
 
   /** Whether a key's value has to come into memory first. */
   isAway(key: string | Uint8Array): boolean {
     const { hasColdValues } = this.#backend;
-    return (
-      hasColdValues &&
-      this.#areAway(this.#direct.get("GET")!.need!, this.words.encode(["GET", key]))
-    );
+    return hasColdValues && this.#areAway(this.#get.need!, this.words.encode(["GET", key]));
   }
 
   /** Then a session waits for it, or answers that it is damaged. */

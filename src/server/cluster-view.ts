@@ -9,11 +9,11 @@ import type {
   NodeIdentity,
   NodeSettings,
   ProcessView,
-  RoomView,
   SnapshotView,
   StallView,
   ValuesView,
 } from "./node-view.ts";
+import type { RoomReport } from "./report/types.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { memberOf } from "../cluster/membership/membership-types.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
@@ -124,7 +124,7 @@ export class ClusterView {
   }
 
   /** Null before the first look. */
-  room(): RoomView | null {
+  room(): RoomReport | null {
     const { freeBytes, neededBytes, leftMs, isFull } = this.#cluster.node.shardSet.room;
     return freeBytes === Infinity ? null : { freeBytes, neededBytes, leftMs, isFull };
   }

@@ -119,17 +119,6 @@ export interface ValuesView {
   readonly scrub: ScrubReport;
 }
 
-/** Room on the disk of the data directory. */
-export interface RoomView {
-  readonly freeBytes: number;
-  /** What the node needs of it for its own work: snapshots, rewriting, the log. */
-  readonly neededBytes: number;
-  /** Until no more than that is free, at the present rate; null: room does not shrink. */
-  readonly leftMs: number | null;
-  /** With the engine on disk: it takes no more data. */
-  readonly isFull: boolean;
-}
-
 /** The write-ahead log. */
 export interface LogView {
   readonly bytes: number;

@@ -168,11 +168,11 @@ export class DiskRoom {
   }
 
   #judge(): void {
-    const { environment, shards, replicas } = this.#node;
+    const { environment, shards, shardSet, replicas } = this.#node;
     const { freeBytes, neededBytes, isShort } = this;
     const leastBytes = neededBytes * (this.#isUsedUp ? RESUMING : 1);
     this.#isUsedUp = freeBytes < leastBytes && !plantedBugs.dataTakesReserve;
-    const isFull = this.#isUsedUp || this.hasStuckValues;
+    const isFull = this.#isUsedUp || shardSet.cache?.isStuckOnDisk === true;
     if (isFull === this.isFull && isShort === this.#wasShort) return;
     if (isFull !== this.isFull) {
       const facts = { freeBytes, neededBytes };
@@ -183,10 +183,5 @@ export class DiskRoom {
     this.#wasShort = isShort;
     for (const { upkeep } of shards.values()) upkeep.isIdle = false;
     replicas.tickAll();
-  }
-
-  /** Values should leave memory, and the disk has not taken the last ones. */
-  get hasStuckValues(): boolean {
-    return this.#node.shardSet.cache?.isStuckOnDisk === true;
   }
 }

@@ -93,7 +93,7 @@ export class WriteRefusals {
   }
 
   #ofMemory(bytesTaken: (() => number) | undefined): string | null {
-    const { system, shards, shardSet, identity } = this.#node;
+    const { system, shards, identity } = this.#node;
     const { isLimited, cache, settings } = system.memory;
     if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
       return `${OUT_OF_MEMORY} ${mustStay(cache.stuckBytes)}`;
@@ -106,7 +106,7 @@ export class WriteRefusals {
       if (!shard.memory.refuses(bytes)) continue;
       if (isAddressed) return ALL_ADDRESSED;
       // More memory would not help.
-      if (shardSet.room.hasStuckValues) return this.#diskError([identity.nodeId]);
+      if (cache?.isStuckOnDisk === true) return this.#diskError([identity.nodeId]);
       return `${OUT_OF_MEMORY}${this.#reason(shard)}`;
     }
     return null;

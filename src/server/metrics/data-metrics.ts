@@ -1,6 +1,7 @@
 // Metrics of what a node keeps: data in memory, its log and its snapshots on disk.
 import type { Metric } from "../../observe/metrics-text.ts";
-import type { RoomView, ValuesView } from "../node-view.ts";
+import type { ValuesView } from "../node-view.ts";
+import type { RoomReport } from "../report/types.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { plain } from "./rows.ts";
 
@@ -50,7 +51,7 @@ const logMetrics = plain(
 function roomMetric(
   name: string,
   help: string,
-  valueOf: (room: RoomView) => number | null,
+  valueOf: (room: RoomReport) => number | null,
 ): Metric<RespServer> {
   const read: Metric<RespServer>["read"] = ({ node }, samples) => {
     const room = node.room();
@@ -151,7 +152,7 @@ const valueMetrics: readonly Metric<RespServer>[] = [
   valueMetric(
     "kvorum_value_cache_waits_total",
     "counter",
-    "Times that a command had to wait for room in the cache before its keys were read.",
+    "Times that a command, or rewriting, had to wait for room in the cache.",
     ({ roomWaits }) => [[roomWaits]],
   ),
   valueMetric(

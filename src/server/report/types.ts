@@ -1,7 +1,6 @@
 // The picture of a cluster as plain data: what INFO, metrics, HTTP, the command line and the
 // dashboard render. It imports nothing, so that browser code can use it. Users get these objects
 // as JSON: fields may be added, and none renamed.
-import type { RoomView } from "../node-view.ts";
 
 /** Neighbouring slots, both ends included. */
 export type SlotRange = readonly [first: number, last: number];
@@ -125,6 +124,17 @@ export interface ScrubReport {
   readonly mendedEntries: number;
   /** Values, and groups of keys, that are known to be damaged and are not mended. */
   readonly damagedEntries: number;
+}
+
+/** Room on the disk of the data directory. */
+export interface RoomReport {
+  readonly freeBytes: number;
+  /** What the node needs of it for its own work: snapshots, rewriting, the log. */
+  readonly neededBytes: number;
+  /** Until no more than that is free, at the present rate; null: room does not shrink. */
+  readonly leftMs: number | null;
+  /** With the engine on disk: it takes no more data. */
+  readonly isFull: boolean;
 }
 
 /** The feed of changes at one node. */
@@ -308,7 +318,7 @@ export interface StatusReport extends LogProgress {
   /** What its values take on disk; null: all are in memory. */
   readonly diskBytes: number | null;
   /** Missing at earlier releases, and right after a start. */
-  readonly room?: RoomView;
+  readonly room?: RoomReport;
   /** Missing: all values are in memory, or an earlier release does not say. */
   readonly scrub?: ScrubReport;
   readonly keys: number;

@@ -14,7 +14,6 @@ import type {
   NodeSettings,
   NodeView,
   ProcessView,
-  RoomView,
   SnapshotView,
   StallView,
   ValuesView,
@@ -27,7 +26,7 @@ import type {
   ShardDetail,
   ShardFigures,
 } from "../report/cluster-report.ts";
-import type { NodeRole, TransferReport } from "../report/types.ts";
+import type { NodeRole, RoomReport, TransferReport } from "../report/types.ts";
 
 /** The id of a fake node: its number, 40 times. */
 export function fakeName(nodeId: number): string {
@@ -147,7 +146,7 @@ export class FakeNode implements NodeView, Reports {
     count: 0,
   };
   /** Null: all are in memory. */
-  roomNow: RoomView | null = null;
+  roomNow: RoomReport | null = null;
   valuesNow: ValuesView | null = null;
   keyCounts: Map<number, number> = new Map();
   slotKeys: Uint8Array[] = [];
@@ -244,7 +243,7 @@ export class FakeNode implements NodeView, Reports {
     return this.valuesNow;
   }
 
-  room(): RoomView | null {
+  room(): RoomReport | null {
     return this.roomNow;
   }
 

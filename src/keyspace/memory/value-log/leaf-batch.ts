@@ -9,14 +9,13 @@ import type { Store } from "../store.ts";
 import {
   entriesEnd,
   entriesStart,
-  PAGE_DATABASE_SHIFT,
   PageKind,
   WORD_IMAGE_FILE,
   WORD_IMAGE_OFFSET,
   WORD_IMAGE_VERSION,
 } from "../tables/table-page.ts";
 import { imageBytesOf, isLater, recordsOf, writeImage } from "./leaf-image.ts";
-import { leafAt, type LeafPlace } from "./leaf-walk.ts";
+import { leafAt, type LeafPlace, placeOfLeaf } from "./leaf-walk.ts";
 import type { LogBatch } from "./value-batch.ts";
 import type { EntryPlace } from "./value-log.ts";
 
@@ -47,7 +46,7 @@ export class LeafBatch implements LogBatch {
   ) {
     this.#store = store;
     this.#onImage = onImage;
-    const { arena, byId, writeIndex, writePosition } = store;
+    const { arena, writeIndex, writePosition } = store;
     const records = leaves.map((leaf) => recordsOf(arena, leaf));
     let bytes = 0;
     for (const { refs } of records) bytes += imageBytesOf(arena, refs);
@@ -55,12 +54,9 @@ export class LeafBatch implements LogBatch {
     const view = viewOf(this.entries);
     let at = 0;
     for (const [number, leaf] of leaves.entries()) {
-      const { slot, prefix } = records[number]!;
       const end = writeImage(arena, records[number]!, this.entries, at, view);
-      const words = arena.words[leaf >>> 16]!;
-      const db = byId[words[(leaf & 0xffff) << 2]! >>> PAGE_DATABASE_SHIFT]!;
       expectImage(store, leaf, this.#number, writeIndex, writePosition);
-      this.#written.push({ place: { db, slot, hash: prefix }, at, length: end - at });
+      this.#written.push({ place: placeOfLeaf(store, leaf), at, length: end - at });
       at = end;
     }
   }

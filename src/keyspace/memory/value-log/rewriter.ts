@@ -10,7 +10,7 @@ import type { Store } from "../store.ts";
 import { isColdLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry, hasPlace } from "./leaf-image.ts";
-import { leafAt, type LeafPlace, LeafWalk, placeOfRecord } from "./leaf-walk.ts";
+import { leafAt, type LeafPlace, LeafWalk } from "./leaf-walk.ts";
 import { placeOf } from "./logged-bytes.ts";
 import { BATCH_BYTES } from "./value-batch.ts";
 import {
@@ -89,7 +89,7 @@ export class Rewriter {
     this.#walk.run(LOOKS_MAX, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
-      if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(db, leaf, files, moving);
+      if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(db, slot, leaf, files, moving);
       if (hasValuesIn(words, base, files)) {
         cold.push({ db, slot, hash });
         return cold.length < LEAVES_MAX ? COLD_LOOKS : Infinity;
@@ -107,7 +107,7 @@ export class Rewriter {
         const leaf = leafAt(this.#store, place);
         if (leaf === 0) return false;
         if (isColdLeaf(arena.words, leaf)) return true;
-        this.#look(place.db, leaf, files, moving);
+        this.#look(place.db, place.slot, leaf, files, moving);
         return false;
       });
     }
@@ -115,20 +115,25 @@ export class Rewriter {
   }
 
   /** Looks at the records of a leaf in memory; returns how many there are. */
-  #look(db: Database, leaf: number, files: ReadonlySet<number>, moving: Moving[]): number {
+  #look(
+    db: Database,
+    slot: number,
+    leaf: number,
+    files: ReadonlySet<number>,
+    moving: Moving[],
+  ): number {
     const { arena, tableGrowth } = this.#store;
     const words = arena.words[leaf >>> 16]!;
     let isChanged = files.has(imageOf(words, (leaf & 0xffff) << 2).file);
     let looked = 1;
-    eachEntry(arena, leaf, (ref) => {
+    eachEntry(arena, leaf, (ref, hash) => {
       looked++;
       if (!hasPlace(arena, ref)) return;
       const place = placeOf(arena, ref);
       if (!files.has(place.file)) return;
       isChanged = true;
       // What is in memory is written again when it leaves.
-      if (arena.isCold(ref))
-        moving.push({ ...placeOfRecord(this.#store, ref), db, place, isImage: false });
+      if (arena.isCold(ref)) moving.push({ db, slot, hash, place, isImage: false });
       else arena.logged.leave(arena, ref);
     });
     if (isChanged) tableGrowth.dropImage(leaf);
@@ -142,7 +147,7 @@ export class Rewriter {
     const leaf = leafAt(this.#store, moving);
     if (leaf === 0) return;
     const now = imageOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
-    if (now.file !== from.file || now.offset !== from.offset) return;
+    if (byPlace(now, from) !== 0) return;
     tableGrowth.dropImage(leaf);
     tableGrowth.setImage(leaf, to);
   }
@@ -155,7 +160,7 @@ export class Rewriter {
     const ref: Ref = store.locate(db, entry, view, ENTRY_HEAD_BYTES, keyLengthOf(entry, 0));
     if (ref === 0 || !store.arena.isLogged(ref)) return;
     const now = placeOf(store.arena, ref);
-    if (now.file !== from.file || now.offset !== from.offset) return;
+    if (byPlace(now, from) !== 0) return;
     store.arena.logged.move(store.arena, ref, to);
     const { leaf } = store.table;
     const hasImage =
