@@ -108,6 +108,8 @@ it.each(["memory", "disk"] as const)("goes over bases and says gaps, in %s", asy
   for (let at = 0; at < 70; at++) await client.call("SET", "filler", Buffer.alloc(2 ** 20));
   await say(client, "DEL filler");
   await save(client);
+  // The base is taken now: a node may save another snapshot by itself at any time.
+  await backUp(lab, server, folder);
   await say(client, "HDEL hash name");
   await backUp(lab, server, folder);
   const hash = (age: number): string => `hash of 2 fields: name=ann age=${age}, until T`;

@@ -1,7 +1,7 @@
 // A cluster of real nodes follows a divided source, beside transactions, kills and moves.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
-import { connect } from "../../src/index.ts";
+import { connect, DbError } from "../../src/index.ts";
 import { allTypes, contentsOf, say, succeed } from "../backup/tools.ts";
 import { ProcessCluster } from "../cluster/trio.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -14,6 +14,12 @@ const WRITERS = [0, 1, 2];
 const pairOf = (writer: number): string[] => [`{b}${writer}`, `{c}${writer}`];
 
 afterAll(() => lab.close());
+
+/** A batch whose node is killed is not sent again: the library cannot know that it only reads. */
+function unlessUncertain(error: unknown): null {
+  if (error instanceof DbError && error.code === "UNCERTAIN") return null;
+  throw error;
+}
 
 async function startBoth() {
   const [source, follower] = await Promise.all([
@@ -56,16 +62,16 @@ test("each change comes once, and no transaction is seen half", { timeout: 180_0
   const reader = (async () => {
     for (; work.isWanted; work.reads++) {
       const counts = pairOf(work.reads % WRITERS.length).map((key) => ["LLEN", key]);
-      const lengths = await copy.batch(counts, { atomic: true });
-      if (lengths[0] !== lengths[1]) torn.push(lengths);
+      const lengths = await copy.batch(counts, { atomic: true }).catch(unlessUncertain);
+      if (lengths !== null && lengths[0] !== lengths[1]) torn.push(lengths);
       await pause(10);
     }
   })();
   const goOn = async (): Promise<void> => {
-    const wanted = await db.batch([["LLEN", "{b}0"]]);
+    const wanted = await db.list("{b}0").size();
     await expect
-      .poll(async () => Number(await copy.batch([["LLEN", "{b}0"]])), { timeout: 60_000 })
-      .toBeGreaterThan(Number(wanted));
+      .poll(() => copy.list("{b}0").size(), { timeout: 60_000 })
+      .toBeGreaterThan(wanted);
   };
 
   await goOn();
