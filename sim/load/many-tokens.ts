@@ -52,6 +52,8 @@ export class ManyTokensLoad implements Workload {
       if (reply?.kind !== "error" || !reply.text.startsWith("OOM")) return;
       if (await isFullOfData(client)) return;
       last = reply.text;
+      // A node with its data on disk cannot tell how full the one is for which it refuses.
+      client.leave();
       await client.sleep(500);
     }
     this.#findings.push({ rule: "tokens take the memory of data", text: last });
@@ -77,6 +79,5 @@ async function isFullOfData(client: LoadClient): Promise<boolean> {
   if (reply?.kind !== "bulk") return false;
   const bytes = (field: string): number =>
     Number(new RegExp(`^${field}:(\\d+)`, "m").exec(reply.bytes.toString())?.[1]);
-  const dataBytes = bytes("used_memory_dataset") - bytes("used_memory_tokens");
-  return bytes("maxmemory") > 0 && dataBytes > bytes("maxmemory");
+  return bytes("maxmemory") > 0 && bytes("used_memory_dataset") > bytes("maxmemory");
 }
