@@ -8,6 +8,7 @@ import { ZONE_FAULT } from "./faults/zones.ts";
 import { LOADS } from "./load/workloads.ts";
 import { LIMIT_NAMES, type LimitValues } from "./run/limits.ts";
 import { TRIALS } from "./trials/trials.ts";
+import { BEYOND_MEMORY } from "./trials/beyond-memory.ts";
 
 /** Seeds of a run of seeds when nothing else is said. */
 const SEEDS = 200;
@@ -128,7 +129,7 @@ function loadOf(name = ""): string {
 }
 
 function trialOf(name = ""): string {
-  const names = TRIALS.map((trial) => trial.name);
+  const names = TRIALS.map((trial) => trial.name).concat(BEYOND_MEMORY);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`there is no trial "${name}", only ${names.join(", ")}`);
 }

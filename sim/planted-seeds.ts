@@ -16,6 +16,7 @@ const LEASE: InvariantName = "one lease at a time";
 const SERVING: InvariantName = "an accepted act leaves all shards serving";
 const TORN: InvariantName = "transactions are strictly serializable";
 const ONCE: InvariantName = "counters count exactly once";
+const KEPT: InvariantName = "what is on disk is neither refused nor gone";
 
 /** A trial, with no load before it. */
 function byTrial(trial: string, seed: number, rule: InvariantName): FoundBy {
@@ -72,6 +73,9 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   localReadOutOfOrder: { seed: 2, commands: 600, rule: "a connection's commands keep their order" },
   listenerToldEarly: { seed: 3, commands: 600, rule: "messages reach who listens" },
   changeToldEarly: { seed: 11, commands: 600, rule: "copies that are void are dropped" },
+  coldReadPassed: byTrial("beyond memory", 2, KEPT),
+  staleImageKept: byTrial("beyond memory", 1, KEPT),
+  fullCacheAdmits: byTrial("beyond memory", 3, "a cache keeps its limit"),
   lostAnswerAwaited: {
     seed: 26,
     commands: 600,

@@ -190,6 +190,6 @@ test("SCAN reads its leaves while others run", async () => {
     cursor = next;
   } while (cursor !== "0");
   expect(found.size).toBe(KEYS);
-  // Of some thousand: one that was there may leave while the others come.
-  expect(uses.awaited - awaited).toBeLessThan(10);
+  // Of two thousand: one that was there may leave while the others come.
+  expect(uses.awaited - awaited).toBeLessThan(20);
 });

@@ -1,5 +1,6 @@
 // One start of a server on a simulated machine: the production code, put together as `kvorum
 // server` does it.
+import type { Compression } from "../../src/base/compression.ts";
 import { COMMAND_WORK_MAX } from "../../src/commands/work.ts";
 import {
   evictionDefaults,
@@ -41,6 +42,9 @@ export interface ServerKnobs {
   readonly cachedLogBytes: number;
   /** Machines whose values leave memory as soon as nobody uses them: none, half of them, or all. */
   readonly onDisk: "none" | "half" | "all";
+  /** What these keep in memory all the same; absent: nothing. */
+  readonly smallCacheBytes?: number;
+  readonly compression?: Compression;
   readonly downAfterMs: number;
   /** Bytes of data at which keys go; 0: no limit. */
   readonly maxMemoryBytes: number;
@@ -114,7 +118,8 @@ export async function openServer(
       cachedLogBytes: knobs.cachedLogBytes,
       acceptLoss: false,
       engine: isOnDisk ? "disk" : "memory",
-      cacheBytes: 1,
+      compression: (isOnDisk && knobs.compression) || "no",
+      cacheBytes: knobs.smallCacheBytes ?? 1,
     },
     bind: [host.name],
     address: {

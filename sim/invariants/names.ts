@@ -48,6 +48,8 @@ export const INVARIANTS = [
   "an accepted act leaves all shards serving",
   "a restored moment is a state that was",
   "the feed tells each change once and in order",
+  "what is on disk is neither refused nor gone",
+  "a cache keeps its limit",
 ] as const;
 
 /** Name of a rule. */

@@ -15,6 +15,8 @@ import { FAULT_CLASSES, type FaultClass } from "../faults/stage.ts";
 import { BEYOND_LOADS, type BeyondLoad } from "../load/workloads.ts";
 import { TRIALS } from "../trials/trials.ts";
 import { drawLimits, type LimitValues } from "./limits.ts";
+import { COMPRESSIONS } from "../../src/base/compression.ts";
+import { BEYOND_MEMORY, CACHE_BYTES } from "../trials/beyond-memory.ts";
 
 /** Size, settings, load and faults of one run. */
 export interface Plan {
@@ -114,6 +116,8 @@ const READS_CHANGES_PART = 0.2;
 const PAIR_PART = 0.3;
 /** Of the runs that can have one: divided by hand, with enough nodes, and no memory limit. */
 const TRIAL_PART = 0.6;
+/** Of the runs with both engines that have no other. */
+const BEYOND_MEMORY_PART = 0.1;
 const TRIAL_NODES_MIN = 3;
 /** Of the runs with enough nodes. */
 const ZONED_PART = 0.3;
@@ -159,13 +163,20 @@ function drawCachedLogBytes(seed: number): number {
 /** A third of the seeds has both engines in one cluster. */
 export function withDrawnEngines(plan: Plan): Plan {
   if (plan.seed % 3 !== 0 || isPlanted()) return plan;
-  return { ...plan, knobs: { ...plan.knobs, onDisk: "half" } };
+  const mixed = withEngines(plan, "half");
+  const isFit = plan.trial === "" && plan.knobs.maxMemoryBytes === 0 && !plan.returns;
+  const goesBeyond = isFit && new SimRandom(plan.seed ^ 0x6f757467).chance(BEYOND_MEMORY_PART);
+  return goesBeyond ? withTrial(mixed, BEYOND_MEMORY) : mixed;
+}
+
+function withEngines(plan: Plan, onDisk: "half" | "all"): Plan {
+  const place = new SimRandom(plan.seed ^ 0x7061636b).between(0, COMPRESSIONS.length - 1);
+  return { ...plan, knobs: { ...plan.knobs, onDisk, compression: COMPRESSIONS[place]! } };
 }
 
 /** The same, with values that leave memory at all machines, or at half of them. */
 export function withValuesOnDisk(plan: Plan): Plan {
-  const onDisk = plan.seed % 2 === 0 ? "all" : "half";
-  return { ...plan, knobs: { ...plan.knobs, onDisk } };
+  return withEngines(plan, plan.seed % 2 === 0 ? "all" : "half");
 }
 
 /** Whether the cluster is divided; drawn as the memory limit is. */
@@ -240,6 +251,19 @@ function withZones(plan: Plan): Plan {
 
 /** The same with a trial, by name, and all that it needs. */
 export function withTrial(plan: Plan, trial: string): Plan {
+  if (trial === BEYOND_MEMORY) {
+    const { knobs } = plan.knobs.onDisk === "none" ? withValuesOnDisk(plan) : plan;
+    const memory = { smallCacheBytes: CACHE_BYTES, maxMemoryBytes: 0 };
+    const limits = { ...plan.limits, cacheMarginBytesMin: 1 };
+    return {
+      ...plan,
+      trial,
+      knobs: { ...knobs, ...memory },
+      limits,
+      returns: false,
+      readsChanges: false,
+    };
+  }
   const { small } = TRIALS.find(({ name }) => name === trial)!;
   return {
     ...plan,

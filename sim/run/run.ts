@@ -39,6 +39,8 @@ import type { RunFinding, RunReport } from "./report.ts";
 import { returnUnderLoad, type ReturnStage } from "./return.ts";
 import { workloadsOf } from "./workloads.ts";
 import type { Transcript } from "./transcript.ts";
+import { BEYOND_MEMORY, goBeyondMemory } from "../trials/beyond-memory.ts";
+import type { TrialRun } from "../trials/scene.ts";
 
 /** Time that the load may take under faults, ms: then clients stop wherever they are. */
 const SAFETY_MS = 60_000;
@@ -78,6 +80,8 @@ export class Run {
   #clientNumber = 0;
   #idleClients = 0;
   #loading = false;
+  /** In that trial writers are slowed down, and to compare states would fill the caches. */
+  #isBeyondMemory = false;
 
   /**
    * @param without Of the faults; the plan has no more of the limits than it should.
@@ -235,15 +239,20 @@ export class Run {
     };
   }
 
-  #trial(): Promise<void> {
-    return playTrial(this.#plan.trial, {
+  async #trial(): Promise<void> {
+    const run: TrialRun = {
       stage: this.#stage,
       meter: this.#meter,
       until: (isDone, limitMs) => this.#until(isDone, limitMs),
       settle: () => this.#divider?.settle(),
       act: (text) => this.#transcript.fault(text),
       found: (rule, text) => this.#found(rule, text),
-    });
+    };
+    const { trial } = this.#plan;
+    this.#isBeyondMemory = trial === BEYOND_MEMORY;
+    if (this.#isBeyondMemory) await goBeyondMemory(run, () => this.#newClient());
+    else await playTrial(trial, run);
+    this.#isBeyondMemory = false;
   }
 
   async #judgeRest(): Promise<void> {
@@ -313,7 +322,7 @@ export class Run {
       calm: () => this.#calm(),
       onAsked: (asked, commands) => {
         // Each of a long pipeline may have to wait for the one before it, in another shard.
-        if (isQuick && commands <= PIPELINE_MAX)
+        if (isQuick && !this.#isBeyondMemory && commands <= PIPELINE_MAX)
           judgeDelay(asked, this.#world, this.#nemesis, found);
       },
     });
@@ -354,7 +363,7 @@ export class Run {
 
   #lookCloserNowAndThen(): void {
     this.#world.schedule(CLOSER_LOOK_EVERY_MS, () => {
-      this.#watch.lookCloser();
+      if (!this.#isBeyondMemory) this.#watch.lookCloser();
       lookAtMemory(this.#fleet, (text) => this.#found("memory is bounded", text));
       if (this.#fleet.equal && this.#fleet.whole) {
         for (const machine of this.#fleet.machines) machine.damaged = false;

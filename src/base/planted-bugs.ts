@@ -125,6 +125,12 @@ export const plantedBugs = {
   mendedFromBehind: false,
   /** A copy gives records for a damaged entry that later writes have changed. */
   mendedFromAhead: false,
+  /** What a session sends behind a forwarded read passes it while that waits for the disk. */
+  coldReadPassed: false,
+  /** A full cache lets everybody bring in more. */
+  fullCacheAdmits: false,
+  /** A leaf leaves memory without being written, though a record of it was. */
+  staleImageKept: false,
 };
 
 /** The name of one bug. */

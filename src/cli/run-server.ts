@@ -2,7 +2,9 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
+import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { machineOf, openCluster, openServer, type Report } from "../embedded/node-assembly.ts";
+import { shortageOf } from "../embedded/process-meter.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
 import { spareDescriptors } from "../platform/system/descriptors.ts";
@@ -68,6 +70,7 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   });
   openTracer(server, config, report);
   setAtStart(server, config.parameters);
+  checkMemory(cluster, config, report);
   cluster.start();
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.open(server);
@@ -83,6 +86,15 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   const save = await stop.wanted;
   isEnding = true;
   await endNode({ cluster, server, web, logger }, save, config.shutdownDelayMs);
+}
+
+/** Only a warning: the sum is what may be at the worst. */
+function checkMemory({ node }: ClusterNode, config: ServerConfig, report: Report): void {
+  const { cache } = node.shardSet;
+  const shortage =
+    cache === null || config.worker !== 0 ? null : shortageOf(cache.limitBytes, config.workers);
+  if (shortage === null) return;
+  report("warn", "this cache may not fit into memory: lower --maxmemory, or give more", shortage);
 }
 
 /** Their texts were checked when they were read. */

@@ -35,8 +35,9 @@ const BEHIND_PART = 1 / 50;
 /** Part of the limit that operations on their way may take near it, and what they may always. */
 const PENDING_PART = 1 / 32;
 const PENDING_BYTES_MIN = 64 * 1024;
-/** So many times less with the disk engine. */
-const LEAF_FACTOR = 4;
+/** The same with the disk engine: a write of 130 bytes brings a leaf of 2 KB into the cache. */
+const CACHE_PENDING_PART = 1 / 384;
+const CACHE_PENDING_BYTES_MIN = 8 * 1024;
 
 /** With the disk engine, a key has a clock for each so many bytes of the cache: they take 8. */
 const CACHE_BYTES_PER_CLOCK = 256;
@@ -194,13 +195,12 @@ export class Memory {
 
   /** Bytes of operations that may be on their way: near the limit fewer than else. */
   get pendingBytesMax(): number {
-    // A cache is always at its limit, and a short write holds the whole leaf of its key in it.
-    if (this.cache !== null) return this.#pendingBytesAt(this.cache.limitBytes) / LEAF_FACTOR;
-    return this.#filled < 1 - AHEAD_PART ? Infinity : this.#pendingBytesAt(this.#limitBytes());
-  }
-
-  #pendingBytesAt(limitBytes: number): number {
-    return Math.max(PENDING_BYTES_MIN, limitBytes * PENDING_PART);
+    // A cache is always at its limit.
+    if (this.cache !== null) {
+      return Math.max(CACHE_PENDING_BYTES_MIN, this.cache.limitBytes * CACHE_PENDING_PART);
+    }
+    if (this.#filled < 1 - AHEAD_PART) return Infinity;
+    return Math.max(PENDING_BYTES_MIN, this.#limitBytes() * PENDING_PART);
   }
 
   /** Operations that each session may have open: where eviction falls behind, the least. */

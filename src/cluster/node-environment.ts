@@ -1,4 +1,5 @@
 // What a node stands on, and how it runs.
+import type { Compression } from "../base/compression.ts";
 import type { LogMessage } from "../base/log-messages.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
@@ -30,6 +31,8 @@ export interface NodeOptions {
   /** Bytes of applied entries kept in memory for followers; for older ones they get a snapshot. */
   readonly cachedLogBytes: number;
   readonly engine: Engine;
+  /** Of what the engine on disk writes from now on. */
+  readonly compression: Compression;
   /** Memory for values where no `maxmemory` says how much; for the engine on disk. */
   readonly cacheBytes: number;
   /** Its vote counts even when its log may have lost acknowledged writes. */
@@ -49,6 +52,7 @@ export const defaultNodeOptions: Omit<NodeOptions, "directory"> = {
   inflightMessagesMax: raftDefaults.inflightMessagesMax,
   cachedLogBytes: 8 * 1024 * 1024,
   engine: "memory",
+  compression: "no",
   cacheBytes: 1024 * 1024 * 1024,
   acceptLoss: false,
 };

@@ -23,6 +23,7 @@ import {
   TICK_MS,
 } from "./node-environment.ts";
 import {
+  checkCompression,
   chooseEngine,
   type Identity,
   loadNode,
@@ -320,8 +321,11 @@ export class KvorumNode {
     try {
       const known = await loadNode(disk, directory);
       const engine = chooseEngine(directory, known?.engine ?? null, asked.engine);
+      const compresses = checkCompression(directory, engine, asked.compression);
       const identity = known?.identity ?? (await identify());
-      if (known === null) await saveIdentity(disk, directory, identity, engine);
+      if (known === null || (compresses && !known.hasCompressed)) {
+        await saveIdentity(disk, directory, identity, engine, compresses);
+      }
       onIdentity(identity);
       const options = { ...asked, engine };
       const node = new KvorumNode(environment, options, identity, lock, known !== null);

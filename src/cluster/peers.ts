@@ -17,6 +17,7 @@ import type { Forward, ForwardReply, RaftMessage } from "../transport/peer-messa
 import { ChannelRelay } from "./channel-relay.ts";
 import { CommandId } from "../commands/ids.ts";
 import type { KvorumNode } from "./node.ts";
+import { ColdForwards } from "./values/cold-forwards.ts";
 
 /** From this version of the protocol on, nodes know of replies in parts, and of what takes long. */
 const PARTS_VERSION = 7;
@@ -47,6 +48,7 @@ const TOO_MANY_REPLIES =
 export class Peers {
   readonly channels: ChannelRelay;
   readonly #node: KvorumNode;
+  readonly #cold = new ColdForwards((from, forward) => this.#runForward(from, forward));
   readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
   readonly #carriesMuch = (id: number): boolean => this.#node.transport?.isUp(id, "bulk") ?? false;
 
@@ -236,6 +238,11 @@ export class Peers {
   }
 
   #onForward(from: number, forward: Forward): void {
+    const shard = this.#node.shards.get(forward.shard);
+    if (shard !== undefined) this.#cold.take(shard, from, forward);
+  }
+
+  #runForward(from: number, forward: Forward): void {
     const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
     this.#node.replicas.order.hear(forward.orderMs);

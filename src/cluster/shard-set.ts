@@ -25,6 +25,9 @@ import {
 import { invariant } from "../base/invariant.ts";
 import type { KvorumNode } from "./node.ts";
 import { ValueCache } from "./values/value-cache.ts";
+import type { DataCommand } from "../commands/command.ts";
+import type { Args } from "../resp/args.ts";
+import { awaitKeys } from "./routing/cold-keys.ts";
 
 interface Changes {
   /** To be made here. */
@@ -159,6 +162,18 @@ export class ShardSet {
   /** There are shards besides the first. */
   get isDivided(): boolean {
     return this.byId.size > 1 || this.plan.shards.length > 1;
+  }
+
+  /** See `ShardPlaces`. */
+  fetchSpan(
+    id: number,
+    command: DataCommand,
+    database: number,
+    args: Args,
+  ): Promise<unknown> | null {
+    const shard = this.#node.shards.get(id);
+    if (command.spanOf === undefined || shard?.replica.isLeader !== true) return null;
+    return awaitKeys(shard, command, database, args);
   }
 
   /** Where operations for a shard go; undefined: this node knows of no such shard. */

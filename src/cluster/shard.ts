@@ -315,7 +315,9 @@ async function openValues(
   if (options.engine === "memory") return null;
   const directory = `${options.directory}/values/shard-${shard}`;
   // As long as the segments of the log, which suit the disk.
-  return ValueFiles.open(environment, directory, wal.options.segmentBytes);
+  const files = await ValueFiles.open(environment, directory, wal.options.segmentBytes);
+  files.compression = options.compression;
+  return files;
 }
 
 function bytesOf(entries: readonly Entry[]): number {

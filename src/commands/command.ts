@@ -355,11 +355,17 @@ export interface DataCommand extends CommandDescription {
   readonly long?: LongForm | undefined;
   /** Of a read that walks over keys: which; null for wrong arguments. */
   readonly spanOf?: ((args: Args) => KeySpan | null) | undefined;
+  /** Of a command whose data name further keys: asks for those, and changes nothing. */
+  readonly foresee?: ((context: CommandContext, args: Args, isThere: IsThere) => void) | undefined;
   /** Of a command that may wait until there is something to take. */
   readonly waits?: WaitForm | undefined;
 }
 
+/** Whether a key and its value are in memory; if not, they are asked for. */
+export type IsThere = (view: DataView, offset: number, length: number) => boolean;
+
 /** What has to be in memory for a command to run without waiting for the disk. */
-export interface KeyNeed extends Pick<DataCommand, "keys" | "spanOf"> {
-  readonly withValues: boolean;
+export interface KeyNeed extends Pick<DataCommand, "keys" | "spanOf" | "foresee"> {
+  /** Absent: it is no data command. */
+  readonly id?: number | undefined;
 }

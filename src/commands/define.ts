@@ -53,6 +53,7 @@ export function defineCommand(group: string, row: DataRow): DataCommand {
     tellsTime: row.tellsTime,
     long: row.long,
     spanOf: row.spanOf,
+    foresee: row.foresee,
     waits: row.waits,
   };
 }

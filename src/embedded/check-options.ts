@@ -22,6 +22,7 @@ const openChecks: Checks<OpenOptions> = {
   clock: oneOf("system", "virtual"),
   fsync: oneOf("always", "everysec", "no"),
   engine: oneOf("memory", "disk"),
+  compression: oneOf("no", "lz4", "zstd"),
   listen: typed("object", "an object, such as { port: 6379 }"),
   maxMemoryBytes: amount,
   memoryMax: (value) => (bytesOf(value) === null ? 'bytes, or text such as "256mb"' : null),

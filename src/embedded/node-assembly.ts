@@ -97,8 +97,8 @@ export async function openCluster(
 ): Promise<ClusterNode> {
   const { bind, announce, peerPort, port, clusterPort, httpPort, secret, join } = config;
   const { bootstrapExpect, data: directory, fsync: sync, zone, hostLabel } = config;
-  const { acceptLoss, engine, cacheBytes } = config;
-  const own = { directory, sync, acceptLoss, engine, cacheBytes };
+  const { acceptLoss, engine, compression, cacheBytes } = config;
+  const own = { directory, sync, acceptLoss, engine, compression, cacheBytes };
   const ports = { peerPort, clientPort: port, clusterPort, httpPort };
   const isReplica = config.isReplica && { isReplica: true };
   const site = { ...(zone && { zone }), ...(hostLabel && { hostLabel }), ...isReplica };

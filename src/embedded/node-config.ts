@@ -1,4 +1,5 @@
 // What a node must be told, however it is started: by the command or inside a program.
+import type { Compression } from "../base/compression.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { EvictionPolicy } from "../replica/removals/eviction-policy.ts";
@@ -34,6 +35,7 @@ export interface NodeConfig {
   readonly data: string;
   /** Null: the one that the data is of, and for a new node the one in memory. */
   readonly engine: Engine | null;
+  readonly compression: Compression;
   readonly fsync: WalSync;
   readonly acceptLoss: boolean;
   readonly maxMemoryBytes: number;

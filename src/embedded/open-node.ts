@@ -134,7 +134,7 @@ async function closeNode(cluster: ClusterNode, server: RespServer): Promise<void
 }
 
 function configOf(data: string, options: OpenOptions): NodeConfig {
-  const { listen, fsync = "always", engine = null } = options;
+  const { listen, fsync = "always", engine = null, compression = "no" } = options;
   const { port = 0, host = "127.0.0.1", password = "", clusterSecret = "" } = listen ?? {};
   const loopbackOnly = isLoopback(host);
   if (!loopbackOnly && (password === "" || clusterSecret === "")) {
@@ -162,6 +162,7 @@ function configOf(data: string, options: OpenOptions): NodeConfig {
     loopbackOnly,
     data,
     engine,
+    compression,
     fsync,
     acceptLoss: false,
     maxMemoryBytes: memoryMaxOf(options),

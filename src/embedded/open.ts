@@ -33,6 +33,8 @@ export interface OpenOptions {
    * the directory has it, and `memory` for a new one.
    */
   readonly engine?: Engine;
+  /** Of what the `disk` engine writes from now on; `no` when not given. */
+  readonly compression?: "no" | "lz4" | "zstd";
   /**
    * Memory for data, in bytes or as `"256mb"`. In memory, writes that need more are refused; 0 when
    * not given: never. On disk it is the size of the cache; 0: a quarter of the machine's memory.

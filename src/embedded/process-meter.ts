@@ -10,6 +10,9 @@ const RESOLUTION_MS = 10;
 const VIEW_MS = 5;
 /** Of the machine's memory. */
 const CACHE_PART = 4;
+/** A node on disk takes its cache so many times, and so much more: docs/operating.md#sizing. */
+const CACHE_FACTOR = 2;
+const OTHER_BYTES = 256 * 1024 * 1024;
 
 /**
  * Memory that a process may use.
@@ -29,6 +32,24 @@ export function usableMemory(machineBytes: number, limit: number): number {
  */
 export function usualCacheBytes(nodes: number): number {
   return Math.ceil(usableMemory(totalmem(), process.constrainedMemory()) / CACHE_PART / nodes);
+}
+
+/** Memory that nodes on disk may take, what there is for them, and the cache that would fit. */
+export type Shortage = {
+  readonly neededBytes: number;
+  readonly memoryBytes: number;
+  readonly fittingCacheBytes: number;
+};
+
+/** Null: the machine, or the container, has room for so many nodes with such a cache each. */
+export function shortageOf(cacheBytes: number, nodes: number): Shortage | null {
+  const memoryBytes = usableMemory(totalmem(), process.constrainedMemory());
+  const neededBytes = nodes * (cacheBytes * CACHE_FACTOR + OTHER_BYTES);
+  const fittingCacheBytes = Math.max(
+    0,
+    Math.floor((memoryBytes / nodes - OTHER_BYTES) / CACHE_FACTOR),
+  );
+  return neededBytes <= memoryBytes ? null : { neededBytes, memoryBytes, fittingCacheBytes };
 }
 
 /** Figures for INFO. */

@@ -147,6 +147,21 @@ export interface Keyspace {
   /** As `find`, but the key is only looked at: it does not count as a use. */
   peek(database: number, view: DataView, offset: number, length: number): Ref;
 
+  /** Some keys, or values of them, are in the value log alone. */
+  readonly hasColdValues: boolean;
+  /**
+   * Brings a key into memory, and its value if that is wanted; null: nothing is to be waited for.
+   *
+   * @throws DbError `VALUE_CORRUPT` when it is known to be damaged.
+   */
+  fetch(
+    database: number,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue?: boolean,
+  ): Promise<void> | null;
+
   typeOf(ref: Ref): number;
   /** Unix ms, or `NO_EXPIRY`. */
   expireAtOf(ref: Ref): number;
@@ -304,8 +319,10 @@ export interface Keyspace {
    * Visits live keys in order of (slot, hash, bytes) from `from`, whole hashes at a time, until the
    * visitor stops it (the rest of that hash is still visited), and sets `from` to where to go on.
    * The visitor must not change the keyspace.
+   *
+   * @param passesLost It goes on behind keys that are damaged on disk, and that no copy has.
    */
-  walk(database: number, from: ScanPosition, visit: KeyVisitor): void;
+  walk(database: number, from: ScanPosition, visit: KeyVisitor, passesLost?: boolean): void;
   /**
    * A live key chosen by two random 32-bit numbers, the first for its slot, the second for its
    * place there, whatever the layout; 0 when the database has none. Keys of crowded slots come less

@@ -69,9 +69,7 @@ test("each change comes once, and no transaction is seen half", { timeout: 180_0
   })();
   const goOn = async (): Promise<void> => {
     const wanted = await db.list("{b}0").size();
-    await expect
-      .poll(() => copy.list("{b}0").size(), { timeout: 60_000 })
-      .toBeGreaterThan(wanted);
+    await expect.poll(() => copy.list("{b}0").size(), { timeout: 60_000 }).toBeGreaterThan(wanted);
   };
 
   await goOn();

@@ -20,10 +20,12 @@ import {
 const EDGES = /^src\/(platform\/system|server|http|cli|embedded|adapters)\//;
 
 /** Modules that give the same result in every run. */
-const ALLOWED: ReadonlyMap<string, string> = new Map([
-  ["src/base/checksum.ts", "node:zlib"],
-  ["src/backup/stored-file.ts", "node:crypto"],
-  ["src/scripts/sha1.ts", "node:crypto"],
+const ALLOWED: ReadonlyMap<string, readonly string[]> = new Map([
+  ["src/base/checksum.ts", ["node:zlib"]],
+  // For the code of its libraries.
+  ["src/base/compression.ts", ["node:fs", "node:module"]],
+  ["src/backup/stored-file.ts", ["node:crypto"]],
+  ["src/scripts/sha1.ts", ["node:crypto"]],
 ]);
 
 const CLOCK = "take a Clock (src/platform/clock.ts) as an argument";
@@ -121,7 +123,7 @@ function checkBuiltins(source: Source): Finding[] {
 
 function isBanned(path: string, specifier: string): boolean {
   if (!specifier.startsWith("node:") && !BUILTINS.has(specifier)) return false;
-  if (ALLOWED.get(path) === specifier) return false;
+  if (ALLOWED.get(path)?.includes(specifier) === true) return false;
   return specifier !== "node:buffer";
 }
 

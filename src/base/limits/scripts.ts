@@ -7,6 +7,7 @@ export type ScriptLimit =
   | "scriptEffectsBytesMax"
   | "scriptedEntryBytesMax"
   | "scriptMessagesMax"
+  | "scriptDiskWaitsMax"
   | "loadedScriptsBytesMax"
   | "seenScriptsMax"
   | "compiledScriptsMax"
@@ -43,6 +44,13 @@ export const scripts: Record<ScriptLimit, Limit> = {
     protects: "memory of the node that runs a script: messages leave when it has happened",
     beyond: "PUBLISH fails in the script: too many messages",
     drawn: [10, 1_000],
+  },
+  scriptDiskWaitsMax: {
+    value: 64,
+    unit: "number",
+    protects: "writes behind a script, which begins anew for each key that it meets on disk alone",
+    beyond: "the node waits for its other keys, and serves nobody meanwhile",
+    drawn: [1, 4],
   },
   loadedScriptsBytesMax: {
     value: 16 * MIB,

@@ -90,6 +90,7 @@ export function resolveServerConfig(values: Values, configFile = ""): ServerConf
     loopbackOnly,
     data: resolve(textOf(values, "data")),
     engine: (textOf(values, "engine") || null) as Engine | null,
+    compression: textOf(values, "compression") as ServerConfig["compression"],
     fsync: textOf(values, "fsync") as WalSync,
     acceptLoss: textOf(values, "accept-loss") === "yes",
     maxMemoryBytes: numberOf(values, "maxmemory"),

@@ -1,6 +1,7 @@
 // The table of settings of `kvorum server`: flag, environment variable and key in the file are one
 // row. What CONFIG can change and a start can set comes from the table of CONFIG.
 import { InvalidArgumentError } from "commander";
+import { COMPRESSIONS } from "../../base/compression.ts";
 import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
 import { parameters } from "../../server/server.ts";
 import { IO_THREADS_MAX } from "./io-threads.ts";
@@ -100,6 +101,14 @@ export const serverSettings: readonly Setting[] = [
     text: "all values in memory, or on disk with a cache (default: as the directory; new: memory)",
     group: "Data",
     parse: choice("memory", "disk"),
+  },
+  {
+    name: "compression",
+    value: "no|lz4|zstd",
+    text: "with --engine disk: of what goes to the disk; zstd is smaller, lz4 quicker",
+    group: "Data",
+    standard: "no",
+    parse: choice(...COMPRESSIONS),
   },
   {
     name: "fsync",

@@ -51,6 +51,7 @@ export interface ValuesObserver {
  * memory for good.
  */
 export class ReadOnlyLog implements ValueLog {
+  readonly compression = "no";
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #files = new Map<number, Promise<DiskFile | null>>();

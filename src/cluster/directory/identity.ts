@@ -1,6 +1,7 @@
 // Who this node is: cluster, node id, hash seed and first voters, in one small file. With it stands
 // the engine that the data is of, which `kvorum convert` alone changes.
 import { crc32OfText } from "../../base/checksum.ts";
+import { codecOf, type Compression } from "../../base/compression.ts";
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -15,6 +16,8 @@ export const IDENTITY_FILE = "kvorum.json";
 const FORMAT = 1;
 /** With the name of the engine: releases that know only one refuse the directory. */
 const FORMAT_WITH_ENGINE = 2;
+/** The same once values were compressed: releases that would take them for damaged refuse it. */
+const FORMAT_COMPRESSED = 3;
 /** Id of the node that starts a cluster; the others are numbered as they come. */
 const FIRST_NODE_ID = 1;
 
@@ -40,6 +43,8 @@ interface IdentityFile {
 export interface KnownNode {
   readonly identity: Identity;
   readonly engine: Engine;
+  /** It has run with compression. */
+  readonly hasCompressed: boolean;
 }
 
 /** The identity alone: see {@link loadNode}. */
@@ -64,9 +69,10 @@ export async function loadNode(disk: Disk, directory: string): Promise<KnownNode
   const path = `${directory}/${IDENTITY_FILE}`;
   try {
     const { format, checksum, identity, engine } = JSON.parse(text) as IdentityFile;
-    const isKnown = format === (engine === undefined ? FORMAT : FORMAT_WITH_ENGINE);
+    const hasCompressed = format === FORMAT_COMPRESSED;
+    const isKnown = format === formatOf(engine ?? "memory", hasCompressed);
     if (isKnown && checksum === checksumOf(identity, engine)) {
-      return { identity, engine: engine ?? "memory" };
+      return { identity, engine: engine ?? "memory", hasCompressed };
     }
   } catch (error) {
     throw corrupt(path, error);
@@ -96,17 +102,41 @@ export function chooseEngine(
   );
 }
 
+/**
+ * Whether a node compresses.
+ *
+ * @throws DbError `BAD_OPTION` with the engine in memory; `NO_CODEC`.
+ */
+export function checkCompression(directory: string, engine: Engine, asked: Compression): boolean {
+  if (asked === "no") return false;
+  if (engine === "memory") {
+    const text =
+      `compression is for the disk engine: ask for that in a new directory, or go over first: ` +
+      `kvorum convert ${directory} --engine disk`;
+    throw new DbError("BAD_OPTION", text, { directory });
+  }
+  codecOf(asked);
+  return true;
+}
+
+function formatOf(engine: Engine, hasCompressed: boolean): number {
+  if (engine === "memory") return FORMAT;
+  return hasCompressed ? FORMAT_COMPRESSED : FORMAT_WITH_ENGINE;
+}
+
 /** Writes the identity durably: the whole file or nothing. */
 export async function saveIdentity(
   disk: Disk,
   directory: string,
   identity: Identity,
   engine: Engine = "memory",
+  hasCompressed = false,
 ): Promise<void> {
+  const format = formatOf(engine, hasCompressed);
   const file: IdentityFile =
     engine === "memory"
-      ? { format: FORMAT, checksum: checksumOf(identity), identity }
-      : { format: FORMAT_WITH_ENGINE, checksum: checksumOf(identity, engine), identity, engine };
+      ? { format, checksum: checksumOf(identity), identity }
+      : { format, checksum: checksumOf(identity, engine), identity, engine };
   const bytes = Buffer.from(JSON.stringify(file, null, 2) + "\n");
   invariant(
     (file.format === FORMAT) === (file.engine === undefined),

@@ -1,51 +1,138 @@
 // What a command needs of the disk engine before it runs, in whatever shards its keys are.
 import { slotOf } from "../../base/slot.ts";
 import type { KeyNeed } from "../../commands/command.ts";
+import { isBlind } from "../../commands/blind-writes.ts";
 import { visitKeys } from "../../commands/table.ts";
-import type { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
+import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
+import type { Shard } from "../shard.ts";
 import type { SlotMap } from "./slot-map.ts";
 
 /** What a key that a walk comes to is taken to need. */
 const WALKED_KEY_BYTES = 128;
+/** `SORT` has its elements, then their weights, then what it gives of them. */
+const ROUNDS_MAX = 3;
+
+/** Where keys are looked for. */
+export type KeyPlaces = Pick<SlotMap, "only" | "shardAt">;
+
+/** For a command that has come to its shard. */
+export function placesIn(shard: Shard): KeyPlaces {
+  return { only: shard, shardAt: () => shard };
+}
 
 /** See `Backend.fetch`. */
 export function fetchKeys(
-  map: SlotMap,
+  map: KeyPlaces,
   need: KeyNeed,
   database: number,
   args: Args,
 ): Promise<unknown> | null {
   const span = need.spanOf?.(args) ?? null;
   if (span !== null) return map.only?.replica.applier.keyspace.fetchSpan(database, span) ?? null;
+  const arrival = fetchRound(map, need, database, args);
+  if (arrival === null || need.foresee === undefined) return arrival;
+  return fetchRounds(arrival, map, need, database, args.copy());
+}
+
+function fetchRound(
+  map: KeyPlaces,
+  need: KeyNeed,
+  database: number,
+  args: Args,
+): Promise<unknown> | null {
   const arrivals: Promise<void>[] = [];
-  visitKeys(need.keys, args, (index) => {
-    const [at, length] = [args.offset(index), args.length(index)];
-    const keyspace = keyspaceOf(map, args.view, at, length);
-    const arrival = keyspace?.fetch(database, args.view, at, length, need.withValues);
+  const isThere = (view: DataView, at: number, length: number): boolean => {
+    const applier = applierOf(map, view, at, length);
+    const arrival = applier?.keyspace.fetch(database, view, at, length, looks(applier, need, args));
     if (arrival) arrivals.push(arrival);
+    return !arrival;
+  };
+  visitKeys(need.keys, args, (index) => {
+    isThere(args.view, args.offset(index), args.length(index));
     return true;
   });
+  if (need.foresee !== undefined && arrivals.length === 0 && map.only !== null) {
+    need.foresee(map.only.replica.readContext(database), args, isThere);
+  }
   return arrivals.length === 0 ? null : Promise.all(arrivals);
 }
 
+/** What has come tells which keys come next. */
+async function fetchRounds(
+  first: Promise<unknown>,
+  map: KeyPlaces,
+  need: KeyNeed,
+  database: number,
+  args: Args,
+): Promise<void> {
+  await first;
+  for (let round = 1; round < ROUNDS_MAX; round++) {
+    const arrival = unlessDamaged(() => fetchRound(map, need, database, args));
+    if (arrival === null) return;
+    await arrival;
+  }
+}
+
+/** For who leaves it to the command to meet damage, and to tell of it. */
+export function unlessDamaged<T>(fetch: () => T | null): T | null {
+  try {
+    return fetch();
+  } catch (error) {
+    if (isValueDamage(error)) return null;
+    throw error;
+  }
+}
+
 /** About so many bytes would that bring into memory. */
-export function bytesAway(map: SlotMap, need: KeyNeed, database: number, args: Args): number {
+export function bytesAway(map: KeyPlaces, need: KeyNeed, database: number, args: Args): number {
   let bytes = (need.spanOf?.(args)?.keys ?? 0) * WALKED_KEY_BYTES;
   visitKeys(need.keys, args, (index) => {
     const [at, length] = [args.offset(index), args.length(index)];
-    const keyspace = keyspaceOf(map, args.view, at, length);
-    bytes += keyspace?.bytesAway(database, args.view, at, length, need.withValues) ?? 0;
+    const applier = applierOf(map, args.view, at, length);
+    if (applier === undefined) return true;
+    bytes += applier.keyspace.bytesAway(
+      database,
+      args.view,
+      at,
+      length,
+      looks(applier, need, args),
+    );
     return true;
   });
   return bytes;
 }
 
-function keyspaceOf(
-  map: SlotMap,
+/** As a session waits: for room in the cache, then for its keys. Null: they are there. */
+export function awaitKeys(
+  shard: Shard,
+  need: KeyNeed,
+  database: number,
+  args: Args,
+): Promise<unknown> | null {
+  const { cache } = shard.memory;
+  if (cache === null || !shard.replica.applier.keyspace.hasColdValues) return null;
+  const places = placesIn(shard);
+  const bytes = cache.isFull ? bytesAway(places, need, database, args) : 0;
+  const room = bytes === 0 ? null : cache.roomFor(bytes);
+  const fetch = (words: Args): Promise<unknown> | null =>
+    unlessDamaged(() => fetchKeys(places, need, database, words));
+  if (room === null) return fetch(args);
+  const copy = args.copy();
+  return room.then(() => fetch(copy));
+}
+
+/** Whether values are needed: who tells of events looks at what was there. */
+function looks({ context }: Applier, need: KeyNeed, args: Args): boolean {
+  return context.observer !== null || !isBlind(need, args);
+}
+
+function applierOf(
+  map: KeyPlaces,
   view: DataView,
   at: number,
   length: number,
-): MemoryKeyspace | undefined {
-  return (map.only ?? map.shardAt(slotOf(view, at, length)))?.replica.applier.keyspace;
+): Applier | undefined {
+  return (map.only ?? map.shardAt(slotOf(view, at, length)))?.replica.applier;
 }

@@ -48,6 +48,13 @@ export interface ShardPlaces {
   entranceOf(id: number): ShardEntrance | undefined;
   /** A shard has left the cluster, and this node. */
   isGone(id: number): boolean;
+  /** Brings what a walk comes to into memory, where this node leads; null: nothing is away. */
+  fetchSpan?(
+    id: number,
+    command: DataCommand,
+    database: number,
+    args: Args,
+  ): Promise<unknown> | null;
 }
 
 /**
@@ -124,7 +131,10 @@ export class ShardLogs implements LogPort {
         else resolve(end === GONE ? null : replyOf(end));
       };
       const asked = { command, args, database, sinceMs, onEnd, onMoved, isGone, mayHaveRun: false };
-      this.#writerOf(shard, "allKeys").submit(asked);
+      const submit = (): void => this.#writerOf(shard, "allKeys").submit(asked);
+      const arrival = this.#places.fetchSpan?.(shard, command, database, args) ?? null;
+      if (arrival === null) submit();
+      else void arrival.then(submit);
     });
   }
 

@@ -11,11 +11,13 @@ import {
   type WantedRecords,
   wantedFor,
 } from "../../keyspace/memory/value-log/mending.ts";
+import { salvageKeys } from "../../keyspace/memory/value-log/giving-up.ts";
 import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import { MendOutcome } from "../../transport/generated/messages.ts";
 import type { MendReply } from "../../transport/peer-message.ts";
 import type { KvorumNode } from "../node.ts";
+import { unlessDamaged } from "../routing/cold-keys.ts";
 import type { Shard } from "../shard.ts";
 import { appliedVersionOf, MEND_VERSION } from "./mend-answers.ts";
 import type { StateRepair } from "./state-repair.ts";
@@ -29,6 +31,7 @@ const LINES_MAX = 10;
 const LINES_MS = 10_000;
 /** Pause between snapshots that are saved because of what was mended. */
 const SAVE_PAUSE_MS = 5_000;
+const KEY_TEXT_MAX = 100;
 
 /** One entry that is to be mended. */
 interface Repair {
@@ -78,6 +81,10 @@ export class EntryRepair {
     this.#store = store;
     const { reader } = store.residency!;
     reader.onDamaged = (damage) => (this.#store === store ? this.#begin(damage) : null);
+    reader.lastCopy = {
+      isLast: () => this.#others.length === 0,
+      salvage: (damage, key) => this.#store === store && this.#salvage(damage, key),
+    };
     for (const damage of reader.damages) void this.#begin(damage);
   }
 
@@ -117,6 +124,22 @@ export class EntryRepair {
     if (this.#others.length === 0) return null;
     scheduler.after(limits.mendWaitMsMax, release);
     return ended;
+  }
+
+  /**
+   * Not before a write asks for it: the disk may give the entry after all, or a copy of its file.
+   */
+  #salvage(damage: Damage, key: Uint8Array): boolean {
+    if (this.#others.length > 0) return false;
+    const bytes = unlessDamaged(() => this.#shard.values!.bytesAt(damage.place));
+    const keys = bytes === null ? null : salvageKeys(this.#store, damage, bytes, key);
+    if (keys === null) return false;
+    this.#isUnsaved = true;
+    this.#savedMs = Number.NEGATIVE_INFINITY;
+    const names = keys.map((each) => JSON.stringify(each.toString("utf8", 0, KEY_TEXT_MAX)));
+    const text = "damaged data: these keys have no values any more; set or delete them";
+    this.#say("error", text, damage, { keys: names.join(" ") });
+    return true;
   }
 
   /** The next entry of the log waits until this is mended. */

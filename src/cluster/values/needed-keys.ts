@@ -4,6 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
+import { isBlind } from "../../commands/blind-writes.ts";
 import { operationLength } from "../../commands/log/operation.ts";
 import { visitSteps } from "../../commands/log/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/log/transaction.ts";
@@ -18,16 +19,6 @@ import {
 } from "../../replica/apply/entry-header.ts";
 import type { Args } from "../../resp/args.ts";
 
-/** Writes that replace or remove a value without a look at it. */
-const BLIND: ReadonlySet<number> = new Set([
-  CommandId.del,
-  CommandId.expireKeys,
-  CommandId.mset,
-  CommandId.psetex,
-  CommandId.setex,
-  CommandId.unlink,
-]);
-const EXPIRY_WORDS = ["EX", "PX", "EXAT", "PXAT"];
 const header = emptyHeader();
 
 /**
@@ -72,9 +63,4 @@ export function damageBefore(
     throw error;
   }
   return null;
-}
-
-function isBlind({ id }: DataCommand, args: Args): boolean {
-  if (id !== CommandId.set) return BLIND.has(id);
-  return args.count === 3 || (args.count === 5 && EXPIRY_WORDS.some((word) => args.is(3, word)));
 }

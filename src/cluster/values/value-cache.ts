@@ -1,6 +1,7 @@
 // Keeps the data that a node has in memory within a limit. What was used longest ago leaves for the
 // value log; who would bring in more than leaves waits for it.
 import { limits } from "../../base/limits/limits.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
 import type { Cooler } from "../../keyspace/memory/value-log/cooler.ts";
 import type { CacheRoom } from "../../keyspace/memory/value-log/value-log.ts";
 import { nextTurn } from "../../platform/clock.ts";
@@ -97,7 +98,7 @@ export class ValueCache implements CacheRoom {
 
   /** Null: there is room for more. Else it resolves when there is, for who came first. */
   roomFor(bytes: number): Promise<void> | null {
-    if (!this.isFull) return null;
+    if (!this.isFull || plantedBugs.fullCacheAdmits) return null;
     this.waits++;
     return new Promise((admit) => this.#waiters.push({ bytes, admit }));
   }

@@ -26,7 +26,7 @@ test("entries around each length at which they are read otherwise come back", as
   const edges = [64 * 1024, 1024 * 1024].flatMap((edge) => [edge - 1, edge, edge + 1]);
   const entries = [ENTRY_HEAD_BYTES, ...edges].map((length, at) => {
     const entry = Buffer.alloc(length, at + 1);
-    sealEntry(entry, 0, length, 0);
+    sealEntry(entry, { at: 0, length, keyLength: 0, keptBytes: 0 }, "no");
     return entry;
   });
   const run = async (): Promise<void> => {

@@ -93,10 +93,10 @@ class KeyWalk {
     this.patternIndex = all ? 0 : index;
   }
 
-  run(context: CommandContext, args: Args): void {
+  run(context: CommandContext, args: Args, passesLost = false): void {
     this.#args = args;
     this.#keyspace = context.keyspace;
-    context.keyspace.walk(context.database, this.position, this.#visit);
+    context.keyspace.walk(context.database, this.position, this.#visit, passesLost);
     this.#args = null;
     this.#keyspace = null;
   }
@@ -165,7 +165,7 @@ function scan(context: CommandContext, args: Args, reply: Reply): void {
     reply.error(error);
     return;
   }
-  if (walk.position.slot < SLOT_COUNT) walk.run(context, args);
+  if (walk.position.slot < SLOT_COUNT) walk.run(context, args, true);
   const { position } = walk;
   const ended = position.slot >= SLOT_COUNT;
   reply.array(2);

@@ -4,7 +4,7 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../keyspace/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import { noteMiss } from "../arguments.ts";
-import type { CommandContext } from "../command.ts";
+import type { CommandContext, IsThere } from "../command.ts";
 import { ByteRange } from "../introspection/byte-range.ts";
 import type { RangeList } from "./range-list.ts";
 
@@ -26,12 +26,17 @@ export class Pattern extends ByteRange {
   readonly #fieldAt: number;
   readonly #fieldLength: number;
   readonly #isElement: boolean;
+  readonly #isThere: IsThere | null;
   #name: Uint8Array = new Uint8Array(NAME_BYTES_FIRST);
   #nameView: DataView = viewOf(this.#name);
 
-  /** @param index The argument that is the pattern; the arguments stay as they are. */
-  constructor(context: CommandContext, args: Args, index: number) {
+  /**
+   * @param index The argument that is the pattern; the arguments stay as they are.
+   * @param isThere Given: it finds only what is in memory, and no look counts as one.
+   */
+  constructor(context: CommandContext, args: Args, index: number, isThere: IsThere | null) {
     super();
+    this.#isThere = isThere;
     this.#context = context;
     this.#args = args;
     const pattern = args.look(index);
@@ -69,15 +74,22 @@ export class Pattern extends ByteRange {
       return true;
     }
     if (!this.hasStar) return false;
-    const context = this.#context;
     const nameLength = this.#substitute(bytes, view, offset, length);
-    const ref = context.keyspace.find(context.database, this.#nameView, 0, nameLength);
-    if (ref === 0) {
-      noteMiss(context, this.#nameView, 0, nameLength);
-      return false;
-    }
-    context.hits++;
+    const ref = this.#recordOf(nameLength);
+    if (ref === 0) return false;
     return this.#fieldLength > 0 ? this.#findField(ref, nameLength) : this.#findString(ref);
+  }
+
+  #recordOf(nameLength: number): Ref {
+    const [context, name] = [this.#context, this.#nameView];
+    const { keyspace, database } = context;
+    if (this.#isThere !== null) {
+      return this.#isThere(name, 0, nameLength) ? keyspace.peek(database, name, 0, nameLength) : 0;
+    }
+    const ref = keyspace.find(database, name, 0, nameLength);
+    if (ref === 0) noteMiss(context, name, 0, nameLength);
+    else context.hits++;
+    return ref;
   }
 
   #findString(ref: Ref): boolean {

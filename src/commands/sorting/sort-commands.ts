@@ -6,7 +6,7 @@ import type { SetValue, SortedSetValue } from "../../keyspace/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { FIRST_KEY, integerArgument, openValue, readKey, removeKey } from "../arguments.ts";
-import type { CommandContext, DataCommand } from "../command.ts";
+import type { CommandContext, DataCommand, IsThere } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, TOO_LONG, WRONG_TYPE } from "../errors.ts";
 import { expectWork } from "../work.ts";
@@ -38,6 +38,7 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "1.0.0",
     complexity: "O(N log N) in the elements",
     costsByValue: true,
+    foresee,
     apply: (context, args, reply) => sort(context, args, reply, true),
   },
   {
@@ -50,6 +51,7 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "7.0.0",
     complexity: "O(N log N) in the elements",
     costsByValue: true,
+    foresee,
     apply: (context, args, reply) => sort(context, args, reply, false),
   },
 ]);
@@ -81,6 +83,19 @@ function sort(context: CommandContext, args: Args, reply: Reply, mayStore: boole
   if (typeof results === "string") reply.error(results);
   else if (options.storeAt > 0) store(context, args, options.storeAt, results, reply);
   else show(results, reply);
+}
+
+/** Sorts with what is in memory, only to ask for the rest. */
+function foresee(context: CommandContext, args: Args, isThere: IsThere): void {
+  const options = sortOptions(context, args, true, isThere);
+  if (typeof options === "string") return;
+  if (![options.by, ...options.gets].some((pattern) => pattern?.hasStar === true)) return;
+  const { keyspace, database } = context;
+  const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
+  const type = ref === 0 ? RecordType.none : keyspace.typeOf(ref);
+  const elements = isSortable(type) ? elementsOf(context, args, ref, COUNT_MAX) : null;
+  const order = elements === null ? null : orderOf(elements, type, options);
+  if (order !== null) resultsOf(elements!, wantedOf(order, options), options.gets);
 }
 
 /** Places of elements in the order asked for, up to the end of LIMIT; null: some are no numbers. */
@@ -247,7 +262,12 @@ export function storeKeyAt(args: Args, from: number): number {
 }
 
 /** Reads the options; an error instead when they are not in order. */
-function sortOptions(context: CommandContext, args: Args, mayStore: boolean): SortOptions | string {
+function sortOptions(
+  context: CommandContext,
+  args: Args,
+  mayStore: boolean,
+  isThere: IsThere | null = null,
+): SortOptions | string {
   const options: SortOptions = {
     direction: 1,
     isAlphabetic: false,
@@ -269,9 +289,10 @@ function sortOptions(context: CommandContext, args: Args, mayStore: boolean): So
       if (Number.isNaN(options.limitStart + options.limitCount)) return NOT_AN_INTEGER;
     } else if (mayStore && args.is(at, "STORE") && left >= 1) options.storeAt = ++at;
     else if (args.is(at, "BY") && left >= 1) {
-      options.by = new Pattern(context, args, ++at);
+      options.by = new Pattern(context, args, ++at, isThere);
       options.staysUnsorted ||= !options.by.hasStar;
-    } else if (args.is(at, "GET") && left >= 1) options.gets.push(new Pattern(context, args, ++at));
+    } else if (args.is(at, "GET") && left >= 1)
+      options.gets.push(new Pattern(context, args, ++at, isThere));
     else return SYNTAX_ERROR;
   }
   return options;

@@ -129,17 +129,11 @@ export class MemoryKeyspace implements Keyspace {
     return this.store.stamps;
   }
 
-  /** Some keys, or values of them, are in the value log alone. */
   get hasColdValues(): boolean {
     const { arena, tableGrowth } = this.store;
     return arena.logged.coldRecords > 0 || tableGrowth.coldLeaves > 0;
   }
 
-  /**
-   * Brings a key into memory, and its value if that is wanted; null: nothing is to be waited for.
-   *
-   * @throws DbError `VALUE_CORRUPT` when it is known to be damaged.
-   */
   fetch(
     database: number,
     view: DataView,
@@ -151,11 +145,15 @@ export class MemoryKeyspace implements Keyspace {
     if (store.residency === null) return null;
     store.noteKey(view, offset, length);
     const db = store.databases[database]!;
-    const { keyHash, residency, slot } = store;
-    if (!withValue) return residency.leaves.fetchSound(db, slot, keyHash);
+    const { residency } = store;
+    if (!withValue) return residency.fetchKey(db, view, offset, length);
+    const arrival = residency.fetch(db, view, offset, length);
+    if (arrival !== null || !residency.reader.hasDamage) return arrival;
+    // This very try may have found it. Others may have been looked up meanwhile.
+    store.noteKey(view, offset, length);
     const damage = residency.damageOf(db, view, offset, length);
     if (damage !== undefined) throw damage;
-    return residency.fetch(db, view, offset, length);
+    return null;
   }
 
   /** As {@link fetch}, for the keys that a walk comes to, without their values. */
@@ -468,8 +466,9 @@ export class MemoryKeyspace implements Keyspace {
     swapDatabases(this.store, first, second);
   }
 
-  walk(database: number, from: ScanPosition, visit: KeyVisitor): void {
-    const { cursor, databases } = this.store;
+  walk(database: number, from: ScanPosition, visit: KeyVisitor, passesLost = false): void {
+    const { databases, passingCursor } = this.store;
+    const cursor = passesLost ? passingCursor : this.store.cursor;
     const { roots } = databases[database]!;
     let { slot, hash } = from;
     for (; slot < SLOT_COUNT; slot++, hash = 0) {

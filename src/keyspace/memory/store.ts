@@ -90,6 +90,8 @@ export class Store {
   readonly tableGrowth: TableGrowth;
   readonly table: Table;
   readonly cursor: TableCursor;
+  /** The same, which passes leaves that are lost to damage. */
+  readonly passingCursor: TableCursor;
   /** Databases by their own number. */
   readonly byId: (Database | undefined)[] = [];
   /** Databases by the number that `SELECT` knows. */
@@ -139,6 +141,8 @@ export class Store {
     this.table = new Table(this.arena, this.tableGrowth);
     this.cursor = new TableCursor(this.arena, this.table);
     this.residency = valueLog === undefined ? null : new Residency(this, valueLog);
+    const warm = (cold: number): number => this.residency!.leaves.warmUnlessLost(cold);
+    this.passingCursor = new TableCursor(this.arena, { warm });
     this.#usedFlag = valueLog === undefined ? 0 : FLAG_USED;
     for (let id = 0; id < DATABASE_IDS; id++) this.byId.push(undefined);
     for (let number = 0; number < STORED_DATABASES; number++) {

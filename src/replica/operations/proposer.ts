@@ -53,6 +53,9 @@ export class Proposer {
   goesOn = false;
   /** Up to here entries must be applied before scripts run: to run them ahead takes long. */
   #slowIndex = 0;
+  /** The first script of the open batch waits for keys, and has done that so many times. */
+  #awaitsDisk = false;
+  #diskWaits = 0;
 
   constructor(raft: Raft, clock: ShardClock, host: ProposerHost) {
     this.#raft = raft;
@@ -82,7 +85,8 @@ export class Proposer {
   /** Whether the open batch can become an entry now. */
   #takes({ open }: Operations): boolean {
     if (this.#raft.refusal(open.bytes) !== null) return false;
-    return open.scripts === 0 || (this.#canRunAhead() && this.#scriptsAreReady());
+    if (open.scripts === 0) return true;
+    return !this.#awaitsDisk && this.#canRunAhead() && this.#scriptsAreReady();
   }
 
   /** Scripts run on the state after all that was proposed before them. */
@@ -117,6 +121,11 @@ export class Proposer {
       this.#slowIndex = lastIndex;
       return 0;
     }
+    if ("arrival" in sealed) {
+      void this.#awaitDisk(sealed.arrival);
+      return 0;
+    }
+    this.#diskWaits = 0;
     if ("longAt" in sealed) {
       operations.isolate(sealed.longAt);
       // At once, if it is the first: who wants to end it may have waited for the loop.
@@ -129,12 +138,21 @@ export class Proposer {
     return this.#proposeData(sealed.data);
   }
 
+  async #awaitDisk(arrival: Promise<unknown>): Promise<void> {
+    this.#awaitsDisk = true;
+    this.#diskWaits++;
+    await arrival;
+    this.#awaitsDisk = false;
+    this.#host.wantTurn();
+  }
+
   #rules(): ScriptRules {
     const { services, random, threads } = this.scripts;
     const engine = scriptEngine();
     invariant(engine !== null, "scripts run when their engine is loaded");
     const silentMsMax = this.#raft.hasOneVoter ? Infinity : SILENT_MS_MAX;
-    const common = { engine, random, killed: null };
+    const leavesLoop = this.#diskWaits < limits.scriptDiskWaitsMax;
+    const common = { engine, random, killed: null, leavesLoop };
     if (threads !== null) {
       const callsMsMax = Math.min(CALLS_MS_MAX, silentMsMax, services.limitMs);
       return { ...common, limitMs: SCRIPT_MS_MAX, callsMsMax };

@@ -44,6 +44,8 @@ export interface ScriptRules {
   readonly random: Pick<Random, "uint32">;
   /** Why the script that comes first is to end; null: it runs. */
   readonly killed: string | null;
+  /** Scripts end at keys that have to come from the disk, and run again. */
+  readonly leavesLoop?: boolean;
 }
 
 /** A script that was ended: it must leave no trace. */
@@ -61,6 +63,8 @@ const KEYS_FROM = 5;
 export class Recording implements ScriptRecorder {
   /** A script was ended because of the time that it took. */
   isLate = false;
+  /** A script was ended for keys that are on their way into memory. */
+  arrival: Promise<unknown> | null = null;
   readonly #runner: ScriptRunner;
   readonly #rules: ScriptRules;
   readonly #effects: Effects;
@@ -248,7 +252,7 @@ export class Recording implements ScriptRecorder {
   /** Arguments: see `scriptCommand`. */
   #runScript(args: Args, database: number): void {
     if (this.#end !== null) return;
-    const { engine, limitMs, callsMsMax, killed } = this.#rules;
+    const { engine, limitMs, callsMsMax, killed, leavesLoop = false } = this.#rules;
     const [flags = "", name = ""] = args.text(2).split(":");
     const rights = {
       user: args.text(1),
@@ -257,6 +261,7 @@ export class Recording implements ScriptRecorder {
       limitMs,
       callsMsMax,
       killed,
+      leavesLoop,
     };
     const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, rights, database);
     const source = args.look(3);
@@ -272,8 +277,9 @@ export class Recording implements ScriptRecorder {
       }
     }
     this.#end = run.ended;
-    // One that took too long may run again elsewhere, and writes to the node's log then.
+    this.arrival = run.arrival;
+    // One that runs again writes to the node's log then.
     if (run.isLate) this.isLate = true;
-    else run.flushLog();
+    else if (run.arrival === null) run.flushLog();
   }
 }

@@ -27,6 +27,7 @@ test.each([
       limitMs: 1_000,
       callsMsMax: 1_000,
       killed: null,
+      leavesLoop: false,
     };
     const run = new ScriptRun(
       { services, clock, random: nodeRandom, microseconds: new Microseconds() },

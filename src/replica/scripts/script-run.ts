@@ -12,10 +12,12 @@ import {
 } from "../../commands/log/operation.ts";
 import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-keys.ts";
 import { packUndeclared } from "../../commands/log/loan-format.ts";
+import { isBlind } from "../../commands/blind-writes.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import type { UndeclaredKeys } from "../../keyspace/loans.ts";
+import { DAMAGED_VALUE_ERROR, isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
@@ -50,6 +52,7 @@ const STANDS_STILL =
   "TRYAGAIN keys that the script does not name are on their way to another shard; it did nothing";
 /** Heard by the script alone, which is about to end and to run again. */
 const NEEDS_MORE_KEYS = "ERR the script uses keys of other shards";
+const NEEDS_DISK = "TRYAGAIN the script waits for the disk; it did nothing";
 const TOO_MUCH_TO_SAY = "ERR Error trying to publish: too many messages in one script";
 /** Who calls a command so often is much quicker on the loop: in a thread each call waits. */
 const CALL_MS = 0.5;
@@ -71,6 +74,8 @@ export interface ScriptRights {
   readonly callsMsMax: number;
   /** Why it ends at once; null: it runs. */
   readonly killed: string | null;
+  /** It ends at a key that has to come from the disk, and runs again; else the loop waits. */
+  readonly leavesLoop: boolean;
 }
 
 /**
@@ -98,6 +103,8 @@ export class ScriptRun implements ScriptHost {
   ended: ScriptEnd | null;
   /** It was ended because of the time that it took. */
   isLate = false;
+  /** It was ended for keys that are on their way into memory. */
+  arrival: Promise<unknown> | null = null;
   readonly #services: ScriptServices;
   readonly #clock: Clock;
   readonly #microseconds: Microseconds;
@@ -215,7 +222,7 @@ export class ScriptRun implements ScriptHost {
   }
 
   #callData(command: DataCommand, args: Args, reply: Reply): void {
-    const refusal = this.#refusalOf(command, args);
+    const refusal = this.#refusalOf(command, args) ?? this.#endForDisk(command, args);
     if (refusal === null) this.#effects.run(this.#contexts, command, this.#database, args, reply);
     else reply.error(refusal);
   }
@@ -235,6 +242,28 @@ export class ScriptRun implements ScriptHost {
     if (!isWrite) return null;
     const growsMemory = flags.includes("denyoom");
     return this.#services.writeRefusal(growsMemory && !this.#rights.ignoresFullMemory);
+  }
+
+  /** Null: what a command names is in memory, or is read as it runs. */
+  #endForDisk(command: DataCommand, args: Args): string | null {
+    const { keyspace } = this.#contexts.writing;
+    if (!keyspace.hasColdValues) return null;
+    const withValues = !isBlind(command, args);
+    const arrivals: Promise<void>[] = [];
+    try {
+      visitKeys(command.keys, args, (index) => {
+        const [at, length] = [args.offset(index), args.length(index)];
+        const arrival = keyspace.fetch(this.#database, args.view, at, length, withValues);
+        if (arrival !== null) arrivals.push(arrival);
+        return true;
+      });
+    } catch (error) {
+      if (!isValueDamage(error)) throw error;
+      return (this.ended = DAMAGED_VALUE_ERROR);
+    }
+    if (arrivals.length === 0 || !this.#rights.leavesLoop) return null;
+    this.arrival = Promise.all(arrivals);
+    return (this.ended = NEEDS_DISK);
   }
 
   /** Null, or the keys that are not in this shard, or an error when they stand still. */

@@ -49,9 +49,14 @@ export interface LongPlace {
   readonly longAt: number;
 }
 
+/** Nothing came of a batch: its first script needs keys that are on their way into memory. */
+export interface ColdScript {
+  readonly arrival: Promise<unknown>;
+}
+
 /** Why a working set is of no use: a script was ended after it had written, or needs a thread. */
-type Stop = "void" | "long";
-type Sealed = SealedEntry | LongPlace | "void";
+type Stop = "void" | "long" | ColdScript;
+type Sealed = SealedEntry | LongPlace | ColdScript | "void";
 
 /** What a batch has become so far. */
 interface Sealing {
@@ -134,7 +139,7 @@ export class ScriptRunner {
     ahead: readonly Entry[],
     index: number,
     rules: ScriptRules,
-  ): SealedEntry | LongPlace | null {
+  ): SealedEntry | LongPlace | ColdScript | null {
     failpoints.reached?.("scripts.run");
     if (this.#foresight?.applier !== applier) {
       this.#foresight = new Foresight(applier, this.clock, this.random);
@@ -181,7 +186,8 @@ export class ScriptRunner {
       count++;
     });
     if (stop === "long") return { longAt: count };
-    if (stop === "void") return stop;
+    // What stands before a script that waits for the disk goes ahead.
+    if (stop === "void" || (stop !== null && stop !== "cut" && logged === 0)) return stop;
     header.operations = logged;
     writeEntryHeader(entry.view, header);
     return { data: entry.part(), count, messages };
@@ -197,6 +203,7 @@ export class ScriptRunner {
   ): Stop | null {
     const { context: writing, reading } = working;
     const logged = hasOrigin(bytes, at) ? this.#logged : entry;
+    const { length } = entry;
     this.#logged.recycle();
     const recording = new Recording(this, rules, { writing, reading }, logged, ended.get(place));
     writing.scripts = recording;
@@ -204,6 +211,10 @@ export class ScriptRunner {
     writing.scripts = null;
     const end = recording.ended;
     if (end !== null) {
+      if (recording.arrival !== null && end.before === 0) {
+        entry.length = length;
+        return { arrival: recording.arrival };
+      }
       ended.set(place, end);
       // The scripts of its pipeline before it go first: alone it may take its time.
       if (end.before > 0) return "void";

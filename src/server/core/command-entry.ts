@@ -139,7 +139,7 @@ export class CommandEntry {
     this.isFast = flags.has("fast");
     const { data } = this;
     const usesKeys = (data !== null || this.operation !== null) && hasKeys(command);
-    const need = { keys: command.keys, spanOf: data?.spanOf, withValues: usesValues(command) };
+    const need = { id: data?.id, keys: command.keys, spanOf: data?.spanOf, foresee: data?.foresee };
     this.need = usesKeys || need.spanOf !== undefined ? need : null;
     this.mayBeLong = this.data?.long !== undefined;
     this.emptiesData = /^flush(all|db)$/.test(command.name);
@@ -162,9 +162,4 @@ export class CommandEntry {
 
 function hasKeys({ keys }: CommandDescription): boolean {
   return keys.first > 0 || keys.countAt !== undefined;
-}
-
-/** By the words of `COMMAND`; where its arguments decide (`SET ... GET`) it looks for itself. */
-function usesValues({ keyAccess }: CommandDescription): boolean {
-  return keyAccess?.some((access) => !/^(OW|RM)\b|variable_flags/.test(access)) !== false;
 }

@@ -2,7 +2,7 @@
 import type { Ref } from "../../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 import type { Store } from "../store.ts";
-import { ENTRY_HEAD_BYTES } from "../value-log/value-log.ts";
+import { bodyOf } from "../value-log/value-log.ts";
 import { Entries } from "./entries.ts";
 import { COUNT_BYTES, extraBytesOf, plainValueBytes, readRoot } from "./root.ts";
 import { Tree } from "./tree.ts";
@@ -39,7 +39,7 @@ export class PlainReader {
     this.#headEnd = this.#rest;
     this.#logged = null;
     if (arena.isCold(ref)) {
-      this.#logged = this.#store.residency!.entryOf(ref).subarray(ENTRY_HEAD_BYTES);
+      this.#logged = bodyOf(this.#store.residency!.entryOf(ref));
     }
     if (!arena.isTree(ref)) return;
     this.#headEnd = keyLength + COUNT_BYTES + extraBytesOf(arena.typeOf(ref));

@@ -78,7 +78,7 @@ export function entriesBytes(arena: Arena, ref: Ref): number {
  */
 export function plainValueBytes(arena: Arena, ref: Ref): number {
   if (arena.isCold(ref)) {
-    return placeOf(arena, ref).length - ENTRY_HEAD_BYTES - arena.keyLength(ref);
+    return placeOf(arena, ref).plainLength - ENTRY_HEAD_BYTES - arena.keyLength(ref);
   }
   if (!arena.isTree(ref)) return arena.valueLength(ref);
   return COUNT_BYTES + extraBytesOf(arena.typeOf(ref)) + entriesBytes(arena, ref);

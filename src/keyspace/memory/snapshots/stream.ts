@@ -74,6 +74,8 @@ export class SnapshotStream {
   #chunks = 0;
   #records = 0;
   #isEnded = false;
+  /** By leaves that have left memory since it began, which it needs back. */
+  #hasFilledCache = false;
   readonly #out: RecordWriter;
   readonly #ahead: KeysAhead | null;
 
@@ -112,7 +114,11 @@ export class SnapshotStream {
    */
   prepare(): Promise<void> | null {
     if (this.#isEnded || this.#pin.isReleased) return null;
-    return this.#leaves === null ? this.#ahead!.read() : this.#leaves.flush();
+    if (this.#leaves === null) return this.#ahead!.read();
+    const room = this.#hasFilledCache ? this.#store.residency!.reader.room.roomFor(0) : null;
+    this.#hasFilledCache = false;
+    const written = this.#leaves.flush();
+    return room === null ? written : Promise.all([written, room]).then(() => {});
   }
 
   /**
@@ -238,7 +244,8 @@ export class SnapshotStream {
   /** Goes over the tables; false when the chunk is full or the call has done enough. */
   #walk(): boolean {
     const pin = this.#pin;
-    const { words } = this.#store.arena;
+    const { arena, residency, tableGrowth } = this.#store;
+    const { words } = arena;
     let steps = STEPS_MAX;
     while (pin.at < pin.databases.length) {
       const root = pin.rootOf(pin.databases[pin.at]!, pin.slot);
@@ -254,11 +261,14 @@ export class SnapshotStream {
       const base = (leaf & 0xffff) << 2;
       const end = hashEndOf(page, base);
       steps -= 1 + page[base + WORD_COUNT]!;
+      const { coldLeaves } = tableGrowth;
       const outcome = this.#leaves === null ? AS_RECORDS : this.#writeLeaf(this.#leaves, leaf);
       if (outcome === NO_ROOM) return false;
       if (outcome === AS_RECORDS && !this.#walkLeaf(end)) return false;
       pin.hash = end;
-      if (steps <= 0 || this.#leaves?.isFull === true) return false;
+      const hasRead = this.#leaves !== null && tableGrowth.coldLeaves < coldLeaves;
+      this.#hasFilledCache = hasRead && residency!.reader.room.isFull;
+      if (steps <= 0 || this.#leaves?.isFull === true || this.#hasFilledCache) return false;
       if (this.#ahead?.isUsedUp() === true) return false;
     }
     return this.#images.length === 0 && this.#leaves?.isWriting !== true;

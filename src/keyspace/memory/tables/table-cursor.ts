@@ -24,14 +24,14 @@ export class TableCursor {
   /** What was touched: kept, lest the compiler finds that touching is of no use. */
   touched = 0;
   readonly #arena: Arena;
-  readonly #table: Table | null;
+  readonly #table: Pick<Table, "warm"> | null;
   #root = 0;
   #leaf = 0;
   #at = 0;
   #end = 0;
 
   /** @param table Brings cold leaves into memory, one after the other; null: they are passed. */
-  constructor(arena: Arena, table: Table | null) {
+  constructor(arena: Arena, table: Pick<Table, "warm"> | null) {
     this.#arena = arena;
     this.#table = table;
   }

@@ -26,6 +26,7 @@ import {
   DEPTH_SHIFT,
   layOut,
   leafOf,
+  loadMax,
   PAGE_DATABASE_SHIFT,
   PAGE_HEADER_WORDS,
   pageBytesFor,
@@ -57,6 +58,11 @@ export class TableGrowth {
   readonly #arena: Arena;
   /** A slot's table begins with at most so many entries. */
   readonly plantedMax: number;
+  /**
+   * A leaf with more becomes two though its page has room: one that comes back from the value log
+   * gets a page with room each time, and would never be full.
+   */
+  readonly entriesMax: number;
   readonly #capacityMax: number;
   /** Two leaves with no more entries than this together become one. */
   readonly #mergedMax: number;
@@ -69,6 +75,7 @@ export class TableGrowth {
     this.#words = arena.words;
     this.#scratch = new Int32Array(2 * (capacityMax + 1));
     this.#capacityMax = capacityMax;
+    this.entriesMax = leafBytesMax < PAGE_BYTES_MAX ? loadMax(capacityMax) : Infinity;
     this.#mergedMax = capacityMax >>> 1;
     this.plantedMax = this.#mergedMax;
   }

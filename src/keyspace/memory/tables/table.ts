@@ -140,7 +140,7 @@ export class Table {
     let gap = place;
     while (words[gap + 1] !== 0) gap += 2;
     const last = base + PAGE_HEADER_WORDS + (capacity - 1) * 2;
-    if (count > loadMax(capacity) || gap === last) {
+    if (count > loadMax(capacity) || gap === last || count > this.#growth.entriesMax) {
       this.#growth.grow(database, slot, leaf, place, hash, ref);
       return;
     }

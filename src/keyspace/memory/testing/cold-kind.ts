@@ -1,5 +1,6 @@
 // The memory engine as the conformance suites take it, with nearly all values in the value log.
 import { Buffer } from "node:buffer";
+import type { Compression } from "../../../base/compression.ts";
 import { invariant } from "../../../base/invariant.ts";
 import type { KeyspaceKind } from "../../testing/keyspace-kind.ts";
 import type { Ref } from "../../keyspace.ts";
@@ -13,6 +14,7 @@ import { kindOf } from "./memory-kind.ts";
 
 /** Entries by file: each write has one of its own. */
 export class MemoryValueLog implements ValueLog {
+  compression: Compression = "no";
   reads = 0;
   writtenBytes = 0;
   readonly #files: Uint8Array[] = [Buffer.alloc(0)];
@@ -108,6 +110,10 @@ export class ColdKeyspace extends MemoryKeyspace {
 }
 
 /** Such keyspaces. */
-export function coldKind(): KeyspaceKind {
-  return kindOf((seed) => new ColdKeyspace({ seed0: seed, seed1: 9 }));
+export function coldKind(compression: Compression = "no"): KeyspaceKind {
+  return kindOf((seed) => {
+    const keyspace = new ColdKeyspace({ seed0: seed, seed1: 9 });
+    keyspace.log.compression = compression;
+    return keyspace;
+  });
 }

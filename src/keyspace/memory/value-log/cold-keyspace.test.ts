@@ -9,9 +9,11 @@ import { MemoryKeyspace } from "../memory-keyspace.ts";
 import { RecordType } from "../../keyspace.ts";
 import { SnapshotLoader } from "../snapshots/loader.ts";
 import { ColdKeyspace, coldKind } from "../testing/cold-kind.ts";
+import { LeafWalk } from "./leaf-walk.ts";
 import { bytesOf, load, push, save, SEEDS } from "../testing/cold-snapshots.ts";
 
 describeKeyspace("memory engine, values in the value log", coldKind());
+describeKeyspace("the same, compressed", coldKind("lz4"));
 
 const VALUE = "v".repeat(1000);
 
@@ -52,6 +54,41 @@ test.each(["at once", "ahead"])("keys of another place are never taken, %s", asy
   const fetch = (): Promise<void> | null => keyspace.fetch(0, viewOf(bytes), 0, 1);
   if (way === "ahead") await fetch();
   expect(() => (way === "ahead" ? fetch() : tester.read(0, "a"))).toThrow("damaged");
+});
+
+test("a leaf that leaves memory after each new key stays short", () => {
+  const keyspace = new ColdKeyspace(SEEDS);
+  const tester = new KeyspaceTester(keyspace);
+  for (let key = 0; key < 200; key++) {
+    tester.put(0, `{t}${key}`, "v");
+    keyspace.coolAll();
+  }
+  const { store } = keyspace;
+  const counts: number[] = [];
+  new LeafWalk(store).run(Infinity, (_db, leaf) =>
+    counts.push(store.residency!.leaves.keysOf(leaf)),
+  );
+  expect(Math.max(...counts)).toBeLessThanOrEqual(24);
+});
+
+test.each(["lz4", "zstd"] as const)("%s: entries shrink, and come back with any setting", (way) => {
+  const keyspace = new ColdKeyspace(SEEDS);
+  keyspace.log.compression = way;
+  const tester = new KeyspaceTester(keyspace);
+  const random = new SimRandom(1);
+  const noise = Array.from({ length: 500 }, () => String.fromCharCode(random.between(33, 126)));
+  const values = [VALUE, noise.join(""), "s".repeat(100), "m".repeat(900_000)];
+  const keyOf = (at: number): string => (at === 0 ? "" : `{t}${at}`);
+  for (let at = 0; at < 40; at++) tester.put(0, keyOf(at), values[at % 4]!);
+  const digest = keyspace.digest();
+  keyspace.coolAll();
+  expect(keyspace.store.arena.logged.bytes).toBeLessThan(50_000);
+  keyspace.log.compression = "no";
+  expect(keyspace.digest()).toBe(digest);
+  for (let at = 0; at < 40; at++) expect(tester.read(0, keyOf(at))?.value).toBe(values[at % 4]);
+  // They leave again without being written, and still know their lengths.
+  keyspace.coolAll();
+  expect(keyspace.digest()).toBe(digest);
 });
 
 test("keys that nobody uses take some bytes each, and are counted", () => {

@@ -26,9 +26,18 @@ export interface Damage extends OwnedEntry {
   readonly error: DbError;
 }
 
+/** What is done about damage where nobody can mend it. */
+export interface LastCopy {
+  /** There is no other. */
+  isLast(): boolean;
+  /** A write wants to replace a key of a damaged leaf; true: it can now. */
+  salvage(damage: Damage, key: Uint8Array): boolean;
+}
+
 export class EntryReader {
   readonly log: ValueLog;
   room: CacheRoom = ANY_ROOM;
+  lastCopy: LastCopy | null = null;
   /** Of the entries that are being read. */
   comingBytes = 0;
   /** Told once of each damage. Who needs the entry waits for what it returns; null: nobody does. */
@@ -86,11 +95,14 @@ export class EntryReader {
   /**
    * The same without holding up the loop. Resolves when the entry was handed over, was mended, or
    * cannot be read; null: that is known already.
+   *
+   * @param bytes What it will take in memory.
    */
   fetch(
     owned: OwnedEntry,
     isRight: EntryCheck,
     arrive: (entry: Buffer) => void,
+    bytes: number = owned.place.length,
   ): Promise<void> | null {
     const { place } = owned;
     const name = nameOf(place);
@@ -101,7 +113,7 @@ export class EntryReader {
     if (before !== undefined) return before;
     const fail = (error: unknown): Promise<void> | undefined => {
       this.#coming.delete(name);
-      this.comingBytes -= place.length;
+      this.comingBytes -= bytes;
       // Errors of the disk come as damage: anything else means that the node has ended.
       if (isValueDamage(error)) this.#note({ ...owned, error });
       return this.#mending.get(name);
@@ -109,14 +121,14 @@ export class EntryReader {
     const end = (entry: Buffer): Promise<void> | undefined => {
       if (!isRight(entry)) return fail(damagedValue(place));
       this.#coming.delete(name);
-      this.comingBytes -= place.length;
+      this.comingBytes -= bytes;
       arrive(entry);
       return undefined;
     };
     const coming = this.log.read(place).then(end, fail);
     this.#coming.set(name, coming);
-    this.comingBytes += place.length;
-    this.room.onComing(place.length);
+    this.comingBytes += bytes;
+    this.room.onComing(bytes);
     return coming;
   }
 
@@ -160,9 +172,10 @@ export class EntryReader {
   }
 
   /** Why an entry cannot be read; undefined: nothing is known against it, or it is being mended. */
-  damageAt(place: EntryPlace): DbError | undefined {
+  damageAt(place: EntryPlace): Damage | undefined {
+    if (!this.hasDamage) return undefined;
     const name = nameOf(place);
-    return this.#mending.has(name) ? undefined : this.#damaged.get(name)?.error;
+    return this.#mending.has(name) ? undefined : this.#damaged.get(name);
   }
 
   /** Nothing refers to a damaged entry any more. */

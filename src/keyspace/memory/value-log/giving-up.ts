@@ -1,12 +1,16 @@
 // Takes what a damaged entry had out of a keyspace that no other copy shares. No write: it is as if
-// the keys had never been there.
+// the keys had never been there, or their values were damaged one by one.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
 import { slotOf } from "../../../base/slot.ts";
+import { NO_EXPIRY, RecordType } from "../../keyspace.ts";
 import { unlinkExpiry } from "../expiry/expiry-links.ts";
+import { allocateRecord } from "../records/arena.ts";
+import { TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { Store } from "../store.ts";
 import type { Damage } from "./entry-reader.ts";
 import { eachRowOf } from "./leaf-image.ts";
+import { setPlace } from "./logged-bytes.ts";
 import { mendAlone, referrerOf } from "./mending.ts";
 import { keyOf } from "./value-log.ts";
 
@@ -14,6 +18,12 @@ import { keyOf } from "./value-log.ts";
 export interface GivenUp {
   readonly count: number;
   readonly keys: readonly Buffer[];
+}
+
+/** A key of a damaged leaf. */
+interface Legible {
+  readonly key: Buffer;
+  readonly hash: number;
 }
 
 /** @param bytes What the disk has in the entry's place, as far as it gives that. */
@@ -37,13 +47,54 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
   tableGrowth.shrink(db, slot, empty, 0);
   db.keys -= count;
   db.keysWithExpiry -= expiring;
-  const keys: Buffer[] = [];
-  // The hash beside a key is a checksum of it.
+  return { count, keys: legibleIn(store, slot, bytes, count).map(({ key }) => key) };
+}
+
+/**
+ * Makes a damaged leaf one whose keys are sound and whose values are damaged: each can then be
+ * overwritten or deleted. Only if all are legible, or some would seem never to have been there.
+ *
+ * @param wanted A key that has to be among them.
+ * @returns The keys; null: nothing has changed.
+ */
+export function salvageKeys(
+  store: Store,
+  damage: Damage,
+  bytes: Uint8Array,
+  wanted: Uint8Array,
+): Buffer[] | null {
+  const { arena, pins, residency, tableGrowth } = store;
+  const { db, slot, place } = damage;
+  // Their versions are not legible, by which a pinned state would know its own.
+  if (store.isSetOpen || pins.count > 0) return null;
+  const referrer = referrerOf(store, damage);
+  if (referrer?.ref !== 0) return null;
+  const { count, expiring, versionLow, versionHigh } = residency!.leaves.factsOf(referrer.leaf);
+  const rows = legibleIn(store, slot, bytes, count);
+  if (rows.length < count || !rows.some(({ key }) => key.equals(wanted))) return null;
+  const entries = rows.flatMap(({ key, hash }) => {
+    const ref = allocateRecord(arena, db.id, TYPE_COLD, key.length, 0, NO_EXPIRY, true);
+    const [words, base] = [arena.words[ref >>> 16]!, (ref & 0xffff) << 2];
+    words[base + WORD_VERSION_LOW] = versionLow;
+    words[base + WORD_VERSION_HIGH] = versionHigh;
+    arena.bytes[ref >>> 16]!.set(key, arena.keyOffset(ref));
+    setPlace(arena, ref, { ...place, plainLength: place.length }, RecordType.string);
+    arena.logged.add(arena, ref);
+    return [hash, ref];
+  });
+  tableGrowth.dropImage(tableGrowth.thaw(db, referrer.leaf, Int32Array.from(entries), count));
+  db.keysWithExpiry -= expiring;
+  return rows.map(({ key }) => key);
+}
+
+/** The hash beside a key is a checksum of it. */
+function legibleIn(store: Store, slot: number, bytes: Uint8Array, count: number): Legible[] {
+  const rows: Legible[] = [];
   eachRowOf(bytes, count, (key, hash) => {
     const view = viewOf(key);
     const isLegible =
       store.hashOf(view, 0, key.length) === hash && slotOf(view, 0, key.length) === slot;
-    if (isLegible) keys.push(Buffer.from(key));
+    if (isLegible) rows.push({ key: Buffer.from(key), hash });
   });
-  return { count, keys };
+  return rows;
 }

@@ -2,6 +2,7 @@
 import type { Buffer } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
 import { largeBuffers } from "../../../base/large-buffers.ts";
+import { plantedBugs } from "../../../base/planted-bugs.ts";
 import { TWO_32 } from "../records/record.ts";
 import { IMAGE_COMING, imageOf } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
@@ -50,15 +51,17 @@ export class LeafBatch implements LogBatch {
     const records = leaves.map((leaf) => recordsOf(arena, leaf));
     let bytes = 0;
     for (const { refs } of records) bytes += imageBytesOf(arena, refs);
-    this.entries = largeBuffers.take(bytes).subarray(0, bytes);
-    const view = viewOf(this.entries);
+    const room = largeBuffers.take(bytes);
+    const view = viewOf(room);
+    const { compression } = store.residency!.reader.log;
     let at = 0;
     for (const [number, leaf] of leaves.entries()) {
-      const end = writeImage(arena, records[number]!, this.entries, at, view);
+      const end = writeImage(arena, records[number]!, room, at, compression, view);
       expectImage(store, leaf, this.#number, writeIndex, writePosition);
       this.#written.push({ place: placeOfLeaf(store, leaf), at, length: end - at });
       at = end;
     }
+    this.entries = room.subarray(0, at);
   }
 
   settle(first: EntryPlace): void {
@@ -130,5 +133,6 @@ export function hasImage(store: Store, leaf: number): boolean {
   const base = (leaf & 0xffff) << 2;
   const file = words[base + WORD_IMAGE_FILE]! >>> 0;
   if (file === 0 || file === IMAGE_COMING) return false;
+  if (plantedBugs.staleImageKept) return true;
   return (words[base]! & 0xff) === PageKind.cold || isCurrent(store, leaf);
 }

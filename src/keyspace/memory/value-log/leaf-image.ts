@@ -1,6 +1,7 @@
 // Bytes of a leaf's records in the value log: as they lie in memory, one after the other, but for
 // values that the log has elsewhere. Drawn in docs/internals/value-log.md.
 import { copyBytes, viewOf } from "../../../base/bytes.ts";
+import type { Compression } from "../../../base/compression.ts";
 import { NO_EXPIRY, type Ref } from "../../keyspace.ts";
 import { type Arena, unitsFor } from "../records/arena.ts";
 import type { ColdFacts } from "../tables/cold-page.ts";
@@ -36,7 +37,14 @@ import {
   WORD_SLOT,
 } from "../tables/table-page.ts";
 import { getPlace, isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
-import { ENTRY_HEAD_BYTES, type EntryPlace, sealEntry, wordAt } from "./value-log.ts";
+import {
+  bodyOf,
+  ENTRY_HEAD_BYTES,
+  type EntryPlace,
+  sealEntry,
+  type ValuePlace,
+  wordAt,
+} from "./value-log.ts";
 
 const FORMAT = 1;
 /** Format, depth, slot, prefix and how many records. */
@@ -83,7 +91,7 @@ export interface LeafRecords {
   readonly refs: readonly Ref[];
   readonly hashes: readonly number[];
   /** Where values will be that the log does not have yet; by place in `refs`. */
-  readonly places: readonly (EntryPlace | undefined)[];
+  readonly places: readonly (ValuePlace | undefined)[];
 }
 
 /** The records of a leaf in memory, as they are; all are settled. */
@@ -155,7 +163,7 @@ function bytesInImage(arena: Arena, ref: Ref, isElsewhere: boolean): number {
   return isElsewhere ? keyEnd : keyEnd + arena.valueLength(ref);
 }
 
-/** Bytes of the entry for an image, whose values have places or will have them. */
+/** Bytes of the entry for an image at most, whose values have places or will have them. */
 export function imageBytesOf(
   arena: Arena,
   refs: readonly Ref[],
@@ -175,6 +183,7 @@ export function writeImage(
   { slot, depth, prefix, refs, hashes, places }: LeafRecords,
   target: Uint8Array,
   from: number,
+  compression: Compression,
   view: DataView = viewOf(target),
 ): number {
   const headAt = from + ENTRY_HEAD_BYTES;
@@ -193,14 +202,14 @@ export function writeImage(
     writeRecord(arena, ref, place, target, view, at, length);
     at += length;
   }
-  sealEntry(target, from, at - from, 0, view);
-  return at;
+  const entry = { at: from, length: at - from, keyLength: 0, keptBytes: IMAGE_HEAD_BYTES };
+  return from + sealEntry(target, entry, compression, view);
 }
 
 function writeRecord(
   arena: Arena,
   ref: Ref,
-  place: EntryPlace | undefined,
+  place: ValuePlace | undefined,
   target: Uint8Array,
   view: DataView,
   at: number,
@@ -236,6 +245,11 @@ export function isImageOf(words: Int32Array, base: number, entry: Uint8Array): b
   );
 }
 
+/** The image that such an entry has. */
+export function imageIn(entry: Uint8Array): Uint8Array {
+  return bodyOf(entry, IMAGE_HEAD_BYTES);
+}
+
 /**
  * Makes the records of an image in memory, for a database, in the order of their table.
  *
@@ -244,20 +258,20 @@ export function isImageOf(words: Int32Array, base: number, entry: Uint8Array): b
  */
 export function readImage(
   arena: Arena,
-  entry: Uint8Array,
+  image: Uint8Array,
   database: number,
   entries: Int32Array,
 ): number {
-  const view = viewOf(entry);
-  const count = view.getUint32(ENTRY_HEAD_BYTES + 8, true);
-  let rowAt = ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES;
+  const view = viewOf(image);
+  const count = view.getUint32(8, true);
+  let rowAt = IMAGE_HEAD_BYTES;
   let at = rowAt + count * ROW_BYTES;
   for (let number = 0; number < count; number++, rowAt += ROW_BYTES) {
     const bytes = view.getUint32(rowAt + 4, true);
     const ref = arena.allocate(unitsFor(bytes));
     const memory = ref >>> 16;
     const to = (ref & 0xffff) << 4;
-    copyBytes(entry, view, at, arena.bytes[memory]!, arena.views[memory]!, to, bytes);
+    copyBytes(image, view, at, arena.bytes[memory]!, arena.views[memory]!, to, bytes);
     arena.words[memory]![to >>> 2]! |= database << DATABASE_SHIFT;
     if (arena.isLogged(ref)) arena.logged.add(arena, ref);
     entries[number * 2] = view.getInt32(rowAt, true);
@@ -272,9 +286,9 @@ export function eachPlaceInImage(
   entry: Uint8Array,
   visit: (place: EntryPlace, hash: number) => void,
 ): void {
-  const view = viewOf(entry);
-  const count = view.getUint32(ENTRY_HEAD_BYTES + 8, true);
-  let rowAt = ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES;
+  const view = viewOf(imageIn(entry));
+  const count = view.getUint32(8, true);
+  let rowAt = IMAGE_HEAD_BYTES;
   let at = rowAt + count * ROW_BYTES;
   for (let number = 0; number < count; number++, rowAt += ROW_BYTES) {
     const head = view.getInt32(at, true);

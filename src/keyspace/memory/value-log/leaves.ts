@@ -19,9 +19,12 @@ import {
   WORD_IMAGE_VERSION,
 } from "../tables/table-page.ts";
 import type { EntryReader } from "./entry-reader.ts";
-import { isImageOf, readImage, summaryOfLeaf } from "./leaf-image.ts";
+import { imageIn, isImageOf, readImage, summaryOfLeaf } from "./leaf-image.ts";
 import { coldLeavesIn, type LeafPlace, placeOfLeaf } from "./leaf-walk.ts";
-import { byPlace, type EntryPlace } from "./value-log.ts";
+import { byPlace, type EntryPlace, isValueDamage } from "./value-log.ts";
+
+/** What a record of an image takes at most, unless its key is long. */
+const RECORD_BYTES = 192;
 
 /** How often what a command needed was in memory, or had to be read. */
 export interface ValueUses {
@@ -61,6 +64,13 @@ export class Leaves {
     return imageOf(this.#store.arena.words[cold >>> 16]!, (cold & 0xffff) << 2);
   }
 
+  /** About so many bytes would they take in memory. */
+  bytesOf(cold: number): number {
+    const { length } = this.placeOf(cold);
+    if (this.#reader.log.compression === "no") return length;
+    return Math.max(length, this.keysOf(cold) * RECORD_BYTES);
+  }
+
   /** Keys of a leaf, cold or not. */
   keysOf(leaf: number): number {
     return this.#store.arena.words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_COUNT]!;
@@ -75,6 +85,16 @@ export class Leaves {
     const entry = this.#reader.now(imageOf(words, base), isRight, ownerOf, true);
     this.#uses.awaited++;
     return this.#enter(cold, entry);
+  }
+
+  /** The same; one that is damaged for good stays cold, and has no records for a cursor. */
+  warmUnlessLost(cold: number): number {
+    try {
+      return this.#warm(cold);
+    } catch (error) {
+      if (isValueDamage(error) && this.#reader.lastCopy?.isLast() === true) return cold;
+      throw error;
+    }
   }
 
   /**
@@ -99,6 +119,7 @@ export class Leaves {
       { db, slot, hash, place },
       (entry) => isImageOf(header, 0, entry),
       (entry) => this.#arrive(db, slot, hash, place, entry),
+      this.bytesOf(cold),
     );
   }
 
@@ -120,11 +141,12 @@ export class Leaves {
   /**
    * The same by long reads, while nobody else is at work: they stand close together on disk.
    *
-   * @returns Their bytes there.
+   * @returns About the bytes that they take in memory.
    */
   async enterAll(places: readonly LeafPlace[]): Promise<number> {
     const cold = places.map(({ db, slot, hash }) => this.find(db, slot, hash | 0));
     const wanted = cold.map((leaf) => ({ leaf, place: this.placeOf(leaf) }));
+    const bytes = cold.reduce((sum, leaf) => sum + this.bytesOf(leaf), 0);
     wanted.sort((left, right) => byPlace(left.place, right.place));
     const entries = await this.#reader.log.readMany(wanted.map(({ place }) => place));
     for (const [number, entry] of entries.entries()) {
@@ -134,20 +156,7 @@ export class Leaves {
       if (entry === null || !isImageOf(words, (leaf & 0xffff) << 2, entry)) continue;
       this.#enter(leaf, entry);
     }
-    return wanted.reduce((sum, { place }) => sum + place.length, 0);
-  }
-
-  /**
-   * The same for one.
-   *
-   * @throws DbError `VALUE_CORRUPT` when it is known to be damaged.
-   */
-  fetchSound(db: Database, slot: number, hash: number): Promise<void> | null {
-    const cold = this.find(db, slot, hash);
-    if (cold === 0) return null;
-    const damage = this.#reader.damageAt(this.placeOf(cold));
-    if (damage !== undefined) throw damage;
-    return this.fetch(db, slot, hash);
+    return bytes;
   }
 
   /** An image was read. Meanwhile its leaf may have come back otherwise, and left with another. */
@@ -174,7 +183,8 @@ export class Leaves {
     const db = byId[words[base]! >>> PAGE_DATABASE_SHIFT]!;
     const count = words[base + WORD_COUNT]!;
     if (this.#entries.length < count * 2) this.#entries = new Int32Array(count * 2);
-    readImage(arena, entry, db.id, this.#entries);
+    const image = imageIn(entry);
+    readImage(arena, image, db.id, this.#entries);
     for (let at = 1; at < count * 2; at += 2) {
       const ref = this.#entries[at]! >>> 0;
       const expireAt = arena.expireAt(ref);
@@ -184,7 +194,7 @@ export class Leaves {
     // It stays until the cooler has come by twice: a write needs it again when it is applied.
     if (count > 0) arena.words[first >>> 16]![(first & 0xffff) << 2]! |= FLAG_USED;
     const leaf = tableGrowth.thaw(db, cold, this.#entries, count);
-    this.#reader.room.onComing(entry.length);
+    this.#reader.room.onComing(image.length);
     failpoints.reached?.("keys.returned");
     return leaf;
   }

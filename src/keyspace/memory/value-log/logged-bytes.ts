@@ -2,7 +2,7 @@
 // there, file by file.
 import type { Ref } from "../../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
-import type { EntryPlace } from "./value-log.ts";
+import type { EntryPlace, ValuePlace } from "./value-log.ts";
 
 /** Words of the field, which stands right before the key. */
 const WORD_FILE = 0;
@@ -18,6 +18,8 @@ export const LOGGED_BYTES_MIN = 128;
 const ENTRY_TYPE_MASK = 7;
 export const ENTRY_IS_TREE = 8;
 export const ENTRY_IS_AS_PUT = 16;
+/** Above them: the plain length of an entry that is compressed, else 0. */
+const PLAIN_LENGTH_SHIFT = 5;
 
 /** Bytes by file of one keyspace: values, images of leaves, and what pinned states keep. */
 export class LoggedBytes {
@@ -105,33 +107,39 @@ export function isInLog(arena: Arena, ref: Ref): boolean {
 }
 
 /** Where the log has a record's value; file 0: nowhere. */
-export function placeOf(arena: Arena, ref: Ref): EntryPlace {
+export function placeOf(arena: Arena, ref: Ref): ValuePlace {
   const words = arena.words[ref >>> 16]!;
   const at = fieldOf(arena, ref);
+  const length = words[at + WORD_LENGTH]! >>> 0;
   return {
     file: words[at + WORD_FILE]! >>> 0,
     offset: words[at + WORD_OFFSET]! >>> 0,
-    length: words[at + WORD_LENGTH]! >>> 0,
+    length,
+    plainLength: words[at + WORD_FLAGS]! >>> PLAIN_LENGTH_SHIFT || length,
   };
 }
 
+function formOf({ length, plainLength }: ValuePlace, flags: number): number {
+  return plainLength === length ? flags : flags | (plainLength << PLAIN_LENGTH_SHIFT);
+}
+
 /** Notes where the log has a record's value; the caller counts it. */
-export function setPlace(arena: Arena, ref: Ref, place: EntryPlace, flags: number): void {
+export function setPlace(arena: Arena, ref: Ref, place: ValuePlace, flags: number): void {
   const words = arena.words[ref >>> 16]!;
   const at = fieldOf(arena, ref);
   words[at + WORD_FILE] = place.file;
   words[at + WORD_OFFSET] = place.offset;
   words[at + WORD_LENGTH] = place.length;
-  words[at + WORD_FLAGS] = flags;
+  words[at + WORD_FLAGS] = formOf(place, flags);
 }
 
 /** The same for the bytes of a record that are elsewhere, before its key. */
-export function putPlace(view: DataView, keyAt: number, place: EntryPlace, flags: number): void {
+export function putPlace(view: DataView, keyAt: number, place: ValuePlace, flags: number): void {
   const at = keyAt - FIELD_WORDS * 4;
   view.setUint32(at + WORD_FILE * 4, place.file, true);
   view.setUint32(at + WORD_OFFSET * 4, place.offset, true);
   view.setUint32(at + WORD_LENGTH * 4, place.length, true);
-  view.setInt32(at + WORD_FLAGS * 4, flags, true);
+  view.setInt32(at + WORD_FLAGS * 4, formOf(place, flags), true);
 }
 
 /** Reads what {@link putPlace} has written. */
@@ -151,7 +159,9 @@ export function typeInLog(arena: Arena, ref: Ref): number {
 
 /** The type, `ENTRY_IS_TREE` and `ENTRY_IS_AS_PUT`. */
 export function entryFlagsOf(arena: Arena, ref: Ref): number {
-  return arena.words[ref >>> 16]![fieldOf(arena, ref) + WORD_FLAGS]!;
+  return (
+    arena.words[ref >>> 16]![fieldOf(arena, ref) + WORD_FLAGS]! & ((1 << PLAIN_LENGTH_SHIFT) - 1)
+  );
 }
 
 function fieldOf(arena: Arena, ref: Ref): number {

@@ -9,7 +9,7 @@ import type { Pin } from "../snapshots/pins.ts";
 import { FLAG_USED } from "../records/record.ts";
 import type { Store } from "../store.ts";
 import { setPlace } from "./logged-bytes.ts";
-import { ENTRY_HEAD_BYTES, type EntryPlace, EntrySeal } from "./value-log.ts";
+import { ENTRY_HEAD_BYTES, EntrySeal, type ValuePlace } from "./value-log.ts";
 
 /** Half a millisecond of work. */
 const PIECE_BYTES = 512 * 1024;
@@ -18,7 +18,7 @@ const PIECE_BYTES = 512 * 1024;
  * Writes the record that a pin holds (`Pin.span`), as it is now. Null: the pin was released
  * meanwhile. Rejects with the disk's error.
  */
-export async function writeLongEntry(store: Store, pin: Pin): Promise<EntryPlace | null> {
+export async function writeLongEntry(store: Store, pin: Pin): Promise<ValuePlace | null> {
   const { arena } = store;
   const { log } = store.residency!.reader;
   const reader = new PlainReader(store);
@@ -43,7 +43,7 @@ export async function writeLongEntry(store: Store, pin: Pin): Promise<EntryPlace
   } finally {
     arena.logged.change(place.file, -length);
   }
-  return pin.isReleased ? null : place;
+  return pin.isReleased ? null : { ...place, plainLength: length };
 }
 
 /** Lets a value leave memory, if nobody has used it by the time that the log has it. */
@@ -72,7 +72,7 @@ export async function coolLong(store: Store, ref: Ref): Promise<void> {
 }
 
 /** The log has the value of a record, which stays in memory. */
-export function noteEntry({ arena }: Store, ref: Ref, place: EntryPlace): void {
+export function noteEntry({ arena }: Store, ref: Ref, place: ValuePlace): void {
   setPlace(arena, ref, place, entryFormOf(arena, ref));
   arena.logged.add(arena, ref);
 }

@@ -16,6 +16,7 @@ import { EntryReader } from "./entry-reader.ts";
 import { Leaves, type ValueUses } from "./leaves.ts";
 import { ENTRY_IS_AS_PUT, ENTRY_IS_TREE, entryFlagsOf, placeOf, setPlace } from "./logged-bytes.ts";
 import {
+  bodyOf,
   ENTRY_HEAD_BYTES,
   type EntryPlace,
   isEntryOf,
@@ -24,6 +25,7 @@ import {
   keyOf,
   sealEntry,
   type ValueLog,
+  type ValuePlace,
 } from "./value-log.ts";
 import { dueSecondsOf } from "../tables/cold-page.ts";
 import { PageKind } from "../tables/table-page.ts";
@@ -80,7 +82,7 @@ export class Residency {
     if (arena.expireAt(ref) !== NO_EXPIRY) expiry.replace(ref, made);
     pins.moved(ref, made);
     arena.retire(ref);
-    this.reader.room.onComing(entry.length);
+    this.reader.room.onComing(placeOf(arena, made).plainLength);
     return made;
   }
 
@@ -100,6 +102,23 @@ export class Residency {
     const key = Buffer.from(view.buffer, view.byteOffset + offset, length);
     const copy = Buffer.from(key);
     return this.#fetchBehind(coming, db, slot, hash, copy);
+  }
+
+  /**
+   * The same without the value, for a write that replaces or removes it.
+   *
+   * @throws DbError `VALUE_CORRUPT` when its leaf is known to be damaged.
+   */
+  fetchKey(db: Database, view: DataView, offset: number, length: number): Promise<void> | null {
+    const { leaves, reader } = this;
+    const { keyHash: hash, slot } = this.#store;
+    const arrival = leaves.fetch(db, slot, hash);
+    const cold = arrival === null && reader.hasDamage ? leaves.find(db, slot, hash) : 0;
+    const damage = cold === 0 ? undefined : reader.damageAt(leaves.placeOf(cold));
+    if (damage === undefined) return arrival;
+    const key = new Uint8Array(view.buffer, view.byteOffset + offset, length);
+    if (reader.lastCopy?.salvage(damage, key) === true) return null;
+    throw damage.error;
   }
 
   async #fetchBehind(
@@ -133,6 +152,7 @@ export class Residency {
       { db, slot, hash, place },
       (entry) => isEntryWith(key, entry, 0),
       (entry) => this.#arrive(db, slot, hash, place, entry),
+      place.plainLength,
     );
   }
 
@@ -147,12 +167,12 @@ export class Residency {
     const { arena, keyHash: hash, slot, table } = this.#store;
     const cold = this.leaves.find(db, slot, hash);
     if (cold !== 0) {
-      const { count, image, uses } = this.leaves.factsOf(cold);
+      const { count, uses } = this.leaves.factsOf(cold);
       const valueBytes = uses.reduce((sum, each, at) => sum + (at % 2) * each, 0);
-      return image.length + (withValue ? valueBytes / count : 0);
+      return this.leaves.bytesOf(cold) + (withValue ? valueBytes / count : 0);
     }
     const ref = withValue ? table.find(db.roots[slot]!, hash, view, offset, length) : 0;
-    return ref !== 0 && arena.isCold(ref) ? placeOf(arena, ref).length : 0;
+    return ref !== 0 && arena.isCold(ref) ? placeOf(arena, ref).plainLength : 0;
   }
 
   /** Why the last key or its value cannot be had; undefined: nothing is known against them. */
@@ -161,9 +181,11 @@ export class Residency {
     if (!reader.hasDamage) return undefined;
     const { arena, keyHash: hash, slot, table } = this.#store;
     const cold = leaves.find(db, slot, hash);
-    if (cold !== 0) return reader.damageAt(leaves.placeOf(cold));
+    if (cold !== 0) return reader.damageAt(leaves.placeOf(cold))?.error;
     const ref = table.find(db.roots[slot]!, hash, view, offset, length);
-    return ref === 0 || !arena.isCold(ref) ? undefined : reader.damageAt(placeOf(arena, ref));
+    return ref === 0 || !arena.isCold(ref)
+      ? undefined
+      : reader.damageAt(placeOf(arena, ref))?.error;
   }
 
   /** The key may have another value by now, or none. */
@@ -200,7 +222,7 @@ export class Residency {
   #make(db: Database, ref: Ref, entry: Uint8Array): Ref {
     const store = this.#store;
     const { arena, nodes } = store;
-    const body = entry.subarray(ENTRY_HEAD_BYTES);
+    const body = bodyOf(entry);
     const keyLength = arena.keyLength(ref);
     const type = arena.typeOf(ref);
     const flags = entryFlagsOf(arena, ref);
@@ -231,7 +253,7 @@ export class Residency {
     return made;
   }
 
-  /** Bytes of the entry that a record's value needs in the log. */
+  /** Bytes of the entry that a record's value needs in the log, without compression. */
   entryBytesOf(ref: Ref): number {
     const { arena } = this.#store;
     return ENTRY_HEAD_BYTES + arena.keyLength(ref) + plainValueBytes(arena, ref);
@@ -243,8 +265,9 @@ export class Residency {
     reader.open(ref);
     const length = ENTRY_HEAD_BYTES + reader.rest;
     reader.read(target, at + ENTRY_HEAD_BYTES, reader.rest);
-    sealEntry(target, at, length, this.#store.arena.keyLength(ref));
-    return length;
+    const keyLength = this.#store.arena.keyLength(ref);
+    const entry = { at, length, keyLength, keptBytes: keyLength };
+    return sealEntry(target, entry, this.reader.log.compression);
   }
 
   /**
@@ -253,7 +276,7 @@ export class Residency {
    *
    * @param place Where it is; null: where the record says.
    */
-  cool(db: Database, ref: Ref, place: EntryPlace | null): void {
+  cool(db: Database, ref: Ref, place: ValuePlace | null): void {
     const store = this.#store;
     const { arena, expiry, pins, table } = store;
     invariant(!store.isSetOpen, "no value leaves memory within a working set");

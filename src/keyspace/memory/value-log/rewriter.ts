@@ -3,6 +3,7 @@
 import type { Buffer } from "node:buffer";
 import { viewOf } from "../../../base/bytes.ts";
 import { largeBuffers } from "../../../base/large-buffers.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import type { Ref } from "../../keyspace.ts";
 import { hasValuesIn, imageOf } from "../tables/cold-page.ts";
 import type { Database } from "../tables/database.ts";
@@ -24,8 +25,6 @@ import {
 /** Records looked at in one go: some milliseconds. A cold leaf takes as long as some. */
 const LOOKS_MAX = 16_384;
 const COLD_LOOKS = 4;
-/** Leaves that come into memory together. */
-const LEAVES_MAX = 256;
 const FETCHES_MAX = 4;
 
 /** An entry that is on its way from one file to another: a value, or the image of a cold leaf. */
@@ -86,13 +85,16 @@ export class Rewriter {
     this.#store.settle();
     const moving: Moving[] = [];
     const cold: LeafPlace[] = [];
+    // They come into memory together: no more than even a small cache has room for.
+    let roomBytes = limits.cacheMarginBytesMin;
     this.#walk.run(LOOKS_MAX, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       if ((words[base]! & 0xff) !== PageKind.cold) return this.#look(db, slot, leaf, files, moving);
       if (hasValuesIn(words, base, files)) {
         cold.push({ db, slot, hash });
-        return cold.length < LEAVES_MAX ? COLD_LOOKS : Infinity;
+        roomBytes -= residency!.leaves.bytesOf(leaf);
+        return roomBytes > 0 ? COLD_LOOKS : Infinity;
       }
       if (!files.has(words[base + WORD_IMAGE_FILE]! >>> 0)) return COLD_LOOKS;
       // It says the same in another place: nothing has to come into memory.

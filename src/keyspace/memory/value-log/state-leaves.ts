@@ -27,7 +27,7 @@ import {
 import { leafAt, type LeafPlace } from "./leaf-walk.ts";
 import { noteEntry, writeLongEntry } from "./long-entry.ts";
 import { type HashedRecord, OldRecords } from "./old-records.ts";
-import type { EntryPlace } from "./value-log.ts";
+import type { EntryPlace, ValuePlace } from "./value-log.ts";
 
 /** Old records that wait for the walk to come by; with more it goes on without writing leaves. */
 const IMAGES_BYTES_MAX = 128 * 1024 * 1024;
@@ -51,7 +51,7 @@ interface SavedValue {
   readonly hash: number;
   readonly index: number;
   readonly position: number;
-  readonly value: EntryPlace;
+  readonly value: ValuePlace;
 }
 
 /** A leaf on its way to the log. */
@@ -74,11 +74,13 @@ export class StateLeaves {
   #imageBytes = 0;
   #parts: Part[] = [];
   #expected: Expected[] = [];
-  #partBytes = 0;
+  /** Of these without compression: the work that they were. */
+  #plainBytes = 0;
   /** A long value has to be in the log before its leaf: the pin holds its record (`Pin.span`). */
   #long: { readonly db: Database; readonly hash: number } | null = null;
   /** Memory for them, which is used again when they are written. */
-  #room: Buffer | null = null;
+  #room = Buffer.alloc(0);
+  #roomAt = 0;
 
   constructor(store: Store, pin: Pin, writes: boolean) {
     this.#store = store;
@@ -88,7 +90,7 @@ export class StateLeaves {
 
   /** Something is on its way to the log. */
   get isWriting(): boolean {
-    return this.#partBytes > 0 || this.#long !== null;
+    return this.#plainBytes > 0 || this.#long !== null;
   }
 
   /** A leaf that was asked for is to be asked for again, when that is there. */
@@ -98,7 +100,7 @@ export class StateLeaves {
 
   /** Enough is. */
   get isFull(): boolean {
-    return this.#partBytes >= PART_BYTES;
+    return this.#plainBytes >= PART_BYTES;
   }
 
   /** Takes the old records that were kept since. */
@@ -261,28 +263,20 @@ export class StateLeaves {
   #write(db: Database, leaf: number, records: LeafRecords, isWhole: boolean): ColdFacts {
     const { arena, residency } = this.#store;
     const { refs, slot, prefix } = records;
-    const needsEntry = (ref: Ref): boolean => !isSettled(arena, ref);
-    const imageBytes = imageBytesOf(arena, refs, needsEntry);
-    let valueBytes = 0;
-    for (const ref of refs) if (needsEntry(ref)) valueBytes += residency!.entryBytesOf(ref);
-    const bytes = this.#roomFor(valueBytes + imageBytes);
-    const place = residency!.reader.log.reserve(bytes.length);
-    const values: (EntryPlace | undefined)[] = [];
     const saved: SavedValue[] = [];
-    let at = 0;
-    for (const [number, ref] of refs.entries()) {
-      if (!needsEntry(ref)) continue;
-      const length = residency!.writeEntry(ref, bytes, at);
-      const value = { file: place.file, offset: place.offset + at, length };
+    const values = refs.map((ref, number) => {
+      if (isSettled(arena, ref)) return undefined;
+      const plainLength = residency!.entryBytesOf(ref);
+      const room = this.#roomFor(plainLength);
+      const value = { ...this.#add(room, residency!.writeEntry(ref, room, 0)), plainLength };
       const [index, position] = [arena.versionIndex(ref), arena.versionPosition(ref)];
-      values[number] = value;
       saved.push({ ref, hash: records.hashes[number]!, index, position, value });
-      at += length;
-    }
-    writeImage(arena, { ...records, places: values }, bytes, at);
-    const image = { file: place.file, offset: place.offset + at, length: imageBytes };
-    this.#parts.push({ place, bytes });
-    this.#partBytes += bytes.length;
+      return value;
+    });
+    const room = this.#roomFor(imageBytesOf(arena, refs, (ref) => !isSettled(arena, ref)));
+    const { compression } = residency!.reader.log;
+    const length = writeImage(arena, { ...records, places: values }, room, 0, compression);
+    const image = this.#add(room, length);
     // Nothing of it was changed, or has come, since the state was pinned.
     const isSame = isWhole && refs.length === residency!.leaves.keysOf(leaf);
     if (isSame) expectImage(this.#store, leaf, this.#batch, this.#pin.index, POSITION_MAX);
@@ -297,11 +291,22 @@ export class StateLeaves {
     };
   }
 
+  /** An entry, at the beginning of the room that was given last, goes on its way. */
+  #add(room: Buffer, length: number): EntryPlace {
+    const place = this.#store.residency!.reader.log.reserve(length);
+    this.#parts.push({ place, bytes: room.subarray(0, length) });
+    this.#roomAt += length;
+    return place;
+  }
+
   /** Parts that lie one after the other in memory are written together. */
   #roomFor(length: number): Buffer {
-    if (length > ROOM_BYTES - this.#partBytes) return Buffer.allocUnsafeSlow(length);
-    this.#room ??= Buffer.allocUnsafeSlow(ROOM_BYTES);
-    return this.#room.subarray(this.#partBytes, this.#partBytes + length);
+    this.#plainBytes += length;
+    if (this.#room.length - this.#roomAt < length) {
+      this.#room = Buffer.allocUnsafeSlow(Math.max(ROOM_BYTES, length));
+      this.#roomAt = 0;
+    }
+    return this.#room.subarray(this.#roomAt, this.#roomAt + length);
   }
 
   /** Writes what is on its way; null: nothing is. Rejects with the disk's error. */
@@ -313,7 +318,8 @@ export class StateLeaves {
     const [parts, expected] = [this.#parts, this.#expected];
     this.#parts = [];
     this.#expected = [];
-    this.#partBytes = 0;
+    this.#plainBytes = 0;
+    this.#roomAt = 0;
     await this.#finish(parts, expected);
     if (this.#long !== null) await this.#finishLong(this.#long);
   }

@@ -6,7 +6,13 @@ import { largeBuffers } from "../../../base/large-buffers.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Database } from "../tables/database.ts";
 import type { Store } from "../store.ts";
-import { ENTRY_HEAD_BYTES, type EntryPlace, keyLengthOf, type ValueLog } from "./value-log.ts";
+import {
+  ENTRY_HEAD_BYTES,
+  type EntryPlace,
+  keyLengthOf,
+  type ValueLog,
+  type ValuePlace,
+} from "./value-log.ts";
 
 /** Entries that are written together, in bytes; a larger value comes alone. */
 export const BATCH_BYTES: number = 1024 * 1024;
@@ -37,10 +43,11 @@ interface Written {
   readonly position: number;
   readonly at: number;
   readonly length: number;
+  readonly plainLength: number;
 }
 
 /** Told of a record whose value the log has now, and which is still the same. */
-export type OnPlace = (db: Database, ref: Ref, place: EntryPlace) => void;
+export type OnPlace = (db: Database, ref: Ref, place: ValuePlace) => void;
 
 export class ValueBatch implements LogBatch {
   readonly entries: Buffer;
@@ -56,27 +63,29 @@ export class ValueBatch implements LogBatch {
     const residency = store.residency!;
     let bytes = 0;
     for (const ref of refs) bytes += residency.entryBytesOf(ref);
-    this.entries = largeBuffers.take(bytes).subarray(0, bytes);
+    const room = largeBuffers.take(bytes);
     let at = 0;
     for (const ref of refs) {
-      const length = residency.writeEntry(ref, this.entries, at);
+      const plainLength = residency.entryBytesOf(ref);
+      const length = residency.writeEntry(ref, room, at);
       const db = byId[arena.databaseOf(ref)]!;
       const [index, position] = [arena.versionIndex(ref), arena.versionPosition(ref)];
-      this.#written.push({ db, index, position, at, length });
+      this.#written.push({ db, index, position, at, length, plainLength });
       at += length;
     }
+    this.entries = room.subarray(0, at);
   }
 
   settle(first: EntryPlace): void {
     const { arena, pins } = this.#store;
     const { entries } = this;
     const view = viewOf(entries);
-    for (const { db, index, position, at, length } of this.#written) {
+    for (const { db, index, position, at, length, plainLength } of this.#written) {
       if (!this.#store.holds(db)) continue;
       const ref = this.#find(db, view, at);
       if (ref === 0 || arena.isCold(ref) || pins.isBeingWritten(ref)) continue;
       if (arena.versionIndex(ref) !== index || arena.versionPosition(ref) !== position) continue;
-      this.#onPlace(db, ref, { file: first.file, offset: first.offset + at, length });
+      this.#onPlace(db, ref, { file: first.file, offset: first.offset + at, length, plainLength });
     }
   }
 

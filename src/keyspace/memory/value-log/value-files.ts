@@ -2,6 +2,7 @@
 // Which values are where is told by the records; a snapshot is durable only with what it refers to.
 import { limits } from "../../../base/limits/limits.ts";
 import { Buffer } from "node:buffer";
+import type { Compression } from "../../../base/compression.ts";
 import { DbError } from "../../../base/errors.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import type { Clock } from "../../../platform/clock.ts";
@@ -64,6 +65,7 @@ export interface FileUse {
 
 export class ValueFiles implements ValueLog {
   readonly directory: string;
+  compression: Compression = "no";
   /** Bytes of all files. */
   diskBytes = 0;
   /** Told of the bytes that files take; negative when they give them back. */
@@ -164,6 +166,13 @@ export class ValueFiles implements ValueLog {
     const hasRoom = isPassing && length <= this.#room.length;
     const entry = hasRoom ? this.#room.subarray(0, length) : Buffer.allocUnsafeSlow(length);
     return readEntry(file, entry, offset);
+  }
+
+  /** Whatever is in the place of an entry, at once. @throws as {@link readNow}, if nothing is. */
+  bytesAt({ file: number, offset, length }: EntryPlace): Buffer {
+    const { file } = this.#fileOf(number);
+    const bytes = Buffer.alloc(length);
+    return bytes.subarray(0, readInto(file, bytes, offset));
   }
 
   readSoon({ file: number, offset, length }: EntryPlace): Buffer | null {
@@ -417,13 +426,15 @@ function noFurtherFile(cause: unknown): Error {
 }
 
 function readEntry(file: DiskFile, entry: Buffer, offset: number): Buffer {
-  let read = 0;
+  return checked(entry, readInto(file, entry, offset), file, offset);
+}
+
+function readInto(file: DiskFile, entry: Buffer, offset: number): number {
   try {
-    read = file.readNow(entry, 0, entry.length, offset);
+    return file.readNow(entry, 0, entry.length, offset);
   } catch (error) {
     throw damaged(file, offset, entry.length, error);
   }
-  return checked(entry, read, file, offset);
 }
 
 function checked(entry: Buffer, read: number, file: DiskFile, offset: number): Buffer {

@@ -3,7 +3,9 @@
 import { Buffer } from "node:buffer";
 import { crc32 } from "../../../base/checksum.ts";
 import { viewOf } from "../../../base/bytes.ts";
+import { codecOf, type Compression, COMPRESSIONS } from "../../../base/compression.ts";
 import { DbError } from "../../../base/errors.ts";
+import { invariant } from "../../../base/invariant.ts";
 import type { Ref } from "../../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 
@@ -15,12 +17,20 @@ export interface EntryPlace {
   readonly length: number;
 }
 
+/** Where the entry of a value is. */
+export interface ValuePlace extends EntryPlace {
+  /** Its bytes without compression. */
+  readonly plainLength: number;
+}
+
 /** In the order of the files. */
 export function byPlace(left: EntryPlace, right: EntryPlace): number {
   return left.file - right.file || left.offset - right.offset;
 }
 
 export interface ValueLog {
+  /** Of the entries that are made from now on: each says its own. */
+  readonly compression: Compression;
   /**
    * Reads an entry at once, and makes sure that it is whole.
    *
@@ -77,17 +87,52 @@ export function isValueDamage(error: unknown): error is DbError {
 /** Checksum of all that follows, and length of the key; key and value come behind. */
 export const ENTRY_HEAD_BYTES = 8;
 const KEY_LENGTH_AT = 4;
+/** Above the length of the key stands the number of the compression. */
+const COMPRESSION_SHIFT = 30;
+/** A place has so many bits for the plain length. */
+const COMPRESSED_BYTES_MAX = 2 ** 27 - 1;
+/** What shrinks less is not worth the work of each read. */
+const COMPRESSED_PART_MAX = 7 / 8;
 
-/** Fills in the head of an entry whose key and value are there. */
+/** An entry that is there but for its head. */
+export interface OpenEntry {
+  readonly at: number;
+  readonly length: number;
+  readonly keyLength: number;
+  /** So many bytes behind the head are never compressed: they tell whose it is. */
+  readonly keptBytes: number;
+}
+
+/** Compresses it where it stands, and fills in its head; returns its length then. */
 export function sealEntry(
   bytes: Uint8Array,
-  at: number,
-  length: number,
-  keyLength: number,
+  { at, length: plainLength, keyLength, keptBytes }: OpenEntry,
+  compression: Compression,
   view: DataView = viewOf(bytes),
-): void {
-  view.setUint32(at + KEY_LENGTH_AT, keyLength, true);
+): number {
+  let [length, word] = [plainLength, keyLength];
+  if (compression !== "no" && plainLength <= COMPRESSED_BYTES_MAX) {
+    const from = ENTRY_HEAD_BYTES + keptBytes;
+    const rest = codecOf(compression).compress(bytes.subarray(at + from, at + plainLength));
+    if (from + rest.length <= plainLength * COMPRESSED_PART_MAX) {
+      bytes.set(rest, at + from);
+      length = from + rest.length;
+      word |= COMPRESSIONS.indexOf(compression) << COMPRESSION_SHIFT;
+    }
+  }
+  view.setInt32(at + KEY_LENGTH_AT, word, true);
   view.setUint32(at, checksumOf(bytes, at, length), true);
+  return length;
+}
+
+/** All behind the head of a sound entry, as it was before it was sealed. */
+export function bodyOf(entry: Uint8Array, keptBytes: number = keyLengthOf(entry, 0)): Uint8Array {
+  const compression = COMPRESSIONS[wordAt(entry, KEY_LENGTH_AT) >>> COMPRESSION_SHIFT];
+  if (compression === "no") return entry.subarray(ENTRY_HEAD_BYTES);
+  invariant(compression !== undefined, "an entry names a compression that is known");
+  const from = ENTRY_HEAD_BYTES + keptBytes;
+  const rest = codecOf(compression).decompress(entry.subarray(from));
+  return Buffer.concat([entry.subarray(ENTRY_HEAD_BYTES, from), rest]);
 }
 
 /** The head of an entry whose key and value come in pieces, which are added in their order. */
@@ -115,7 +160,7 @@ export function isEntrySound(bytes: Uint8Array, at: number, length: number): boo
 
 /** Length of an entry's key. */
 export function keyLengthOf(bytes: Uint8Array, at: number): number {
-  return wordAt(bytes, at + KEY_LENGTH_AT);
+  return wordAt(bytes, at + KEY_LENGTH_AT) & ((1 << COMPRESSION_SHIFT) - 1);
 }
 
 /** 32 bits, without the cost of making a view for them. */

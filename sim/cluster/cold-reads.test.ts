@@ -1,0 +1,148 @@
+// Keys on disk that a command finds as it runs, or that another node asks for: nobody else waits
+// for them. And what a node without others does with a damaged group of keys.
+import { afterEach, beforeAll, describe, expect, test } from "vitest";
+import { viewOf } from "../../src/base/bytes.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { nameOf } from "../../src/keyspace/memory/value-log/value-files.ts";
+import { loadScripts } from "../../src/scripts/loaded-engine.ts";
+import type { Machine } from "./machine.ts";
+import { type Plain, plain, Site } from "./testing/site.ts";
+
+const KEYS = 40;
+const NUMBERS = Array.from({ length: KEYS }, (_, at) => `${at}`);
+const SUM =
+  "local sum = 0 for at = 0, ARGV[1] - 1 do sum = sum + #redis.call('GET', 'value:' .. at) end " +
+  "redis.call('INCR', 'runs') return sum";
+
+const valueOf = (number: string): string => number.padEnd(200, "-");
+
+beforeAll(() => loadScripts());
+afterEach(() => changeLimits({}));
+
+/** All is on disk, and there is room for it in memory. */
+async function coldSite(nodes: number, ...commands: string[][]): Promise<Site> {
+  const site = await Site.of(nodes, { onDisk: "all" });
+  const leader = site.fleet.leader!;
+  for (const words of commands) await site.askAt(leader, ...words);
+  await site.pass(3_000);
+  await site.askAt(leader, "SAVE");
+  await site.askAt(leader, "CONFIG", "SET", "maxmemory", "10mb");
+  return site;
+}
+
+function siteOfValues(nodes: number): Promise<Site> {
+  return coldSite(
+    nodes,
+    ["MSET", ...NUMBERS.flatMap((at) => [`value:${at}`, valueOf(at), `weight:${at}`, `-${at}`])],
+    ["RPUSH", "list", ...NUMBERS],
+  );
+}
+
+/** Reads of the disk for which all had to wait. */
+function blockingReads({ server }: Machine): number {
+  const shards = [...server!.cluster.node.shards.values()];
+  const uses = shards.map(({ replica }) => replica.applier.keyspace.store.residency!.uses);
+  return uses.reduce((sum, { awaited }) => sum + awaited, 0);
+}
+
+describe.each(["the leader", "another node"])("off the loop, asked at %s", (where) => {
+  async function ask(site: Site, ...words: string[]): Promise<[Plain, number]> {
+    const leader = site.fleet.leader!;
+    const asked = site.fleet.machines.find(
+      (each) => (each === leader) === (where === "the leader"),
+    );
+    const before = blockingReads(leader);
+    return [await site.askAt(asked!, ...words), blockingReads(leader) - before];
+  }
+
+  test("a script with keys that it does not name, which happens once", async () => {
+    const site = await siteOfValues(3);
+    expect(await ask(site, "EVAL", SUM, "0", `${KEYS}`)).toEqual([`${KEYS * 200}`, 0]);
+    expect(await ask(site, "GET", "runs")).toEqual(["1", 0]);
+  });
+
+  test.each(["SORT", "SORT_RO"])("%s with BY and GET", async (name) => {
+    const site = await siteOfValues(3);
+    const words = ["list", "BY", "weight:*", "LIMIT", "0", "9", "GET", "value:*"];
+    const wanted = NUMBERS.toReversed().slice(0, 9).map(valueOf);
+    expect(await ask(site, name, ...words)).toEqual([wanted, 0]);
+  });
+
+  test("MGET and SCAN", async () => {
+    const site = await siteOfValues(3);
+    const keys = NUMBERS.map((at) => `value:${at}`);
+    expect(await ask(site, "MGET", ...keys)).toEqual([NUMBERS.map(valueOf), 0]);
+    const [reply, reads] = await ask(site, "SCAN", "0", "COUNT", "1000");
+    expect([(reply as Plain[][])[1]!.length, reads]).toEqual([2 * KEYS + 1, 0]);
+  });
+});
+
+test("scripts of a pipeline keep their order while some wait for the disk", async () => {
+  const site = await siteOfValues(1);
+  const client = site.clientAt(site.fleet.leader!);
+  const script = "return redis.call('INCR', 'runs') .. redis.call('GET', 'value:' .. ARGV[1])";
+  const replies = await site.run(
+    Promise.all(NUMBERS.map((at) => client.call("EVAL", script, "0", at))),
+  );
+  expect(replies.map(plain)).toEqual(NUMBERS.map((at) => `${Number(at) + 1}${valueOf(at)}`));
+});
+
+test("a script that has waited often enough reads the rest at once", async () => {
+  changeLimits({ scriptDiskWaitsMax: 2 });
+  const site = await siteOfValues(1);
+  const leader = site.fleet.leader!;
+  expect(await site.askAt(leader, "EVAL", SUM, "0", `${KEYS}`)).toBe(`${KEYS * 200}`);
+  expect(blockingReads(leader)).toBeGreaterThan(KEYS / 4);
+});
+
+describe("a damaged group of keys at a node without others", () => {
+  const GROUP = ["{a}1", "{a}2", "{a}3"];
+  const DAMAGED = /^ERR .*damaged/;
+
+  /** @param fromEnd Where a bit is flipped: in the last value, or in its key. */
+  async function damaged(fromEnd: number): Promise<(...words: string[]) => Promise<Plain>> {
+    const site = await coldSite(1, ["MSET", ...[...GROUP, "b", "c"].flatMap((key) => [key, "v"])]);
+    const machine = site.fleet.leader!;
+    const { values, replica } = machine.server!.cluster.node.system;
+    const { store } = replica.applier.keyspace;
+    const { leaves } = store.residency!;
+    store.noteKey(viewOf(Buffer.from(GROUP[0]!)), 0, GROUP[0]!.length);
+    const place = leaves.placeOf(leaves.find(store.databases[0]!, store.slot, store.keyHash));
+    const path = `${values!.directory}/${nameOf(place.file)}`;
+    machine.host.storage.flipBit(path, place.offset + place.length - fromEnd);
+    return async (...words) => {
+      if (words[0] !== "restart") return site.askAt(machine, ...words);
+      await site.pass(1_000);
+      machine.kill();
+      machine.start();
+      await site.until(() => site.fleet.leader !== null);
+      return null;
+    };
+  }
+
+  const scanned = (reply: Plain): string[] => ((reply as Plain[])[1] as string[]).toSorted();
+
+  test("is passed by SCAN, and its keys can be set and deleted", async () => {
+    const ask = await damaged(1);
+    expect(await ask("GET", "{a}1")).toMatch(DAMAGED);
+    expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c"]);
+    // It is not one of them: nothing is given up for it.
+    expect(await ask("SET", "{a}new", "v")).toMatch(DAMAGED);
+    expect(await ask("SET", "{a}1", "new")).toBe("OK");
+    await ask("restart");
+    expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c", ...GROUP]);
+    expect(await ask("GET", "{a}1")).toBe("new");
+    for (const words of [["GET"], ["SET", "v", "GET"], ["SET", "v", "NX"], ["APPEND", "v"]]) {
+      expect(await ask(words[0]!, "{a}2", ...words.slice(1))).toMatch(DAMAGED);
+    }
+    expect(await ask("EVAL", "return redis.call('GET', '{a}2')", "0")).toMatch(DAMAGED);
+    expect(await ask("DEL", "{a}2", "{a}3")).toBe("2");
+    expect(await ask("DBSIZE")).toBe("3");
+  });
+
+  test("stays as it is while a key of it is not legible", async () => {
+    const ask = await damaged(2);
+    for (const key of GROUP) expect(await ask("DEL", key)).toMatch(DAMAGED);
+    expect(await ask("DBSIZE")).toBe("5");
+  });
+});

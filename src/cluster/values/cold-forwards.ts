@@ -1,0 +1,83 @@
+// Holds reads that other nodes have sent on until their keys are in memory, as a session holds its
+// own. To their senders that is a slow network: each session's operations keep their order.
+import { viewOf } from "../../base/bytes.ts";
+import { Fifo } from "../../base/fifo.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { appliedCommands } from "../../commands/log/applied-commands.ts";
+import {
+  decodeOperation,
+  OPERATION_HEADER_BYTES,
+  operationCommandId,
+  operationDatabase,
+} from "../../commands/log/operation.ts";
+import { Args } from "../../resp/args.ts";
+import type { Forward } from "../../transport/peer-message.ts";
+import { awaitKeys } from "../routing/cold-keys.ts";
+import type { Shard } from "../shard.ts";
+
+export class ColdForwards {
+  /** By asking node, shard and session: what has come behind a read that waits. */
+  readonly #held = new Map<string, Fifo<Forward>>();
+  readonly #goOn: (from: number, forward: Forward) => void;
+  readonly #args = new Args();
+
+  constructor(goOn: (from: number, forward: Forward) => void) {
+    this.#goOn = goOn;
+  }
+
+  /** Lets an operation go on, now or later. */
+  take(shard: Shard, from: number, forward: Forward): void {
+    const isFree = this.#held.size === 0 || plantedBugs.coldReadPassed;
+    const behind = isFree ? undefined : this.#held.get(keyOf(from, forward));
+    if (behind !== undefined) {
+      // Those of a pipeline are read together.
+      if (shard.memory.cache?.isFull === false) void this.#arrivalOf(shard, forward);
+      behind.push(copyOf(forward));
+      return;
+    }
+    const arrival = this.#arrivalOf(shard, forward);
+    if (arrival === null) this.#goOn(from, forward);
+    else void this.#hold(shard, from, copyOf(forward), arrival);
+  }
+
+  async #hold(
+    shard: Shard,
+    from: number,
+    first: Forward,
+    arrival: Promise<unknown>,
+  ): Promise<void> {
+    const behind = new Fifo<Forward>();
+    this.#held.set(keyOf(from, first), behind);
+    await arrival;
+    this.#goOn(from, first);
+    for (let next = behind.shift(); next !== undefined; next = behind.shift()) {
+      // What was read ahead may have left again.
+      const again = this.#arrivalOf(shard, next);
+      if (again !== null) await again;
+      this.#goOn(from, next);
+    }
+    this.#held.delete(keyOf(from, first));
+  }
+
+  /** The keys that writes name come while their entry becomes durable. */
+  #arrivalOf(shard: Shard, { operation: bytes }: Forward): Promise<unknown> | null {
+    const { applier, isLeader } = shard.replica;
+    if (!applier.keyspace.hasColdValues || !isLeader) return null;
+    if (bytes.length < OPERATION_HEADER_BYTES) return null;
+    const view = viewOf(bytes);
+    const command = appliedCommands.byId(operationCommandId(view, 0));
+    if (command === undefined) return null;
+    if (!command.flags.includes("readonly") && command.foresee === undefined) return null;
+    decodeOperation(bytes, view, 0, this.#args);
+    return awaitKeys(shard, command, operationDatabase(bytes, 0), this.#args);
+  }
+}
+
+function keyOf(from: number, { shard, session }: Forward): string {
+  return `${from}:${shard}:${session}`;
+}
+
+/** Its bytes are good during the call alone. */
+function copyOf(forward: Forward): Forward {
+  return { ...forward, operation: Uint8Array.from(forward.operation) };
+}

@@ -1,0 +1,21 @@
+// Which writes need their keys alone in memory, and not the values: those may be on disk, or
+// damaged.
+import type { Args } from "../resp/args.ts";
+import type { KeyNeed } from "./command.ts";
+import { CommandId } from "./ids.ts";
+
+const BLIND: ReadonlySet<number> = new Set([
+  CommandId.del,
+  CommandId.expireKeys,
+  CommandId.mset,
+  CommandId.psetex,
+  CommandId.setex,
+  CommandId.unlink,
+]);
+const EXPIRY_WORDS = ["EX", "PX", "EXAT", "PXAT"];
+
+/** Whether it is a write that replaces or removes values without a look at them. */
+export function isBlind({ id }: KeyNeed, args: Args): boolean {
+  if (id !== CommandId.set) return id !== undefined && BLIND.has(id);
+  return args.count === 3 || (args.count === 5 && EXPIRY_WORDS.some((word) => args.is(3, word)));
+}
