@@ -1,6 +1,8 @@
-// The disk engine beside the memory engine, bare files and lmdb: prints the table of
+// The disk engine beside the memory engine, bare files, lmdb and Kvrocks: prints the table of
 // docs/engines.md. `npm run build && npx tsx bench/engines.ts [--small] [--rows cached,reads]`.
 import { measureCached } from "./engines/cached.ts";
+import { measureCold } from "./engines/cold.ts";
+import { measureBesideKvrocks } from "./engines/kvrocks.ts";
 import { measureReads } from "./engines/reads.ts";
 import { measureRestart } from "./engines/restart.ts";
 import type { EnginesRow } from "./engines/setting.ts";
@@ -18,6 +20,8 @@ const rows: Readonly<Record<string, EnginesRow>> = {
   restart: measureRestart,
   stall: measureStall,
   space: measureSpace,
+  cold: measureCold,
+  kvrocks: measureBesideKvrocks,
 };
 
 const helpText = `Usage: npx tsx bench/engines.ts [options]

@@ -82,13 +82,13 @@ export const measureReads: EnginesRow = async (setting) => {
 };
 
 /** The value log's files. */
-function valueFiles(folder: string): string[] {
+export function valueFiles(folder: string): string[] {
   const all = readdirSync(join(folder, "values"), { recursive: true, encoding: "utf8" });
   return all.filter((name) => name.endsWith(".values")).map((name) => join(folder, "values", name));
 }
 
 /** Makes the system forget what it keeps of files: it lets go of what is on the disk. */
-function dropFromMemory(files: readonly string[]): void {
+export function dropFromMemory(files: readonly string[]): void {
   execFileSync("sync", ["--data", ...files]);
   for (const file of files) dd(`if=${file}`, "iflag=nocache", "count=0");
 }

@@ -16,6 +16,9 @@ const SIZES = {
   "stall-mb": [128, 16, "its --maxmemory"],
   "space-keys": [1_000_000, 10_000, "keys of each length of value of the row space"],
   "space-mb": [128, 16, "its --maxmemory"],
+  "cold-keys": [2_000_000, 40_000, "keys of 1,000 bytes of the row cold"],
+  "cold-mb": [256, 8, "its --maxmemory"],
+  "kvrocks-keys": [2_000_000, 200_000, "keys of the row kvrocks, which needs that program"],
 } as const;
 
 type SizeName = keyof typeof SIZES;

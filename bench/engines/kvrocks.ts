@@ -1,0 +1,114 @@
+// Row `kvrocks`: loading, overwriting and reading more than memory holds, beside Kvrocks. Processor
+// time counts until a server is at rest again: both go on working after the last reply.
+import { fill, preload } from "../load/fill.ts";
+import { runGenerator } from "../load/child.ts";
+import { KEY_BYTES } from "../load/keys.ts";
+import { cpuSeconds } from "../proc.ts";
+import { pause } from "../servers/children.ts";
+import { startKvrocks } from "../servers/kvrocks.ts";
+import { median, pairedRatio } from "../stats.ts";
+import { type EnginesRow, rateOf, type Setting, startEngine } from "./setting.ts";
+import { figureOf, type Line } from "./table.ts";
+
+/** The data are so many times the memory. */
+const DATA_PER_MEMORY = 8;
+const OVERWRITTEN_EVERY = 5;
+/** A server that takes less of a core rests. */
+const REST_PART = 0.1;
+const REST_LOOK_MS = 1_000;
+const CLIENTS = 50;
+
+interface Server {
+  readonly port: number;
+  readonly roots: readonly number[];
+  kill(): Promise<void>;
+}
+
+/** What one server has shown in one round; processor time in µs. */
+interface Figures {
+  load: number;
+  overwrite: number;
+  gets: number;
+}
+
+/** Fresh servers in each round, another one first each time. */
+export const measureBesideKvrocks: EnginesRow = async (setting) => {
+  const [short, long] = [await compare(setting, 100), await compare(setting, 1_000)];
+  return [
+    lineOf("load of 100-byte values", short, "load", 1.5, 1),
+    lineOf("load of 1,000-byte values", long, "load", 1.2, 0.9),
+    lineOf("overwrites of 100-byte values, 7 of 8 cold", short, "overwrite", 1.5, 1),
+    lineOf(`GET of 100 bytes, ${CLIENTS} clients, 7 of 8 cold`, short, "gets", 0.9, 1.2),
+    lineOf(`GET of 1,000 bytes, ${CLIENTS} clients, 7 of 8 cold`, long, "gets", 0.9, 1.2),
+  ];
+};
+
+async function compare(setting: Setting, valueBytes: number): Promise<Figures[][]> {
+  const { rounds, "kvrocks-keys": keys } = setting.sizes;
+  const megabytes = Math.ceil((keys * (KEY_BYTES + valueBytes)) / DATA_PER_MEMORY / 2 ** 20);
+  const starts = [
+    (): Promise<Server> => startEngine(setting, "disk", "no", megabytes),
+    (): Promise<Server> => startKvrocks(setting.children, megabytes),
+  ];
+  const figures: Figures[][] = [[], []];
+  for (let round = 0; round < rounds; round++) {
+    for (const side of round % 2 === 0 ? [0, 1] : [1, 0]) {
+      const server = await starts[side]!();
+      figures[side]!.push(await measure(setting, server, valueBytes, round));
+      await server.kill();
+    }
+  }
+  return figures;
+}
+
+async function measure(
+  { sizes }: Setting,
+  server: Server,
+  valueBytes: number,
+  round: number,
+): Promise<Figures> {
+  const { seconds, "kvrocks-keys": keys } = sizes;
+  const { port, roots } = server;
+  const load = (await cpuUsFor(server, () => preload(port, keys, valueBytes))) / keys;
+  const times = { warmupMs: seconds * 200, measureMs: seconds * 1000 };
+  const shape = { mix: "get", pipeline: 1, wait: false, keys, valueBytes } as const;
+  const reads = { ...shape, ...times, clients: CLIENTS, readyCommands: keys, seed: round + 1 };
+  const gets = await runGenerator("resp-load.ts", { ...reads, port, roots });
+  if (gets.errors > 0) throw new Error(`${gets.errors} errors: ${gets.firstError}`);
+  const some = { port, command: "set", keys, every: OVERWRITTEN_EVERY, seed: 2 } as const;
+  const usec = await cpuUsFor(server, () =>
+    fill({ ...some, valueBytes: [valueBytes, valueBytes] }),
+  );
+  return { load, overwrite: (usec * OVERWRITTEN_EVERY) / keys, gets: rateOf(gets) };
+}
+
+async function cpuUsFor({ roots }: Server, work: () => Promise<void>): Promise<number> {
+  const before = cpuSeconds(roots);
+  await work();
+  for (let last = before; ; await pause(REST_LOOK_MS)) {
+    const now = cpuSeconds(roots);
+    if (now - last < (REST_PART * REST_LOOK_MS) / 1000) return (now - before) * 1e6;
+    last = now;
+  }
+}
+
+function lineOf(
+  what: string,
+  sides: readonly Figures[][],
+  name: keyof Figures,
+  must: number,
+  aim: number,
+): Line {
+  const [own, peer] = sides.map((side) => side.map((figures) => figures[name]));
+  const isRate = name === "gets";
+  const [first, second] = [own!, peer!].map((each) => figureOf(median(each)));
+  return {
+    what: `${what}: ${isRate ? "operations a second" : "processor time"}`,
+    peer: "Kvrocks",
+    bar: { must, aim },
+    better: isRate ? "higher" : "lower",
+    unit: " times",
+    figure: pairedRatio(own!, peer!),
+    details: `${first} to ${second}${isRate ? "" : " µs"}`,
+  };
+}

@@ -1,0 +1,189 @@
+// `npm run nemesis:disk`: three real nodes with far more data than memory, under kills, flipped
+// bits and full disks. Nothing may be lost, nor refused without a reason.
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { statusBytes } from "../../../bench/proc.ts";
+import { COMPRESSIONS } from "../../../src/base/compression.ts";
+import { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
+import { untilVoters } from "../../../test/support/divided.ts";
+import { KvorumServer } from "../../../test/support/kvorum-server.ts";
+import { Lab } from "../../../test/support/lab.ts";
+import { fillUp, flipBits, isOwnFileSystem, makeRoom } from "./harm.ts";
+import { DiskLoad } from "./load.ts";
+
+const HELP = `npm run nemesis:disk -- [OPTIONS]: three nodes on the disk engine under faults
+
+  --minutes M    of faults, between filling and reading all  (60)
+  --gigabytes G  of data; the first node takes up to twice as much, the others compress  (20)
+  --megabytes M  of memory that a node may take; its cache is a quarter  (512)
+  --dir FOLDER   has the folders 1, 2 and 3; those that are file systems of their own are filled up
+  --cgroup DIR   has the control groups 1, 2 and 3, with that limit; else memory is only watched
+  --seed N       (1)`;
+const MIB = 1024 * 1024;
+const OPERATIONS_PER_SECOND = 400;
+const REST_MS = [20_000, 50_000] as const;
+const FULL_MS = 20_000;
+/** Nodes have seen by then that there is room again. */
+const ROOM_SEEN_MS = 15_000;
+const FLIPS = 10;
+const FINDINGS_SHOWN = 20;
+
+const text = { type: "string" } as const;
+const numbers = { minutes: text, gigabytes: text, megabytes: text, seed: text };
+const { values } = parseArgs({
+  options: { ...numbers, dir: text, cgroup: text, help: { type: "boolean" } },
+});
+const { minutes = "60", gigabytes = "20", megabytes = "512", seed = "1" } = values;
+
+const startMs = performance.now();
+function print(line: string): void {
+  process.stdout.write(`${((performance.now() - startMs) / 1000).toFixed(0)} s: ${line}\n`);
+}
+
+class DiskRun {
+  findings = 0;
+  readonly #lab = new Lab("disk");
+  readonly #random = new SimRandom(Number(seed));
+  readonly #folders = [1, 2, 3].map((each) => join(values.dir ?? this.#lab.folder, `${each}`));
+  readonly #nodes: KvorumServer[] = [];
+  readonly #peakBytes = [0, 0, 0];
+  readonly #counts = { kills: 0, flips: 0, fullDisks: 0, mended: 0, statesGivenUp: 0 };
+  readonly #down = new Set<KvorumServer>();
+  #fullUntilMs = 0;
+
+  async play(): Promise<void> {
+    const watch = setInterval(() => this.#watch(), 1_000);
+    try {
+      await this.#start();
+      await this.#load();
+    } catch (error) {
+      this.#found(String(error));
+    } finally {
+      clearInterval(watch);
+      for (const node of this.#nodes) this.#readLog(node);
+      print(`${JSON.stringify(this.#counts)}; ${this.findings} findings`);
+      print(`most memory: ${this.#peakBytes.map((each) => Math.ceil(each / MIB)).join(", ")} MiB`);
+      await this.#lab.close();
+      for (const folder of this.#folders) makeRoom(folder);
+      if (this.findings === 0)
+        for (const { data } of this.#nodes) rmSync(data, { recursive: true });
+    }
+  }
+
+  async #start(): Promise<void> {
+    for (const [place, folder] of this.#folders.entries()) {
+      mkdirSync(folder, { recursive: true });
+      const flags = ["--engine", "disk", "--maxmemory", `${(Number(megabytes) * MIB) / 4}`];
+      flags.push("--compression", COMPRESSIONS[place]!);
+      if (place > 0) flags.push("--join", `127.0.0.1:${this.#nodes[0]!.peerPort}`);
+      const group = values.cgroup && join(values.cgroup, `${place + 1}`, "cgroup.procs");
+      const under = group ? ["sh", "-c", 'echo $$ > "$0" && exec "$@"', group] : [];
+      const options = { flags, under, data: join(folder, "data"), shards: 1, nodes: 1 };
+      this.#nodes.push(await KvorumServer.start(this.#lab, options));
+    }
+    await untilVoters(this.#nodes[0]!.port, this.#nodes.length);
+  }
+
+  async #load(): Promise<void> {
+    const load = new DiskLoad({
+      ports: this.#nodes.map(({ port }) => port),
+      bytes: Number(gigabytes) * 1e9,
+      seed: Number(seed),
+      mayBeFull: () => performance.now() < this.#fullUntilMs,
+      found: (finding) => this.#found(finding),
+    });
+    const tell = (what: string): void => {
+      const refusals = JSON.stringify(Object.fromEntries(load.refusals));
+      const longest = `the longest took ${Math.ceil(load.longestMs)} ms`;
+      print(`${what}: ${load.operations} operations so far, ${longest}; sent again: ${refusals}`);
+    };
+    try {
+      await load.fill();
+      tell(`${load.keys} keys are written`);
+      const endMs = performance.now() + Number(minutes) * 60_000;
+      const isWanted = (): boolean => performance.now() < endMs;
+      await Promise.all([load.mix(OPERATIONS_PER_SECOND, isWanted), this.#harm(isWanted)]);
+      tell("the faults are over");
+      await load.readAll();
+      tell("all is read");
+    } finally {
+      load.close();
+    }
+  }
+
+  async #harm(isWanted: () => boolean): Promise<void> {
+    const faults = [() => this.#flip(), () => this.#kill(), () => this.#fill()];
+    for (let turn = 0; isWanted(); turn++) {
+      await faults[turn % faults.length]!();
+      await pause(this.#random.between(...REST_MS));
+    }
+  }
+
+  async #flip(): Promise<void> {
+    for (const { data } of this.#nodes) this.#counts.flips += flipBits(data, FLIPS, this.#random);
+    print("bits are flipped at all nodes");
+  }
+
+  async #kill(): Promise<void> {
+    const place = this.#random.between(0, 2);
+    const node = this.#nodes[place]!;
+    this.#watch();
+    this.#down.add(node);
+    await node.kill();
+    this.#readLog(node);
+    await pause(this.#random.between(0, 10_000));
+    const sinceMs = performance.now();
+    await node.restart();
+    this.#down.delete(node);
+    this.#counts.kills++;
+    print(`node ${place + 1} was killed; ready in ${Math.ceil(performance.now() - sinceMs)} ms`);
+  }
+
+  async #fill(): Promise<void> {
+    const own = this.#folders.filter(isOwnFileSystem);
+    if (own.length === 0) return print("LEFT OUT: full disks, see --dir");
+    const full = this.#random.chance(0.3) ? own : [own[this.#random.between(0, own.length - 1)]!];
+    this.#fullUntilMs = performance.now() + FULL_MS + ROOM_SEEN_MS;
+    for (const folder of full) fillUp(folder, this.#random.between(8, 64) * MIB);
+    print(`${full.join(", ")}: full`);
+    await pause(FULL_MS);
+    for (const folder of full) makeRoom(folder);
+    this.#counts.fullDisks += full.length;
+  }
+
+  #watch(): void {
+    for (const [place, node] of this.#nodes.entries()) {
+      if (this.#down.has(node)) continue;
+      const { ending, pid, output } = node.program;
+      if (ending !== null) {
+        this.#down.add(node);
+        this.#found(`node ${place + 1} ended, ${JSON.stringify(ending)}: ${output.slice(-2_000)}`);
+        continue;
+      }
+      const status = readFileSync(`/proc/${pid}/status`, "utf8");
+      const bytes = status.includes("VmHWM") ? statusBytes(status, "VmHWM") : 0;
+      if (bytes <= this.#peakBytes[place]!) continue;
+      this.#peakBytes[place] = bytes;
+      if (bytes > Number(megabytes) * MIB) this.#found(`node ${place + 1} takes ${bytes} bytes`);
+    }
+  }
+
+  #readLog({ program }: KvorumServer): void {
+    const count = (words: string): number => program.output.split(words).length - 1;
+    this.#counts.mended += count("damaged data: mended");
+    this.#counts.statesGivenUp += count("another copy takes the place of this one");
+  }
+
+  #found(finding: string): void {
+    if (this.findings++ < FINDINGS_SHOWN) print(`FOUND: ${finding}`);
+  }
+}
+
+if (values.help === true) process.stdout.write(`${HELP}\n`);
+else {
+  const run = new DiskRun();
+  await run.play();
+  process.exit(run.findings === 0 ? 0 : 1);
+}
