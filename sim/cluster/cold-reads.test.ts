@@ -100,7 +100,7 @@ describe("a damaged group of keys at a node without others", () => {
   const DAMAGED = /^ERR .*damaged/;
 
   /** @param fromEnd Where a bit is flipped: in the last value, or in its key. */
-  async function damaged(fromEnd: number): Promise<(...words: string[]) => Promise<Plain>> {
+  async function damaged(fromEnd: number) {
     const site = await coldSite(1, ["MSET", ...[...GROUP, "b", "c"].flatMap((key) => [key, "v"])]);
     const machine = site.fleet.leader!;
     const { values, replica } = machine.server!.cluster.node.system;
@@ -109,39 +109,52 @@ describe("a damaged group of keys at a node without others", () => {
     store.noteKey(viewOf(Buffer.from(GROUP[0]!)), 0, GROUP[0]!.length);
     const place = leaves.placeOf(leaves.find(store.databases[0]!, store.slot, store.keyHash));
     const path = `${values!.directory}/${nameOf(place.file)}`;
-    machine.host.storage.flipBit(path, place.offset + place.length - fromEnd);
-    return async (...words) => {
-      if (words[0] !== "restart") return site.askAt(machine, ...words);
-      await site.pass(1_000);
+    const flip = (): void =>
+      machine.host.storage.flipBit(path, place.offset + place.length - fromEnd);
+    flip();
+    const restart = async (afterMs: number): Promise<void> => {
+      await site.pass(afterMs);
       machine.kill();
       machine.start();
       await site.until(() => site.fleet.leader !== null);
-      return null;
     };
+    const ask = (...words: string[]): Promise<Plain> => site.askAt(machine, ...words);
+    return { ask, restart, flip };
   }
 
   const scanned = (reply: Plain): string[] => ((reply as Plain[])[1] as string[]).toSorted();
 
-  test("is passed by SCAN, and its keys can be set and deleted", async () => {
-    const ask = await damaged(1);
+  test("costs nothing when the disk gives it after all", async () => {
+    const { ask, flip } = await damaged(1);
     expect(await ask("GET", "{a}1")).toMatch(DAMAGED);
-    expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c"]);
-    // It is not one of them: nothing is given up for it.
-    expect(await ask("SET", "{a}new", "v")).toMatch(DAMAGED);
+    flip();
     expect(await ask("SET", "{a}1", "new")).toBe("OK");
-    await ask("restart");
-    expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c", ...GROUP]);
-    expect(await ask("GET", "{a}1")).toBe("new");
-    for (const words of [["GET"], ["SET", "v", "GET"], ["SET", "v", "NX"], ["APPEND", "v"]]) {
-      expect(await ask(words[0]!, "{a}2", ...words.slice(1))).toMatch(DAMAGED);
-    }
-    expect(await ask("EVAL", "return redis.call('GET', '{a}2')", "0")).toMatch(DAMAGED);
-    expect(await ask("DEL", "{a}2", "{a}3")).toBe("2");
-    expect(await ask("DBSIZE")).toBe("3");
+    expect(await ask("MGET", ...GROUP)).toEqual(["new", "v", "v"]);
   });
 
+  test.each([0, 1_000])(
+    "is passed by SCAN, and its keys can be set; a kill after %d ms",
+    async (ms) => {
+      const { ask, restart } = await damaged(1);
+      expect(await ask("GET", "{a}1")).toMatch(DAMAGED);
+      expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c"]);
+      // It is not one of them: nothing is given up for it.
+      expect(await ask("SET", "{a}new", "v")).toMatch(DAMAGED);
+      expect(await ask("SET", "{a}1", "new")).toBe("OK");
+      await restart(ms);
+      expect(scanned(await ask("SCAN", "0", "COUNT", "100"))).toEqual(["b", "c", ...GROUP]);
+      expect(await ask("GET", "{a}1")).toBe("new");
+      for (const words of [["GET"], ["SET", "v", "GET"], ["SET", "v", "NX"], ["APPEND", "v"]]) {
+        expect(await ask(words[0]!, "{a}2", ...words.slice(1))).toMatch(DAMAGED);
+      }
+      expect(await ask("EVAL", "return redis.call('GET', '{a}2')", "0")).toMatch(DAMAGED);
+      expect(await ask("DEL", "{a}2", "{a}3")).toBe("2");
+      expect(await ask("DBSIZE")).toBe("3");
+    },
+  );
+
   test("stays as it is while a key of it is not legible", async () => {
-    const ask = await damaged(2);
+    const { ask } = await damaged(2);
     for (const key of GROUP) expect(await ask("DEL", key)).toMatch(DAMAGED);
     expect(await ask("DBSIZE")).toBe("5");
   });

@@ -79,9 +79,12 @@ export class LogKeeper {
     }
     const reservedBytes = shardSet.dataBytesBeside(null);
     const isCatchingUp = nowMs - this.#servedMs <= limits.catchUpPauseMsMax;
+    // With the engine on disk, memory has the least of what an absent member would be sent.
+    let diskBytes = 0;
+    for (const { values } of shards.values()) diskBytes += values?.usedBytes ?? 0;
     const bytesMax = Math.max(
       limits.awayLogBytesMin,
-      reservedBytes / limits.dataBytesPerAwayLogByte,
+      Math.max(reservedBytes, diskBytes) / limits.dataBytesPerAwayLogByte,
     );
     wal.history.keep({ bytesMax: isCatchingUp ? Infinity : bytesMax, reservedBytes });
   }

@@ -35,6 +35,8 @@ export interface NodeOptions {
   readonly compression: Compression;
   /** Memory for values where no `maxmemory` says how much; for the engine on disk. */
   readonly cacheBytes: number;
+  /** The `maxmemory` that it is started with, which holds while data are loaded; 0: none. */
+  readonly askedCacheBytes?: number;
   /** Its vote counts even when its log may have lost acknowledged writes. */
   readonly acceptLoss: boolean;
 }

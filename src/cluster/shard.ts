@@ -325,7 +325,7 @@ function bytesOf(entries: readonly Entry[]): number {
 }
 
 function cacheBytesOf({ options }: KvorumNode): number {
-  return options.engine === "disk" ? options.cacheBytes : Infinity;
+  return options.engine === "disk" ? options.askedCacheBytes || options.cacheBytes : Infinity;
 }
 
 function newApplier(

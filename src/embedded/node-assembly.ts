@@ -98,7 +98,15 @@ export async function openCluster(
   const { bind, announce, peerPort, port, clusterPort, httpPort, secret, join } = config;
   const { bootstrapExpect, data: directory, fsync: sync, zone, hostLabel } = config;
   const { acceptLoss, engine, compression, cacheBytes } = config;
-  const own = { directory, sync, acceptLoss, engine, compression, cacheBytes };
+  const own = {
+    directory,
+    sync,
+    acceptLoss,
+    engine,
+    compression,
+    cacheBytes,
+    askedCacheBytes: config.maxMemoryBytes,
+  };
   const ports = { peerPort, clientPort: port, clusterPort, httpPort };
   const isReplica = config.isReplica && { isReplica: true };
   const site = { ...(zone && { zone }), ...(hostLabel && { hostLabel }), ...isReplica };

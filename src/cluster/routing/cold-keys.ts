@@ -13,6 +13,8 @@ import type { SlotMap } from "./slot-map.ts";
 const WALKED_KEY_BYTES = 128;
 /** `SORT` has its elements, then their weights, then what it gives of them. */
 const ROUNDS_MAX = 3;
+/** So many keys that a command does not name are read together; the rest, as it runs. */
+const FORESEEN_MAX = 4_096;
 
 /** Where keys are looked for. */
 export type KeyPlaces = Pick<SlotMap, "only" | "shardAt">;
@@ -54,7 +56,11 @@ function fetchRound(
     return true;
   });
   if (need.foresee !== undefined && arrivals.length === 0 && map.only !== null) {
-    need.foresee(map.only.replica.readContext(database), args, isThere);
+    const { memory, replica } = map.only;
+    need.foresee(replica.readContext(database), args, (view, at, length) => {
+      const hasRoom = arrivals.length < FORESEEN_MAX && memory.cache?.isFull !== true;
+      return hasRoom && isThere(view, at, length);
+    });
   }
   return arrivals.length === 0 ? null : Promise.all(arrivals);
 }
@@ -117,7 +123,7 @@ export function awaitKeys(
   const bytes = cache.isFull ? bytesAway(places, need, database, args) : 0;
   const room = bytes === 0 ? null : cache.roomFor(bytes);
   const fetch = (words: Args): Promise<unknown> | null =>
-    unlessDamaged(() => fetchKeys(places, need, database, words));
+    shard.values!.isClosed ? null : unlessDamaged(() => fetchKeys(places, need, database, words));
   if (room === null) return fetch(args);
   const copy = args.copy();
   return room.then(() => fetch(copy));

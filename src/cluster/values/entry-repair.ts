@@ -8,6 +8,7 @@ import type { Damage } from "../../keyspace/memory/value-log/entry-reader.ts";
 import {
   mendAlone,
   mendWith,
+  referrerOf,
   type WantedRecords,
   wantedFor,
 } from "../../keyspace/memory/value-log/mending.ts";
@@ -129,8 +130,10 @@ export class EntryRepair {
   /**
    * Not before a write asks for it: the disk may give the entry after all, or a copy of its file.
    */
-  #salvage(damage: Damage, key: Uint8Array): boolean {
-    if (this.#others.length > 0) return false;
+  #salvage(damage: Damage, key: Uint8Array | null): boolean {
+    const referrer = referrerOf(this.#store, damage);
+    if (this.#others.length > 0 || referrer?.ref !== 0) return false;
+    if (unlessDamaged(() => this.#store.table.warm(referrer.leaf)) !== null) return true;
     const bytes = unlessDamaged(() => this.#shard.values!.bytesAt(damage.place));
     const keys = bytes === null ? null : salvageKeys(this.#store, damage, bytes, key);
     if (keys === null) return false;
@@ -140,6 +143,11 @@ export class EntryRepair {
     const text = "damaged data: these keys have no values any more; set or delete them";
     this.#say("error", text, damage, { keys: names.join(" ") });
     return true;
+  }
+
+  /** A write that was acknowledged needs the leaf that has this error; true: it can have it now. */
+  salvageFor(error: DbError): boolean {
+    return this.#salvage(this.#repairs.get(error)!.damage, null);
   }
 
   /** The next entry of the log waits until this is mended. */

@@ -40,14 +40,22 @@ export class NodeDamage {
   }
 
   /** Before each entry: keeps what it changes for other copies; false: it needs what is damaged. */
-  mayApply({ replica, valueUpkeep }: Shard, { type, data }: Entry): boolean {
+  mayApply({ replica, valueUpkeep }: Shard, { type, data, index }: Entry): boolean {
     const { applier, raft } = replica;
     const { keyspace } = applier;
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
     if (type !== EntryType.normal || !(keeps || keyspace.hasColdValues)) return true;
-    // Its sessions refuse what is damaged, and there is nobody to wait for.
-    if (standsAlone(raft.conf, raft.id) && raft.conf.learners.length === 0) return true;
+    if (standsAlone(raft.conf, raft.id) && raft.conf.learners.length === 0) {
+      // Its sessions refuse what is damaged, and there is nobody to wait for. What they have
+      // salvaged is in no snapshot if the node was killed right after.
+      const isReplayed = index <= (valueUpkeep?.foundIndex ?? 0);
+      let error = isReplayed ? damageBefore(applier, data, null) : null;
+      while (error !== null && valueUpkeep!.salvageFor(error)) {
+        error = damageBefore(applier, data, null);
+      }
+      return true;
+    }
     const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
     const keep = keeps ? this.#former.keeper(keyspace.store, applied, nowMs) : null;
     const error = damageBefore(applier, data, keep);

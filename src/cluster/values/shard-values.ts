@@ -12,6 +12,8 @@ import { ValueRewriting } from "./value-rewriting.ts";
 import type { Shard } from "../shard.ts";
 
 export class ShardValues {
+  /** Entries up to here were in the log at the start. */
+  readonly foundIndex: number;
   readonly #files: ValueFiles;
   readonly #rewriting: ValueRewriting;
   readonly #state: StateRepair;
@@ -19,6 +21,7 @@ export class ShardValues {
 
   constructor(files: ValueFiles, shard: Shard, node: KvorumNode) {
     const { replica } = shard;
+    this.foundIndex = replica.raft.lastIndex;
     this.#files = files;
     this.#rewriting = new ValueRewriting(files, shard, node);
     this.#state = new StateRepair(node, shard);
@@ -49,6 +52,11 @@ export class ShardValues {
   /** The next entry of the log waits until this is mended. */
   holdFor(error: DbError): void {
     this.#entries.holdFor(error);
+  }
+
+  /** See {@link EntryRepair.salvageFor}. */
+  salvageFor(error: DbError): boolean {
+    return this.#entries.salvageFor(error);
   }
 
   onMendReply(from: number, reply: MendReply): void {

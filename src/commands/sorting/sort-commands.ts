@@ -94,8 +94,10 @@ function foresee(context: CommandContext, args: Args, isThere: IsThere): void {
   const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
   const type = ref === 0 ? RecordType.none : keyspace.typeOf(ref);
   const elements = isSortable(type) ? elementsOf(context, args, ref, COUNT_MAX) : null;
-  const order = elements === null ? null : orderOf(elements, type, options);
-  if (order !== null) resultsOf(elements!, wantedOf(order, options), options.gets);
+  if (elements === null) return;
+  expectWork(context, elements.count);
+  const order = orderOf(elements, type, options);
+  if (order !== null) resultsOf(elements, wantedOf(order, options), options.gets);
 }
 
 /** Places of elements in the order asked for, up to the end of LIMIT; null: some are no numbers. */

@@ -12,7 +12,6 @@ import {
 } from "../../commands/log/operation.ts";
 import { isOfOtherKeys, readsAllKeys, visitSlots } from "../../commands/log/operation-keys.ts";
 import { packUndeclared } from "../../commands/log/loan-format.ts";
-import { isBlind } from "../../commands/blind-writes.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
@@ -248,12 +247,11 @@ export class ScriptRun implements ScriptHost {
   #endForDisk(command: DataCommand, args: Args): string | null {
     const { keyspace } = this.#contexts.writing;
     if (!keyspace.hasColdValues) return null;
-    const withValues = !isBlind(command, args);
     const arrivals: Promise<void>[] = [];
     try {
       visitKeys(command.keys, args, (index) => {
         const [at, length] = [args.offset(index), args.length(index)];
-        const arrival = keyspace.fetch(this.#database, args.view, at, length, withValues);
+        const arrival = keyspace.fetch(this.#database, args.view, at, length);
         if (arrival !== null) arrivals.push(arrival);
         return true;
       });

@@ -54,14 +54,14 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
  * Makes a damaged leaf one whose keys are sound and whose values are damaged: each can then be
  * overwritten or deleted. Only if all are legible, or some would seem never to have been there.
  *
- * @param wanted A key that has to be among them.
+ * @param wanted A key that has to be among them; null: none.
  * @returns The keys; null: nothing has changed.
  */
 export function salvageKeys(
   store: Store,
   damage: Damage,
   bytes: Uint8Array,
-  wanted: Uint8Array,
+  wanted: Uint8Array | null,
 ): Buffer[] | null {
   const { arena, pins, residency, tableGrowth } = store;
   const { db, slot, place } = damage;
@@ -71,7 +71,8 @@ export function salvageKeys(
   if (referrer?.ref !== 0) return null;
   const { count, expiring, versionLow, versionHigh } = residency!.leaves.factsOf(referrer.leaf);
   const rows = legibleIn(store, slot, bytes, count);
-  if (rows.length < count || !rows.some(({ key }) => key.equals(wanted))) return null;
+  const isWanted = wanted === null || rows.some(({ key }) => key.equals(wanted));
+  if (rows.length < count || !isWanted) return null;
   const entries = rows.flatMap(({ key, hash }) => {
     const ref = allocateRecord(arena, db.id, TYPE_COLD, key.length, 0, NO_EXPIRY, true);
     const [words, base] = [arena.words[ref >>> 16]!, (ref & 0xffff) << 2];

@@ -307,9 +307,13 @@ function copyVersion({ arena }: Store, from: Ref, to: Ref): void {
   target[toBase + WORD_VERSION_HIGH] = source[fromBase + WORD_VERSION_HIGH]!;
 }
 
-/** Each look goes over this part of all leaves: a key is found some seconds late at most. */
+/**
+ * Each look goes over this part of all leaves, and takes a millisecond or two at most: a key is
+ * found some seconds late, and a minute later for each 500 million keys.
+ */
 const LOOKS = 64;
 const LEAVES_MIN = 1024;
+const LEAVES_MAX = 32_768;
 /** Leaves that come back at once. */
 const FETCHED_MAX = 256;
 
@@ -338,7 +342,8 @@ export class ColdExpiry {
     if (reader.room.isFull || reader.waiting >= FETCHED_MAX) return this.#hasMany;
     const { turns } = this.#walk;
     let fetched = 0;
-    this.#walk.run(Math.max(LEAVES_MIN, coldLeaves / LOOKS), (db, leaf, slot, hash) => {
+    const leaves = Math.min(LEAVES_MAX, Math.max(LEAVES_MIN, coldLeaves / LOOKS));
+    this.#walk.run(leaves, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       if ((words[base]! & 0xff) !== PageKind.cold) return 1;
