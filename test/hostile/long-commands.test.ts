@@ -143,7 +143,8 @@ describe("long writes", () => {
       expect(show(deleted)).toBe(":100000");
       await connection.call("SET", "key:0", "value");
       const { items } = await connection.call("SLOWLOG", "GET");
-      const [, , usec, words] = items.at(-1)!.items;
+      // On a busy machine any command may take a millisecond.
+      const [, , usec, words] = items.find((one) => one.items[3]!.items[0]!.text === "del")!.items;
       expect(words!.items.slice(0, 2).map(({ text }) => text)).toEqual(["del", "key:0"]);
       expect(words!.items.at(-1)!.text).toMatch(/more arguments/);
       expect(Number(usec!.text)).toBeGreaterThan(1000);

@@ -118,7 +118,7 @@ export class SnapshotStream {
     const room = this.#hasFilledCache ? this.#store.residency!.reader.room.roomFor(0) : null;
     this.#hasFilledCache = false;
     const written = this.#leaves.flush();
-    return room === null ? written : Promise.all([written, room]).then(() => {});
+    return room === null ? written : Promise.all([written, room]).then(() => undefined);
   }
 
   /**
