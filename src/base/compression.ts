@@ -1,7 +1,8 @@
 // LZ4 and Zstandard for short byte ranges, by libraries in WebAssembly. Each is loaded when it is
 // first needed, and at once: a command that runs may be the one that meets such bytes.
 import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
+// Not by name: bundles of programs begin with a line that imports `createRequire`.
+import modules from "node:module";
 import { DbError } from "./errors.ts";
 
 /** Files name them by their place here. */
@@ -34,7 +35,7 @@ export function codecOf(name: Exclude<Compression, "no">): Codec {
 }
 
 function loadLz4(): Codec {
-  return createRequire(import.meta.url)("lz4-wasm-nodejs") as Codec;
+  return modules.createRequire(import.meta.url)("lz4-wasm-nodejs") as Codec;
 }
 
 /** What is used of the global `WebAssembly`. */
@@ -55,7 +56,8 @@ interface Zstd extends Pick<Codec, "decompress"> {
 
 /** The package's own `init` would have to be awaited. */
 function loadZstd(): Codec {
-  const beside = createRequire(createRequire(import.meta.url).resolve("@bokuweb/zstd-wasm"));
+  const main = modules.createRequire(import.meta.url).resolve("@bokuweb/zstd-wasm");
+  const beside = modules.createRequire(main);
   const { Module } = beside("./module.js") as { Module: EmscriptenModule };
   const code = new WebAssembly.Module(readFileSync(beside.resolve("./zstd.wasm")));
   Module.instantiateWasm = (imports, receive) => receive(new WebAssembly.Instance(code, imports));

@@ -35,19 +35,27 @@ test("with the memory engine it is the file of the first release, byte for byte"
   const old = execFileSync("tar", ["-xzOf", OLD_DATA, `./${IDENTITY_FILE}`], { encoding: "utf8" });
   await saveIdentity(disk, DIRECTORY, IDENTITY, "memory");
   expect(await text()).toBe(old);
-  expect(await loadNode(disk, DIRECTORY)).toEqual({ identity: IDENTITY, engine: "memory" });
+  expect(await loadNode(disk, DIRECTORY)).toEqual({
+    identity: IDENTITY,
+    engine: "memory",
+    hasCompressed: false,
+  });
 });
 
 test("with the disk engine it is of another format, which earlier releases refuse", async () => {
   await saveIdentity(disk, DIRECTORY, IDENTITY, "disk");
   expect(JSON.parse(await text())).toMatchObject({ format: 2, engine: "disk" });
-  expect(await loadNode(disk, DIRECTORY)).toEqual({ identity: IDENTITY, engine: "disk" });
+  expect(await loadNode(disk, DIRECTORY)).toEqual({
+    identity: IDENTITY,
+    engine: "disk",
+    hasCompressed: false,
+  });
 });
 
 test.each([
   { what: "the engine", from: '"engine": "disk"', to: '"engine": "dusk"' },
   { what: "the format", from: '"format": 2', to: '"format": 1' },
-  { what: "a later format", from: '"format": 2', to: '"format": 3' },
+  { what: "a later format", from: '"format": 2', to: '"format": 4' },
   { what: "no engine", from: ',\n  "engine": "disk"', to: "" },
 ])("$what changed: refused", async ({ from, to }) => {
   await saveIdentity(disk, DIRECTORY, IDENTITY, "disk");
