@@ -254,7 +254,9 @@ export function withTrial(plan: Plan, trial: string): Plan {
   if (trial === BEYOND_MEMORY) {
     const { knobs } = plan.knobs.onDisk === "none" ? withValuesOnDisk(plan) : plan;
     const memory = { smallCacheBytes: CACHE_BYTES, maxMemoryBytes: 0 };
-    const limits = { ...plan.limits, cacheMarginBytesMin: 1 };
+    // Its slots are long, and have to be able to move.
+    const { slotBytesMax: _, ...drawn } = plan.limits;
+    const limits = { ...drawn, cacheMarginBytesMin: 1 };
     return {
       ...plan,
       trial,
