@@ -43,7 +43,7 @@ async function startBesideWrites(node: KvorumProcess, keys: number): Promise<num
   await pause(WRITING_MS);
   await node.kill();
   await writing;
-  return timeStart(node, keyOf(keys - 1));
+  return timeStart(node, keyOf(keys - 1), VALUE_BYTES);
 }
 
 async function pingBesideScan(node: KvorumProcess): Promise<number> {

@@ -67,17 +67,21 @@ async function timeRestarts(
 }
 
 /** Starts a node that was ended; resolves with the seconds until it serves a read of `key`. */
-export async function timeStart(node: RestartableNode, key: string): Promise<number> {
+export async function timeStart(
+  node: RestartableNode,
+  key: string,
+  valueBytes: number = VALUE_BYTES,
+): Promise<number> {
   const startedAt = performance.now();
   node.start();
   const timing = { timeoutMs: RESTART_TIMEOUT_MS, everyMs: POLL_MS };
-  await until("the node restarts", [node.child], () => serves(node.port, key), timing);
+  await until("the node restarts", [node.child], () => serves(node.port, key, valueBytes), timing);
   return (performance.now() - startedAt) / 1000;
 }
 
 /** PING without LOADING, and a read of real data: the PING alone might come too early. */
-async function serves(port: number, key: string): Promise<boolean> {
+async function serves(port: number, key: string, valueBytes: number): Promise<boolean> {
   if (!(await answersPing(port))) return false;
   const value = await withClient(port, (client) => client.ask("GET", key));
-  return typeof value === "string" && value.length === VALUE_BYTES;
+  return typeof value === "string" && value.length === valueBytes;
 }
