@@ -4,8 +4,7 @@ import { crc32 } from "../../src/base/checksum.ts";
 import type { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
-import type { MemoryKeyspace } from "../../src/keyspace/memory/memory-keyspace.ts";
-import { isValueDamage } from "../../src/keyspace/memory/value-log/value-log.ts";
+import { unlessDamaged } from "../../src/keyspace/memory/value-log/value-log.ts";
 import { type ConfState, type Entry, Role } from "../../src/raft/types.ts";
 import type { Fleet, OnChange } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
@@ -344,7 +343,8 @@ export class Watch {
       this.#count("equal logs make equal states");
       const digests = machines.flatMap(({ server }) => {
         const { keyspace } = this.#shardOf(server!.cluster).replica.applier;
-        return digestOf(keyspace) ?? [];
+        // Its disk may have damaged a value, which it finds out by this.
+        return unlessDamaged(() => keyspace.digest(true)) ?? [];
       });
       if (new Set(digests).size <= 1) continue;
       const text = `${machines.map(({ name }) => name).join(", ")} differ at ${index}`;
@@ -371,15 +371,5 @@ export class Watch {
     if (server === null || !this.#isAt(machine)) return false;
     const { serving, lease } = this.#shardOf(server.cluster).replica;
     return serving && lease.holds(host.process!.clock.monotonicMs());
-  }
-}
-
-/** Null: its disk has damaged a value, which it finds out by this. */
-function digestOf(keyspace: MemoryKeyspace): string | null {
-  try {
-    return keyspace.digest(true);
-  } catch (error) {
-    if (isValueDamage(error)) return null;
-    throw error;
   }
 }

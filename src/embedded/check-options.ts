@@ -1,4 +1,5 @@
 // Options from programs without types: a typing error must not open a database that syncs nothing.
+import { COMPRESSIONS } from "../base/compression.ts";
 import { DbError } from "../base/errors.ts";
 import { findParameter } from "../server/config/parameters.ts";
 import { readMemory } from "../server/config/values.ts";
@@ -22,7 +23,7 @@ const openChecks: Checks<OpenOptions> = {
   clock: oneOf("system", "virtual"),
   fsync: oneOf("always", "everysec", "no"),
   engine: oneOf("memory", "disk"),
-  compression: oneOf("no", "lz4", "zstd"),
+  compression: oneOf(...COMPRESSIONS),
   listen: typed("object", "an object, such as { port: 6379 }"),
   maxMemoryBytes: amount,
   memoryMax: (value) => (bytesOf(value) === null ? 'bytes, or text such as "256mb"' : null),

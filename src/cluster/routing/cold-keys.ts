@@ -1,9 +1,9 @@
 // What a command needs of the disk engine before it runs, in whatever shards its keys are.
 import { slotOf } from "../../base/slot.ts";
 import type { KeyNeed } from "../../commands/command.ts";
-import { isBlind } from "../../commands/blind-writes.ts";
+import { needsValues } from "../../commands/blind-writes.ts";
 import { visitKeys } from "../../commands/table.ts";
-import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import { unlessDamaged } from "../../keyspace/memory/value-log/value-log.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Shard } from "../shard.ts";
@@ -17,10 +17,10 @@ const ROUNDS_MAX = 3;
 const FORESEEN_MAX = 4_096;
 
 /** Where keys are looked for. */
-export type KeyPlaces = Pick<SlotMap, "only" | "shardAt">;
+type KeyPlaces = Pick<SlotMap, "only" | "shardAt">;
 
 /** For a command that has come to its shard. */
-export function placesIn(shard: Shard): KeyPlaces {
+function placesIn(shard: Shard): KeyPlaces {
   return { only: shard, shardAt: () => shard };
 }
 
@@ -47,9 +47,11 @@ function fetchRound(
   const arrivals: Promise<void>[] = [];
   const isThere = (view: DataView, at: number, length: number): boolean => {
     const applier = applierOf(map, view, at, length);
-    const arrival = applier?.keyspace.fetch(database, view, at, length, looks(applier, need, args));
-    if (arrival) arrivals.push(arrival);
-    return !arrival;
+    if (applier === undefined) return true;
+    const withValue = needsValues(applier.context, need, args);
+    const arrival = applier.keyspace.fetch(database, view, at, length, withValue);
+    if (arrival !== null) arrivals.push(arrival);
+    return arrival === null;
   };
   visitKeys(need.keys, args, (index) => {
     isThere(args.view, args.offset(index), args.length(index));
@@ -81,16 +83,6 @@ async function fetchRounds(
   }
 }
 
-/** For who leaves it to the command to meet damage, and to tell of it. */
-export function unlessDamaged<T>(fetch: () => T | null): T | null {
-  try {
-    return fetch();
-  } catch (error) {
-    if (isValueDamage(error)) return null;
-    throw error;
-  }
-}
-
 /** About so many bytes would that bring into memory. */
 export function bytesAway(map: KeyPlaces, need: KeyNeed, database: number, args: Args): number {
   let bytes = (need.spanOf?.(args)?.keys ?? 0) * WALKED_KEY_BYTES;
@@ -98,13 +90,8 @@ export function bytesAway(map: KeyPlaces, need: KeyNeed, database: number, args:
     const [at, length] = [args.offset(index), args.length(index)];
     const applier = applierOf(map, args.view, at, length);
     if (applier === undefined) return true;
-    bytes += applier.keyspace.bytesAway(
-      database,
-      args.view,
-      at,
-      length,
-      looks(applier, need, args),
-    );
+    const withValue = needsValues(applier.context, need, args);
+    bytes += applier.keyspace.bytesAway(database, args.view, at, length, withValue);
     return true;
   });
   return bytes;
@@ -127,11 +114,6 @@ export function awaitKeys(
   if (room === null) return fetch(args);
   const copy = args.copy();
   return room.then(() => fetch(copy));
-}
-
-/** Whether values are needed: who tells of events looks at what was there. */
-function looks({ context }: Applier, need: KeyNeed, args: Args): boolean {
-  return context.observer !== null || !isBlind(need, args);
 }
 
 function applierOf(

@@ -13,12 +13,11 @@ import {
   wantedFor,
 } from "../../keyspace/memory/value-log/mending.ts";
 import { salvageKeys } from "../../keyspace/memory/value-log/giving-up.ts";
-import { isValueDamage } from "../../keyspace/memory/value-log/value-log.ts";
+import { unlessDamaged } from "../../keyspace/memory/value-log/value-log.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import { MendOutcome } from "../../transport/generated/messages.ts";
 import type { MendReply } from "../../transport/peer-message.ts";
 import type { KvorumNode } from "../node.ts";
-import { unlessDamaged } from "../routing/cold-keys.ts";
 import type { Shard } from "../shard.ts";
 import { appliedVersionOf, MEND_VERSION } from "./mend-answers.ts";
 import type { StateRepair } from "./state-repair.ts";
@@ -172,7 +171,8 @@ export class EntryRepair {
   #step(repair: Repair): void {
     const { damage, sinceMs, answers } = repair;
     if (this.#repairs.get(damage.error) !== repair || this.#state.isTorn) return;
-    const outcome = this.#mendAlone(damage);
+    // Where its leaf is damaged, too, that has a repair of its own now, which comes first.
+    const outcome = unlessDamaged(() => mendAlone(this.#store, damage)) ?? "needed";
     if (outcome === "mended") this.#onMended(repair, this.#node.identity.nodeId);
     if (outcome === "unused") this.#end(repair);
     if (outcome !== "needed") return;
@@ -192,16 +192,6 @@ export class EntryRepair {
     this.#node.damage.onFound();
     const text = "damaged data: no other copy can help, and commands that need it are refused";
     this.#say("error", text, damage, {});
-  }
-
-  #mendAlone(damage: Damage): ReturnType<typeof mendAlone> {
-    try {
-      return mendAlone(this.#store, damage);
-    } catch (error) {
-      // Its leaf has a repair of its own now, which comes first.
-      if (isValueDamage(error)) return "needed";
-      throw error;
-    }
   }
 
   /** Asks all at once: a write may be about to change it at any of them. False: not as it is. */

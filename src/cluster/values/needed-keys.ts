@@ -4,7 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isBlind } from "../../commands/blind-writes.ts";
+import { needsValues } from "../../commands/blind-writes.ts";
 import { operationLength } from "../../commands/log/operation.ts";
 import { visitSteps } from "../../commands/log/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/log/transaction.ts";
@@ -33,8 +33,6 @@ export function damageBefore(
 ): DbError | null {
   const { store } = keyspace;
   const view = viewOf(data);
-  // Who tells of events looks at what was there.
-  const isObserved = context.observer !== null;
   const bring = (database: number, offset: number, length: number, withValue: boolean): true => {
     const db = store.databases[database]!;
     store.noteKey(view, offset, length);
@@ -45,7 +43,7 @@ export function damageBefore(
     return true;
   };
   const visit = (command: DataCommand, args: Args, database: number): void => {
-    const withValue = isObserved || !isBlind(command, args);
+    const withValue = needsValues(context, command, args);
     visitKeys(command.keys, args, (at) =>
       bring(database, args.offset(at), args.length(at), withValue),
     );

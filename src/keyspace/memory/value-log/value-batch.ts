@@ -61,12 +61,11 @@ export class ValueBatch implements LogBatch {
     this.#onPlace = onPlace;
     const { arena, byId } = store;
     const residency = store.residency!;
-    let bytes = 0;
-    for (const ref of refs) bytes += residency.entryBytesOf(ref);
-    const room = largeBuffers.take(bytes);
+    const plainLengths = refs.map((ref) => residency.entryBytesOf(ref));
+    const room = largeBuffers.take(plainLengths.reduce((sum, each) => sum + each, 0));
     let at = 0;
-    for (const ref of refs) {
-      const plainLength = residency.entryBytesOf(ref);
+    for (const [number, ref] of refs.entries()) {
+      const plainLength = plainLengths[number]!;
       const length = residency.writeEntry(ref, room, at);
       const db = byId[arena.databaseOf(ref)]!;
       const [index, position] = [arena.versionIndex(ref), arena.versionPosition(ref)];

@@ -84,6 +84,16 @@ export function isValueDamage(error: unknown): error is DbError {
   return error instanceof DbError && error.code === "VALUE_CORRUPT";
 }
 
+/** What a read gives; null when it meets damage, which the reader tells of by itself. */
+export function unlessDamaged<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (error) {
+    if (isValueDamage(error)) return null;
+    throw error;
+  }
+}
+
 /** Checksum of all that follows, and length of the key; key and value come behind. */
 export const ENTRY_HEAD_BYTES = 8;
 const KEY_LENGTH_AT = 4;
