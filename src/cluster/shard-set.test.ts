@@ -126,6 +126,27 @@ test("a step that is under way while its shard is dropped is answered once", asy
   expect(cluster.machine(1).fatal).toBeNull();
 });
 
+test("a node that is stopped while it drops a shard ends, and drops it after its start", async () => {
+  const cluster = new SimCluster(9);
+  await cluster.form(1, 1);
+  await makeShards(cluster, [1]);
+  await untilLed(cluster, [1]);
+  const member = cluster.machine(1).node!;
+  const plan = encodePlan({ ...UNDIVIDED, lastId: 3 });
+  void cluster.client(1).run("kvorum.system-set", PLAN_NAME, plan);
+  await cluster.until("the copy is on its way out", () => !member.node.shards.has(2));
+  let isClosed = false;
+  void member.close().then(() => (isClosed = true));
+  await cluster.until("the node has ended", () => isClosed);
+  cluster.kill(1);
+  cluster.boot(1);
+  await cluster.until("both are gone", () => {
+    const shardSet = cluster.machine(1).node?.node.shardSet;
+    return OTHERS.every((shard) => shardSet?.isGone(shard) === true);
+  });
+  expect(cluster.machine(1).fatal).toBeNull();
+});
+
 test("shards follow the cluster's members", async () => {
   const cluster = new SimCluster(7);
   await cluster.form(1, 1);

@@ -286,7 +286,8 @@ export class ShardSet {
     await shard.snapshots.close();
     await this.#node.kept.onCopyDropped(id);
     wal.appendDrop(id);
-    await replicas.syncLog();
+    // The next start finds the copy as a crash would have left it.
+    if (!(await replicas.syncLog())) return shard.close();
     failpoints.reached?.("shard.dropped");
     await this.storeOf(id).remove();
     await shard.clearValues();

@@ -90,7 +90,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   #wal: Wal | null = null;
   #log: LogView | null = null;
   /** Who waits for a frame to be durable; few at a time. */
-  readonly #syncs: { readonly frame: number; readonly resolve: () => void }[] = [];
+  readonly #syncs: { readonly frame: number; readonly resolve: (isDone: boolean) => void }[] = [];
   #started = false;
   #turnWanted = false;
   #inTurn = false;
@@ -209,6 +209,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#lazyFlush?.cancel();
     this.#laterTurn?.cancel();
     for (const { proposer } of this.#list) proposer.close();
+    for (const { resolve } of this.#syncs.splice(0)) resolve(false);
     failpoints.reached?.("close.turns.stopped");
   }
 
@@ -241,8 +242,13 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#environment.scheduler.soon(this.#turn);
   }
 
-  /** Writes what was appended to the log; resolves when it is synced, in every mode. */
-  syncLog(): Promise<void> {
+  /**
+   * Writes what was appended to the log; resolves when it is synced, in every mode.
+   *
+   * @returns False: the node stops first, and its next start may or may not find that.
+   */
+  syncLog(): Promise<boolean> {
+    if (this.#closed) return Promise.resolve(false);
     return new Promise((resolve) => {
       this.#syncs.push({ frame: this.log.nextSequence, resolve });
       this.log.requireSync();
@@ -259,7 +265,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     for (const replica of this.#awake) replica.onDurable(frame, nowMs);
     // Inside a turn it was written at once: that turn goes on with what is durable now.
     if (!this.#inTurn) this.#takeTurn();
-    while (this.#syncs.length > 0 && this.#syncs[0]!.frame <= frame) this.#syncs.shift()!.resolve();
+    while (this.#syncs.length > 0 && this.#syncs[0]!.frame <= frame) this.#syncs.shift()!.resolve(true);
   }
 
   #takeTurn(): void {

@@ -20,8 +20,8 @@ let cluster: ProcessCluster;
 async function spread(count: number): Promise<void> {
   const { port } = cluster.nodes[0]!;
   const args = ["shard", "spread", `${count}`, "--yes", "-p", `${port}`];
-  const { code } = await lab.start(process.execPath, [cluster.command, ...args]).end(60_000);
-  expect(code).toBe(0);
+  const program = lab.start(process.execPath, [cluster.command, ...args]);
+  expect((await program.end(60_000)).code, program.output).toBe(0);
 }
 
 /** Sum over all nodes of a number in INFO. */

@@ -23,6 +23,7 @@ export async function waitForShards(flags: ConnectFlags, wish: Wish): Promise<Di
   const progress = new Progress();
   let client = await RespClient.connect(addressOf(flags));
   let [most, seen, movedMs, told] = [1, "", performance.now(), false];
+  let asWantedMs = movedMs;
   try {
     for (;;) {
       const isLate = performance.now() - movedMs > STILL_MS_MAX;
@@ -43,7 +44,8 @@ export async function waitForShards(flags: ConnectFlags, wish: Wish): Promise<Di
       if (state !== seen || wait !== null) movedMs = performance.now();
       seen = state;
       const stillMs = performance.now() - movedMs;
-      if (otherwise !== null && stillMs > HEARD_MS) {
+      if (otherwise === null) asWantedMs = performance.now();
+      else if (performance.now() - asWantedMs > HEARD_MS) {
         throw new DbError("NOT_DIVIDED", `the plan was changed meanwhile: ${otherwise}`);
       }
       const why = reasonAgainst(division, stillMs);

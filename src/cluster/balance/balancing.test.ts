@@ -1,7 +1,7 @@
 // A cluster under load divides itself, spreads what is asked for most, and says why.
 import { expect, test } from "vitest";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { spreadPlan } from "../sharding/shard-plan.ts";
+import { spreadPlan, withNewShards } from "../sharding/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
 const MEMBERS = [1, 2, 3];
@@ -78,6 +78,19 @@ test("nine tenths of the work on a tenth of the slots are even again within a mi
     return hot.every((count) => count > tenth * 0.27 && count < tenth * 0.4);
   });
   expect(node.balancing.changes().map(({ change }) => change)).toEqual(["even"]);
+});
+
+test("after somebody's change it waits anew until it is sure", async () => {
+  const cluster = await loaded(firstSlots(SLOT_COUNT));
+  const { node } = cluster.machine(cluster.leader()).node!;
+  const { clock } = node.environment;
+  await cluster.until("it would divide", () => typeof node.balancing.advice() !== "string");
+  const beganMs = clock.wallMs();
+  await cluster.until("it is nearly sure", () => clock.wallMs() > beganMs + 12_000);
+  await cluster.world.settle(node.sharding.change((plan) => withNewShards(plan, 1, MEMBERS)));
+  const changedMs = clock.wallMs();
+  await cluster.until("it acts", () => node.balancing.changes().length > 0);
+  expect(node.balancing.changes()[0]!.atMs - changedMs).toBeGreaterThanOrEqual(10_000);
 });
 
 test("advice alone changes nothing, and says what it would", async () => {

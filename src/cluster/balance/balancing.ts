@@ -8,7 +8,7 @@ import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import { birthRefusal } from "../membership/refusals.ts";
 import { countHosts } from "../placement/sites.ts";
-import { encodePlan, plannedOwners } from "../sharding/shard-plan.ts";
+import { encodePlan, plannedOwners, type ShardPlan } from "../sharding/shard-plan.ts";
 import { type Advice, adviceFor } from "./balancer.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -41,6 +41,8 @@ export class Balancing {
   readonly #node: KvorumNode;
   #lookedMs = 0;
   #kind: Advice["kind"] | null = null;
+  /** For which that is advised: whoever changes it may have seen to the matter. */
+  #plan: ShardPlan | null = null;
   #sinceMs = 0;
   #changedMs = Number.NEGATIVE_INFINITY;
   #isChanging = false;
@@ -66,14 +68,15 @@ export class Balancing {
 
   /** With the node's tick. */
   tick(): void {
-    const { system, environment } = this.#node;
+    const { system, shardSet, environment } = this.#node;
     const nowMs = environment.clock.monotonicMs();
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
     const advice = this.advice();
     const kind = typeof advice === "string" ? null : advice.kind;
-    if (kind !== this.#kind) {
+    if (kind !== this.#kind || shardSet.plan !== this.#plan) {
+      this.#plan = shardSet.plan;
       this.#kind = kind;
       this.#sinceMs = nowMs;
     }

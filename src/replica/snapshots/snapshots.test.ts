@@ -26,7 +26,7 @@ class Bench {
     const log: SnapshotLog = {
       appendSnapshotMark: (_shard, index) => this.marks.push(index),
       setFloor: (_shard, index) => this.floors.push(index),
-      sync: () => new Promise((resolve) => this.syncs.push(resolve)),
+      sync: () => new Promise((resolve) => this.syncs.push(() => resolve(true))),
     };
     const store = {
       save: () => new Promise((resolve) => (this.saved = resolve)),

@@ -26,8 +26,8 @@ export interface SnapshotLog {
   appendSnapshotMark(shard: number, index: number, term: number): void;
   /** Everything up to `index` is in a durable snapshot. */
   setFloor(shard: number, index: number): void;
-  /** Writes what was appended; resolves when it is durable. */
-  sync(): Promise<void>;
+  /** Writes what was appended; resolves when it is durable. False: the node stops first. */
+  sync(): Promise<boolean>;
 }
 
 /** Saves of the past and the one that runs. Times in milliseconds. */
@@ -290,7 +290,10 @@ export class Snapshots {
 
   async #place(file: SnapshotFile, before: Promise<void>): Promise<void> {
     const { shard } = this.#replica.options;
-    await this.#log.sync();
+    if (!(await this.#log.sync())) {
+      this.#isClosed = true;
+      return;
+    }
     failpoints.reached?.("snapshot.mark.durable");
     await before;
     invariant(file.index >= this.index, "snapshots move on");
