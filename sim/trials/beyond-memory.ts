@@ -50,6 +50,9 @@ class BeyondMemory {
   #isOver = false;
   /** Machines that have been within their limit since they last had a reason not to be. */
   readonly #judged = new Set<Machine>();
+  /** Entries that each had applied at the last look. */
+  readonly #applied = new Map<Machine, number>();
+  #isReading = false;
 
   constructor(run: TrialRun, clients: readonly LoadClient[]) {
     this.#run = run;
@@ -105,11 +108,13 @@ class BeyondMemory {
     else if (!this.#isOver) await Promise.all(all);
   }
 
-  #readAll(): Promise<void> {
-    return this.#each("reading", 1, READS_TOGETHER, async (client, keys) => {
+  async #readAll(): Promise<void> {
+    this.#isReading = true;
+    await this.#each("reading", 1, READS_TOGETHER, async (client, keys) => {
       const { replies } = await client.ask(...keys.map((key) => ["GET", keyOf(key)]));
       return keys.filter((key, at) => !this.#judgeRead(key, replies?.[at])).length === 0;
     });
+    this.#isReading = false;
   }
 
   async #write(client: LoadClient, keys: readonly number[]): Promise<boolean> {
@@ -176,9 +181,15 @@ class BeyondMemory {
     const moves = [...shards.values()].some(({ replica }) => {
       return replica.applier.keyspace.ownership.hasLocks;
     });
+    let applied = 0;
+    for (const { replica } of shards.values()) applied += replica.appliedIndex;
+    // Reads that come beside a write run with its entry, all at once, and count as its need.
+    const hasReadsInEntry = this.#isReading && applied !== this.#applied.get(machine);
+    this.#applied.set(machine, applied);
     if (this.#areDisksFull || moves) {
       for (const each of this.#onDisk) this.#judged.delete(each);
     } else if (bytes <= CACHE_BYTES) this.#judged.add(machine);
+    else if (hasReadsInEntry) this.#judged.delete(machine);
     else if (bytes > CACHE_BYTES * LIMIT_PART + ENTRY_BYTES && this.#judged.has(machine)) {
       const text = `${machine.name} has ${bytes} of ${CACHE_BYTES} bytes`;
       this.#found("a cache keeps its limit", text);

@@ -265,7 +265,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     for (const replica of this.#awake) replica.onDurable(frame, nowMs);
     // Inside a turn it was written at once: that turn goes on with what is durable now.
     if (!this.#inTurn) this.#takeTurn();
-    while (this.#syncs.length > 0 && this.#syncs[0]!.frame <= frame) this.#syncs.shift()!.resolve(true);
+    while (this.#syncs.length > 0 && this.#syncs[0]!.frame <= frame)
+      this.#syncs.shift()!.resolve(true);
   }
 
   #takeTurn(): void {
