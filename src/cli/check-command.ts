@@ -2,25 +2,18 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { checkDirectory, type CheckReport } from "../cluster/directory/check-directory.ts";
-import { type Loss, repairDirectory } from "../cluster/directory/repair-directory.ts";
 import { clusterName } from "../cluster/names.ts";
-import { nodeClock } from "../platform/system/node-clock.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { Progress } from "./progress.ts";
+import { repair, REPAIR_HELP } from "./repair.ts";
 import { bytesText } from "../base/sizes.ts";
 import { tell } from "./act.ts";
-
-/** Memory for values during a repair. */
-const CACHE_BYTES = 256 * 1024 * 1024;
 
 interface CheckFlags {
   readonly json?: boolean;
   readonly repair?: boolean;
 }
-
-/** A {@link Loss} as people and programs read it. */
-type Lost = Omit<Loss, "keys"> & { readonly keys: readonly string[] };
 
 /** Adds the subcommand. Exit status 1 when anything is damaged. */
 export function addCheckCommand(program: Command): void {
@@ -28,7 +21,7 @@ export function addCheckCommand(program: Command): void {
     .command("check")
     .argument("<dir>", "data directory of a node that is not running")
     .option("--json", "print the report as JSON")
-    .option("--repair", "at a node without others: first give up the keys that are damaged on disk")
+    .option("--repair", REPAIR_HELP)
     .description("Verify every checksum in a data directory, and that its parts fit together.")
     .action(async (directory: string, options: CheckFlags) => {
       const json = options.json === true;
@@ -37,33 +30,6 @@ export function addCheckCommand(program: Command): void {
       tell({ json }, lost === null ? report : { ...report, lost }, describe(report));
       if (report.findings.length > 0) process.exitCode = 1;
     });
-}
-
-/** Each loss is printed before it is for good; beside JSON to standard error. */
-async function repair(directory: string, isJson: boolean): Promise<Lost[]> {
-  const progress = new Progress();
-  const all: Lost[] = [];
-  const onLoss = (loss: Loss): void => {
-    const lost = { ...loss, keys: loss.keys.map(String) };
-    all.push(lost);
-    progress.end();
-    (isJson ? process.stderr : process.stdout).write(lostText(lost));
-  };
-  const onProgress = (done: number): void => progress.show("searching for damage", done);
-  const machine = { disk: new NodeDisk(), clock: nodeClock, scheduler: nodeScheduler };
-  try {
-    await repairDirectory({ ...machine, cacheBytes: CACHE_BYTES, onProgress, onLoss }, directory);
-  } finally {
-    progress.end();
-  }
-  return all;
-}
-
-function lostText({ database, slot, count, keys }: Lost): string {
-  const names = keys.map((key) => `key ${JSON.stringify(key)}`);
-  const rest = count - keys.length;
-  if (rest > 0) names.push(`${rest} illegible ${rest === 1 ? "key" : "keys"} of slot ${slot}`);
-  return names.map((name) => `LOST ${name} in database ${database}\n`).join("");
 }
 
 async function check(directory: string): Promise<CheckReport> {

@@ -8,6 +8,7 @@ import { nodeClock } from "../platform/system/node-clock.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { Progress } from "./progress.ts";
+import { type Lost, repair, REPAIR_HELP } from "./repair.ts";
 import { bytesText } from "../base/sizes.ts";
 import { workerFolders } from "./workers/worker-configs.ts";
 import { tell } from "./act.ts";
@@ -21,6 +22,12 @@ Examples:
   kvorum convert ./data --engine disk     for more data than memory has room for
   kvorum convert ./data --engine memory   back; all values must fit into memory`;
 
+interface ConvertFlags {
+  readonly engine: Engine;
+  readonly repair: boolean;
+  readonly json: boolean;
+}
+
 /** Adds the subcommand. */
 export function addConvertCommand(program: Command): void {
   program
@@ -32,13 +39,15 @@ export function addConvertCommand(program: Command): void {
         .choices(["memory", "disk"])
         .makeOptionMandatory(),
     )
+    .option("--repair", REPAIR_HELP, false)
     .option("--json", "as JSON", false)
     .addHelpText("after", EXAMPLES)
-    .action(async (dir: string, flags: { readonly engine: Engine; readonly json: boolean }) => {
+    .action(async (dir: string, flags: ConvertFlags) => {
       const directory = resolve(dir);
-      const done: Conversion[] = [];
+      const done: (Conversion & { readonly lost?: readonly Lost[] })[] = [];
       for (const each of [directory, ...workerFolders(directory).values()]) {
-        done.push(await convert(each, flags.engine));
+        const losses = flags.repair ? { lost: await repair(each, flags.json) } : {};
+        done.push({ ...(await convert(each, flags.engine)), ...losses });
       }
       tell(flags, done, describe(done));
     });

@@ -2,6 +2,7 @@
 // snapshots so that the log can end.
 import { limits } from "../base/limits/limits.ts";
 import { collectDropped } from "../base/dropped-memory.ts";
+import { codeOf } from "../base/errors.ts";
 import { largeBuffers } from "../base/large-buffers.ts";
 import { FIRST_SHARD } from "../keyspace/ownership.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -216,6 +217,7 @@ export class Upkeep {
       report("info", "snapshot saved", { index, ms });
     };
     const onFailed = (error: unknown): void => {
+      if (codeOf(error) === "CLOSED") return;
       report("error", "snapshot failed", { error: String(error) });
     };
     void this.#save(isUrgent ? null : this.#newPace()).then(onSaved, onFailed);

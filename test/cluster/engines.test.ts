@@ -113,6 +113,31 @@ test("data of workers goes over and back; a start takes the engine that it finds
   expect(JSON.parse(again.out)).toMatchObject([{ from: "disk", to: "disk", writtenBytes: 0 }, {}]);
 });
 
+test("a conversion ends at damage, and goes past it with --repair", async () => {
+  const server = await KvorumServer.start(lab, { ...ALONE, flags: ON_DISK });
+  const mark = "the value that is damaged".padEnd(300, ".");
+  await server.with(async (connection) => {
+    await connection.call("SET", "marked", mark);
+    await fill(connection);
+    await connection.call("SAVE");
+  });
+  const keys = Number(await server.with(async (each) => (await each.call("DBSIZE")).text));
+  await server.stop();
+  const folder = join(server.data, "values", "shard-1");
+  for (const path of readdirSync(folder).map((name) => join(folder, name))) {
+    const text = readFileSync(path, "latin1");
+    writeFileSync(path, text.replaceAll("that is damaged", "that is DAMAGED"), "latin1");
+  }
+  const refused = kvorum("convert", server.data, "--engine", "memory");
+  expect([refused.code, refused.error]).toEqual([1, expect.stringContaining("--repair gives up")]);
+  const { code, out } = kvorum("convert", server.data, "--engine", "memory", "--repair");
+  expect(out).toContain('LOST key "marked" in database 0; it may have been "the value that is DAM');
+  expect([code, engineOf(server.data)]).toEqual([0, "memory"]);
+  const again = await KvorumServer.start(lab, { ...ALONE, data: server.data });
+  expect(await again.with(async (each) => (await each.call("DBSIZE")).text)).toBe(`${keys - 1}`);
+  await again.stop();
+});
+
 test("copies of one cluster are on both engines, each filled from the other", async () => {
   const disk = await KvorumServer.start(lab, { ...ALONE, flags: ON_DISK });
   await disk.with((connection) => fill(connection));

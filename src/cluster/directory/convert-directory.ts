@@ -6,7 +6,7 @@ import { appliedCommands } from "../../commands/log/applied-commands.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
 import { placeOf } from "../../keyspace/memory/value-log/logged-bytes.ts";
-import { keyOf } from "../../keyspace/memory/value-log/value-log.ts";
+import { keyOf, unlessDamaged } from "../../keyspace/memory/value-log/value-log.ts";
 import { ValueFiles } from "../../keyspace/memory/value-log/value-files.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -196,7 +196,7 @@ class Rewriting {
   }
 }
 
-/** Whose value cannot be read is told, too: once that key is deleted, all else can go over. */
+/** Whose value cannot be read is told, too, and the way past it. */
 function naming<T>(keyspace: MemoryKeyspace, read: () => T): T {
   try {
     return read();
@@ -204,11 +204,11 @@ function naming<T>(keyspace: MemoryKeyspace, read: () => T): T {
     if (!(error instanceof DbError) || error.code !== "VALUE_CORRUPT") throw error;
     const { file, offset } = error.facts;
     const key = keyAt(keyspace, Number(/(\d+)\.values$/.exec(String(file))?.[1]), Number(offset));
-    if (key === null) throw error;
+    const whose = key === null ? "" : `, that of the key ${key}`;
     const advice =
-      "Nothing was changed. Start the node as it was, delete the key, let `kvorum snapshot` " +
-      "write the rest, and convert again";
-    const text = `${error.message}, that of the key ${key}. ${advice}`;
+      "Nothing was changed. A node with others gets it from them when it runs. For one without, " +
+      "--repair gives up what is damaged, lists the keys, and goes on";
+    const text = `${error.message}${whose}. ${advice}`;
     throw new DbError(error.code, text, error.facts, error.cause);
   }
 }
@@ -218,13 +218,15 @@ function keyAt(keyspace: MemoryKeyspace, file: number, offset: number): string |
   const { arena } = keyspace.store;
   let found: string | null = null;
   for (let database = 0; database < DATABASE_COUNT; database++) {
-    keyspace.walk(database, { slot: 0, hash: 0 }, (ref) => {
+    const visit = (ref: number): boolean => {
       if (!arena.isCold(ref)) return true;
       const place = placeOf(arena, ref);
       if (place.file !== file || place.offset !== offset) return true;
       found = `${JSON.stringify(keyOf(arena, ref).toString())} in database ${database}`;
       return false;
-    });
+    };
+    // A damaged leaf ends the walk, and has no one key to name.
+    unlessDamaged(() => keyspace.walk(database, { slot: 0, hash: 0 }, visit));
   }
   return found;
 }

@@ -71,6 +71,29 @@ test("a damaged value and a damaged leaf go, with the names that are legible", a
   expect(await node.run("set", "{a}7.", "anew")).toBe("+OK\r\n");
 });
 
+test("strings are told as far as they are legible", async () => {
+  const node = await filled();
+  await node.start();
+  const long = (at: number): string => `${at} `.repeat(200);
+  for (let at = 0; at < 3; at++) await node.run("set", `{b}${at}.`, long(at));
+  await node.run("set", "{b}short", "brief");
+  await node.run("rpush", "{b}list", "x");
+  await node.save();
+  await node.kill();
+  damage(node.cluster, "brief");
+  damage(node.cluster, valueOf(3));
+  const told = (await repair(node.cluster)).flatMap(({ keys, values }) =>
+    keys.map((key, at) => [String(key), values[at]?.toString("latin1") ?? null] as const),
+  );
+  const { "key:3": flipped, "{b}short": short, ...others } = Object.fromEntries(told);
+  expect([flipped!.length, flipped!.slice(0, -1)]).toEqual([
+    valueOf(3).length,
+    valueOf(3).slice(0, -1),
+  ]);
+  expect(short).toMatch(/^brie[^f]$/);
+  expect(others).toEqual({ "{b}0.": long(0), "{b}1.": long(1), "{b}2.": long(2), "{b}list": null });
+});
+
 test("files that are gone cost all that they had, and no more", async () => {
   const node = await filled();
   const { names } = node.storage;

@@ -21,8 +21,8 @@ import { type Identity, loadNode } from "./identity.ts";
 import type { RecoveredShard } from "./recovery.ts";
 import { takeDirectory } from "./take-directory.ts";
 
-/** Of a damaged entry so much is searched for keys. */
-const LEGIBLE_BYTES_MAX = 1024 * 1024;
+/** Of a damaged entry so much is searched for keys and values. */
+const LEGIBLE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** What one damaged entry has cost. */
 export interface Loss extends GivenUp {

@@ -9,37 +9,47 @@ import { allocateRecord } from "../records/arena.ts";
 import { TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { Store } from "../store.ts";
 import type { Damage } from "./entry-reader.ts";
-import { eachRowOf } from "./leaf-image.ts";
-import { setPlace } from "./logged-bytes.ts";
+import { eachRowOf, type StringInImage } from "./leaf-image.ts";
+import { placeOf, setPlace } from "./logged-bytes.ts";
 import { mendAlone, referrerOf } from "./mending.ts";
-import { keyOf } from "./value-log.ts";
+import { bodyOf, ENTRY_HEAD_BYTES, isEntryWith, keyOf, unlessDamaged } from "./value-log.ts";
+
+/** A place that names a longer entry may be damaged itself: nothing is read there. */
+const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The keys that are gone: so many, and those whose names are known. */
 export interface GivenUp {
   readonly count: number;
   readonly keys: readonly Buffer[];
+  /** What stands where each of them had its string, which may be wrong; null: nothing legible. */
+  readonly values: readonly (Buffer | null)[];
 }
 
 /** A key of a damaged leaf. */
 interface Legible {
   readonly key: Buffer;
   readonly hash: number;
+  readonly value: StringInImage;
 }
 
 /** @param bytes What the disk has in the entry's place, as far as it gives that. */
 export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp {
-  if (mendAlone(store, damage) !== "needed") return { count: 0, keys: [] };
+  if (mendAlone(store, damage) !== "needed") return { count: 0, keys: [], values: [] };
   const { arena, residency, table, tableGrowth } = store;
   const { db, slot } = damage;
   const { leaf, ref } = referrerOf(store, damage)!;
   if (ref !== 0) {
     const key = Buffer.from(keyOf(arena, ref));
+    const { length, plainLength } = placeOf(arena, ref);
+    const isPlain = arena.typeOf(ref) === RecordType.string && length === plainLength;
+    const rest = bytes.subarray(ENTRY_HEAD_BYTES + key.length);
+    const value = isPlain && rest.length > 0 ? Buffer.from(rest) : null;
     store.locateKeyOf(db, ref);
     table.remove(db, slot);
     db.keys--;
     unlinkExpiry(store, db, ref);
     arena.retire(ref);
-    return { count: 1, keys: [key] };
+    return { count: 1, keys: [key], values: [value] };
   }
   const { count, expiring } = residency!.leaves.factsOf(leaf);
   const empty = tableGrowth.thaw(db, leaf, new Int32Array(0), 0);
@@ -47,7 +57,18 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
   tableGrowth.shrink(db, slot, empty, 0);
   db.keys -= count;
   db.keysWithExpiry -= expiring;
-  return { count, keys: legibleIn(store, slot, bytes, count).map(({ key }) => key) };
+  const rows = legibleIn(store, slot, bytes, count);
+  const values = rows.map((row) => stringOf(store, row));
+  return { count, keys: rows.map(({ key }) => key), values };
+}
+
+function stringOf(store: Store, { key, value }: Legible): Buffer | null {
+  if (value === null) return null;
+  if (value instanceof Uint8Array) return Buffer.from(value);
+  if (value.length > VALUE_BYTES_MAX) return null;
+  const entry = unlessDamaged(() => store.residency!.reader.log.readNow(value));
+  if (entry === null || !isEntryWith(key, entry, 0)) return null;
+  return Buffer.from(bodyOf(entry).subarray(key.length));
 }
 
 /**
@@ -91,11 +112,11 @@ export function salvageKeys(
 /** The hash beside a key is a checksum of it. */
 function legibleIn(store: Store, slot: number, bytes: Uint8Array, count: number): Legible[] {
   const rows: Legible[] = [];
-  eachRowOf(bytes, count, (key, hash) => {
+  eachRowOf(bytes, count, (key, hash, value) => {
     const view = viewOf(key);
     const isLegible =
       store.hashOf(view, 0, key.length) === hash && slotOf(view, 0, key.length) === slot;
-    if (isLegible) rows.push({ key: Buffer.from(key), hash });
+    if (isLegible) rows.push({ key: Buffer.from(key), hash, value });
   });
   return rows;
 }

@@ -2,7 +2,7 @@
 // values that the log has elsewhere. Drawn in docs/internals/value-log.md.
 import { copyBytes, viewOf } from "../../../base/bytes.ts";
 import type { Compression } from "../../../base/compression.ts";
-import { NO_EXPIRY, type Ref } from "../../keyspace.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../../keyspace.ts";
 import { type Arena, unitsFor } from "../records/arena.ts";
 import type { ColdFacts } from "../tables/cold-page.ts";
 import { entryFormOf } from "../collections/root.ts";
@@ -36,7 +36,7 @@ import {
   WORD_PREFIX,
   WORD_SLOT,
 } from "../tables/table-page.ts";
-import { getPlace, isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
+import { getPlace, getType, isInLog, LOGGED_BYTES_MIN, placeOf, putPlace } from "./logged-bytes.ts";
 import {
   bodyOf,
   ENTRY_HEAD_BYTES,
@@ -298,11 +298,14 @@ export function eachPlaceInImage(
   }
 }
 
-/** Visits what stands where a damaged image had its keys, and their hashes: none of it is sure. */
+/** A string, or where the log has it; null: the key has another type. */
+export type StringInImage = Uint8Array | EntryPlace | null;
+
+/** Visits what stands where a damaged image had its records: none of it is sure. */
 export function eachRowOf(
   bytes: Uint8Array,
   count: number,
-  visit: (key: Uint8Array, hash: number) => void,
+  visit: (key: Uint8Array, hash: number, value: StringInImage) => void,
 ): void {
   const view = viewOf(bytes);
   let rowAt = ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES;
@@ -314,8 +317,14 @@ export function eachRowOf(
   ) {
     const head = view.getInt32(at, true);
     const keyAt = at + keyOffsetOf(head);
-    visit(bytes.subarray(keyAt, keyAt + (head >>> KEY_LENGTH_SHIFT)), view.getInt32(rowAt, true));
+    const valueAt = keyAt + (head >>> KEY_LENGTH_SHIFT);
     at += view.getUint32(rowAt + 4, true);
+    const type = head & TYPE_MASK;
+    let value: StringInImage = type === RecordType.string ? bytes.subarray(valueAt, at) : null;
+    const hasString =
+      type === TYPE_COLD && keyAt <= bytes.length && getType(view, keyAt) === RecordType.string;
+    if (hasString) value = getPlace(view, keyAt);
+    visit(bytes.subarray(keyAt, valueAt), view.getInt32(rowAt, true), value);
   }
 }
 

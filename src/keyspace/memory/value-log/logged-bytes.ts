@@ -152,6 +152,11 @@ export function getPlace(view: DataView, keyAt: number): EntryPlace {
   };
 }
 
+/** The type that stands with such a place. */
+export function getType(view: DataView, keyAt: number): number {
+  return view.getUint32(keyAt - (FIELD_WORDS - WORD_FLAGS) * 4, true) & ENTRY_TYPE_MASK;
+}
+
 /** Type of a value that is in the log alone. */
 export function typeInLog(arena: Arena, ref: Ref): number {
   return entryFlagsOf(arena, ref) & ENTRY_TYPE_MASK;

@@ -1,0 +1,55 @@
+// `--repair` of `kvorum check` and `kvorum convert`: gives up what is damaged, and tells what.
+import { type Loss, repairDirectory } from "../cluster/directory/repair-directory.ts";
+import { nodeClock } from "../platform/system/node-clock.ts";
+import { NodeDisk } from "../platform/system/node-disk.ts";
+import { nodeScheduler } from "../platform/system/node-scheduler.ts";
+import { Progress } from "./progress.ts";
+
+/** Memory for values during a repair. */
+const CACHE_BYTES = 256 * 1024 * 1024;
+const SHOWN_BYTES_MAX = 200;
+
+/** What the flag does, for the help. */
+export const REPAIR_HELP =
+  "at a node without others: first give up the keys that are damaged on disk";
+
+/** A {@link Loss} as programs read it; values are in Base64. */
+export interface Lost extends Omit<Loss, "keys" | "values"> {
+  readonly keys: readonly string[];
+  readonly values: readonly (string | null)[];
+}
+
+/** Each loss is printed before it is for good; beside JSON to standard error. */
+export async function repair(directory: string, isJson: boolean): Promise<Lost[]> {
+  const progress = new Progress();
+  const all: Lost[] = [];
+  const onLoss = (loss: Loss): void => {
+    const values = loss.values.map((value) => value?.toString("base64") ?? null);
+    all.push({ ...loss, keys: loss.keys.map(String), values });
+    progress.end();
+    (isJson ? process.stderr : process.stdout).write(lossText(loss));
+  };
+  const onProgress = (done: number): void => progress.show("searching for damage", done);
+  const machine = { disk: new NodeDisk(), clock: nodeClock, scheduler: nodeScheduler };
+  try {
+    await repairDirectory({ ...machine, cacheBytes: CACHE_BYTES, onProgress, onLoss }, directory);
+  } finally {
+    progress.end();
+  }
+  return all;
+}
+
+function lossText({ database, slot, count, keys, values }: Loss): string {
+  const lines = keys.map((key, at) => {
+    const line = `key ${JSON.stringify(String(key))} in database ${database}`;
+    const value = values[at]!;
+    if (value === null) return line;
+    const shown = JSON.stringify(value.toString("utf8", 0, SHOWN_BYTES_MAX));
+    const more = value.length > SHOWN_BYTES_MAX ? `... (${value.length} bytes)` : "";
+    return `${line}; it may have been ${shown}${more}`;
+  });
+  const rest = count - keys.length;
+  const noun = rest === 1 ? "key" : "keys";
+  if (rest > 0) lines.push(`${rest} illegible ${noun} of slot ${slot} in database ${database}`);
+  return lines.map((line) => `LOST ${line}\n`).join("");
+}
