@@ -21,7 +21,8 @@ async function spread(count: number): Promise<void> {
   const { port } = cluster.nodes[0]!;
   const args = ["shard", "spread", `${count}`, "--yes", "-p", `${port}`];
   const program = lab.start(process.execPath, [cluster.command, ...args]);
-  expect((await program.end(60_000)).code, program.output).toBe(0);
+  const { code } = await program.end(60_000);
+  expect(code === 0 ? "" : `exit code ${code}: ${program.output}`).toBe("");
 }
 
 /** Sum over all nodes of a number in INFO. */
