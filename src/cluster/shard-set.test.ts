@@ -126,7 +126,7 @@ test("a step that is under way while its shard is dropped is answered once", asy
   expect(cluster.machine(1).fatal).toBeNull();
 });
 
-test("a node that is stopped while it drops a shard ends, and drops it after its start", async () => {
+test("a node stopped while it drops a shard ends, and drops it after its start", async () => {
   const cluster = new SimCluster(9);
   await cluster.form(1, 1);
   await makeShards(cluster, [1]);
