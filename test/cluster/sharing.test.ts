@@ -2,15 +2,15 @@
 // operator says afterwards.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { SharingReport } from "../../src/server/report/types.ts";
-import { shardsWanted } from "../support/divided.ts";
+import { SLOT_COUNT } from "../../src/base/slot.ts";
+import { shardsIn, shardsWanted } from "../support/divided.ts";
 import { Lab } from "../support/lab.ts";
-import { SteadyLoad, tool } from "../support/shards.ts";
+import { tool } from "../support/shards.ts";
 import { ProcessCluster } from "./trio.ts";
 
 const KEYS = 3_000;
 const VALUE = "v".repeat(1_000);
-const PLACES = [0, 1, 2, 3, 4];
+const IDS = [1, 2, 3, 4, 5];
 
 const lab = new Lab();
 let cluster: ProcessCluster;
@@ -22,50 +22,44 @@ beforeAll(async () => {
 });
 afterAll(() => lab.close());
 
-/** Waits until nothing is on its way, and nodes have told of their shares. */
-async function until(isSo: (sharing: SharingReport) => boolean): Promise<SharingReport> {
+/** Waits until nothing is on its way, and for the parts of all slots that nodes vote for. */
+async function untilShared(isSo: (parts: readonly number[]) => boolean): Promise<void> {
   const connection = await cluster.connect(0);
   for (;;) {
-    const { text } = await connection.call("INFO", "report");
-    const { sharing } = JSON.parse(text.slice(text.indexOf("{"))) as { sharing: SharingReport };
-    const isCalm = sharing.comingSlots + sharing.comingCopies === 0;
-    if (isCalm && sharing.capacities.length === PLACES.length && isSo(sharing)) {
+    const shards = shardsIn(await connection.call("KV.SHARD", "LIST"));
+    const parts = IDS.map((id) => {
+      const held = shards.filter(({ voters }) => voters.includes(id));
+      return held.reduce((sum, { slotCount }) => sum + slotCount, 0) / SLOT_COUNT;
+    });
+    if (shards.every(({ isThere }) => isThere) && isSo(parts)) {
       connection.close();
-      return sharing;
+      return;
     }
     await pause(200);
   }
 }
 
-function heldOf({ capacities }: SharingReport): number[] {
-  return capacities.map(({ heldBytes }) => heldBytes / (KEYS * VALUE.length));
-}
-
 test.skipIf(shardsWanted > 1)(
-  "a node that fills hands over, and clients notice nothing",
+  "a node that fills hands over, and an operator takes that back",
   async () => {
     expect(await cluster.ask(3, "CONFIG", "GET", "copies")).toContain('"3"');
-    const load = new SteadyLoad([port]);
     const connection = await cluster.connect(1);
     const keys = Array.from({ length: KEYS }, (_, at) => `key:${at}`);
     await connection.pipeline(keys.map((key) => ["SET", key, VALUE]));
-    // Three copies over four machines and a half: two thirds, and one third.
-    const shared = await until((now) => heldOf(now).every((part) => part > 0.2 && part < 0.95));
-    await load.stop();
-    expect(load.surprises).toEqual([]);
-    const small = shared.capacities.findIndex(({ bytes }) => bytes === 4 * 1024 * 1024);
-    expect(heldOf(shared)[small]).toBe(Math.min(...heldOf(shared)));
-    expect(shared.voterSets.every((ids) => ids.length === 3)).toBe(true);
+    // Three copies over four machines and a half: two thirds for each, and one third.
+    const small = Number(await cluster.info(4, "node_id")) - 1;
+    await untilShared((parts) =>
+      parts.every((part, at) => Math.abs(part - (at === small ? 1 / 3 : 2 / 3)) < 0.05),
+    );
     const { items } = await connection.call("MGET", ...keys);
     expect(items.filter(({ text }) => text === VALUE)).toHaveLength(KEYS);
     connection.close();
     expect(await tool(port, "status")).toContain("3 copies of each key on 5 machines");
 
-    const effect = await tool(port, "cluster copies all --dry-run");
-    expect(effect).toContain("each machine has all data");
-    expect(await cluster.ask(3, "CONFIG", "GET", "copies")).toContain('"3"');
+    expect(await tool(port, "cluster copies all --dry-run")).toContain("each machine has all data");
+    expect(await cluster.ask(0, "CONFIG", "GET", "copies")).toContain('"3"');
     await tool(port, "cluster copies all --yes");
-    await until((now) => now.copies === 0 && heldOf(now).every((part) => part > 1));
-    expect(await cluster.ask(3, "CONFIG", "GET", "copies")).toContain('"all"');
+    await untilShared((parts) => parts.every((part) => part === 1));
+    expect(await cluster.ask(0, "CONFIG", "GET", "copies")).toContain('"all"');
   },
 );

@@ -107,16 +107,17 @@ export class Figures {
     const { nodeId } = this.#node.identity;
     const up = this.#node.members().filter((id) => id === nodeId || this.#node.versionOf(id) !== 0);
     return up.map((id) => {
-      const who = { id, machine: this.machineOf(id), cores: this.capacityOf(id)?.cores ?? 0 };
+      const [machine, cores] = [this.machineOf(id), this.capacityOf(id)?.cores ?? 0];
       if (id === nodeId) {
         const { busyPermille, loads } = this;
         const { isMapped, commands } = loads;
-        return { ...who, busyPermille, isMapped, commands };
+        return { id, machine, cores, busyPermille, isMapped, commands };
       }
       const heard = this.#fresh(id);
-      if (heard === null) return { ...who, busyPermille: 0, isMapped: false, commands: 0 };
+      if (heard === null)
+        return { id, machine, cores, busyPermille: 0, isMapped: false, commands: 0 };
       const { busyPermille, isMapped, rates } = heard;
-      return { ...who, busyPermille, isMapped, commands: rates.commands };
+      return { id, machine, cores, busyPermille, isMapped, commands: rates.commands };
     });
   }
 

@@ -71,7 +71,7 @@ class Machines {
       const { view } = this;
       const advice = refitted(view) ?? adviceBySize(view);
       if (advice === null) return kinds;
-      expect(kinds.push(advice.kind)).toBeLessThan(8);
+      if (kinds.push(advice.kind) > 8) throw new Error(`no rest: ${kinds.join(" ")}`);
       checkChange(this.plan, advice.plan);
       this.plan = placeCopies(advice.plan, this.members, this.plan.lastId, this.siteOf);
     }

@@ -126,7 +126,7 @@ export class ClusterLevel {
   async #keepCopies(): Promise<void> {
     const { node, systemData } = this.#server;
     const copies = node.sharding.earlierCopies();
-    if (copies === null || (systemData.get(KEY) === undefined && !this.#wasUsed())) return;
+    if (copies === null || (systemData.get(KEY) === null && !this.#wasUsed())) return;
     const kept = ["copies", copies === Infinity ? "all" : `${copies}`] as const;
     await systemData.change(SETTINGS_NAME, (present) =>
       encodeSettings([kept, ...decodeSettings(present)]),
