@@ -12,7 +12,6 @@ const FULL: HeartbeatFacts = {
   isLogFull: false,
   isDiskFull: false,
   usage: undefined,
-  capacity: undefined,
   lags: [],
   isEnding: false,
   isBusy: false,
@@ -21,7 +20,6 @@ const FULL: HeartbeatFacts = {
 };
 
 class Owner implements HeartbeatsOwner {
-  readonly capacity = (): undefined => undefined;
   isOnDisk = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;
@@ -85,7 +83,6 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       isLogFull: false,
       isDiskFull: false,
       usage: undefined,
-      capacity: undefined,
       lags: [],
       isEnding: false,
       isBusy: false,
@@ -149,7 +146,6 @@ describe("Heartbeats", () => {
       isLogFull: false,
       isDiskFull: false,
       usage: undefined,
-      capacity: undefined,
       lags: [],
       isEnding: true,
       isBusy: false,

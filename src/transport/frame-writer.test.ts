@@ -22,7 +22,6 @@ const MESSAGES: readonly PeerMessage[] = [
     isLogFull: false,
     isDiskFull: false,
     usage: undefined,
-    capacity: undefined,
     address: undefined,
     release: "",
     lags: [],

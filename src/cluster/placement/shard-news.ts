@@ -29,8 +29,6 @@ export interface HeardNews {
   readonly bytes: number;
   /** Three numbers each: which, keys, those of them that expire. */
   readonly databases: readonly number[];
-  readonly largeSlots: readonly number[];
-  readonly addressedPermille: number;
   /** Monotonic. */
   readonly atMs: number;
 }
@@ -101,16 +99,13 @@ export class ShardNewsTeller {
     const reached = others.filter((id) => this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (reached.length === 0) return;
     invariant(shard.replica.serving, "only the leader of a shard tells of it");
-    const news = newsOf(shard, this.#node.sharding.giverOf(shard).stuck);
+    const news = newsOf(shard);
     for (const id of reached) this.#node.send(id, news);
   }
 }
 
 /** What the leader of a shard tells of it. */
-export function newsOf(
-  { id, replica, memory }: Shard,
-  largeSlots: readonly number[] = [],
-): ShardNews {
+export function newsOf({ id, replica, memory }: Shard): ShardNews {
   const { raft, applier } = replica;
   const { keyspace } = applier;
   const { ownership } = keyspace;
@@ -135,10 +130,8 @@ export function newsOf(
     takers: [...ownership.locks].map(({ to }) => to),
     isEmpty: isEmptyShard(keyspace),
     keys,
-    bytes: Math.round(memory.storedBytes),
+    bytes: memory.dataBytes,
     databases,
-    largeSlots,
-    addressedPermille: memory.addressedPermille,
   };
 }
 
