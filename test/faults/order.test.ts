@@ -3,7 +3,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
-import { show } from "../support/reply.ts";
+import { type Reply, show } from "../support/reply.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
 import { FaultCluster } from "./fault-cluster.ts";
 
@@ -11,6 +11,7 @@ const ROUNDS = 2;
 const SEND_EVERY_MS = 1;
 const CALM_MS = 200;
 const TOKEN_CHARACTERS = 7;
+const TOKENS = new RegExp(`.{1,${TOKEN_CHARACTERS}}`, "g");
 const READ_EVERY = 5;
 
 /** A connection that appends numbered tokens to a key of its own, and reads it now and then. */
@@ -39,18 +40,19 @@ class Streamer {
     await this.#sending;
     const replies = await this.#connection.readMany(this.#reads.length);
     this.#connection.close();
-    let tokens = 0;
+    const stored = ((await get(this.key)) ?? "").match(TOKENS) ?? [];
+    let sent = 0;
+    let done = 0;
     for (const [place, reply] of replies.entries()) {
-      const isRead = this.#reads[place]!;
-      if (!isRead) tokens++;
-      const bytes = isRead ? reply.text.length : Number(reply.text);
-      const expected = tokens * TOKEN_CHARACTERS;
-      // A read that was sent again after a change of leader may see what was sent after it.
-      const isRight = isRead ? bytes >= expected : bytes === expected;
-      if (!isRight) return [`${this.key}: reply ${place} is ${show(reply)}, not ${expected} bytes`];
+      const own = this.#reads[place]! ? null : token(sent++);
+      const isThere = stored[done] === own;
+      if (isThere) done++;
+      if (!fits(reply, own === null ? "read" : isThere, done * TOKEN_CHARACTERS)) {
+        return [`${this.key}: reply ${place} is ${show(reply)}, with ${done} tokens stored`];
+      }
     }
-    const wanted = Array.from({ length: tokens }, (_, number) => token(number)).join("");
-    return (await get(this.key)) === wanted ? [] : [`${this.key}: wrong order at the end`];
+    if (replies.at(-1)?.kind === "error") return [`${this.key}: still refused at the end`];
+    return done === stored.length ? [] : [`${this.key}: wrong order at the end`];
   }
 
   async #send(): Promise<void> {
@@ -62,6 +64,21 @@ class Streamer {
       await pause(SEND_EVERY_MS);
     }
   }
+}
+
+/**
+ * Whether a reply tells the truth. A disk that stalls can make an election outlast the patience of
+ * nodes: how long one takes is for other tests.
+ *
+ * @param effect Of a write: whether its token is stored, in its place.
+ */
+function fits(reply: Reply, effect: boolean | "read", bytes: number): boolean {
+  if (reply.kind === "error") {
+    if (reply.text.startsWith("CLUSTERDOWN")) return effect !== true;
+    return reply.text.startsWith("UNCERTAIN") && effect !== "read";
+  }
+  // A read that was sent again after a change of leader may see what was sent after it.
+  return effect === "read" ? reply.text.length >= bytes : effect && Number(reply.text) === bytes;
 }
 
 function token(number: number): string {
