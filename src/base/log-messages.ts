@@ -77,6 +77,7 @@ export const LOG_MESSAGES = [
   "damaged data: another copy takes the place of this one",
   "damaged data: no other copy can help, and commands that need it are refused",
   "damaged data: these keys have no values any more; set or delete them",
+  "damaged data: these keys are lost, so that a new node can have the others",
   "this cache may not fit into memory: lower --maxmemory, or give more",
   "values cannot leave memory",
   "values leave memory again",

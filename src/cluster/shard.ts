@@ -294,6 +294,7 @@ export class Shard implements ShardEntrance {
       turns: node.transferTurns,
       countsFrom: node.countsFrom,
       stream: () => this.snapshots.stream(),
+      holdsStates: () => this.valueUpkeep?.holdsStates === true,
       stateBytes: () => this.memory.dataBytes,
       versionOf: (id) => node.versionOf(id),
       newApplier: () => newApplier(node, this.id, this.values),

@@ -11,6 +11,7 @@ export type DataLimit =
   | "formerRecordBytesMax"
   | "mendBytesMax"
   | "mendWaitMsMax"
+  | "givenUpEntriesMax"
   | "scrubRoundMs"
   | "cacheMarginBytesMin"
   | "heldLogBytesMax"
@@ -77,6 +78,12 @@ export const data: Record<DataLimit, Limit> = {
     unit: "ms",
     protects: "commands that wait while a damaged value comes from another copy",
     beyond: "they are refused, and the others are asked again every 5 s",
+  },
+  givenUpEntriesMax: {
+    value: 100,
+    unit: "number",
+    protects: "the only copy of a shard, which gives up what is damaged for a node that joins",
+    beyond: "the new node gets no data until the file is back, or `kvorum check --repair` has run",
   },
   scrubRoundMs: {
     value: 7 * 24 * 3_600_000,

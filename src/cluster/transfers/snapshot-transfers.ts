@@ -27,6 +27,8 @@ export interface TransfersOwner {
   readonly stream: () => SnapshotStream;
   /** Bytes of that, more or less. */
   readonly stateBytes: () => number;
+  /** The state is about to change without an entry: none is sent until it has. */
+  readonly holdsStates: () => boolean;
   /** The protocol of a peer; 0: there is no connection to it. */
   readonly versionOf: (id: number) => number;
   readonly newApplier: () => Applier;

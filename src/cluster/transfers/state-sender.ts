@@ -21,6 +21,8 @@ const TELL_MS = 1_000;
 /** Pieces are made and sent for so long at a time: then clients have their turn. */
 const PIECES_MS = 4;
 
+const FIRST_REASON = "it lacks what this log has no more";
+
 /** A follower that needs a state. */
 interface Follower extends TurnTaker {
   readonly to: number;
@@ -48,6 +50,8 @@ interface Follower extends TurnTaker {
 interface Past {
   attempts: number;
   why: string;
+  /** One has ended at a value that cannot be read, and none has arrived since. */
+  hasMetDamage: boolean;
 }
 
 export class StateSender {
@@ -64,6 +68,11 @@ export class StateSender {
   /** Nobody needs a state of this node. */
   get isIdle(): boolean {
     return this.#followers.size === 0;
+  }
+
+  /** Whether a follower lacks a state because this node cannot read all of it. */
+  hasMetDamage(to: number): boolean {
+    return this.#past.get(to)?.hasMetDamage === true;
   }
 
   /** A follower needs what the log no longer has: its turn comes. */
@@ -97,7 +106,7 @@ export class StateSender {
     invariant(!this.#followers.has(to), "a transfer has ended before the next one begins");
     this.#followers.set(to, follower);
     turns.ask(follower);
-    if (follower.state === null) this.#wait(follower, nowMs);
+    if (follower.state === null && this.#followers.has(to)) this.#wait(follower, nowMs);
   }
 
   /** The core asks again, perhaps in a new term: true when what is under way will do. */
@@ -120,6 +129,10 @@ export class StateSender {
     const { raft } = owner.replica;
     const { to, indexMin, term } = follower;
     invariant(follower.state === null, "a follower is sent one state at a time");
+    if (owner.holdsStates()) {
+      this.#end(follower, false, "this node first gives up what is damaged");
+      return;
+    }
     const stream = owner.stream();
     const { index } = stream.meta;
     const nowMs = owner.clock.monotonicMs();
@@ -130,7 +143,7 @@ export class StateSender {
     follower.state.speed.note(nowMs, 0);
     raft.snapshotSending(to, index);
     failpoints.reached?.("send.begun");
-    const past = this.#past.get(to) ?? { attempts: 0, why: "it lacks what this log has no more" };
+    const past = this.#past.get(to) ?? { attempts: 0, why: FIRST_REASON, hasMetDamage: false };
     past.attempts++;
     this.#past.set(to, past);
     const { attempts: attempt, why } = past;
@@ -263,6 +276,8 @@ export class StateSender {
         chunk = state.next();
       } catch (error) {
         if (!isValueDamage(error)) throw error;
+        const past = this.#past.get(follower.to);
+        if (past !== undefined) past.hasMetDamage = true;
         this.#end(follower, false, error.message);
         return;
       }
@@ -312,8 +327,10 @@ export class StateSender {
     if (follower.term === replica.raft.term) replica.raft.reportSnapshot(to, ok);
     wantTurn();
     const past = this.#past.get(to);
-    if (past !== undefined)
+    if (past !== undefined) {
       past.why = ok ? "it fell behind again" : `the last one failed: ${detail}`;
+      if (ok) past.hasMetDamage = false;
+    }
     if (state === null) return;
     const ms = Math.round(clock.monotonicMs() - follower.startedMs);
     const facts = { to, index: state.stream.meta.index, ms, detail };

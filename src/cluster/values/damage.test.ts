@@ -15,6 +15,7 @@ const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const
 const KEYS = 60;
 const MENDED = "damaged data: mended";
 const GIVEN_UP = "damaged data: another copy takes the place of this one";
+const LOST = "damaged data: these keys are lost, so that a new node can have the others";
 const UNHELPED = "damaged data: no other copy can help, and commands that need it are refused";
 
 /** All in one slot, so that leaves have several keys; each third value stands in its leaf. */
@@ -43,6 +44,21 @@ class Trio {
     return trio;
   }
 
+  /** Node 1 alone, with a log that begins behind its keys. */
+  static async alone(): Promise<Trio> {
+    const trio = new Trio();
+    const { cluster } = trio;
+    cluster.boot(1, { node: DISK });
+    await cluster.untilVoters(1);
+    for (let key = 0; key < KEYS; key++) await cluster.run(1, "SET", keyOf(key), valueOf(key));
+    for (let turn = 0; turn < 8; turn++) await cluster.run(1, "SET", "filler", "x".repeat(60_000));
+    await trio.rest([1]);
+    cluster.kill(1);
+    cluster.boot(1, { node: DISK });
+    await cluster.untilLeader();
+    return trio;
+  }
+
   /** Until all has left memory, and a snapshot names it. */
   async rest(numbers = [1, 2, 3]): Promise<void> {
     await this.cluster.world.advance(3_000);
@@ -53,8 +69,17 @@ class Trio {
     return this.cluster.machine(number).node!.node;
   }
 
-  /** Flips a bit in the entry with the value of a key, or with its leaf. */
-  async damage(number: number, key: string, what: "value" | "leaf"): Promise<void> {
+  /**
+   * Flips a bit in the entry with the value of a key, or with its leaf; returns what flips it back.
+   *
+   * @param isLegible In its checksum, and not in its last byte.
+   */
+  async damage(
+    number: number,
+    key: string,
+    what: "value" | "leaf",
+    isLegible = false,
+  ): Promise<() => void> {
     const { store } = this.node(number).system.replica.applier.keyspace;
     const { leaves } = store.residency!;
     const [db, bytes] = [store.databases[0]!, Buffer.from(key)];
@@ -69,8 +94,11 @@ class Trio {
     }
     const { storage } = this.cluster.world.host(`n${number}`);
     const path = `/data/values/shard-1/${nameOf(place.file)}`;
-    storage.flipBit(path, place.offset + place.length - 1);
+    const flip = (): void =>
+      storage.flipBit(path, place.offset + (isLegible ? 0 : place.length - 1));
+    flip();
     await this.cluster.world.advance(1);
+    return flip;
   }
 
   /** Machines that have said it. */
@@ -309,4 +337,76 @@ test("a copy keeps its state while another one says that it has none", async () 
   expect(trio.who(GIVEN_UP)).toEqual([]);
   await cluster.untilLeader();
   expect(await cluster.run(1, "GET", keyOf(4))).toBe(bulk(valueOf(4)));
+});
+
+describe("the only copy, when a node joins,", () => {
+  /** The keys that the log lists. */
+  function lostAt({ cluster }: Trio): string[] {
+    const lines = cluster.machine(1).lines.filter(({ message }) => message === LOST);
+    return lines.flatMap(({ facts }) => String(facts["keys"]).replaceAll('"', "").split(" "));
+  }
+
+  async function expectAllBut({ cluster }: Trio, lost: readonly string[]): Promise<void> {
+    await cluster.untilEqual();
+    expect(new Set(cluster.digests()).size).toBe(1);
+    for (let key = 0; key < KEYS; key++) {
+      const wanted = lost.includes(keyOf(key)) ? "$-1\r\n" : bulk(valueOf(key));
+      expect(await cluster.run(2, "GET", keyOf(key))).toBe(wanted);
+    }
+  }
+
+  test.each(["value", "leaf"] as const)("goes past a damaged %s, and lists keys", async (what) => {
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    await trio.damage(1, keyOf(1), what, true);
+    cluster.boot(2, { join: [1], node: { engine: "memory" } });
+    await cluster.until("a state", () => cluster.machine(2).said("snapshot installed"));
+    const lost = lostAt(trio);
+    expect(lost).toContain(keyOf(1));
+    expect(lost.length).toBeLessThan(what === "value" ? 2 : KEYS / 2);
+    // They must not come back at one of the two.
+    cluster.kill(1);
+    cluster.boot(1, { node: DISK });
+    await cluster.untilLeader();
+    await expectAllBut(trio, lost);
+  });
+
+  test("gives up all keys that were salvaged from one leaf at once", async () => {
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    await trio.damage(1, keyOf(1), "leaf", true);
+    const key = Buffer.from(keyOf(1));
+    const { store } = trio.node(1).system.replica.applier.keyspace;
+    store.noteKey(viewOf(key), 0, key.length);
+    const bring = (): unknown =>
+      store.residency!.fetchKey(store.databases[0]!, viewOf(key), 0, key.length);
+    await cluster.world.settle(Promise.resolve(bring()));
+    store.noteKey(viewOf(key), 0, key.length);
+    await bring();
+    expect(await cluster.run(1, "SET", keyOf(1), valueOf(1))).toBe("+OK\r\n");
+    cluster.boot(2, { join: [1], node: DISK });
+    await cluster.until("a state", () => cluster.machine(2).said("snapshot installed"));
+    expect(cluster.machine(1).lines.filter(({ message }) => message === LOST)).toHaveLength(1);
+    expect(lostAt(trio).length).toBeGreaterThan(1);
+    expect(lostAt(trio)).not.toContain(keyOf(1));
+    await expectAllBut(trio, lostAt(trio));
+  });
+
+  test("keeps all where much is damaged, and goes on when the disk gives it again", async () => {
+    changeLimits({ givenUpEntriesMax: 1 });
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    const flips = [
+      await trio.damage(1, keyOf(1), "value"),
+      await trio.damage(1, keyOf(2), "value"),
+    ];
+    cluster.boot(2, { join: [1], node: DISK });
+    await cluster.world.advance(12_000);
+    expect(cluster.machine(1).said(UNHELPED)).toBe(true);
+    expect(cluster.machine(2).said("snapshot installed")).toBe(false);
+    for (const flip of flips) flip();
+    await cluster.until("a state", () => cluster.machine(2).said("snapshot installed"));
+    expect(lostAt(trio)).toEqual([]);
+    await expectAllBut(trio, []);
+  });
 });

@@ -20,6 +20,7 @@ import type { MendReply } from "../../transport/peer-message.ts";
 import type { KvorumNode } from "../node.ts";
 import type { Shard } from "../shard.ts";
 import { appliedVersionOf, MEND_VERSION } from "./mend-answers.ts";
+import { namesOf, OnlyCopy } from "./only-copy.ts";
 import type { StateRepair } from "./state-repair.ts";
 
 /** What no copy has given at once is asked for so seldom; an answer is missed after so long. */
@@ -31,7 +32,6 @@ const LINES_MAX = 10;
 const LINES_MS = 10_000;
 /** Pause between snapshots that are saved because of what was mended. */
 const SAVE_PAUSE_MS = 5_000;
-const KEY_TEXT_MAX = 100;
 
 /** One entry that is to be mended. */
 interface Repair {
@@ -58,6 +58,7 @@ export class EntryRepair {
   readonly #node: KvorumNode;
   readonly #shard: Shard;
   readonly #state: StateRepair;
+  readonly #onlyCopy: OnlyCopy;
   #store!: Store;
   /** By their errors; who has waited longest for a turn comes first. */
   readonly #repairs = new Map<DbError, Repair>();
@@ -73,6 +74,7 @@ export class EntryRepair {
     this.#node = node;
     this.#shard = shard;
     this.#state = state;
+    this.#onlyCopy = new OnlyCopy(node, shard);
   }
 
   /** The shard has these data now. */
@@ -94,7 +96,24 @@ export class EntryRepair {
   }
 
   get isIdle(): boolean {
-    return this.#repairs.size === 0 && !this.#isUnsaved;
+    return this.#repairs.size === 0 && !this.#isUnsaved && !this.#onlyCopy.isUnsaved;
+  }
+
+  /** No state is to be sent now: keys are about to be given up, or that is not saved yet. */
+  get holdsStates(): boolean {
+    return this.#onlyCopy.isUnsaved || this.#hopeless.length > 0;
+  }
+
+  /** Those that keep the only copy from getting a second one, and that nobody has an answer to. */
+  get #hopeless(): Repair[] {
+    if (this.#repairs.size === 0 || !this.#onlyCopy.isInTheWay(this.#repairs.size)) return [];
+    const mayYetHelp = ({ answers }: Repair, id: number): boolean => {
+      const version = this.#node.versionOf(id);
+      return version === 0 || (version >= MEND_VERSION && !answers.has(id));
+    };
+    return [...this.#repairs.values()].filter((repair) => {
+      return repair.isTold && !this.#others.some((id) => mayYetHelp(repair, id));
+    });
   }
 
   /** Entries that are known to be damaged, and are not mended. */
@@ -138,9 +157,8 @@ export class EntryRepair {
     if (keys === null) return false;
     this.#isUnsaved = true;
     this.#savedMs = Number.NEGATIVE_INFINITY;
-    const names = keys.map((each) => JSON.stringify(each.toString("utf8", 0, KEY_TEXT_MAX)));
     const text = "damaged data: these keys have no values any more; set or delete them";
-    this.#say("error", text, damage, { keys: names.join(" ") });
+    this.#say("error", text, damage, { keys: namesOf(keys) });
     return true;
   }
 
@@ -165,7 +183,12 @@ export class EntryRepair {
       this.#repairs.set(error, repair);
       if (repair !== this.#awaited && this.#nowMs >= repair.dueMs) this.#step(repair);
     }
-    if (this.#isUnsaved) this.#save();
+    if (this.#store.pins.count === 0 && !this.#shard.snapshots.saving) {
+      for (const repair of this.#hopeless) {
+        if (this.#onlyCopy.giveUp(this.#store, repair.damage)) this.#end(repair);
+      }
+    }
+    if (this.#isUnsaved || this.#onlyCopy.isUnsaved) this.#save();
   }
 
   #step(repair: Repair): void {

@@ -49,6 +49,11 @@ export class ShardValues {
     return this.#entries.count;
   }
 
+  /** See {@link EntryRepair.holdsStates}. */
+  get holdsStates(): boolean {
+    return this.#entries.holdsStates;
+  }
+
   /** The next entry of the log waits until this is mended. */
   holdFor(error: DbError): void {
     this.#entries.holdFor(error);

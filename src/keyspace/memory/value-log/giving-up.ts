@@ -12,7 +12,14 @@ import type { Damage } from "./entry-reader.ts";
 import { eachRowOf, type StringInImage } from "./leaf-image.ts";
 import { placeOf, setPlace } from "./logged-bytes.ts";
 import { mendAlone, referrerOf } from "./mending.ts";
-import { bodyOf, ENTRY_HEAD_BYTES, isEntryWith, keyOf, unlessDamaged } from "./value-log.ts";
+import {
+  bodyOf,
+  ENTRY_HEAD_BYTES,
+  isEntryWith,
+  keyLengthOf,
+  keyOf,
+  unlessDamaged,
+} from "./value-log.ts";
 
 /** A place that names a longer entry may be damaged itself: nothing is read there. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -41,7 +48,8 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
   if (ref !== 0) {
     const key = Buffer.from(keyOf(arena, ref));
     const { length, plainLength } = placeOf(arena, ref);
-    const isPlain = arena.typeOf(ref) === RecordType.string && length === plainLength;
+    const isString = arena.typeOf(ref) === RecordType.string && !isSalvaged(bytes);
+    const isPlain = isString && length === plainLength;
     const rest = bytes.subarray(ENTRY_HEAD_BYTES + key.length);
     const value = isPlain && rest.length > 0 ? Buffer.from(rest) : null;
     store.locateKeyOf(db, ref);
@@ -49,7 +57,9 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
     db.keys--;
     unlinkExpiry(store, db, ref);
     arena.retire(ref);
-    return { count: 1, keys: [key], values: [value] };
+    // Keys that were salvaged from a damaged leaf all name its place.
+    const more = giveUp(store, damage, bytes);
+    return { count: 1 + more.count, keys: [key, ...more.keys], values: [value, ...more.values] };
   }
   const { count, expiring } = residency!.leaves.factsOf(leaf);
   const empty = tableGrowth.thaw(db, leaf, new Int32Array(0), 0);
@@ -60,6 +70,11 @@ export function giveUp(store: Store, damage: Damage, bytes: Uint8Array): GivenUp
   const rows = legibleIn(store, slot, bytes, count);
   const values = rows.map((row) => stringOf(store, row));
   return { count, keys: rows.map(({ key }) => key), values };
+}
+
+/** Whether what stands in the place of a value is the image of a leaf, which has no key. */
+function isSalvaged(bytes: Uint8Array): boolean {
+  return bytes.length >= ENTRY_HEAD_BYTES && keyLengthOf(bytes, 0) === 0;
 }
 
 function stringOf(store: Store, { key, value }: Legible): Buffer | null {
