@@ -45,6 +45,7 @@ class Sender {
       turns: new TransferTurns(),
       stream: () => this.#stream(),
       stateBytes: () => 1_000,
+      holdsStates: () => false,
       versionOf: () => version,
       send: (_to: number, message: SnapshotChunk) => this.chunks.push(message) > 0,
       wantTurn: () => {},
