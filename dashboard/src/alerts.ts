@@ -42,14 +42,28 @@ function shardAlerts({ cluster: { shards, nodes } }: StateReport): Alert[] {
   return [{ level: "bad", title, advice }];
 }
 
-function nodeAlerts({ cluster: { nodes } }: StateReport): Alert[] {
+/** Of shards with slots that only some nodes have: how many more of those may fail, at least. */
+function spareCopies({ nodes, shards }: StateReport["cluster"]): number {
+  const able = nodes.filter(({ isReplica }) => !isReplica);
+  const spares = shards.map(({ slots, nodes: ids }) => {
+    const holders = able.filter(({ id }) => ids.includes(id));
+    if (slots.length === 0 || holders.length === 0 || holders.length === able.length)
+      return Infinity;
+    return holders.filter(({ isOnline }) => isOnline).length - Math.floor(holders.length / 2) - 1;
+  });
+  return Math.min(...spares);
+}
+
+function nodeAlerts({ cluster }: StateReport): Alert[] {
+  const { nodes } = cluster;
   const alerts: Alert[] = [];
   const voters = nodes.filter(({ isVoter }) => isVoter);
   const gone = nodes.filter(({ isOnline }) => !isOnline);
   const majority = Math.floor(voters.length / 2) + 1;
   const spare = voters.filter(({ isOnline }) => isOnline).length - majority;
   const behind = nodes.filter(({ isOnline, isBehind }) => isOnline && isBehind === true);
-  const spareNow = spare - behind.filter(({ isVoter }) => isVoter).length;
+  const spareVotes = spare - behind.filter(({ isVoter }) => isVoter).length;
+  const spareNow = Math.min(spareVotes, spareCopies(cluster));
   for (const { id, host, port } of gone) {
     const rest =
       spareNow > 0

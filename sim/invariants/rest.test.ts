@@ -64,7 +64,7 @@ test.each([
       [1, 2],
       [1, 3],
     ],
-    expected: "node 1 has copies of 4 shards, and node 3 of 2",
+    expected: "node 1 has copies of 3 shards, and node 3 of 1",
   },
   {
     nodes: [

@@ -2,6 +2,7 @@
 // members, copies, slots or leaders gets done, and nothing is done again and again.
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { votersWanted } from "../../src/cluster/membership/membership-rules.ts";
+import { USUAL_WEIGHT } from "../../src/cluster/placement/place-copies.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import {
   encodePlan,
@@ -137,12 +138,19 @@ export function crowdedZone(voters: readonly number[], zoneOf: ZoneOf): string |
 }
 
 /** Between nodes of one zone a copy can always go from one to the other. */
-export function unevenCopies({ shards }: Pick<ShardPlan, "shards">, zoneOf: ZoneOf): string | null {
-  const countAt = (id: number): number => shards.filter((shard) => isPlannedAt(shard, id)).length;
+export function unevenCopies(
+  { shards, weights }: Pick<ShardPlan, "shards" | "weights">,
+  zoneOf: ZoneOf,
+): string | null {
+  const sizeOf = (id: number): number => new Map(weights).get(id) ?? USUAL_WEIGHT;
+  const placed = shards.filter(({ id }) => id !== FIRST_SHARD);
+  const countAt = (id: number): number => placed.filter((shard) => isPlannedAt(shard, id)).length;
   for (const [full, zone] of zoneOf) {
     for (const [empty, other] of zoneOf) {
       const [most, least] = [countAt(full), countAt(empty)];
-      if (zone !== other || most - least < 2) continue;
+      // The one has nothing that the other lacks.
+      if (placed.every((shard) => isPlannedAt(shard, empty) || !isPlannedAt(shard, full))) continue;
+      if (zone !== other || most / sizeOf(full) <= (least + 1) / sizeOf(empty)) continue;
       return `node ${full} has copies of ${most} shards, and node ${empty} of ${least}`;
     }
   }

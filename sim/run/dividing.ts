@@ -1,4 +1,5 @@
 // Who divides the cluster of a run: somebody by hand, or the cluster itself.
+import { ChangingRoom } from "../cluster/changing-room.ts";
 import { Divider } from "../cluster/divider.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import { WanderingWork } from "../cluster/wandering-work.ts";
@@ -19,5 +20,7 @@ export function dividerOf(
   onAct: (text: string) => void,
 ): Dividing | null {
   if (!divides) return null;
-  return balances ? new WanderingWork(fleet, seed, onAct) : new Divider(fleet, seed, copies, onAct);
+  if (!balances) return new Divider(fleet, seed, copies, onAct);
+  const work = new WanderingWork(fleet, seed, onAct);
+  return copies === 0 ? work : new ChangingRoom(fleet, work, { seed, copies }, onAct);
 }

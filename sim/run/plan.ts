@@ -53,7 +53,7 @@ export interface Plan {
   readonly largePart: number;
   /** It is divided into shards meanwhile, and made one again. */
   readonly divides: boolean;
-  /** It divides itself, as work wanders from node to node and from slot to slot. */
+  /** It divides itself, as work wanders from node to node and from slot to slot, and room. */
   readonly balances: boolean;
   /** Nodes that have a copy of each shard; 0: all. */
   readonly copies: number;
@@ -348,7 +348,7 @@ function drawUsualPlan(seed: number, commands: number): Plan {
     replyTimeoutMs: pick(300, 1_500, 5_000, 15_000),
     largePart: pick(0.05, 0.05, 0.5),
     divides: drawDivides(seed),
-    balances: placedNodes === 0 && drawBalances(seed),
+    balances: drawBalances(seed),
     copies: placedNodes === 0 ? 0 : COPIES,
     faultClasses: FAULT_CLASSES.filter(() => mix !== "classes" || random.chance(0.6)),
     zones,

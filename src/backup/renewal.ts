@@ -67,7 +67,7 @@ export async function renew(replay: Replay, { nowMs, voters, laterMs }: Renewal)
 /** The same shards and slots, at other nodes. */
 function planAt(plan: ShardPlan, voters: readonly number[]): ShardPlan {
   const shards = plan.shards.map(({ nodes: _nodes, ...shard }) => ({ ...shard, voters }));
-  return { ...plan, shards, drained: [], lost: [] };
+  return { ...plan, shards, drained: [], lost: [], weights: [] };
 }
 
 function renewShared({ keyspace, context }: Applier, voters: readonly number[]): void {

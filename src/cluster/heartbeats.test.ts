@@ -12,6 +12,7 @@ const FULL: HeartbeatFacts = {
   isLogFull: false,
   isDiskFull: false,
   usage: undefined,
+  capacity: undefined,
   lags: [],
   isEnding: false,
   isBusy: false,
@@ -20,6 +21,7 @@ const FULL: HeartbeatFacts = {
 };
 
 class Owner implements HeartbeatsOwner {
+  readonly capacity = (): undefined => undefined;
   isOnDisk = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;
@@ -83,6 +85,7 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       isLogFull: false,
       isDiskFull: false,
       usage: undefined,
+      capacity: undefined,
       lags: [],
       isEnding: false,
       isBusy: false,
@@ -146,6 +149,7 @@ describe("Heartbeats", () => {
       isLogFull: false,
       isDiskFull: false,
       usage: undefined,
+      capacity: undefined,
       lags: [],
       isEnding: true,
       isBusy: false,

@@ -3,7 +3,7 @@ import type { LogMessage } from "../base/log-messages.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { NodeUsage } from "../transport/generated/messages.ts";
+import type { NodeCapacity, NodeUsage } from "../transport/generated/messages.ts";
 import { type MemberLag, LagWatch } from "./membership/member-lags.ts";
 
 /** Pause between heartbeats, milliseconds. */
@@ -40,6 +40,8 @@ export interface HeartbeatFacts {
   readonly isBusy: boolean;
   /** Undefined: the sender does not measure it, or is too old to tell it. */
   readonly usage: NodeUsage | undefined;
+  /** The same. */
+  readonly capacity: NodeCapacity | undefined;
 }
 
 /** What heartbeats need of their node. */
@@ -60,6 +62,7 @@ export interface HeartbeatsOwner {
   holds(node: number, shard: number): boolean;
   readonly isOnDisk: boolean;
   statelessShards(): readonly number[];
+  capacity(): NodeCapacity | undefined;
   /** It is about to end. */
   isEnding(): boolean;
   /** It leads any shard. */
@@ -146,6 +149,7 @@ export class Heartbeats {
       isEnding,
       statelessShards: facts.statelessShards,
       usage: facts.usage,
+      capacity: facts.capacity,
     });
   }
 
@@ -181,6 +185,11 @@ export class Heartbeats {
   /** What goes on at a peer; undefined: it has not told that of late. */
   usageOf(id: number): NodeUsage | undefined {
     return this.#lastOf(id)?.usage;
+  }
+
+  /** What a peer can take; undefined: it has not told that of late. */
+  capacityOf(id: number): NodeCapacity | undefined {
+    return this.#lastOf(id)?.capacity;
   }
 
   /**
@@ -340,6 +349,7 @@ export class Heartbeats {
       isBusy: this.#isBusy,
       // A node that is alone measures nothing.
       usage: this.#heard.size === 0 ? undefined : this.usage(),
+      capacity: owner.capacity(),
     });
   }
 

@@ -172,6 +172,11 @@ export class Memory {
     return this.#onDisk.bytesOf(this.#replica.applier.keyspace);
   }
 
+  /** Bytes of this shard's data, wherever the engine has them. */
+  get storedBytes(): number {
+    return Math.max(0, this.dataBytes, this.cache === null ? 0 : this.diskBytes);
+  }
+
   get #allDiskBytes(): number {
     let bytes = 0;
     for (const { memory } of this.#node.shards.values()) bytes += memory.diskBytes;
@@ -224,6 +229,11 @@ export class Memory {
   /** Above 1 this shard is full, whatever memory the machine has. */
   get #addressed(): number {
     return this.#replica.applier.keyspace.store.arena.segments.filledPart;
+  }
+
+  /** The same in thousandths. */
+  get addressedPermille(): number {
+    return Math.round(this.#addressed * FULL_PERMILLE);
   }
 
   /** The memory that a shard can address is used up. */

@@ -79,3 +79,6 @@ export interface NodeEnvironment {
   /** The node cannot go on safely: end the process. */
   readonly onFatal: (error: Error) => void;
 }
+
+/** Machines that have a copy of each shard, where nobody says how many: any one may fail. */
+export const USUAL_COPIES = 3;

@@ -177,6 +177,7 @@ export class KvorumNode {
       nodeId: identity.nodeId,
       isOnDisk: options.engine === "disk",
       statelessShards: () => this.damage.statelessShards,
+      capacity: () => this.shardSet.capacity.now,
       isEnding: () => this.isEnding,
       isLeader: () => this.#led().length > 0,
       serves: () => this.system.replica.serving,

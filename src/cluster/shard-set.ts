@@ -11,6 +11,7 @@ import { type Recovery, RecoveredShard } from "./directory/recovery.ts";
 import { KeptTokens } from "./kept-tokens.ts";
 import type { ShardEntrance } from "./routing/entrance.ts";
 import { LogKeeper } from "./log-keeper.ts";
+import { Capacity } from "./room/capacity.ts";
 import { DiskRoom } from "./room/disk-room.ts";
 import { Shard } from "./shard.ts";
 import { bornAs, type BornShard, loadShards, saveShards } from "./shard-list.ts";
@@ -47,6 +48,7 @@ export class ShardSet {
   readonly tokens: KeptTokens = new KeptTokens(this.byId);
   /** On the disk that they share. */
   readonly room: DiskRoom;
+  readonly capacity: Capacity;
   /** Which shards there shall be, as far as this node knows. */
   plan: ShardPlan = UNDIVIDED;
   #planText: string | undefined;
@@ -65,6 +67,7 @@ export class ShardSet {
   constructor(node: KvorumNode) {
     this.#node = node;
     this.room = new DiskRoom(node);
+    this.capacity = new Capacity(node);
   }
 
   /** The first shard, which has what all nodes share. */
@@ -122,6 +125,7 @@ export class ShardSet {
   tick(): void {
     this.logKeeper.tick();
     this.room.tick();
+    this.capacity.tick();
     this.settle();
   }
 

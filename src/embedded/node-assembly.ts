@@ -2,10 +2,11 @@
 import type { LogMessage } from "../base/log-messages.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
-import { defaultNodeOptions, type NodeOptions } from "../cluster/node-environment.ts";
+import { defaultNodeOptions, type NodeOptions, USUAL_COPIES } from "../cluster/node-environment.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Network } from "../platform/network.ts";
+import { usableCores } from "../platform/system/cores.ts";
 import { countPossibleClients } from "../platform/system/descriptors.ts";
 import { findPeers } from "../platform/system/find-peers.ts";
 import { nodeAuthenticator } from "../platform/system/node-authenticator.ts";
@@ -149,7 +150,11 @@ export function openServer(
 ): RespServer {
   const meter = new ProcessMeter();
   meter.start();
-  cluster.node.shardSet.room.isWatched = true;
+  const { shardSet, sharding } = cluster.node;
+  shardSet.room.isWatched = true;
+  const memoryBytes = meter.read().systemBytes;
+  shardSet.capacity.machine = { memoryBytes, cores: usableCores(), nodes: config.workers };
+  sharding.copies = USUAL_COPIES;
   const server = serveNode(
     cluster,
     { clock: on.clock, scheduler: on.scheduler, network, random: nodeRandom, report, connect },

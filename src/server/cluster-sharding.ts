@@ -3,7 +3,10 @@
 import { DbError } from "../base/errors.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import { hasSpareHosts, isFilling, sharedOut } from "../cluster/balance/sizes.ts";
+import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { birthRefusal, drainRefusal } from "../cluster/membership/refusals.ts";
+import { placeCopies } from "../cluster/placement/place-copies.ts";
 import type { HeardNews } from "../cluster/placement/shard-news.ts";
 import type { Shard } from "../cluster/shard.ts";
 import {
@@ -18,8 +21,20 @@ import {
   withSlotsAt,
 } from "../cluster/sharding/shard-plan.ts";
 import { DATABASE_COUNT } from "../keyspace/keyspace.ts";
-import { ANY_LENGTH, ONE_TRUTH, MOVING_SLOTS, PLACED_COPIES } from "./core/cluster-level.ts";
-import type { BalanceReport, DivisionReport, ShardShare, SlotRange } from "./report/types.ts";
+import {
+  ANY_LENGTH,
+  ONE_TRUTH,
+  MOVING_SLOTS,
+  PLACED_COPIES,
+  SHARED_OUT,
+} from "./core/cluster-level.ts";
+import type {
+  BalanceReport,
+  CapacityReport,
+  DivisionReport,
+  ShardShare,
+  SlotRange,
+} from "./report/types.ts";
 import { slotCount } from "./report/shard-sums.ts";
 
 const HEAT_PARTS = 64;
@@ -32,6 +47,8 @@ export type ShardingWish =
   | { readonly kind: "remove"; readonly id: number }
   | { readonly kind: "move"; readonly id: number; readonly slots: readonly SlotRange[] }
   | { readonly kind: "spread"; readonly count: number; readonly copies?: number }
+  /** On so many machines each shard shall be, `Infinity`: on all; the cluster sees to the rest. */
+  | { readonly kind: "copies"; readonly copies: number }
   /** Empties a node, or lets it have copies and lead again. */
   | { readonly kind: "drain" | "refill"; readonly nodeId: number };
 
@@ -54,12 +71,14 @@ export class ClusterSharding {
     this.#level = level;
     const { sharding, sessionEnds, transactions } = this.#cluster.node;
     sharding.mayPlace = level >= PLACED_COPIES;
+    sharding.mayShare = level >= SHARED_OUT;
     transactions.coordinator.hasEarlierNodes = level < ONE_TRUTH;
     sessionEnds.mayTell = level >= ANY_LENGTH;
   }
 
   state(): DivisionReport {
     const { shards, shardSet, sharding, farShards, environment } = this.#cluster.node;
+    const { figures, balancing } = this.#cluster.node;
     const { plan } = shardSet;
     const nowMs = environment.clock.monotonicMs();
     const members = this.#cluster.node.members();
@@ -84,7 +103,7 @@ export class ClusterSharding {
         slotCount: slotCount({ slots }),
         comingSlots: coming.get(planned.id) ?? 0,
         goingSlots: going.get(planned.id) ?? 0,
-        largeSlots: shard === undefined ? [] : sharding.giverOf(shard).stuck,
+        largeSlots: figures.sizeOf(planned.id).largeSlots,
         leaves: planned.leaves === true,
       });
     });
@@ -92,9 +111,55 @@ export class ClusterSharding {
       movesFromMs: sharding.isOpen ? 0 : sharding.movesFromMs,
       // Who has left the cluster may stand in the plan until that changes.
       drained: (plan.drained ?? []).filter((id) => members.includes(id)),
-      copies: plan.copies ?? 0,
+      copies: this.copies === Infinity ? 0 : this.copies,
+      comingCopies: plan.shards.reduce((sum, shard) => sum + this.#comingCopies(shard), 0),
+      leftMs: balancing.progress.leftMs,
+      capacities: members.flatMap((id) => this.#capacityOf(id)),
       shards: states,
     };
+  }
+
+  /** A copy has arrived when it votes; of an even number one never does. */
+  #comingCopies({ id, nodes = [] }: PlannedShard): number {
+    const { shards, farShards, siteOf } = this.#cluster.node;
+    const wanted = nodes.filter((node) => siteOf(node).isReplica !== true);
+    const { voters = [] } = farShards.byId.get(id)?.news ?? shards.get(id)?.replica.raft.conf ?? {};
+    const there = wanted.filter((node) => voters.includes(node)).length;
+    return wanted.length === 0 ? 0 : Math.max(0, votersWanted(wanted.length) - there);
+  }
+
+  #capacityOf(nodeId: number): CapacityReport[] {
+    const capacity = this.#cluster.node.figures.capacityOf(nodeId);
+    if (capacity === undefined) return [];
+    const { bytes, heldBytes, leftMs } = capacity;
+    return [{ nodeId, bytes, heldBytes, leftMs: leftMs || null, isFilling: isFilling(capacity) }];
+  }
+
+  /** Machines that have each shard, if there are so many; `Infinity`: all. */
+  get copies(): number {
+    const { sharding, shardSet } = this.#cluster.node;
+    // Below its level the setting does nothing; a node that has just started knows no level yet.
+    const isInForce = sharding.mayShare || this.#level === 1;
+    return (isInForce ? sharding.copies : null) ?? shardSet.plan.copies ?? Infinity;
+  }
+
+  set copies(copies: number) {
+    this.#cluster.node.sharding.copies = copies;
+  }
+
+  /** What a cluster from before the setting keeps; null: this node has no such setting. */
+  earlierCopies(): number | null {
+    const { sharding, shardSet } = this.#cluster.node;
+    return sharding.copies === null ? null : (shardSet.plan.copies ?? Infinity);
+  }
+
+  /** The setting `capacity`, in bytes. */
+  get capacityBytes(): number {
+    return this.#cluster.node.shardSet.capacity.givenBytes;
+  }
+
+  set capacityBytes(bytes: number) {
+    this.#cluster.node.shardSet.capacity.givenBytes = bytes;
   }
 
   get balance(): BalanceReport["balance"] {
@@ -126,6 +191,7 @@ export class ClusterSharding {
    */
   async change(wish: ShardingWish, isTrial: boolean): Promise<string> {
     this.#requireLevel("nodeId" in wish ? MOVING_SLOTS : ONE_TRUTH);
+    if (wish.kind === "copies") this.#requireLevel(SHARED_OUT);
     const { sharding, shardSet } = this.#cluster.node;
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
@@ -138,11 +204,13 @@ export class ClusterSharding {
           : birthRefusal(node, plan, changed);
       if (reason !== null) return `ERR ${reason}`;
       effect = "nodeId" in wish ? this.#effectOnNode(wish) : this.#effectOf(plan, changed);
+      if (wish.kind === "copies") effect = `${this.#effectOnRoom(changed)}; ${effect}`;
+      if (wish.kind === "copies" || "nodeId" in wish) return changed;
       // What somebody wants stays, whatever the balancer thinks of it.
       return { ...changed, isOwn: false };
     };
     if (isTrial) {
-      const changed = update(shardSet.plan);
+      const changed = update(sharding.withCopies(shardSet.plan));
       if (typeof changed === "string") throw new DbError("REFUSED", changed);
       return effect;
     }
@@ -183,6 +251,11 @@ export class ClusterSharding {
     const { voters } = this.#cluster.node.system.replica.raft.conf;
     const staying = plan.shards.filter(({ leaves }) => leaves !== true);
     if ("nodeId" in wish) return this.#emptied(wish, plan);
+    if (wish.kind === "copies") {
+      const { sharding, balancing } = this.#cluster.node;
+      const view = balancing.sizeView(sharding.withCopies(plan, wish.copies));
+      return hasSpareHosts(view) ? sharedOut(view) : view.plan;
+    }
     if (wish.kind === "add") {
       if (plan.shards.length + wish.count <= SHARDS_MAX)
         return withNewShards(plan, wish.count, voters);
@@ -224,20 +297,28 @@ export class ClusterSharding {
     return `others lead the ${counted(led, "shard")} of ${name}, and ${copies}`;
   }
 
+  #effectOnRoom(plan: ShardPlan): string {
+    const { node } = this.#cluster;
+    const { shards } = placeCopies(plan, node.members(), node.shardSet.plan.lastId, node.siteOf);
+    const nodes = shards.at(-1)!.nodes?.filter((id) => node.siteOf(id).isReplica !== true);
+    if (nodes === undefined) return "each machine has all data";
+    const spare = (votersWanted(nodes.length) - 1) / 2;
+    const loss = spare === 0 ? "none may fail" : `any ${spare === 1 ? "one" : spare} may fail`;
+    return `each key is on ${counted(nodes.length, "machine")}, and ${loss}`;
+  }
+
   #effectOf(before: ShardPlan, after: ShardPlan): string {
     const present = this.#owners();
-    const moving = new Map<number, number>();
+    const [moving, owned] = [new Map<number, number>(), new Map<number, number>()];
     for (const [slot, owner] of plannedOwners(after).entries()) {
       const from = present[slot]!;
+      owned.set(from, (owned.get(from) ?? 0) + 1);
       if (from !== owner) moving.set(from, (moving.get(from) ?? 0) + 1);
     }
     let [slots, bytes] = [0, 0];
     for (const [id, count] of moving) {
-      const shard = this.#cluster.node.shards.get(id);
       slots += count;
-      if (shard === undefined) continue;
-      const { ownership } = shard.replica.applier.keyspace;
-      bytes += (shard.memory.dataBytes * count) / Math.max(1, ownership.count);
+      bytes += (this.#cluster.node.figures.sizeOf(id).bytes * count) / owned.get(id)!;
     }
     const leaving = after.shards.filter(({ leaves }) => leaves === true).length;
     const made = after.lastId - before.lastId;
@@ -280,5 +361,5 @@ function factsOf(shard: Shard | undefined, { id, voters }: PlannedShard): Facts 
     keys += applier.keyspace.size(database);
   }
   const voterIds = raft.conf.voters.toSorted((left, right) => left - right);
-  return { id, leaderId: raft.leader, voterIds, keys, bytes: shard.memory.dataBytes };
+  return { id, leaderId: raft.leader, voterIds, keys, bytes: Math.round(shard.memory.storedBytes) };
 }

@@ -22,6 +22,7 @@ const MESSAGES: readonly PeerMessage[] = [
     isLogFull: false,
     isDiskFull: false,
     usage: undefined,
+    capacity: undefined,
     address: undefined,
     release: "",
     lags: [],

@@ -94,6 +94,7 @@ describe.each<{ network: string; make: () => Harness }>([
       maxMemoryBytes: 0,
       isLogFull: false,
       usage: undefined,
+      capacity: undefined,
       isBusy: true,
       isDiskFull: false,
       statelessShards: [],

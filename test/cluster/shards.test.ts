@@ -110,6 +110,7 @@ test("a slot that is too large stays until it is smaller, and all others go", as
   const list = async (): Promise<number[]> =>
     slotCounts(JSON.parse(await shardTool(port, "list --json")) as Division);
   expect(await list()).toEqual([4097, 4095, 4096, 4096]);
+  expect(await tool(port, "status")).toMatch(/too large to move: its largest key is "\{big\}:\d+"/);
   await server.with((connection) => connection.call("DEL", ...names.slice(1)));
   await expect.poll(list, { timeout: 60_000 }).toEqual([4096, 4096, 4096, 4096]);
 });

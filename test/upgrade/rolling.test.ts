@@ -158,6 +158,8 @@ describe.each(RELEASES)("from %s", (release) => {
       await load.more(100);
       await load.stop();
       await verify(cluster, load);
+      // Nobody has agreed to fewer.
+      expect(await cluster.ask(1, "CONFIG", "GET", "copies")).toContain('"all"');
       // From here on an old node is kept out, and harms nobody.
       await cluster.nodes[2]!.program.terminate();
       cluster.command = old!;

@@ -2,7 +2,7 @@
 // fewer.
 import { useState } from "preact/hooks";
 import { ask } from "../api.ts";
-import { count, many, size } from "../format.ts";
+import { count, many, size, span } from "../format.ts";
 import { Balance } from "./balance.tsx";
 import { Confirm } from "./dialog.tsx";
 import { type Effect, ShowEffect } from "./effect.tsx";
@@ -28,6 +28,7 @@ export function Division() {
         </button>
       </header>
       <Show loaded={loaded}>{(data) => <ShardRows {...data} />}</Show>
+      {loaded.data && <Shares {...loaded.data} />}
       <Balance />
       {isOpen && (
         <SpreadDialog present={loaded.data?.shards.length ?? 1} onClose={() => setOpen(false)} />
@@ -36,7 +37,7 @@ export function Division() {
   );
 }
 
-function ShardRows({ movesFromMs, shards }: DivisionReport) {
+function ShardRows({ movesFromMs, shards, leftMs }: DivisionReport) {
   const left = shards.reduce((sum, { comingSlots }) => sum + comingSlots, 0);
   return (
     <>
@@ -73,6 +74,28 @@ function ShardRows({ movesFromMs, shards }: DivisionReport) {
         </table>
       </div>
       {left > 0 && movesFromMs !== 0 && <p class="hint">{waitText(movesFromMs)}</p>}
+      {leftMs !== null && <p class="hint">Slots move for about {span(leftMs / 1000)} more.</p>}
+    </>
+  );
+}
+
+/** On how many machines a key is, and what each node holds of what it can. */
+function Shares({ copies, comingCopies, capacities }: DivisionReport) {
+  const coming = comingCopies === 0 ? "" : ` On their way: ${count(comingCopies)}.`;
+  return (
+    <>
+      <p class="hint">
+        {copies === 0
+          ? "Copies: each machine has all data."
+          : `Copies: each key is on ${many(copies, "machine")}, where there are so many.`}
+        {coming}
+      </p>
+      {capacities.map(({ nodeId, heldBytes, bytes, leftMs, isFilling }) => (
+        <p class={isFilling ? "hint bad" : "hint"} key={nodeId}>
+          Node {nodeId} holds {size(heldBytes)} of {size(bytes)}
+          {leftMs === null ? "." : `; at the present rate it is full in ${span(leftMs / 1000)}.`}
+        </p>
+      ))}
     </>
   );
 }

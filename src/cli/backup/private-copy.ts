@@ -13,7 +13,7 @@ import { keepAlive } from "../../platform/system/process-hold.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import { NullReply } from "../../resp/reply.ts";
-import { SETTINGS_NAME } from "../../server/config/shared-settings.ts";
+import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
 import { LocalClient, OWNER } from "../../server/local-client.ts";
 import type { Progress } from "../progress.ts";
 import { restoreHost } from "./shelf.ts";

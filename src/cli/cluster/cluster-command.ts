@@ -1,4 +1,4 @@
-// `kvorum cluster`: a cluster follows another one, and becomes one of its own again.
+// `kvorum cluster`: its copies; a cluster follows another one, and becomes one of its own again.
 import { setTimeout as pause } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
@@ -17,6 +17,7 @@ import {
 import { Progress } from "../progress.ts";
 import { ask, readInfo } from "../replies.ts";
 import { ageText, followingWords } from "./following-words.ts";
+import { addCopiesCommand } from "./shard-command.ts";
 
 const FOLLOW_EXAMPLES = `
 The cluster at -h must be empty. Its nodes copy all keys of the source and then
@@ -55,7 +56,8 @@ type PromoteFlags = ConnectFlags & ActFlags & { readonly force: boolean };
 
 /** Adds the subcommands. */
 export function addClusterCommand(program: Command): void {
-  const cluster = program.command("cluster").summary("follow a cluster in another region; promote");
+  const cluster = program.command("cluster").summary("copies of its data; follow another; promote");
+  addCopiesCommand(cluster);
   const follow = cluster
     .command("follow")
     .summary("make an empty cluster a copy of another one that stays up to date")

@@ -1,6 +1,6 @@
 // `kvorum shard`: how a cluster is divided. Any node is asked, and the command waits until the
 // cluster is as wanted, or says why it does not become so.
-import { type Command, InvalidArgumentError } from "commander";
+import { Argument, type Command, InvalidArgumentError } from "commander";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { readShards, shardsText, changeShards, adviceText, readAdvice } from "./shard-facts.ts";
@@ -33,13 +33,26 @@ Examples:
   kvorum shard spread 4 --yes --no-wait --json`;
 
 const PLAN_ABOUT = `
-A cluster divides itself when one node works at its limit and others have room,
-evens out shards whose work differs, and joins them again after an hour of
-calm. The setting balance says whether it may: on, advise (say it only) or off.
+A cluster divides itself when it has more machines than copies, or when one node
+works at its limit and others have room. It evens out work and data, and joins
+shards again after an hour of calm. The setting balance says whether it may: on,
+advise (say it only) or off.
 
 Examples:
   kvorum shard plan
   kvorum cli config set balance advise`;
+
+const COPIES_ABOUT = `
+With more machines than copies each holds a part of the data, by what it can
+hold, and every new one brings room. Of 3 copies any one machine may fail, of 5
+any two. A new cluster has 3; one from an earlier release keeps what it had.
+
+It returns when the slots have moved; kvorum status tells of copies that are
+still on their way.
+
+Examples:
+  kvorum cluster copies 3 --dry-run
+  kvorum cluster copies all`;
 
 type ShardFlags = ConnectFlags & ActFlags & { readonly wait: boolean };
 
@@ -92,6 +105,15 @@ export function addShardCommand(program: Command): void {
     .argument("<id>", "its number in kvorum shard list", readNumber)
     .addHelpText("after", "\nExamples:\n  kvorum shard remove 3 --dry-run\n  kvorum shard remove 3")
     .action((id: number, flags: ShardFlags) => act(flags, ["REMOVE", `${id}`], removeWish(id)));
+}
+
+/** Adds `copies` to `kvorum cluster`. */
+export function addCopiesCommand(cluster: Command): void {
+  actOf(cluster, "copies")
+    .summary("say on how many machines each key is, and share the data out")
+    .addArgument(new Argument("<count>", "of machines").choices(["1", "3", "5", "all"]))
+    .addHelpText("after", COPIES_ABOUT)
+    .action((count: string, flags: ShardFlags) => act(flags, ["COPIES", count], () => null));
 }
 
 function actOf(shard: Command, name: string): Command {

@@ -97,7 +97,8 @@ function reasonAgainst(division: Division, stillMs: number): string | null {
     const slots = `${large.slice(0, 5).join(", ")}${large.length > 5 ? ", ..." : ""}`;
     return (
       `all is done but for slots with more than ${limitText(limits.slotBytesMax)}: ` +
-      `they stay where they are, and go when they are smaller: ${slots}`
+      `they stay where they are, and go when they are smaller: ${slots}; ` +
+      "kvorum status names their keys"
     );
   }
   if (stillMs < STILL_MS_MAX) return null;

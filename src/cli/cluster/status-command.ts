@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { askCluster } from "./cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
+import { largeKeyWords } from "./large-keys.ts";
 import { isServing, statusJson, statusText } from "./status-text.ts";
 
 const EXAMPLES = `
@@ -22,6 +23,8 @@ export function addStatusCommand(program: Command): void {
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const status = await askCluster(addressOf(flags));
       process.stdout.write(`${flags.json ? statusJson(status) : statusText(status)}\n`);
+      const large = flags.json ? [] : await largeKeyWords(addressOf(flags), status);
+      for (const line of large) process.stdout.write(`  ${line}\n`);
       process.exitCode = isServing(status) ? 0 : 1;
     });
 }

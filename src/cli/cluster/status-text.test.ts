@@ -451,3 +451,19 @@ test("the scrub has one line, which says who is late", () => {
     /\n {2}scrub of values on disk: node 2 at 25 %, node 3 at 25 % \(.+ late\)/,
   );
 });
+
+test("of five machines with three copies only one may fail, whatever the first shard bears", () => {
+  const calm = { comingSlots: 0, comingCopies: 0, leftMs: null, largeSlots: [], capacities: [] };
+  const voterSets = [
+    [1, 2, 3],
+    [3, 4, 5],
+  ];
+  const sharing = { ...calm, copies: 3, balance: "on", voterSets } as const;
+  const leader = node(1, "leader", { voters: 5, hosts: 5, sharing });
+  const others = [2, 3, 4].map((id) => node(id, "follower"));
+  expect(adviceOn(cluster(leader, ...others, node(5, "follower")))).toEqual([
+    "healthy: 3 voters: any one of them may fail",
+    "3 copies of each key on 5 machines",
+  ]);
+  expect(adviceOn(cluster(leader, ...others, down(5)))[0]).toContain("the next loss stops writes");
+});

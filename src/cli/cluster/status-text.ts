@@ -3,6 +3,7 @@ import type { BackupReport, FollowingReport, StatusReport } from "../../server/r
 import { type AskedNode, startWords } from "./cluster-status.ts";
 import { followingWords } from "./following-words.ts";
 import { damageWords, scrubWords } from "./scrub-words.ts";
+import { sharingWords } from "./sharing-words.ts";
 import { durationText, transferWords, uniqueTransfers } from "./transfer-words.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, lagText, textTable } from "../text-table.ts";
@@ -174,14 +175,10 @@ export function adviceOn(nodes: Cluster): string[] {
   }
   const { voters } = leader;
   const behind = behindNodes(nodes, leader);
-  const behindVoters =
-    behind.filter((report) => votes(report, leader)).length +
-    behindHeard(nodes, leader).filter((id) => seenBy(leader, id)!.isVoter).length;
-  const lost = lostVoters(nodes, voters);
   const failover =
     voters === 1
       ? singleVoterWords(count, leader.hosts)
-      : failoverWords(voters, lost, behindVoters);
+      : failoverWords(weakestVoters(nodes, leader, behind));
   const first = isHealthy(nodes) ? `healthy: ${failover}` : failover;
   const transfers = uniqueTransfers(nodes.flatMap(({ report }) => report?.transfers ?? []));
   const waiting = behind.filter(({ nodeId }) => transfers.every(({ to }) => to !== nodeId));
@@ -191,6 +188,7 @@ export function adviceOn(nodes: Cluster): string[] {
     ...damageWords(nodes),
     ...shardWords(leader),
     first,
+    ...sharingWords(leader.sharing, leader.hosts),
     ...reachWords(down),
     ...silent.filter(({ isHeard }) => isHeard).map(unreachedWords),
     ...nodes.flatMap(roomWords),
@@ -259,9 +257,40 @@ function singleVoterWords(count: number, hosts: number): string {
   return `no failover yet: ${count} nodes, learners are catching up`;
 }
 
-function failoverWords(voters: number, down: number, behind: number): string {
+/** How many vote in a shard, and how many of them could not take over. */
+type Votes = Readonly<Record<"voters" | "down" | "behind", number>>;
+
+function spareOf({ voters, down, behind }: Votes): number {
+  return Math.floor((voters - 1) / 2) - down - behind;
+}
+
+/** Of the shard that can lose the fewest: the first one often has more votes than the others. */
+function weakestVoters(nodes: Cluster, leader: StatusReport, late: readonly StatusReport[]): Votes {
+  const { voters, sharing } = leader;
+  const heardLate = behindHeard(nodes, leader);
+  const lateVoters =
+    late.filter((report) => votes(report, leader)).length +
+    heardLate.filter((id) => seenBy(leader, id)!.isVoter).length;
+  const lateIds = new Set([...late.map(({ nodeId }) => nodeId), ...heardLate]);
+  const up = new Set(
+    nodes.flatMap(({ report, isHeard, nodeId }) => (report || isHeard ? [nodeId] : [])),
+  );
+  const others = (sharing?.voterSets ?? []).map((ids) => ({
+    voters: ids.length,
+    down: ids.filter((id) => !up.has(id)).length,
+    behind: ids.filter((id) => lateIds.has(id)).length,
+  }));
+  const first = { voters, down: lostVoters(nodes, voters), behind: lateVoters };
+  return others.reduce(
+    (weakest, each) => (spareOf(each) < spareOf(weakest) ? each : weakest),
+    first,
+  );
+}
+
+function failoverWords({ voters, down, behind }: Votes): string {
+  if (voters === 1) return "some keys are on one machine alone: they are away when that is";
   const tolerated = Math.floor((voters - 1) / 2);
-  const left = tolerated - down - behind;
+  const left = spareOf({ voters, down, behind });
   const whole = `${voters} voters: any ${tolerated === 1 ? "one" : tolerated} of them may fail`;
   if (down + behind === 0) return whole;
   if (down > tolerated) return `${voters} voters, and ${down} of them do not answer: writes wait`;
@@ -373,6 +402,7 @@ export function statusJson(nodes: Cluster): string {
     advice: adviceOn(nodes),
     backups: backupsOf(nodes) ?? [],
     following: followingOf(nodes),
+    sharing: leader?.sharing ?? null,
     nodes: nodes.map((node) => nodeJson(node, leader)),
     ...(leader === null || leader.shards.length === 0 ? {} : { shards: leader.shards }),
   };
@@ -383,7 +413,7 @@ function nodeJson(node: AskedNode, leader: StatusReport | null): object {
   const { address, name, nodeId, zone, report, failure, start, isHeard } = node;
   const who = { address, name, nodeId, zone, online: report !== null || isHeard };
   if (report === null) return { ...who, failure, start, lag: null, lagBytes: null, lagMs: null };
-  const { peerTls: _a, nodes: _b, shards: _c, backups: _d, ...facts } = report;
+  const { peerTls: _a, nodes: _b, shards: _c, backups: _d, sharing: _e, ...facts } = report;
   const lag = leader === null ? null : Math.max(0, leader.lastIndex - report.appliedIndex);
   const { lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
   return { ...who, ...facts, lag, lagBytes, lagMs };

@@ -1,5 +1,5 @@
 // How many threads have the sockets of a node.
-import { availableParallelism } from "node:os";
+import { usableCores } from "../../platform/system/cores.ts";
 
 /** From that release of Node.js on the system can spread connections over several threads. */
 const [MAJOR, MINOR] = [22, 12];
@@ -20,7 +20,7 @@ export function ioThreadsMax(
 
 /** What a node has where nobody says: half of the cores beyond those that it needs itself. */
 export function usualIoThreads(
-  cores: number = availableParallelism(),
+  cores: number = usableCores(),
   version: string = process.versions.node,
 ): number {
   if (cores <= BUSY_CORES) return 0;

@@ -26,6 +26,7 @@ interface Situation {
   readonly busy?: readonly number[];
   readonly demand?: Demand;
   readonly machines?: readonly string[];
+  readonly cores?: number;
   readonly isMapped?: boolean;
   readonly hasWorkers?: boolean;
 }
@@ -35,6 +36,7 @@ function judge({
   busy = [900, 100, 100],
   demand = EVEN,
   machines = [],
+  cores = 0,
   isMapped = true,
   hasWorkers = false,
 }: Situation): Advice | string {
@@ -42,6 +44,7 @@ function judge({
     id: place + 1,
     busyPermille,
     machine: machines[place] ?? `${place}`,
+    cores,
     commands: place === 0 ? 1000 : 0,
     isMapped,
   }));
@@ -64,8 +67,14 @@ test.each([
   expect(judge({ busy })).toBe(why);
 });
 
-test("nodes of one machine have no room for each other", () => {
-  expect(judge({ machines: ["a", "a", "a"] })).toContain("no other machine has room");
+test("nodes of one machine have room for each other as far as its cores go", () => {
+  const machines = ["a", "a", "a"];
+  expect(judge({ machines })).toContain("no other machine has room");
+  expect(judge({ machines, cores: 2 })).toContain("no other machine has room");
+  expect(judge({ machines, cores: 4 })).toMatchObject({ kind: "divide" });
+  const beside = { machines: ["a", "b", "b"], busy: [900, 400, 400] };
+  expect(judge({ ...beside, cores: 1 })).toContain("no other machine has room");
+  expect(judge({ ...beside, cores: 2 })).toMatchObject({ kind: "divide" });
 });
 
 test("clients that know one node gain nothing by others", () => {

@@ -1,16 +1,16 @@
 // What would make a cluster work better: more shards, other slots in them, or fewer. A pure
 // function of the plan and of what the nodes tell, so that its judgement can be tested as tables.
 import { invariant } from "../../base/invariant.ts";
-import { SLOT_COUNT } from "../../base/slot.ts";
-import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import {
   plannedOwners,
   type ShardPlan,
+  slotsPlanned,
   spreadPlan,
   withNewShards,
   withOwners,
 } from "../sharding/shard-plan.ts";
-import { evenSlots, workOf } from "./even-slots.ts";
+import { evenSlots, weightsOf, workOf } from "./even-slots.ts";
+import { handedOut, sharersBesideFirst } from "./sizes.ts";
 
 /** A node works at its limit from here on, in thousandths of its time. */
 const BUSY_PERMILLE = 750;
@@ -30,16 +30,18 @@ const ENTRANCE_PART_MAX = 0.6;
 /** Work of the busiest shard against the mean that is worth a change, and what it must bring. */
 const UNEVEN = 1.3;
 const GAIN_MIN = 0.1;
-/** Slots nobody asks for count, too, as a part of the mean: they may be asked for tomorrow. */
-const IDLE_WEIGHT = 0.2;
+/** Thousandths of a core that a machine must have left: at the busy one clients need some, too. */
+const SPARE_PERMILLE = 500;
+const SPARE_BESIDE_BUSY_PERMILLE = 1_500;
 
 /** What a node tells of itself. */
 export interface NodeFigures {
   readonly id: number;
   /** Of the time of its loop, in thousandths. */
   readonly busyPermille: number;
-  /** Nodes of one machine share its processors: none has room for another. */
+  /** Nodes of one machine share its cores; 0 of them: it does not tell how many. */
   readonly machine: string;
+  readonly cores: number;
   /** Of its clients, a second. */
   readonly commands: number;
   /** Its clients know where slots are, and go there. */
@@ -69,9 +71,11 @@ export interface Demand {
 
 /** What would be better, and why. */
 export interface Advice {
-  readonly kind: "workers" | "divide" | "even" | "join";
+  readonly kind: "workers" | "divide" | "even" | "join" | "grow" | "fit" | "relieve" | "split";
   readonly reason: string;
   readonly plan: ShardPlan;
+  /** Writes may soon be refused without it. */
+  readonly isUrgent?: boolean;
 }
 
 /** What there is to do; a text when that is nothing: why. */
@@ -89,7 +93,8 @@ export function adviceFor(view: BalanceView): Advice | string {
   }
   const busiest = busiestOf(nodes);
   const isUndivided = present === 1;
-  if (busiest.busyPermille < CALM_PERMILLE && !isUndivided && plan.isOwn === true) {
+  const mayJoin = !isUndivided && plan.isOwn === true && !hasPlacedCopies(plan);
+  if (busiest.busyPermille < CALM_PERMILLE && mayJoin) {
     const reason = `no node has been busy more than ${percent(busiest.busyPermille)} of its time`;
     return { kind: "join", reason, plan: { ...spreadPlan(plan, 1, view.voters), isOwn: true } };
   }
@@ -105,13 +110,7 @@ function dividedForWorkers(view: BalanceView, present: number): Advice | null {
   const isFresh = plan.shards.length === 1 || plan.isOwn === true;
   if (!isFresh || present >= nodes.length) return null;
   const grown = withNewShards(plan, nodes.length - present, voters);
-  const sharers = sharersOf({ plan: grown, hasWorkers: true });
-  invariant(sharers.length > 0, "slots that leave the first shard have another to go to");
-  const owners = plannedOwners(grown);
-  const homeless = [...owners.keys()].filter((slot) => !sharers.includes(owners[slot]!));
-  for (const [place, slot] of homeless.entries()) {
-    owners[slot] = sharers[Math.floor((place * sharers.length) / homeless.length)]!;
-  }
+  const owners = handedOut(plannedOwners(grown), sharersBesideFirst(grown));
   const next = { ...withOwners(grown, owners), isOwn: true };
   const reason = `${nodes.length} nodes share hosts, so that all cores work`;
   return {
@@ -125,9 +124,7 @@ function divided(view: BalanceView, busiest: NodeFigures, present: number): Advi
   const { plan, nodes, voters } = view;
   const busy = `node ${busiest.id} is busy ${percent(busiest.busyPermille)} of its time`;
   if (busiest.busyPermille < BUSY_PERMILLE) return `${busy}: that is no reason to divide`;
-  const calm = nodes.filter(
-    ({ busyPermille, machine }) => busyPermille < ROOM_PERMILLE && machine !== busiest.machine,
-  ).length;
+  const calm = nodes.filter((node) => hasRoom(node, busiest, nodes)).length;
   if (calm === 0) return `${busy}, and no other machine has room`;
   const commands = nodes.reduce((sum, node) => sum + node.commands, 0);
   if (!busiest.isMapped && busiest.commands > commands * ENTRANCE_PART_MAX) {
@@ -147,6 +144,16 @@ function divided(view: BalanceView, busiest: NodeFigures, present: number): Advi
     reason,
     plan: { ...spread({ ...view, plan: grown }, loads), isOwn: true },
   };
+}
+
+/** Whether a node, and its machine, could do more. */
+function hasRoom(node: NodeFigures, busiest: NodeFigures, nodes: readonly NodeFigures[]): boolean {
+  if (node.busyPermille >= ROOM_PERMILLE) return false;
+  const isBesideBusy = node.machine === busiest.machine;
+  if (node.cores === 0) return !isBesideBusy;
+  const there = nodes.filter(({ machine }) => machine === node.machine);
+  const spare = there.reduce((left, { busyPermille }) => left - busyPermille, node.cores * 1000);
+  return spare >= (isBesideBusy ? SPARE_BESIDE_BUSY_PERMILLE : SPARE_PERMILLE);
 }
 
 function evened(view: BalanceView, busiest: NodeFigures): Advice | string {
@@ -181,22 +188,22 @@ type Division = Pick<BalanceView, "plan" | "hasWorkers">;
 
 /**
  * The shards that have slots. All nodes have the first one: where some of them share a host, its
- * slots would cost all of them memory and time, so that it has none there.
+ * slots would cost all of them memory and time, so that it has none there. Nor does it get any back
+ * while other shards are at fewer nodes.
  */
-function sharersOf({ plan: { shards }, hasWorkers }: Division): number[] {
-  const staying = shards.filter(({ leaves }) => leaves !== true).map(({ id }) => id);
-  return hasWorkers ? staying.filter((id) => id !== FIRST_SHARD) : staying;
+function sharersOf({ plan, hasWorkers }: Division): number[] {
+  const first = plan.shards[0]!;
+  const isApart = hasWorkers || (hasPlacedCopies(plan) && slotsPlanned(first) === 0);
+  return isApart ? sharersBesideFirst(plan) : [first.id, ...sharersBesideFirst(plan)];
+}
+
+function hasPlacedCopies({ shards }: ShardPlan): boolean {
+  return shards.some(({ nodes }) => nodes !== undefined);
 }
 
 function busiestOf(nodes: readonly NodeFigures[]): NodeFigures {
   invariant(nodes.length > 0, "work is judged only where a node is up");
   return nodes.reduce((most, node) => (node.busyPermille > most.busyPermille ? node : most));
-}
-
-function weightsOf(loads: Float64Array): Float64Array {
-  const mean = loads.reduce((sum, load) => sum + load, 0) / SLOT_COUNT;
-  const idle = mean === 0 ? 1 : mean * IDLE_WEIGHT;
-  return loads.map((load) => load + idle);
 }
 
 function percent(permille: number): string {

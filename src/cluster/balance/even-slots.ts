@@ -8,6 +8,8 @@ const TOLERANCE = 0.04;
 const PIECE_MIN = 0.01;
 /** What a piece of slots costs against what it leaves uneven. */
 const COST_OF_SLOTS = 0.2;
+/** Slots nobody asks for count, too, as a part of the mean: they may be asked for tomorrow. */
+const IDLE_WEIGHT = 0.2;
 
 /** A shard while slots are given away. */
 interface Part {
@@ -55,6 +57,13 @@ export function evenSlots(
   const result = owners.slice();
   for (const { id, slots } of parts) for (const slot of slots) result[slot] = id;
   return result;
+}
+
+/** What slots count for that have so much work, or so many bytes. */
+export function weightsOf(loads: Float64Array): Float64Array {
+  const mean = loads.reduce((sum, load) => sum + load, 0) / loads.length;
+  const idle = mean === 0 ? 1 : mean * IDLE_WEIGHT;
+  return loads.map((load) => load + idle);
 }
 
 /** The slots and the work of each shard. */

@@ -1,8 +1,10 @@
 // What nodes that work tell each other of it. All hear it, so that each can say what the balancer
 // would do.
 import { SLOT_COUNT } from "../../base/slot.ts";
+import type { NodeCapacity } from "../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../transport/peer-message.ts";
 import type { Demand, NodeFigures } from "./balancer.ts";
+import type { ShardSize } from "./sizes.ts";
 import { addRates, SlotLoads, type SlotRates } from "./slot-loads.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -105,17 +107,35 @@ export class Figures {
     const { nodeId } = this.#node.identity;
     const up = this.#node.members().filter((id) => id === nodeId || this.#node.versionOf(id) !== 0);
     return up.map((id) => {
-      const machine = this.machineOf(id);
+      const [machine, cores] = [this.machineOf(id), this.capacityOf(id)?.cores ?? 0];
       if (id === nodeId) {
         const { busyPermille, loads } = this;
         const { isMapped, commands } = loads;
-        return { id, machine, busyPermille, isMapped, commands };
+        return { id, machine, cores, busyPermille, isMapped, commands };
       }
       const heard = this.#fresh(id);
-      if (heard === null) return { id, machine, busyPermille: 0, isMapped: false, commands: 0 };
+      if (heard === null)
+        return { id, machine, cores, busyPermille: 0, isMapped: false, commands: 0 };
       const { busyPermille, isMapped, rates } = heard;
-      return { id, machine, busyPermille, isMapped, commands: rates.commands };
+      return { id, machine, cores, busyPermille, isMapped, commands: rates.commands };
     });
+  }
+
+  /** Of any member; undefined: it has not told that of late. */
+  capacityOf(id: number): NodeCapacity | undefined {
+    const { identity, shardSet, heartbeats } = this.#node;
+    return id === identity.nodeId ? shardSet.capacity.now : heartbeats.capacityOf(id);
+  }
+
+  /** By the word of its leader, or by the copy here. */
+  sizeOf(id: number): ShardSize & { readonly largeSlots: readonly number[] } {
+    const { shards, farShards, sharding } = this.#node;
+    const news = farShards.byId.get(id)?.news;
+    if (news) return news;
+    const shard = shards.get(id);
+    if (shard === undefined) return { bytes: 0, addressedPermille: 0, largeSlots: [] };
+    const { storedBytes: bytes, addressedPermille } = shard.memory;
+    return { bytes, addressedPermille, largeSlots: sharding.giverOf(shard).stuck };
   }
 
   /** What the clients of all nodes ask for. */

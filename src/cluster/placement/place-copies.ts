@@ -1,12 +1,52 @@
-// Which nodes have copies of which shards: even numbers, and as little moving as possible. A pure
-// function of the plan and the members.
+// Which nodes have copies of which shards: as many as fit what each can hold, and as little moving
+// as possible. A pure function of the plan and the members.
 import { invariant } from "../../base/invariant.ts";
 import { FIRST_SHARD } from "../../keyspace/ownership.ts";
 import type { PlannedShard, ShardPlan } from "../sharding/shard-plan.ts";
 import { unknownSite, chooseApart, closeness, countHosts, type SiteOf } from "./sites.ts";
 
+/** Of a node of which the plan says nothing. */
+export const USUAL_WEIGHT = 100;
+
 /** A shard's nodes while they are chosen. */
-type Places = Map<number, number[]>;
+type Chosen = number[];
+
+/** Who has which copies while they are chosen. */
+class Holdings {
+  readonly nodes: readonly number[];
+  readonly siteOf: SiteOf;
+  readonly #held: ReadonlyMap<number, Set<Chosen>>;
+  readonly #weights: ReadonlyMap<number, number>;
+  /** The shards in the plan's order: it decides between equal moves. */
+  readonly #order: ReadonlyMap<Chosen, number>;
+
+  constructor(plan: ShardPlan, all: readonly Chosen[], nodes: readonly number[], siteOf: SiteOf) {
+    this.nodes = nodes;
+    this.siteOf = siteOf;
+    this.#held = new Map(nodes.map((id) => [id, new Set()]));
+    this.#weights = new Map(plan.weights);
+    this.#order = new Map(all.map((chosen, place) => [chosen, place]));
+    for (const chosen of all) for (const id of chosen) this.#held.get(id)!.add(chosen);
+  }
+
+  /** How full a node is, with so many copies more. */
+  loadOf(id: number, more: number): number {
+    return (this.#held.get(id)!.size + more) / (this.#weights.get(id) ?? USUAL_WEIGHT);
+  }
+
+  at(id: number): Chosen[] {
+    const order = this.#order;
+    return [...this.#held.get(id)!].toSorted((left, right) => order.get(left)! - order.get(right)!);
+  }
+
+  /** A node gets a copy of a shard, instead of who stands at that place. */
+  put(chosen: Chosen, place: number, id: number): void {
+    invariant(!chosen.includes(id), "a copy goes to who has none");
+    if (place < chosen.length) this.#held.get(chosen[place]!)!.delete(chosen);
+    chosen[place] = id;
+    this.#held.get(id)!.add(chosen);
+  }
+}
 
 /** Who may have copies: no node that is emptied, and none that is lost where others suffice. */
 export function takersOf(
@@ -42,7 +82,7 @@ export function placeCopies(
   if (copies + replicas.length === members.length)
     return { ...plan, shards: plan.shards.map(withoutNodes) };
   const others = plan.shards.filter(({ id }) => id !== FIRST_SHARD);
-  const places: Places = new Map(
+  const places = new Map<number, Chosen>(
     others.map((shard) => {
       const kept = (shard.nodes ?? []).filter((id) => nodes.includes(id));
       const staying = chooseApart(kept, [], copies, siteOf);
@@ -50,11 +90,14 @@ export function placeCopies(
       return [shard.id, kept.filter((id) => staying.includes(id))];
     }),
   );
+  const holdings = new Holdings(plan, [...places.values()], nodes, siteOf);
   for (const chosen of places.values()) {
-    while (chosen.length < copies) chosen.push(bestTaker(chosen, places, nodes, siteOf));
-    partCopies(chosen, places, nodes, siteOf);
+    while (chosen.length < copies) {
+      holdings.put(chosen, chosen.length, bestTaker(chosen, chosen, holdings));
+    }
+    partCopies(chosen, holdings);
   }
-  evenCopies(places, nodes, siteOf);
+  while (evenOne(holdings));
   const shards = plan.shards.map((shard): PlannedShard => {
     const chosen = places.get(shard.id);
     if (chosen === undefined) return withoutNodes(shard);
@@ -69,39 +112,30 @@ export function placeCopies(
   return { ...plan, shards };
 }
 
-/** Who stands furthest from those who have a copy; of several, who has fewest. */
-function bestTaker(
-  chosen: readonly number[],
-  places: Places,
-  nodes: readonly number[],
-  siteOf: SiteOf,
-): number {
-  const counts = copiesAt(places, nodes);
-  const free = nodes.filter((id) => !chosen.includes(id));
-  invariant(free.length > 0, "there are never more copies than takers");
-  const cost = (id: number): number => closeness(id, chosen, siteOf);
-  return free.reduce((best, id) => {
-    const difference = cost(id) - cost(best) || counts.get(id)! - counts.get(best)!;
-    return difference < 0 ? id : best;
-  });
+/** Who has no copy yet, and stands furthest from these; of several, who would be least full. */
+function bestTaker(chosen: Chosen, others: readonly number[], holdings: Holdings): number {
+  let [best, leastCost, leastLoad] = [0, Infinity, Infinity];
+  for (const id of holdings.nodes) {
+    if (chosen.includes(id)) continue;
+    const [cost, load] = [closeness(id, others, holdings.siteOf), holdings.loadOf(id, 1)];
+    if (cost > leastCost || (cost === leastCost && load >= leastLoad)) continue;
+    [best, leastCost, leastLoad] = [id, cost, load];
+  }
+  invariant(best !== 0, "there are never more copies than takers");
+  return best;
 }
 
 /** Moves copies that would fail together as long as there is a better place. */
-function partCopies(
-  chosen: number[],
-  places: Places,
-  nodes: readonly number[],
-  siteOf: SiteOf,
-): void {
+function partCopies(chosen: Chosen, holdings: Holdings): void {
+  const { nodes, siteOf } = holdings;
   if (chosen.length === nodes.length) return;
   for (let at = 0; at < chosen.length; at++) {
     const others = chosen.filter((_, place) => place !== at);
     const cost = closeness(chosen[at]!, others, siteOf);
     if (cost === 0) continue;
-    const free = nodes.filter((id) => id !== chosen[at]);
-    const taker = bestTaker(others, places, free, siteOf);
+    const taker = bestTaker(chosen, others, holdings);
     if (closeness(taker, others, siteOf) >= cost) continue;
-    chosen[at] = taker;
+    holdings.put(chosen, at, taker);
     at = -1;
   }
 }
@@ -111,46 +145,29 @@ function withoutNodes({ nodes: _nodes, ...shard }: PlannedShard): PlannedShard {
 }
 
 /**
- * Moves single copies from who has most to who has least, until nobody has two more; but none to
+ * Moves one copy from who is fullest to who would then be less full than that one was; but not to
  * where it would stand closer to the others.
+ *
+ * @returns False: there is no such move.
  */
-function evenCopies(places: Places, nodes: readonly number[], siteOf: SiteOf): void {
-  for (;;) {
-    const move = evenMove(places, nodes, siteOf);
-    if (move === null) return;
-    invariant(
-      move.chosen.includes(move.from) && !move.chosen.includes(move.to),
-      "a copy moves from who has it to who has none",
-    );
-    move.chosen[move.chosen.indexOf(move.from)] = move.to;
-  }
-}
-
-function evenMove(
-  places: Places,
-  nodes: readonly number[],
-  siteOf: SiteOf,
-): { readonly chosen: number[]; readonly from: number; readonly to: number } | null {
-  const counts = copiesAt(places, nodes);
-  const rising = nodes.toSorted((left, right) => counts.get(left)! - counts.get(right)!);
-  const falling = nodes.toSorted((left, right) => counts.get(right)! - counts.get(left)!);
+function evenOne(holdings: Holdings): boolean {
+  const { nodes, siteOf } = holdings;
+  const rising = nodes.toSorted((a, b) => holdings.loadOf(a, 1) - holdings.loadOf(b, 1));
+  const falling = nodes.toSorted((a, b) => holdings.loadOf(b, 0) - holdings.loadOf(a, 0));
   for (const from of falling) {
-    for (const to of rising) {
-      if (counts.get(from)! - counts.get(to)! < 2) break;
-      for (const chosen of places.values()) {
-        if (!chosen.includes(from) || chosen.includes(to)) continue;
+    const takers = rising.filter((to) => holdings.loadOf(to, 1) < holdings.loadOf(from, 0));
+    if (takers.length === 0) return false;
+    const held = holdings.at(from);
+    for (const to of takers) {
+      const moving = held.find((chosen) => {
+        if (chosen.includes(to)) return false;
         const others = chosen.filter((id) => id !== from);
-        if (closeness(to, others, siteOf) > closeness(from, others, siteOf)) continue;
-        return { chosen, from, to };
-      }
+        return closeness(to, others, siteOf) <= closeness(from, others, siteOf);
+      });
+      if (moving === undefined) continue;
+      holdings.put(moving, moving.indexOf(from), to);
+      return true;
     }
   }
-  return null;
-}
-
-function copiesAt(places: Places, nodes: readonly number[]): Map<number, number> {
-  const counts = new Map(nodes.map((id) => [id, 0]));
-  for (const chosen of places.values())
-    for (const id of chosen) counts.set(id, counts.get(id)! + 1);
-  return counts;
+  return false;
 }

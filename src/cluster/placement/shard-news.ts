@@ -29,6 +29,8 @@ export interface HeardNews {
   readonly bytes: number;
   /** Three numbers each: which, keys, those of them that expire. */
   readonly databases: readonly number[];
+  readonly largeSlots: readonly number[];
+  readonly addressedPermille: number;
   /** Monotonic. */
   readonly atMs: number;
 }
@@ -99,13 +101,16 @@ export class ShardNewsTeller {
     const reached = others.filter((id) => this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (reached.length === 0) return;
     invariant(shard.replica.serving, "only the leader of a shard tells of it");
-    const news = newsOf(shard);
+    const news = newsOf(shard, this.#node.sharding.giverOf(shard).stuck);
     for (const id of reached) this.#node.send(id, news);
   }
 }
 
 /** What the leader of a shard tells of it. */
-export function newsOf({ id, replica, memory }: Shard): ShardNews {
+export function newsOf(
+  { id, replica, memory }: Shard,
+  largeSlots: readonly number[] = [],
+): ShardNews {
   const { raft, applier } = replica;
   const { keyspace } = applier;
   const { ownership } = keyspace;
@@ -130,8 +135,10 @@ export function newsOf({ id, replica, memory }: Shard): ShardNews {
     takers: [...ownership.locks].map(({ to }) => to),
     isEmpty: isEmptyShard(keyspace),
     keys,
-    bytes: memory.dataBytes,
+    bytes: Math.round(memory.storedBytes),
     databases,
+    largeSlots,
+    addressedPermille: memory.addressedPermille,
   };
 }
 

@@ -82,6 +82,15 @@ export class DiskRoom {
     return this.#trend.lastsMs(this.freeBytes - this.neededBytes);
   }
 
+  /**
+   * What data may still take. Snapshots take room and give it back: that does not count until room
+   * is short.
+   */
+  get spareBytes(): number {
+    const bytes = this.isShort ? this.freeBytes : Math.max(this.freeBytes, this.#trend.mostBytes);
+    return Math.max(0, bytes - this.neededBytes);
+  }
+
   /** Files of values have taken so many bytes, or given them back. */
   take(bytes: number): void {
     this.freeBytes = Math.max(0, this.freeBytes - bytes);

@@ -1,4 +1,4 @@
-// How quickly the free room of a disk shrinks, apart from what snapshots take and give back.
+// How quickly free room shrinks, apart from what snapshots take and give back.
 
 const SAMPLE_MS = 5_000;
 /** Five minutes at least, and the last half of an hour at most. */
@@ -17,6 +17,11 @@ export class RoomTrend {
     }
     this.#samples.push({ atMs: nowMs, bytes: freeBytes });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
+  }
+
+  /** The most that was free in the last five minutes; 0 before the first look. */
+  get mostBytes(): number {
+    return Math.max(0, ...this.#samples.slice(-SAMPLES_MIN).map(({ bytes }) => bytes));
   }
 
   /** How long so many bytes last, in ms; null: room does not shrink, or it is too early to say. */

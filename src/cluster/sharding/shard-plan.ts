@@ -35,6 +35,11 @@ export interface ShardPlan {
   readonly shards: readonly PlannedShard[];
   /** Nodes that have a copy of each shard; absent: all. */
   readonly copies?: number;
+  /**
+   * Nodes that can hold more or less than most, in hundredths of what those can: they get so many
+   * more or fewer copies.
+   */
+  readonly weights?: readonly (readonly [node: number, percent: number])[];
   /** Members that are emptied: they get no copies, and lead nothing. */
   readonly drained?: readonly number[];
   /** Members that have been silent for long: others get their copies, if there are enough. */
@@ -62,10 +67,12 @@ export function decodePlan(text: string | undefined): ShardPlan {
 /** The plan as text, the same for equal plans: what is not there is left out. */
 export function encodePlan(plan: ShardPlan): string {
   const { version, lastId, shards, copies, isOwn, ended, drained = [], lost = [] } = plan;
+  const { weights = [] } = plan;
   return JSON.stringify({
     version,
     lastId,
     copies,
+    weights: weights.length === 0 ? undefined : weights,
     isOwn: isOwn || undefined,
     ended,
     drained: drained.length === 0 ? undefined : drained,

@@ -36,6 +36,14 @@ import type { KvorumNode } from "../node.ts";
 /** Makes another plan out of the present one, or says why not. */
 export type PlanChange = (plan: ShardPlan) => ShardPlan | string;
 
+/** What copies were placed by. */
+interface Placed {
+  readonly conf: ConfState;
+  readonly plan: ShardPlan;
+  readonly siteOf: SiteOf;
+  readonly copies: number | null;
+}
+
 export class Sharding {
   /** Slots may go: all members know how, and all that must go with them is known. */
   mayMove = false;
@@ -43,6 +51,13 @@ export class Sharding {
   movesFromMs: number = Infinity;
   /** Shards need not be at all members: these know that. */
   mayPlace = false;
+  /** All members know what nodes can hold, and the setting `copies`. */
+  mayShare = false;
+  /**
+   * The setting: on so many machines each shard shall be; `Infinity`: on all. Null: there is none,
+   * and the plan alone says it.
+   */
+  copies: number | null = null;
   /** A member that is silent for so long is lost; its copies are made elsewhere. */
   downAfterMs: number = Infinity;
   readonly #node: KvorumNode;
@@ -52,8 +67,7 @@ export class Sharding {
   #told: SlotPlan | null = null;
   #isChanging = false;
   /** Members with their sites, and a plan that is right for them. */
-  #placed: { readonly conf: ConfState; readonly plan: ShardPlan; readonly siteOf: SiteOf } | null =
-    null;
+  #placed: Placed | null = null;
   /** Changes that are made and not applied here yet. */
   #behind: { readonly index: number; readonly resolve: () => void }[] = [];
   #hopelessSinceMs = 0;
@@ -144,6 +158,24 @@ export class Sharding {
   }
 
   /**
+   * A plan with as many copies as the setting says. While there are no more machines than that, one
+   * that says nothing of copies stays so.
+   */
+  withCopies(
+    plan: ShardPlan,
+    copies: number | null = this.mayShare ? this.copies : null,
+  ): ShardPlan {
+    if (copies === null || copies === (plan.copies ?? Infinity)) return plan;
+    const { copies: before, ...rest } = plan;
+    if (copies === Infinity) return rest;
+    const { siteOf } = this.#node;
+    const voting = this.#node.members().filter((id) => siteOf(id).isReplica !== true);
+    return before === undefined && countHosts(voting, siteOf) <= copies
+      ? plan
+      : { ...plan, copies };
+  }
+
+  /**
    * Changes the plan, which all nodes then follow. Resolves when this node knows it.
    *
    * @returns Null, or why not.
@@ -153,7 +185,7 @@ export class Sharding {
       const { applier } = this.#node.system.replica;
       const before = readSystemValue(applier.keyspace, PLAN_NAME) ?? "";
       const present = decodePlan(before);
-      const plan = update(present);
+      const plan = update(this.withCopies(present));
       if (typeof plan === "string") return plan;
       const { version = 0 } = present;
       const placed = this.#place(plan, present);
@@ -211,10 +243,11 @@ export class Sharding {
     const { conf } = system.replica.raft;
     const { plan } = shardSet;
     if (!this.mayPlace || this.#isChanging) return;
-    const placed = this.#placed;
-    if (placed?.conf === conf && placed.plan === plan && placed.siteOf === siteOf) return;
-    if (encodePlan(this.#place(plan, plan)) === encodePlan(plan)) {
-      this.#placed = { conf, plan, siteOf };
+    const [placed, copies] = [this.#placed, this.mayShare ? this.copies : null];
+    const isSame = placed?.conf === conf && placed.plan === plan && placed.siteOf === siteOf;
+    if (isSame && placed.copies === copies) return;
+    if (encodePlan(this.#place(this.withCopies(plan), plan)) === encodePlan(plan)) {
+      this.#placed = { conf, plan, siteOf, copies };
     } else this.#change((present) => present);
   }
 

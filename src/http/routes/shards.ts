@@ -30,6 +30,14 @@ const shard = z
   })
   .meta({ id: "ShardState" });
 
+const capacity = z.object({
+  nodeId: z.number(),
+  bytes: z.number().describe("Data that it can hold"),
+  heldBytes: z.number(),
+  leftMs: z.number().nullable().describe("Until it is full; null: its data do not grow"),
+  isFilling: z.boolean().describe("It hands data over where it can"),
+});
+
 const list = route({
   method: "GET",
   path: "/v1/cluster/shards",
@@ -43,6 +51,9 @@ const list = route({
       .describe("Unix time from which on slots move; 0: they do; null: not known yet"),
     drained: z.array(z.number()).describe("Ids of nodes that are emptied"),
     copies: z.number().describe("Nodes that have a copy of each shard but the first; 0: all"),
+    comingCopies: z.number().describe("Copies that have not arrived where they shall be"),
+    leftMs: z.number().nullable().describe("Until all slots have moved; null: not known"),
+    capacities: z.array(capacity).describe("Of the nodes that are up"),
     shards: z.array(shard),
   }),
   example: "$URL/v1/cluster/shards",
@@ -57,7 +68,17 @@ const plan = route({
   right: WATCH,
   answer: z.object({
     balance: z.enum(["on", "advise", "off"]).describe("Whether it does so by itself"),
-    change: z.enum(["workers", "divide", "even", "join", "none"]),
+    change: z.enum([
+      "workers",
+      "divide",
+      "even",
+      "join",
+      "grow",
+      "fit",
+      "relieve",
+      "split",
+      "none",
+    ]),
     reason: z.string(),
     effect: z.string().describe("What would move; empty: nothing"),
     nodes: z.array(z.object({ id: z.number(), busyPermille: z.number() })),
@@ -97,9 +118,24 @@ const spread = route({
   answer: acted,
   example: '-X POST "$URL/v1/cluster/shards/spread?count=4&dryRun=true"',
   run: (call) => {
-    const copies = call.query.copies === 0 ? [] : ["COPIES", `${call.query.copies}`];
-    return change(call, "SPREAD", `${call.query.count}`, ...copies);
+    const words = call.query.copies === 0 ? [] : ["COPIES", `${call.query.copies}`];
+    return change(call, "SPREAD", `${call.query.count}`, ...words);
   },
+});
+
+const copies = route({
+  method: "POST",
+  path: "/v1/cluster/copies",
+  group: "Cluster",
+  summary: "Says on how many machines each key is, and shares the data out",
+  notes: NOTES,
+  query: actQuery.extend({
+    count: z.string().default("").describe("1, 3, 5 or `all`; must be given"),
+  }),
+  right: DIVIDE,
+  answer: acted,
+  example: '-X POST "$URL/v1/cluster/copies?count=3&dryRun=true"',
+  run: (call) => change(call, "COPIES", call.query.count),
 });
 
 const move = route({
@@ -166,4 +202,4 @@ async function change(
 }
 
 /** Endpoints of the shards. */
-export const shardRoutes: readonly Route[] = [list, plan, add, spread, move, remove, drain];
+export const shardRoutes: readonly Route[] = [list, plan, add, spread, copies, move, remove, drain];

@@ -32,7 +32,7 @@ test("LIST tells of each shard what it has and what is under way", async () => {
     [200, 200],
   ] as const;
   const shard = { ...first!, slots, slotCount: 101, comingSlots: 7, largeSlots: [5, 6] };
-  sharding.now = { movesFromMs: 1_700_000_000_000, drained: [], copies: 5, shards: [shard] };
+  sharding.now = { ...sharding.now, movesFromMs: 1_700_000_000_000, copies: 5, shards: [shard] };
   expect(await ask("KV.SHARD LIST")).toBe(
     "*8 $10 moves-from :1700000000000 $6 copies :5 $7 drained *0 $6 shards *1 " +
       "*22 $2 id :1 $6 leader :1 $6 voters *1 :1 " +
@@ -45,7 +45,12 @@ test.each([
   { line: "ADD", wish: { kind: "add", count: 1 } },
   { line: "ADD 3 DRYRUN", wish: { kind: "add", count: 3, isTrial: true } },
   { line: "REMOVE 2", wish: { kind: "remove", id: 2 } },
-  { line: "SPREAD 4 COPIES 1", wish: { kind: "spread", count: 4, copies: 1 } },
+  {
+    line: "SPREAD 4 COPIES 1 DRYRUN",
+    wish: { kind: "spread", count: 4, copies: 1, isTrial: true },
+  },
+  { line: "COPIES 5 DRYRUN", wish: { kind: "copies", copies: 5, isTrial: true } },
+  { line: "COPIES all DRYRUN", wish: { kind: "copies", copies: Infinity, isTrial: true } },
   { line: "SPREAD 4 dryrun", wish: { kind: "spread", count: 4, isTrial: true } },
   {
     line: "MOVE 2 0-99 16383",

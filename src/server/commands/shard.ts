@@ -5,6 +5,8 @@ import { integerArgument } from "../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
 import type { Reply } from "../../resp/reply.ts";
+import { copiesParameter } from "../config/parameters.ts";
+import { SharedSettings } from "../config/shared-settings.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import { actLater } from "../core/late-replies.ts";
 import type { Session } from "../core/session.ts";
@@ -69,13 +71,23 @@ function changing(read: WishReader): Row["run"] {
     }
     const subject = subjectOf(wish);
     actLater(session, isTrial ? `${subject} (dry run)` : subject, async () => {
+      if (!isTrial) await setCopies(session, wish);
       const effect = await session.server.node.sharding.change(wish, isTrial);
       return (late) => late.bulkText(effect);
     });
   };
 }
 
+/** The plan follows the setting, so that goes first, unless the wish is refused. */
+async function setCopies({ server }: Session, wish: ShardingWish): Promise<void> {
+  if (!("copies" in wish) || wish.copies === undefined) return;
+  await server.node.sharding.change(wish, true);
+  const text = wish.copies === Infinity ? "all" : `${wish.copies}`;
+  await server.get(SharedSettings).change([{ parameter: copiesParameter, text }]);
+}
+
 function subjectOf(wish: ShardingWish): string {
+  if (wish.kind === "copies") return `${wish.copies === Infinity ? "all" : wish.copies}`;
   if ("nodeId" in wish) return `node ${wish.nodeId}`;
   return "id" in wish ? `shard ${wish.id}` : `${wish.count}`;
 }
@@ -106,6 +118,12 @@ function readSpread(args: Args, end: number): ShardingWish | string {
   if (!hasCopies) return { kind: "spread", count };
   const copies = integerArgument(args, 4);
   return [1, 3, 5].includes(copies) ? { kind: "spread", count, copies } : BAD_COPIES;
+}
+
+function readCopies(args: Args, end: number): ShardingWish | string {
+  if (end !== 3) return SYNTAX_ERROR;
+  const copies = args.is(2, "ALL") ? Infinity : integerArgument(args, 2);
+  return [1, 3, 5, Infinity].includes(copies) ? { kind: "copies", copies } : BAD_COPIES;
 }
 
 function readRemove(args: Args, end: number): ShardingWish | string {
@@ -154,6 +172,14 @@ export const shardCommands: readonly SessionCommand[] = container(
       summary: "Adds shards without slots.",
       syntax: "[count:integer] [DRYRUN]",
       run: changing(readAdd),
+    },
+    {
+      ...ACT,
+      name: "copies",
+      summary: "Says on how many machines each key is (1, 3, 5 or ALL), and shares the data out.",
+      syntax: "copies [DRYRUN]",
+      complexity: "O(N) in the slots",
+      run: changing(readCopies),
     },
     {
       ...ACT,

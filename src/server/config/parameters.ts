@@ -16,6 +16,7 @@ import { singleValueParameters } from "./single-value.ts";
 import { tlsParameters } from "./tls-parameters.ts";
 import { type Read, readInteger, readMemory, readWord, UNBOUNDED } from "./values.ts";
 import type { SubscriberBuffer } from "../core/server-options.ts";
+import { USUAL_COPIES } from "../../cluster/node-environment.ts";
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { EVICTION_POLICIES } from "../../replica/removals/eviction-policy.ts";
 
@@ -24,6 +25,7 @@ const CLIENTS_MAX = 1_000_000;
 const INTEGER_MAX = 2 ** 31 - 1;
 const FSYNC = ["always", "everysec", "no"] as const;
 const BALANCE = ["on", "advise", "off"] as const;
+const COPIES = ["1", "3", "5", "all"] as const;
 const ORDER = ["all", "shard"] as const;
 const REDIRECT = ["auto", "always", "never"] as const;
 const LOG_LEVELS = ["debug", "verbose", "notice", "warning"] as const;
@@ -292,12 +294,45 @@ const balance = shared(
     value: "on|advise|off",
     standard: "on",
     summary:
-      "Whether the cluster divides and spreads its data by itself where nodes work at their " +
-      "limit, only says that it should (`kvorum shard plan`), or neither.",
+      "Whether the cluster divides and spreads its data by itself when it grows, fills or " +
+      "works at its limit, only says that it should (`kvorum shard plan`), or neither.",
     get: ({ node }) => node.sharding.balance,
     read: (text) => readWord(text, BALANCE),
     set: ({ node }, value) => {
       node.sharding.balance = value;
+    },
+  }),
+);
+
+/** On how many machines each key is. */
+export const copiesParameter: Parameter = shared(
+  tunable({
+    name: "copies",
+    value: "1|3|5|all",
+    standard: `${USUAL_COPIES}`,
+    summary:
+      "Machines that have a copy of each key, where there are more: of 3 any one may fail, of 5 " +
+      "any two. `kvorum cluster copies` says first what a change does.",
+    get: ({ node: { sharding } }) => (sharding.copies === Infinity ? "all" : `${sharding.copies}`),
+    read: (text) => readWord(text, COPIES),
+    set: ({ node }, value) => {
+      node.sharding.copies = value === "all" ? Infinity : Number(value);
+    },
+  }),
+);
+
+const capacity = ofAllWorkers(
+  tunable({
+    name: "capacity",
+    value: "bytes",
+    standard: "0",
+    summary:
+      "Data that this machine can hold: its share of a cluster's copies goes by it. 0: by its " +
+      "memory and disk. Never more than maxmemory, with the engine on disk maxdisk.",
+    get: ({ node }) => String(node.sharding.capacityBytes),
+    read: (text) => readMemory(text, 0, UNBOUNDED),
+    set: ({ node }, value) => {
+      node.sharding.capacityBytes = value;
     },
   }),
 );
@@ -318,6 +353,8 @@ export const baseParameters: readonly Parameter[] = [
   ...nodeParameters,
   ...tlsParameters,
   balance,
+  copiesParameter,
+  capacity,
   connectionOrder,
   logLevel,
   ...singleValueParameters,

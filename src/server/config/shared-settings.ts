@@ -2,10 +2,8 @@
 // and stay, since they are in the log. What a node was started with counts until then.
 import type { Part } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import { decodeSettings, encodeSettings, SETTINGS_NAME } from "../core/settings-format.ts";
 import { type Assignment, findParameter, setParameters } from "./parameters.ts";
-
-/** Name of the system's data that holds them all, as JSON: so that some can change as one. */
-export const SETTINGS_NAME = "settings";
 
 /** As one node knows them. */
 export class SharedSettings implements Part {
@@ -33,7 +31,7 @@ export class SharedSettings implements Part {
       return [newName ?? name, text] as const;
     });
     await this.#server.systemData.change(SETTINGS_NAME, (present) =>
-      JSON.stringify([...new Map([...decode(present ?? ""), ...wanted])]),
+      encodeSettings([...decodeSettings(present), ...wanted]),
     );
   }
 
@@ -44,7 +42,7 @@ export class SharedSettings implements Part {
     if (text === this.#text) return;
     const before = this.#values;
     this.#text = text;
-    this.#values = decode(text);
+    this.#values = decodeSettings(text);
     for (const [name, value] of this.#values) {
       const parameter = findParameter(server, name);
       // Parameters of a newer release mean nothing to this one.
@@ -54,8 +52,4 @@ export class SharedSettings implements Part {
       else server.report("warn", "setting of the cluster cannot be used", { ...failure });
     }
   }
-}
-
-function decode(text: string): ReadonlyMap<string, string> {
-  return new Map(text === "" ? [] : (JSON.parse(text) as [string, string][]));
 }

@@ -4,6 +4,7 @@ import { Semantics } from "../../commands/semantics.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
 import { PROTOCOL_VERSION } from "../../transport/handshake-format.ts";
 import type { RespServer } from "./resp-server.ts";
+import { decodeSettings, encodeSettings, SETTINGS_NAME } from "./settings-format.ts";
 
 /** Name of the level in the system's data; without it the cluster is at the first one. */
 const KEY = "level";
@@ -35,6 +36,9 @@ export const ONE_TRUTH = 8;
 
 /** From this level on, entries have order times, by which backups find one moment of all shards. */
 export const ORDERED = 9;
+
+/** From this level on, the setting `copies` holds, and nodes get shares that fit them. */
+export const SHARED_OUT = 9;
 
 /** What commands mean in the entries of a level; limits of work have a setting of their own. */
 export function semanticsAt(level: number): number {
@@ -111,10 +115,22 @@ export class ClusterLevel {
     if (shown > this.#level) {
       const isLate = !this.has(MOVING_SLOTS) && shown >= MOVING_SLOTS && this.#wasUsed();
       if (isLate) await systemData.set(MOVES_FROM, UNDECIDED);
+      if (!this.has(SHARED_OUT) && shown >= SHARED_OUT) await this.#keepCopies();
       await systemData.change(KEY, (present) => `${Math.max(shown, Number(present ?? 1))}`);
     }
     if (!this.has(MOVING_SLOTS) || systemData.get(MOVES_FROM) !== UNDECIDED) return;
     await systemData.set(MOVES_FROM, `${this.#server.nowMs() + KNOWN_MS}`);
+  }
+
+  /** A cluster from before the setting `copies` keeps what it has until its operator says more. */
+  async #keepCopies(): Promise<void> {
+    const { node, systemData } = this.#server;
+    const copies = node.sharding.earlierCopies();
+    if (copies === null || (systemData.get(KEY) === null && !this.#wasUsed())) return;
+    const kept = ["copies", copies === Infinity ? "all" : `${copies}`] as const;
+    await systemData.change(SETTINGS_NAME, (present) =>
+      encodeSettings([kept, ...decodeSettings(present)]),
+    );
   }
 
   /** Whether there may be tokens or replies that do not know their slots. */

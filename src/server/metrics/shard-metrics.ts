@@ -179,8 +179,10 @@ function leaderless({ node }: RespServer): number {
 function copiesMissing({ node }: RespServer): number {
   const { shards, copies } = node.sharding.state();
   const up = new Set(node.report.nodes().flatMap(({ id, isOnline }) => (isOnline ? [id] : [])));
+  // The first shard has as many votes as there are machines for.
+  const votesMax = shards[0]!.voterIds.length;
   return shards.reduce((sum, { id, voterIds }) => {
-    const wanted = copies === 0 || id === 1 ? voterIds.length : copies;
+    const wanted = copies === 0 || id === 1 ? voterIds.length : Math.min(copies, votesMax);
     return sum + Math.max(0, wanted - voterIds.filter((voter) => up.has(voter)).length);
   }, 0);
 }

@@ -43,9 +43,11 @@ test("INFO's lines say what INFO report says", async () => {
   node.valuesNow = fakeValues;
   const report: unknown = JSON.parse((await infoOf(tester, "report")).get("report")!);
   expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
-  // Releases that need these lines take no backups, and do not scrub.
+  // Releases that need these lines take no backups, do not scrub, and tell of no shares.
   const told = statusOfInfo(await infoOf(tester, ...STATUS_SECTIONS));
-  expect({ ...told, backups: [], scrub: fakeValues.scrub }).toEqual(report);
+  expect({ ...told, backups: [], scrub: fakeValues.scrub, sharing: report.sharing }).toEqual(
+    report,
+  );
   expect((await infoOf(tester, "everything")).has("report")).toBe(false);
 });
 

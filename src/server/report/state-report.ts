@@ -4,6 +4,7 @@ import type { NodeUsage } from "../../transport/generated/messages.ts";
 import type { NodeView, KeyspaceView } from "../node-view.ts";
 import {
   type ClusterReport,
+  type SharingReport,
   type StateReport,
   SUMMED,
   type Totals,
@@ -59,6 +60,7 @@ export function statusReport(server: RespServer): StatusReport {
     usedBytes: usedBytes(node),
     residentBytes: node.process().rssBytes,
     ...(room !== null && { room }),
+    sharing: sharingReport(node),
     diskBytes: values?.diskBytes ?? null,
     ...(values !== null && { scrub: values.scrub }),
     keys: keyCount(node.keyspace()),
@@ -75,6 +77,18 @@ export function statusReport(server: RespServer): StatusReport {
     shards: (shards.length === 1 ? [] : shards).map((shard) => {
       return { id: shard.number, slots: slotCount(shard), leader: shard.leader ?? 0 };
     }),
+  };
+}
+
+function sharingReport({ sharding }: NodeView): SharingReport {
+  const { movesFromMs: _a, drained: _b, shards, ...rest } = sharding.state();
+  const used = shards.length === 1 ? [] : shards.filter((shard) => shard.slotCount > 0);
+  return {
+    ...rest,
+    balance: sharding.balance,
+    comingSlots: shards.reduce((sum, { comingSlots }) => sum + comingSlots, 0),
+    largeSlots: shards.flatMap(({ largeSlots }) => largeSlots),
+    voterSets: [...new Map(used.map(({ voterIds }) => [voterIds.join(), voterIds])).values()],
   };
 }
 

@@ -192,8 +192,36 @@ export interface DivisionReport {
   readonly drained: readonly number[];
   /** Nodes that have a copy of each shard but the first, if there are so many; 0: all. */
   readonly copies: number;
+  /** Copies that shall be somewhere and have not arrived there. */
+  readonly comingCopies: number;
+  /** Until all slots are where they shall be, at their pace so far; null: not known, or they are. */
+  readonly leftMs: number | null;
+  /** Of the nodes that are up and tell it. */
+  readonly capacities: readonly CapacityReport[];
   /** By number. */
   readonly shards: readonly ShardShare[];
+}
+
+/** How much data a node can hold. */
+export interface CapacityReport {
+  readonly nodeId: number;
+  readonly bytes: number;
+  readonly heldBytes: number;
+  /** Until it is full at the present rate; null: its data do not grow. */
+  readonly leftMs: number | null;
+  /** So full that it hands data over where it can, or will be within a day. */
+  readonly isFilling: boolean;
+}
+
+/** How data are shared out over the nodes, for `kvorum status`. */
+export interface SharingReport extends Omit<DivisionReport, "movesFromMs" | "drained" | "shards"> {
+  /** What the cluster may change by itself. */
+  readonly balance: BalanceReport["balance"];
+  readonly comingSlots: number;
+  /** Slots that should go and are too large for that. */
+  readonly largeSlots: readonly number[];
+  /** Each set of nodes that vote in a shard with slots, once; empty: the cluster has one shard. */
+  readonly voterSets: readonly (readonly number[])[];
 }
 
 /** What a planned shard has, and what it has yet to take or give. */
@@ -220,7 +248,16 @@ export interface ShardShare {
 export interface BalanceReport {
   /** What it may do by itself: act, only say what it would do, or nothing. */
   readonly balance: "on" | "advise" | "off";
-  readonly change: "workers" | "divide" | "even" | "join" | "none";
+  readonly change:
+    | "workers"
+    | "divide"
+    | "even"
+    | "join"
+    | "grow"
+    | "fit"
+    | "relieve"
+    | "split"
+    | "none";
   /** Why it would, or why there is nothing to do. */
   readonly reason: string;
   /** What would move, as a clause for people; empty: nothing. */
@@ -319,6 +356,8 @@ export interface StatusReport extends LogProgress {
   readonly diskBytes: number | null;
   /** Missing at earlier releases, and right after a start. */
   readonly room?: RoomReport;
+  /** Missing at earlier releases. */
+  readonly sharing?: SharingReport;
   /** Missing: all values are in memory, or an earlier release does not say. */
   readonly scrub?: ScrubReport;
   readonly keys: number;

@@ -10,6 +10,9 @@ export class FakeSharding implements ShardingView {
   now: DivisionReport = {
     movesFromMs: 0,
     copies: 3,
+    comingCopies: 0,
+    leftMs: null,
+    capacities: [],
     drained: [],
     shards: [
       {
@@ -41,6 +44,12 @@ export class FakeSharding implements ShardingView {
   };
   readonly wishes: (ShardingWish & { readonly isTrial: boolean })[] = [];
   level = 1;
+  copies = 3;
+  capacityBytes = 0;
+
+  earlierCopies(): number | null {
+    return null;
+  }
 
   useLevel(level: number): void {
     this.level = level;

@@ -591,6 +591,8 @@ export interface ShardNews {
   readonly keys: number;
   readonly bytes: number;
   readonly databases: readonly number[];
+  readonly largeSlots: readonly number[];
+  readonly addressedPermille: number;
 }
 
 /** Reads a `ShardNews`; what is missing is zero, empty or undefined. */
@@ -608,6 +610,8 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     keys: 0,
     bytes: 0,
     databases: [],
+    largeSlots: [],
+    addressedPermille: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -623,6 +627,8 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     else if (field === 10) obj.keys = pbf.readVarint();
     else if (field === 11) obj.bytes = pbf.readVarint();
     else if (field === 12) pbf.readPackedVarint(obj.databases);
+    else if (field === 13) pbf.readPackedVarint(obj.largeSlots);
+    else if (field === 14) obj.addressedPermille = pbf.readVarint();
   }
   return obj;
 }
@@ -641,6 +647,8 @@ export function writeShardNews(obj: ShardNews, pbf: PbfWriter): void {
   if (obj.keys) pbf.writeVarintField(10, obj.keys);
   if (obj.bytes) pbf.writeVarintField(11, obj.bytes);
   if (obj.databases) pbf.writePackedVarint(12, obj.databases as number[]);
+  if (obj.largeSlots) pbf.writePackedVarint(13, obj.largeSlots as number[]);
+  if (obj.addressedPermille) pbf.writeVarintField(14, obj.addressedPermille);
 }
 
 /** `ShardWatch` of the schema. */
@@ -1008,6 +1016,7 @@ export interface NodeHeartbeat {
   readonly isDiskFull: boolean;
   readonly statelessShards: readonly number[];
   readonly isOnDisk: boolean;
+  readonly capacity: NodeCapacity | undefined;
 }
 
 /** Reads a `NodeHeartbeat`; what is missing is zero, empty or undefined. */
@@ -1028,6 +1037,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     isDiskFull: false,
     statelessShards: [],
     isOnDisk: false,
+    capacity: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1046,6 +1056,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 14) obj.isDiskFull = pbf.readBoolean();
     else if (field === 13) pbf.readPackedVarint(obj.statelessShards);
     else if (field === 15) obj.isOnDisk = pbf.readBoolean();
+    else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1067,6 +1078,41 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.isDiskFull) pbf.writeBooleanField(14, obj.isDiskFull);
   if (obj.statelessShards) pbf.writePackedVarint(13, obj.statelessShards as number[]);
   if (obj.isOnDisk) pbf.writeBooleanField(15, obj.isOnDisk);
+  if (obj.capacity) pbf.writeMessage(16, writeNodeCapacity, obj.capacity);
+}
+
+/** `NodeCapacity` of the schema. */
+export interface NodeCapacity {
+  readonly bytes: number;
+  readonly heldBytes: number;
+  readonly leftMs: number;
+  readonly cores: number;
+}
+
+/** Reads a `NodeCapacity`; what is missing is zero, empty or undefined. */
+export function readNodeCapacity(pbf: PbfReader, end?: number): NodeCapacity {
+  const obj: Filling<NodeCapacity> = {
+    bytes: 0,
+    heldBytes: 0,
+    leftMs: 0,
+    cores: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.bytes = pbf.readVarint();
+    else if (field === 2) obj.heldBytes = pbf.readVarint();
+    else if (field === 3) obj.leftMs = pbf.readVarint();
+    else if (field === 4) obj.cores = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Writes a `NodeCapacity`, zeros and empties left out. */
+export function writeNodeCapacity(obj: NodeCapacity, pbf: PbfWriter): void {
+  if (obj.bytes) pbf.writeVarintField(1, obj.bytes);
+  if (obj.heldBytes) pbf.writeVarintField(2, obj.heldBytes);
+  if (obj.leftMs) pbf.writeVarintField(3, obj.leftMs);
+  if (obj.cores) pbf.writeVarintField(4, obj.cores);
 }
 
 /** `NodeUsage` of the schema. */

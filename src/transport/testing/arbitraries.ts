@@ -77,6 +77,12 @@ const address = fc.record({
   clusterPort: fc.nat(65_535),
   httpPort: fc.nat(65_535),
 });
+const capacity = fc.record({
+  bytes: uint53,
+  heldBytes: uint53,
+  leftMs: uint53,
+  cores: fc.nat(999),
+});
 const usage = fc.record({
   commandsPerSecond: uint53,
   inputBytesPerSecond: uint53,
@@ -171,6 +177,7 @@ export const messagesByKind: {
     isLogFull: fc.boolean(),
     isDiskFull: fc.boolean(),
     usage: fc.option(usage, { nil: undefined }),
+    capacity: fc.option(capacity, { nil: undefined }),
     address: optionalAddress,
     release: text,
     lags: fc.array(fc.record({ nodeId: uint53, bytes: uint53, ms: uint53 })),
@@ -248,6 +255,8 @@ export const messagesByKind: {
     keys: uint53,
     bytes: uint53,
     databases: fc.array(uint53),
+    largeSlots: fc.array(uint53),
+    addressedPermille: fc.nat(2_000),
   }),
   shardWatch: fc.record({
     kind: fc.constant("shardWatch"),

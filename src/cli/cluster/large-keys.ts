@@ -1,0 +1,49 @@
+// Names the keys that keep slots from moving. It asks with the user's rights, not a node's.
+import { bytesText } from "../../base/sizes.ts";
+import type { ClientAddress, RespClient } from "../../client/resp-client.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
+import { withAddress } from "../connect-flags.ts";
+import { numberOf } from "../replies.ts";
+import type { AskedNode } from "./cluster-status.ts";
+
+const SLOTS_SHOWN = 5;
+/** Of each slot so many keys are measured. */
+const KEYS_MAX = 1_000;
+
+/** A sentence for each of the first slots that are too large to move. */
+export async function largeKeyWords(
+  first: ClientAddress,
+  nodes: readonly AskedNode[],
+): Promise<string[]> {
+  const up = nodes.filter(({ report }) => report !== null);
+  const slots = [...new Set(up.flatMap(({ report }) => report!.sharing?.largeSlots ?? []))];
+  const lines: string[] = [];
+  for (const slot of slots.slice(0, SLOTS_SHOWN)) {
+    let largest = "";
+    // A node tells only of the keys that it has.
+    for (const { host, port } of up) {
+      largest ||= await withAddress({ ...first, host, port }, (client) => largestIn(client, slot));
+    }
+    lines.push(`slot ${slot} is too large to move${largest}`);
+  }
+  const more = slots.length - SLOTS_SHOWN;
+  return more > 0 ? [...lines, `so are ${more} more: kvorum shard list --json`] : lines;
+}
+
+/** The end of that sentence; empty: this node knows no key there. */
+async function largestIn(client: RespClient, slot: number): Promise<string> {
+  const listed = await client.call("CLUSTER", "GETKEYSINSLOT", `${slot}`, `${KEYS_MAX}`);
+  if (listed.kind === "error") return `; its keys are not told: ${listed.text}`;
+  const keys = itemsOf(listed);
+  const sizes = await Promise.all(
+    keys.map(async (key) => {
+      const usage = await client.call("MEMORY", "USAGE", "bytes" in key ? key.bytes : textOf(key));
+      return usage.kind === "integer" ? numberOf(usage) : 0;
+    }),
+  );
+  const most = Math.max(0, ...sizes);
+  if (most === 0) return "";
+  const name = JSON.stringify(textOf(keys[sizes.indexOf(most)]));
+  const which = keys.length === KEYS_MAX ? `the largest of ${KEYS_MAX} keys` : "its largest key";
+  return `: ${which} is ${name}, with ${bytesText(most)}`;
+}

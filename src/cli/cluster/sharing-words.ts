@@ -1,0 +1,59 @@
+// How data are shared out over the nodes, in words: copies, moves, and how long the room lasts.
+import { bytesText } from "../../base/sizes.ts";
+import type { CapacityReport, SharingReport } from "../../server/report/types.ts";
+import { durationText } from "./transfer-words.ts";
+
+const DAY_MS = 24 * 60 * 60_000;
+/** Room that lasts longer is no news. */
+const LASTS_MS_MAX = 365 * DAY_MS;
+/** Up to so many machines each has everything anyway. */
+const FEW_HOSTS = 3;
+
+/** Sentences for `status`; none where there is nothing to know. @param hosts That may have copies. */
+export function sharingWords(sharing: SharingReport | undefined, hosts: number): string[] {
+  if (sharing === undefined) return [];
+  return [...copyWords(sharing, hosts), ...moveWords(sharing), ...lastingWords(sharing, hosts)];
+}
+
+function copyWords({ copies, voterSets, balance }: SharingReport, hosts: number): string[] {
+  if (copies === 0 && hosts > FEW_HOSTS) {
+    return [`each of ${hosts} machines has all data: kvorum cluster copies 3 would share them out`];
+  }
+  if (copies === 0 || hosts <= copies) return [];
+  const what = `${copies} ${copies === 1 ? "copy" : "copies"} of each key on ${hosts} machines`;
+  if (voterSets.length > 0) return [what];
+  const how = balance === "on" ? "kvorum shard plan" : `kvorum cluster copies ${copies} does it`;
+  return [`${what} are wanted, and data are not shared out yet: ${how}`];
+}
+
+function moveWords({ comingSlots, largeSlots, comingCopies, leftMs }: SharingReport): string[] {
+  const slots = comingSlots - largeSlots.length;
+  const left = leftMs === null ? "" : `, about ${durationText(leftMs)} left`;
+  return [
+    ...(slots > 0 ? [`${slots} ${slots === 1 ? "slot is" : "slots are"} to move${left}`] : []),
+    ...(comingCopies > 0 ? [`copies of shards on their way: ${comingCopies}`] : []),
+  ];
+}
+
+/** Of the node that is full first. */
+function lastingWords({ capacities, copies }: SharingReport, hosts: number): string[] {
+  const partOf = ({ heldBytes, bytes }: CapacityReport): number => heldBytes / bytes;
+  const lastsMs = ({ leftMs }: CapacityReport): number =>
+    Math.min(leftMs ?? Infinity, LASTS_MS_MAX);
+  const [first] = capacities
+    .filter((each) => each.isFilling || lastsMs(each) < LASTS_MS_MAX)
+    .toSorted((left, right) => lastsMs(left) - lastsMs(right) || partOf(right) - partOf(left));
+  if (first === undefined) return [];
+  const { nodeId, heldBytes, bytes, isFilling } = first;
+  const holds = `node ${nodeId} holds ${bytesText(heldBytes)} of ${bytesText(bytes)}`;
+  const isTimed = heldBytes < bytes && lastsMs(first) < LASTS_MS_MAX;
+  const lasts = isTimed
+    ? `, and its room lasts ${longText(lastsMs(first))} at the present rate`
+    : "";
+  const helps = isFilling && copies > 0 && hosts >= copies;
+  return [`${holds}${lasts}${helps ? ": another machine would take a share" : ""}`];
+}
+
+function longText(ms: number): string {
+  return ms < 2 * DAY_MS ? durationText(ms) : `${Math.round(ms / DAY_MS)} days`;
+}
