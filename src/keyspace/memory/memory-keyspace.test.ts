@@ -8,6 +8,9 @@ import { KeyspaceTester } from "../testing/keyspace-tester.ts";
 import { type ChunkLoader, Play } from "../testing/play.ts";
 import { halfSipHash13, type KeyHash } from "./tables/half-sip-hash.ts";
 import { MemoryKeyspace } from "./memory-keyspace.ts";
+import { PAGE_BYTES_MAX } from "./records/pages.ts";
+import { RecordLoader } from "./snapshots/record-loader.ts";
+import { capacityOf, leafOf, WORD_COUNT } from "./tables/table-page.ts";
 import { ColdKeyspace } from "./testing/cold-kind.ts";
 import { memoryKind } from "./testing/memory-kind.ts";
 
@@ -63,6 +66,23 @@ describe("a slot with thousands of keys", () => {
     expect([slot, slot + 1].map((each) => keyspace.sizeOfSlot(0, each))).toEqual([2500, 0]);
     kind.check(loader.keyspace);
   });
+});
+
+test("keys of one slot that come in the order of their hashes do not pile up in one page", () => {
+  const kind = memoryKind();
+  const [giver, taker] = [kind.make(), kind.make()] as [MemoryKeyspace, MemoryKeyspace];
+  const tester = new KeyspaceTester(giver);
+  for (let key = 0; key < 30_000; key++) tester.put(0, `{t}${key}`, "");
+  const slot = slotOf(viewOf(Buffer.from("t")), 0, 1);
+  new RecordLoader(taker.store).loadWhole(giver.slotMoves.read([slot]));
+  kind.check(taker);
+  expect(taker.digest()).toBe(giver.digest());
+  const { words } = taker.store.arena;
+  for (let hash = 0; hash < 2 ** 32; hash += 2 ** 24) {
+    const leaf = leafOf(words, taker.store.databases[0]!.roots[slot]!, hash | 0);
+    const count = words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_COUNT]!;
+    expect(count).toBeLessThanOrEqual(capacityOf(PAGE_BYTES_MAX));
+  }
 });
 
 describe("memory engine with colliding hashes", () => {

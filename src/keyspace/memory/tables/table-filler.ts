@@ -47,7 +47,9 @@ export class TableFiller {
       return true;
     }
     const { table } = store;
-    if (table.locate(db.roots[slot]!, hash, bytes, view, offset, length) !== 0) return false;
+    const root = db.roots[slot]!;
+    const isNext = table.locateNext(root, hash);
+    if (!isNext && table.locate(root, hash, bytes, view, offset, length) !== 0) return false;
     table.insert(db, slot, hash, ref);
     return true;
   }

@@ -383,13 +383,17 @@ export class TableGrowth {
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
     const depth = (words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK;
-    if (capacityFor(count) > this.#capacityMax && depth < DIRECTORY_DEPTH_MAX) {
-      const middle = this.#splitPoint(depth, count);
-      // All on one side happens with equal hashes only: then the page just grows.
-      if (middle > 0 && middle < count) {
-        this.#split(database, slot, leaf, middle, count);
-        return;
+    const first = this.#scratch[0]!;
+    const sharedBits = Math.clz32(first ^ this.#scratch[count * 2 - 2]!);
+    // With hashes that no directory tells apart the page just grows.
+    if (capacityFor(count) > this.#capacityMax && sharedBits < DIRECTORY_DEPTH_MAX) {
+      this.#split(database, slot, leaf, this.#splitPoint(depth, count), count);
+      // All are on one side when keys come in the order of their hashes, as those of a snapshot or
+      // of a slot that moves do: in one page each would have to pass all before it.
+      if (sharedBits > depth) {
+        this.#settle(database, slot, leafOf(this.#words, database.roots[slot]!, first), count);
       }
+      return;
     }
     const prefix = words[base + WORD_PREFIX]!;
     const fresh = this.#newLeaf(database, slot, count, depth, prefix);

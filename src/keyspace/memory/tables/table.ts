@@ -7,6 +7,8 @@ import type { Database } from "./database.ts";
 import type { TableGrowth } from "./table-growth.ts";
 import {
   bucketWord,
+  entriesEnd,
+  entriesStart,
   leafOf,
   loadMax,
   loadMin,
@@ -98,6 +100,24 @@ export class Table {
     }
     this.place = at;
     return 0;
+  }
+
+  /**
+   * Notes the place of a new key if that is right behind the noted one; else {@link locate} has to
+   * find it. Keys that come in the order of their hashes make long runs, which it would go through.
+   */
+  locateNext(root: number, hash: number): boolean {
+    const { leaf, place } = this;
+    if (leaf !== leafOf(this.#words, root, hash)) return false;
+    const words = this.#words[leaf >>> 16]!;
+    // The page may have been laid out anew since: only what stands there now counts.
+    if (isCold(words, leaf) || place < entriesStart(leaf)) return false;
+    const next = place + 2;
+    if (next >= entriesEnd(words, leaf) || words[place + 1] === 0) return false;
+    if (words[next + 1] !== 0 || words[place]! >>> 0 >= hash >>> 0) return false;
+    if (bucketWord(words, (leaf & 0xffff) << 2, hash) > next) return false;
+    this.place = next;
+    return true;
   }
 
   /** Notes the place of a record that stands in the table; reads no keys. */
