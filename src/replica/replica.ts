@@ -369,6 +369,7 @@ export class Replica {
       this.#refused = true;
       return;
     }
+    this.applier.expectBytes(batch.bytes);
     const index = this.proposer.proposeOpen(this.operations, this.applier);
     this.#refused = index === 0 && !this.proposer.goesOn;
     if (index !== 0) this.slots.proposed(this.operations.onProposed(this.raft.term, index));
@@ -379,6 +380,7 @@ export class Replica {
     invariant(this.#ready === null, "what the core has given is done before it gives more");
     const ready = this.raft.ready();
     if (ready.roleChanged) this.#onRoleChanged();
+    for (const { data } of ready.entries) this.applier.expectBytes(data.length);
     this.persister.persist(this.#host.log, ready);
     this.#ready = ready;
   }

@@ -135,7 +135,7 @@ export const betweenNodes: Record<NodeLimit, Limit> = {
   longWorkBytes: {
     value: 2 * MIB,
     unit: "bytes",
-    protects: "the same, while long entries of the log are applied",
+    protects: "the same, while long entries of the log are written or applied",
     beyond: "the same",
     drawn: [16 * KIB, 256 * KIB],
   },

@@ -168,3 +168,21 @@ test("its taker, if that cannot take the slots now, does not when they have gone
   expect(await move(1, 0)).toEqual([1]);
   expect(answers).toEqual([`:${MOVE_REFUSED}\r\n`]);
 });
+
+test.each([
+  ["many keys", { longWorkElements: 20 }, ["give", "lock", "lock", "return"]],
+  ["many bytes", { longWorkBytes: 1_000 }, ["lock", "lock", "take"]],
+])("each long step of a slot with %s is announced", async (_, changed, steps) => {
+  for (let key = 0; key < 30; key++) shards[0]!.run(0, "set", `{a}${key}`, "x".repeat(100));
+  changeLimits(changed);
+  let step = "give";
+  intercept = (_shard, { name }) => {
+    step = name.split(/[.-]/)[1]!;
+    return null;
+  };
+  // By the last step that had begun: giver and taker copy the slot behind its lock.
+  const announced: string[] = [];
+  for (const { leader } of shards) leader.warnOfLongWork(() => announced.push(step));
+  expect(await move(2, VERSION)).toEqual([2]);
+  expect(announced).toEqual(steps);
+});

@@ -119,6 +119,7 @@ export class SlotTaker {
       return false;
     }
     failpoints.reached?.("slots.locked");
+    this.#replica.applier.expectBytes(bytes.length);
     const { lock, delivery } = unpackGiven(bytes, version);
     invariant(delivery.arrivals.length > 0, "who gives nothing says so");
     const asked = new Set(slots);

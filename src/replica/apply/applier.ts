@@ -90,6 +90,12 @@ export class Applier {
   /** Lets somebody know before work that takes long, which does not depend on it. */
   warnOfLongWork(warn: () => void): void {
     this.context.onLongWork = this.reading.onLongWork = warn;
+    this.keyspace.slotMoves.onLongWork = warn;
+  }
+
+  /** So many bytes are about to be copied, written or applied in one piece. */
+  expectBytes(bytes: number): void {
+    if (bytes >= limits.longWorkBytes) this.context.onLongWork?.();
   }
 
   /** What happened to keys, asked for by clients of this node or by the log. */
@@ -146,7 +152,7 @@ export class Applier {
    */
   apply(index: number, term: number, data: Uint8Array, batch: Batch | null): void {
     failpoints.reached?.("apply.before");
-    if (data.length >= limits.longWorkBytes) this.context.onLongWork?.();
+    this.expectBytes(data.length);
     const view = viewOf(data);
     const header = this.#header;
     readEntryHeader(view, header);

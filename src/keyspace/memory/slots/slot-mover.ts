@@ -1,6 +1,7 @@
 // Takes the keys of slots out of a keyspace and puts them into another, table by table. Which step
 // comes when, and what is to be done when one comes twice, is in `commands/log/slots.ts`.
 import { invariant } from "../../../base/invariant.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import { DATABASE_COUNT, type KeyVisitor, type Ref } from "../../keyspace.ts";
 import {
   isLoan,
@@ -32,6 +33,8 @@ type RecordVisitor = (ref: Ref, number: number, db: Database, slot: number) => v
 
 /** Changes which slots a keyspace has. Not within a working set. */
 export class SlotMover {
+  /** Is told when a step turns out to be long; it must not touch the keyspace. */
+  onLongWork: (() => void) | null = null;
   readonly #store: Store;
 
   constructor(store: Store) {
@@ -43,7 +46,7 @@ export class SlotMover {
     const store = this.#store;
     invariant(!store.isSetOpen, "no slots are locked within a working set");
     store.ownership.lock(lock);
-    unlinkLocked(store, lock);
+    unlinkLocked(store, lock, this.#counter());
   }
 
   /** The slots of a lock stay, and go on. */
@@ -51,7 +54,9 @@ export class SlotMover {
     const store = this.#store;
     const { arena, expiry, ownership } = store;
     ownership.unlock(lock);
+    const count = this.#counter();
     eachRecord(store, lock.slots, (ref) => {
+      count();
       const expires =
         arena.isTimed(ref) && (arena.expireAt(ref) !== 0 || arena.hasTimedFields(ref));
       if (expires) expiry.link(ref, dueAt(store, ref), store.nowMs);
@@ -62,7 +67,9 @@ export class SlotMover {
   bytesOf(slots: readonly number[]): number {
     const writer = new RecordWriter(this.#store);
     let bytes = CHUNK_HEADER_BYTES + REMOVALS_HEADER_BYTES + slots.length * REMOVAL_BYTES;
+    const count = this.#counter();
     eachRecord(this.#store, slots, (ref) => {
+      count();
       bytes += writer.bytesOf(ref);
     });
     return bytes;
@@ -71,7 +78,9 @@ export class SlotMover {
   /** All keys of some slots, of all databases that clients can select: as one snapshot chunk. */
   read(slots: readonly number[]): Uint8Array {
     const store = this.#store;
-    const content = Buffer.allocUnsafeSlow(this.bytesOf(slots));
+    const bytes = this.bytesOf(slots);
+    if (bytes >= limits.longWorkBytes) this.onLongWork?.();
+    const content = Buffer.allocUnsafeSlow(bytes);
     const writer = new RecordWriter(store);
     writer.begin(content);
     const { view } = writer;
@@ -132,9 +141,10 @@ export class SlotMover {
     store.settle();
     ownership.unlock(lock);
     ownership.epoch++;
+    const count = this.#counter();
     for (const slot of lock.slots) {
       for (let number = 0; number < DATABASE_COUNT; number++) {
-        emptySlot(store, store.databases[number]!, slot);
+        emptySlot(store, store.databases[number]!, slot, count);
       }
       store.removals[slot] = 0;
       ownership.note(slot, lock.to, moves ?? ownership.movesOf(slot) + 1);
@@ -156,6 +166,14 @@ export class SlotMover {
       if (!this.#store.isExpired(ref) && !visit(ref)) return;
     }
   }
+
+  /** To be called for each key of a step: nobody knows beforehand how many a slot has. */
+  #counter(): () => void {
+    let keys = 0;
+    return () => {
+      if (++keys === limits.longWorkElements) this.onLongWork?.();
+    };
+  }
 }
 
 /** A snapshot is loaded: what its shard knows of slots, too. */
@@ -170,8 +188,9 @@ export function restoreOwnership(store: Store, facts: ShardItem, runs: readonly 
 }
 
 /** What is not in the expiry index is neither proposed for removal nor chosen for eviction. */
-function unlinkLocked(store: Store, { slots }: SlotLock): void {
+function unlinkLocked(store: Store, { slots }: SlotLock, count?: () => void): void {
   eachRecord(store, slots, (ref) => {
+    count?.();
     if (store.arena.isTimed(ref)) store.expiry.unlink(ref);
   });
 }
@@ -195,10 +214,11 @@ function eachRecord(store: Store, slots: readonly number[], visit: RecordVisitor
 }
 
 /** Frees the records and the table of a slot; pinned states keep what they need. */
-function emptySlot(store: Store, db: Database, slot: number): void {
+function emptySlot(store: Store, db: Database, slot: number, count: () => void): void {
   const { arena, cursor, pins } = store;
   if (db.roots[slot] === 0) return;
   for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
+    count();
     db.keys--;
     unlinkExpiry(store, db, ref);
     if (arena.isTree(ref)) store.doomTree(ref);

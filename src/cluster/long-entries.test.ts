@@ -1,0 +1,25 @@
+// A long entry, as that of a large slot, takes its time before it is applied, too.
+import { expect, test, vi } from "vitest";
+import { limits } from "../base/limits/limits.ts";
+import { SimCluster } from "./testing/sim-cluster.ts";
+
+test("each node has announced long work when it writes a long entry to its log", async () => {
+  const cluster = new SimCluster(1);
+  await cluster.form(3, 3);
+  const announcedBefore: boolean[] = [];
+  for (const number of [1, 2, 3]) {
+    const { heartbeats, system } = cluster.machine(number).node!.node;
+    const { persister } = system.replica;
+    const announce = vi.spyOn(heartbeats, "announceLongWork");
+    const persist = persister.persist.bind(persister);
+    vi.spyOn(persister, "persist").mockImplementation((log, ready) => {
+      if (ready.entries.some(({ data }) => data.length >= limits.longWorkBytes)) {
+        announcedBefore.push(announce.mock.calls.length > 0);
+      }
+      persist(log, ready);
+    });
+  }
+  await cluster.run(cluster.leader(), "set", "key", "x".repeat(limits.longWorkBytes));
+  await cluster.untilEqual();
+  expect(announcedBefore).toEqual([true, true, true]);
+});
