@@ -17,6 +17,7 @@ export type CopyLimit =
   | "slotGroupBytesMax"
   | "slotGroupSlotsMax"
   | "slotGroupsOutMax"
+  | "movePauseMs"
   | "deliveryBytesMax";
 
 /** What each of them says of itself. */
@@ -116,6 +117,13 @@ export const copies: Record<CopyLimit, Limit> = {
     protects: "the same writes, and memory, where many shards take slots from one",
     beyond: "the next taker asks again later",
     drawn: [1, 2],
+  },
+  movePauseMs: {
+    value: 200,
+    unit: "ms",
+    protects: "moves of slots, which pause for commands on all keys that they have disturbed",
+    beyond: "slots move again, unless the command's node has asked anew",
+    drawn: [100, 400],
   },
   deliveryBytesMax: {
     // The operation also names each slot, in six bytes, and has heads.

@@ -10,7 +10,7 @@ import {
   operationCommandId,
   operationDatabase,
 } from "../../commands/log/operation.ts";
-import { readsAllKeys } from "../../commands/log/operation-keys.ts";
+import { isOfOtherKeys, readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { execCommand } from "../../commands/log/transaction.ts";
 import { readUndeclared } from "../../commands/log/loan-format.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
@@ -108,7 +108,11 @@ export async function runShared(
   const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const operation = { command, args, database, protocol, isGone };
-  const outcome = await coordinator.run(operation, places, undeclared);
+  const attempt = coordinator.run(operation, places, undeclared);
+  const mayUseAll = undeclared?.wantsAll === true || isOfOtherKeys(command, args);
+  const outcome = await (mayUseAll
+    ? coordinator.movePauses.during(operations[0]!, places, attempt)
+    : attempt);
   if (outcome.outcome === "again") return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);

@@ -98,7 +98,8 @@ export class Transactions {
     if (id === CommandId.askHome) {
       answer(target, sequence, await this.#answerLender(replica, home, args));
     } else if (id === CommandId.giveSlots) {
-      answer(target, sequence, await this.#node.sharding.give(replica, readSlotsWanted(args)));
+      const wanted = this.coordinator.movePauses.allowed(readSlotsWanted(args));
+      answer(target, sequence, await this.#node.sharding.give(replica, wanted));
     } else {
       invariant(id === CommandId.transact, "there are three requests to leaders");
       const decided = await home.transact(readTransaction(args));
@@ -133,6 +134,7 @@ export class Transactions {
     const { shards, shardSet, environment, replicas } = this.#node;
     // Also while there is one shard: a change of the plan waits for a leader here.
     this.logs.tick();
+    if (!this.coordinator.hasEarlierNodes) this.coordinator.movePauses.tick();
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;

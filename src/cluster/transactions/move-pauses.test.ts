@@ -1,0 +1,76 @@
+// Commands on all keys are answered while many groups of slots move, and these get there.
+import { afterEach, expect, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
+import { spreadPlan } from "../sharding/shard-plan.ts";
+import { SimCluster } from "../testing/sim-cluster.ts";
+
+const MACHINES = [1, 2, 3];
+const KEYS = 200;
+/** Of simulated time: a pause that somebody else has had, as long for moves, and one's own. */
+const ANSWER_MS_MAX = 1_500;
+
+afterEach(() => changeLimits({}));
+
+async function spread(cluster: SimCluster, count: number): Promise<() => boolean> {
+  const { sharding } = cluster.machine(cluster.leader()).node!.node;
+  await cluster.world.settle(sharding.change((plan) => spreadPlan(plan, count, MACHINES)));
+  const { shards } = cluster.machine(1).node!.node;
+  const slots = (): number[] =>
+    [...shards.values()].map(({ replica }) => replica.applier.keyspace.ownership.count);
+  return () => slots().filter((each) => each === SLOT_COUNT / count).length === count;
+}
+
+/** Two shards, each of which begins to give slots to a new one. */
+async function moving(): Promise<{ cluster: SimCluster; isEven: () => boolean }> {
+  const cluster = new SimCluster(1);
+  await cluster.form(3, 3);
+  for (const number of MACHINES) cluster.machine(number).node!.node.sharding.mayMove = true;
+  await cluster.run(1, "mset", ...Array.from({ length: KEYS }, (_, at) => [`k${at}`, "1"]).flat());
+  await cluster.until("two shards", await spread(cluster, 2));
+  // As slow as with data in them.
+  cluster.turnMs = 5;
+  changeLimits({ slotGroupSlotsMax: 64 });
+  const isEven = await spread(cluster, 4);
+  const { map } = cluster.machine(2).node!.node.router;
+  await cluster.until("the first groups have moved", () => map.owners.length === 4);
+  return { cluster, isEven };
+}
+
+test("commands on all keys do not wait until all slots have moved", async () => {
+  const { cluster, isEven } = await moving();
+  const { map } = cluster.machine(2).node!.node.router;
+  const questions = [
+    ["dbsize", `^:${KEYS}\r\n`],
+    ["keys *", `^\\*${KEYS}\r\n`],
+    ["randomkey", "^\\$\\d\r\nk"],
+    ["scan 0", "^\\*2\r\n"],
+    ["swapdb 1 2", "^\\+OK"],
+    ["flushdb", "^\\+OK"],
+  ] as const;
+  for (const [command, reply] of questions) {
+    const { version } = map;
+    await cluster.until("slots move", () => map.version > version + 4);
+    const sinceMs = cluster.world.nowMs;
+    expect(await cluster.run(2, ...command.split(" "))).toMatch(new RegExp(reply));
+    expect(cluster.world.nowMs - sinceMs, command).toBeLessThan(ANSWER_MS_MAX);
+    expect(isEven(), command).toBe(false);
+  }
+});
+
+test("slots get there although clients of all nodes count keys without a break", async () => {
+  const { cluster, isEven } = await moving();
+  const replies = new Set<string>();
+  let longestMs = 0;
+  const count = async (number: number): Promise<void> => {
+    const client = cluster.client(number);
+    while (!isEven()) {
+      const sinceMs = cluster.world.nowMs;
+      replies.add(await client.run("dbsize"));
+      longestMs = Math.max(longestMs, cluster.world.nowMs - sinceMs);
+    }
+  };
+  await cluster.world.settle(Promise.all(MACHINES.map(count)), 60_000);
+  expect([...replies]).toEqual([`:${KEYS}\r\n`]);
+  expect(longestMs).toBeLessThan(ANSWER_MS_MAX);
+});

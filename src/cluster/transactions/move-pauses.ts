@@ -1,0 +1,80 @@
+// Moves of slots pause for operations on all keys: these begin anew whenever slots have left a
+// shard, and groups follow each other without a gap. Nothing but time depends on it.
+import { limits } from "../../base/limits/limits.ts";
+import {
+  giveArguments,
+  giveSlotsCommand,
+  type SlotsWanted,
+} from "../../commands/log/leader-requests.ts";
+import { ledLoan } from "../../commands/log/loan-format.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { SlotMap } from "./coordinator.ts";
+import type { LogPort } from "./log-port.ts";
+
+/** Who asks for no slots asks for a pause. Leaders that know of none answer that none can go. */
+const NO_SLOTS: SlotsWanted = { loan: ledLoan(0, 1, 0), version: 0, slots: [] };
+/** Behind a pause slots move for twice as long, and at most for so many times `movePauseMs`. */
+const MOVING_PAUSES_MAX = 5;
+
+/** Of one node: it asks for pauses, and grants them as a leader. */
+export class MovePauses {
+  readonly #port: LogPort;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** By operation: the version of the map when it was first tried. */
+  readonly #versions = new WeakMap<object, number>();
+  readonly #open = new Map<object, SlotMap>();
+  /** Shards that have not answered yet. */
+  readonly #asked = new Set<number>();
+  /** The last pause of the shards that are led here. */
+  #pause = { sinceMs: 0, untilMs: Number.NEGATIVE_INFINITY };
+
+  constructor(port: LogPort, clock: Pick<Clock, "monotonicMs">) {
+    this.#port = port;
+    this.#clock = clock;
+  }
+
+  /** One attempt of an operation on all keys. @param operation The same in all its attempts. */
+  async during<T>(operation: object, map: SlotMap, attempt: Promise<T>): Promise<T> {
+    if (!this.#versions.has(operation)) this.#versions.set(operation, map.version);
+    this.#open.set(operation, map);
+    try {
+      return await attempt;
+    } finally {
+      this.#open.delete(operation);
+    }
+  }
+
+  /** With the node's tick: asks all shards for a pause while a move has met an open operation. */
+  tick(): void {
+    for (const [operation, map] of this.#open) {
+      if (map.version === this.#versions.get(operation)) continue;
+      for (const shard of map.shards) this.#ask(shard);
+    }
+  }
+
+  #ask(shard: number): void {
+    if (this.#asked.has(shard)) return;
+    this.#asked.add(shard);
+    // Whatever the answer: while the operation waits, the next tick asks again.
+    const answer = this.#port.run(shard, giveSlotsCommand, giveArguments(NO_SLOTS));
+    void answer.then(() => this.#asked.delete(shard));
+  }
+
+  /** What a leader here may give of what it is asked for: in a pause no more slots. */
+  allowed(wanted: SlotsWanted): SlotsWanted {
+    const nowMs = this.#clock.monotonicMs();
+    if (wanted.slots.length === 0) this.#grant(nowMs);
+    return nowMs < this.#pause.untilMs ? { ...wanted, slots: [] } : wanted;
+  }
+
+  /** Those who pause go on with it until the others have had their time, and pause too. */
+  #grant(nowMs: number): void {
+    const { sinceMs, untilMs } = this.#pause;
+    const { movePauseMs } = limits;
+    const movingMs = Math.min(2 * (untilMs - sinceMs), MOVING_PAUSES_MAX * movePauseMs);
+    if (nowMs < untilMs) this.#pause.untilMs = nowMs + movePauseMs;
+    else if (nowMs >= untilMs + movingMs) {
+      this.#pause = { sinceMs: nowMs, untilMs: nowMs + movePauseMs };
+    }
+  }
+}
