@@ -16,6 +16,7 @@ const LEASE: InvariantName = "one lease at a time";
 const SERVING: InvariantName = "an accepted act leaves all shards serving";
 const TORN: InvariantName = "transactions are strictly serializable";
 const ONCE: InvariantName = "counters count exactly once";
+const ORDER: InvariantName = "a connection's commands keep their order";
 const KEPT: InvariantName = "what is on disk is neither refused nor gone";
 
 /** A trial, with no load before it. */
@@ -70,7 +71,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     fault: "long tail",
     rule: "transactions are strictly serializable",
   },
-  localReadOutOfOrder: { seed: 2, commands: 600, rule: "a connection's commands keep their order" },
+  localReadOutOfOrder: { seed: 2, commands: 600, rule: ORDER },
   listenerToldEarly: { seed: 3, commands: 600, rule: "messages reach who listens" },
   changeToldEarly: { seed: 11, commands: 600, rule: "copies that are void are dropped" },
   coldReadPassed: byTrial("beyond memory", 2, KEPT),
@@ -94,6 +95,8 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
     ...byTrial("unheard decisions", 1, ONCE),
     limits: { repliesOfSessionMax: 4 },
   },
+  readsNotChecked: byTrial("ordered reads", 1, ORDER),
+  lentKeysRead: byTrial("ordered reads", 11, ORDER),
   moveNotKept: byTrial("fallen taker", 1, "each slot has one owner"),
   forgottenIsNew: byTrial("full tables", 1, ONCE),
   anyTimeTaken: byTrial("wrong clock", 6, "a wrong clock stays in its shards"),

@@ -104,22 +104,36 @@ export function kvorumVersion(): string {
   return git("rev-parse", "--short", "HEAD") + (isChanged ? "+" : "");
 }
 
-/** Starts three Kvorum servers that form a cluster by themselves, for killing one at a time. */
-export async function startKvorumFailover(context: StartContext): Promise<FailoverCluster> {
-  const { children } = context;
+/** Where other nodes reach the one that has this port for clients. */
+export function peerAddressOf(port: number): string {
+  return `127.0.0.1:${port + PEER_PORT_DISTANCE}`;
+}
+
+/** Starts three servers, with `more` options, that form a cluster; not waiting until they have. */
+export async function startKvorumGroup(
+  children: Children,
+  more: readonly string[] = [],
+): Promise<KvorumProcess[]> {
   const ports: number[] = [];
   for (let node = 0; node < NODES; node++) {
     ports.push(await freePort([0, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE]));
   }
-  const peers = ports.map((port) => `127.0.0.1:${port + PEER_PORT_DISTANCE}`);
+  const peers = ports.map(peerAddressOf);
   const nodes = ports.map((port, index) => {
     const folder = join(children.folder, `kvorum-${port}`);
     const join_ = peers.filter((_, other) => other !== index).join(",");
     const own = ["server", "--port", String(port), "--data", folder, "--fsync", "always"];
     const group = ["--join", join_, "--bootstrap-expect", String(NODES)];
-    return new KvorumProcess(children, port, folder, [kvorumPath, ...own, ...group]);
+    return new KvorumProcess(children, port, folder, [kvorumPath, ...own, ...group, ...more]);
   });
   for (const node of nodes) node.start();
+  return nodes;
+}
+
+/** Starts three Kvorum servers that form a cluster by themselves, for killing one at a time. */
+export async function startKvorumFailover(context: StartContext): Promise<FailoverCluster> {
+  const nodes = await startKvorumGroup(context.children);
+  const ports = nodes.map(({ port }) => port);
   const leader = async (): Promise<number> => ports.indexOf(await findLeaderPort(ports));
   const isWhole = async (): Promise<boolean> => {
     const roles = await Promise.all(ports.map(roleOf));

@@ -9,6 +9,7 @@ import {
   unknownDecision,
 } from "./deciding.ts";
 import { allAway, clockBehind, fullTables, oneAway, wrongClock } from "./forgetting.ts";
+import { orderedReads } from "./ordering.ts";
 import { Scene, type TrialRun } from "./scene.ts";
 import { fullDisks, hotKey, noMajority } from "./waiting.ts";
 
@@ -35,6 +36,7 @@ export const TRIALS: readonly Trial[] = [
   { name: "unheard decisions", small: ["repliesOfSessionMax"], play: unheardDecisions },
   { name: "fallen taker", small: [], play: fallenTaker },
   { name: "clock behind", small: [], play: clockBehind },
+  { name: "ordered reads", small: [], play: orderedReads },
 ];
 
 /** Plays one by name; nothing for an empty one. */

@@ -178,6 +178,8 @@ export const FAILPOINTS = [
   "forward.answer.gathered",
   "forward.answer.moved",
   "lanes.burst.apart",
+  "lanes.burst.joined",
+  "lanes.burst.changed",
   "lanes.joint.apart",
   "lanes.takenBack",
   "lanes.recalled",

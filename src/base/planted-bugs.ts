@@ -89,6 +89,10 @@ export const plantedBugs = {
   lastFailureCounts: false,
   /** A pipeline over shards goes again when its fate is not known. */
   unknownPipelineGoesAgain: false,
+  /** Reads of a pipeline over shards count though their keys have changed since. */
+  readsNotChecked: false,
+  /** Reads of a pipeline over shards do not see that keys are lent. */
+  lentKeysRead: false,
   /** A transaction of which the home knows no more goes again. */
   forgottenGoesAgain: false,
   /** A write whose reply had to make room counts as a new one. */

@@ -20,7 +20,7 @@ export function needsValues({ observer }: CommandContext, need: KeyNeed, args: A
 }
 
 /** Whether it is a write that replaces or removes values without a look at them. */
-function isBlind({ id }: KeyNeed, args: Args): boolean {
+export function isBlind({ id }: KeyNeed, args: Args): boolean {
   if (id !== CommandId.set) return id !== undefined && BLIND.has(id);
   return args.count === 3 || (args.count === 5 && EXPIRY_WORDS.some((word) => args.is(3, word)));
 }

@@ -291,4 +291,6 @@ export const CommandId = {
   tellOrder: 234,
   /** Changes of a cluster that this one follows, see `follow.ts`. */
   follow: 235,
+  /** Reads of pipelines over shards: only in batches, see `read-steps.ts`. */
+  readSteps: 236,
 } as const;

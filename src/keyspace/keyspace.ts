@@ -149,6 +149,14 @@ export interface Keyspace {
 
   /** Some keys, or values of them, are in the value log alone. */
   readonly hasColdValues: boolean;
+  /** About so many bytes would come from disk for a key; 0: it is in memory, or nowhere. */
+  bytesAway(
+    database: number,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue: boolean,
+  ): number;
   /**
    * Brings a key into memory, and its value if that is wanted; null: nothing is to be waited for.
    *

@@ -96,6 +96,7 @@ export class ClusterView {
   useLevel(level: number): void {
     this.#level = level;
     this.sharding.useLevel(level);
+    this.#cluster.node.router.pipelines.mayReadSteps = level >= ORDERED;
     this.#cluster.transport.requireVersion(level);
     this.#applySettings();
   }

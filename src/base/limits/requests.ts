@@ -13,6 +13,9 @@ export type RequestLimit =
   | "earlierOperationBytesMax"
   | "batchBytesMax"
   | "loanBytesMax"
+  | "joinedCommandsMax"
+  | "joinedBytesMax"
+  | "joinedWaitMsMax"
   | "transactionBytesMax"
   | "transactionCommandsMax"
   | "watchedBytesMax"
@@ -93,6 +96,24 @@ export const requests: Record<RequestLimit, Limit> = {
     unit: "bytes",
     protects: "shards whose keys a command over several shards has lent",
     beyond: "the command is refused: a hash tag keeps its keys in one shard",
+  },
+  joinedCommandsMax: {
+    value: 1024,
+    unit: "number",
+    protects: "the loop, and slots that are locked: pipelines over shards that go together",
+    beyond: "the pipelines of further connections go with the next ones",
+  },
+  joinedBytesMax: {
+    value: 256 * KIB,
+    unit: "bytes",
+    protects: "messages that would wait behind pipelines over shards that go together",
+    beyond: "the pipelines of further connections go with the next ones",
+  },
+  joinedWaitMsMax: {
+    value: 250,
+    unit: "ms",
+    protects: "pipelines of writes over shards, which wait for those of other connections",
+    beyond: "they go beside them",
   },
   transactionBytesMax: {
     // The longest request that a server takes by default fits in.

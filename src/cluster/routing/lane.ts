@@ -4,7 +4,16 @@ import { isTooOld, patienceMs, type Wait } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEntrance } from "./entrance.ts";
 import { viewOf } from "../../base/bytes.ts";
-import { hasOrigin, operationCommandId, operationFlags } from "../../commands/log/operation.ts";
+import { isBlind } from "../../commands/blind-writes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { Args } from "../../resp/args.ts";
+import {
+  decodeOperation,
+  hasOrigin,
+  operationCommandId,
+  operationFlags,
+} from "../../commands/log/operation.ts";
 import { isScripted } from "../../commands/log/script.ts";
 import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { dataCommands } from "../../commands/table.ts";
@@ -27,6 +36,21 @@ export interface WaitingOperation {
   readonly sinceMs: number;
   /** It came while one shard had all slots: while that is so, it goes there whatever it is. */
   readonly isOfOne?: boolean;
+}
+
+/**
+ * What all operations of a pipeline are: reads, writes that look at no value, or such and other
+ * short writes; each with keys of one shard. Else `any`.
+ */
+type PipelineKind = "reads" | "blind" | "writes" | "any";
+
+/** Operations of one session that happen together. */
+export interface Pipeline {
+  readonly kind: PipelineKind;
+  readonly operations: readonly WaitingOperation[];
+  /** The shard of each; 0: several. */
+  readonly shards: readonly number[];
+  readonly bytes: number;
 }
 
 /** Where the keys of operations are. */
@@ -55,6 +79,8 @@ export class Lane {
   readonly waiting: WaitingOperation[] = [];
   /** Those could not happen together: each goes by itself. */
   runsSingly = false;
+  /** The last ones went as a pipeline: most likely the next command begins another one. */
+  sendsPipelines = false;
   /** When the last one went, or the first one came. */
   movedMs = 0;
   /** For how long shards have not answered, in all, since somebody waits. */
@@ -117,8 +143,7 @@ export type Place =
   | { readonly kind: "several" }
   /** With those behind it: it may turn out to use keys of other shards than these. */
   | { readonly kind: "scripts"; readonly route: Route }
-  /** So many happen as one transaction. */
-  | { readonly kind: "pipeline"; readonly count: number };
+  | { readonly kind: "pipeline"; readonly pipeline: Pipeline };
 
 const TURN: Place = { kind: "waits", wait: "turn" };
 const SHARD_UNKNOWN: Place = { kind: "waits", wait: "shard" };
@@ -137,8 +162,8 @@ export function nextPlace(lane: Readonly<Lane>, routing: Routing, nowMs: number)
   if (sinceMs <= lane.leaderlessMs && target.isAbandoned?.(sequence) === true) return LEFT;
   if (only !== null) return lane.mayGoTo(only, target) ? { kind: "shard", shard: only } : TURN;
   const isAlone = target.acknowledged > Math.max(lane.last, lane.back);
-  const count = isAlone && !lane.runsSingly ? pipelineAt(lane.waiting, routing.route) : 0;
-  if (count > 0) return { kind: "pipeline", count };
+  const pipeline = isAlone && !lane.runsSingly ? pipelineAt(lane.waiting, routing.route) : null;
+  if (pipeline !== null) return { kind: "pipeline", pipeline };
   const isScript = isScripted(operationCommandId(viewOf(bytes), 0));
   const shard = route === "several" || isScript ? null : route;
   if (!lane.mayGoTo(shard, target)) return TURN;
@@ -147,40 +172,81 @@ export function nextPlace(lane: Readonly<Lane>, routing: Routing, nowMs: number)
 }
 
 /** Commands that do the same in a transaction as by themselves. */
-const plainIds: ReadonlySet<number> = new Set(
+const plainCommands: ReadonlyMap<number, DataCommand> = new Map(
   dataCommands
     .filter(
       ({ flags, long, id }) =>
         !flags.includes("blocking") && long === undefined && !readsAllKeys(id),
     )
-    .map(({ id }) => id),
+    .map((command) => [command.id, command]),
 );
 
+/** Writes that take little work and have short replies, whatever their keys hold. */
+const SHORT_WRITES: ReadonlySet<number> = new Set([
+  CommandId.decr,
+  CommandId.decrby,
+  CommandId.expire,
+  CommandId.hdel,
+  CommandId.hincrby,
+  CommandId.hmset,
+  CommandId.hset,
+  CommandId.incr,
+  CommandId.incrby,
+  CommandId.lpush,
+  CommandId.pexpire,
+  CommandId.rpush,
+  CommandId.sadd,
+  CommandId.setnx,
+  CommandId.srem,
+  CommandId.zadd,
+  CommandId.zrem,
+]);
+
 /**
- * How many of the first waiting operations happen as one transaction; 0: the first one by itself.
- * What a connection has sent for several shards to and fro then takes as long as one or two turns
- * from shard to shard, not one for each.
+ * The first waiting operations that happen together; null: the first one goes by itself. What a
+ * connection has sent for several shards to and fro then takes as long as one or two turns from
+ * shard to shard, not one for each.
  */
 function pipelineAt(
   waiting: readonly WaitingOperation[],
   route: (operation: Uint8Array) => Route,
-): number {
-  if (waiting.length < TURNS_MIN) return 0;
-  let [count, turns, bytes] = [0, 0, 0];
+): Pipeline | null {
+  if (waiting.length < TURNS_MIN) return null;
+  let [turns, bytes] = [0, 0];
   let before: Route | null = null;
+  let kind: PipelineKind | null = null;
+  const shards: number[] = [];
   for (const operation of waiting) {
-    bytes += operation.bytes.length;
-    if (count === COUNT_MAX || bytes > BYTES_MAX || !isPlain(operation)) break;
-    const next = route(operation.bytes);
-    if (next === "unknown") break;
+    if (shards.length === COUNT_MAX || bytes + operation.bytes.length > BYTES_MAX) break;
+    const own = kindOf(operation);
+    const next = own === null ? "unknown" : route(operation.bytes);
+    if (own === null || next === "unknown") break;
     if (next !== before || next === "several") turns++;
     before = next;
-    count++;
+    kind = next === "several" ? "any" : kindOfBoth(kind ?? own, own);
+    shards.push(next === "several" ? 0 : next.id);
+    bytes += operation.bytes.length;
   }
-  return turns < TURNS_MIN ? 0 : count;
+  if (kind === null || turns < TURNS_MIN) return null;
+  return { kind, operations: waiting.slice(0, shards.length), shards, bytes };
 }
 
-/** It was sent nowhere yet: else it would have to be known again. */
-function isPlain({ bytes }: WaitingOperation): boolean {
-  return plainIds.has(operationCommandId(viewOf(bytes), 0)) && operationFlags(bytes, 0) === 0;
+const stepArgs = new Args();
+
+/** Null: it is none for a pipeline, or was sent somewhere and would have to be known again. */
+function kindOf({ bytes, isWrite }: WaitingOperation): PipelineKind | null {
+  const view = viewOf(bytes);
+  const id = operationCommandId(view, 0);
+  const command = plainCommands.get(id);
+  if (command === undefined || operationFlags(bytes, 0) !== 0) return null;
+  if (!isWrite) return "reads";
+  if (SHORT_WRITES.has(id)) return "writes";
+  decodeOperation(bytes, view, 0, stepArgs);
+  return isBlind(command, stepArgs) ? "blind" : "any";
+}
+
+function kindOfBoth(first: PipelineKind, second: PipelineKind): PipelineKind {
+  if (first === second) return first;
+  const areWrites = [first, second].every((kind) => kind === "blind" || kind === "writes");
+  return areWrites ? "writes" : "any";
 }

@@ -27,7 +27,8 @@ import type { KeyRelay } from "../placement/key-relay.ts";
 import { SharedData } from "../shared-data.ts";
 import type { Shard } from "../shard.ts";
 import { SharedLogFrame } from "./shared-log-frame.ts";
-import type { WaitingOperation } from "./lane.ts";
+import type { Pipeline, WaitingOperation } from "./lane.ts";
+import { Pipelines } from "./pipelines.ts";
 import { SessionLanes } from "./session-lanes.ts";
 import { runPipeline, runShared } from "./shared-operations.ts";
 import { type Route, Routes, SlotMap } from "./slot-map.ts";
@@ -38,6 +39,7 @@ export class Router {
   readonly map: SlotMap;
   readonly operationLimit: OperationLimit = new OperationLimit();
   readonly refusals: WriteRefusals;
+  readonly pipelines: Pipelines;
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #far: FarShards;
   readonly #relay: KeyRelay;
@@ -70,6 +72,11 @@ export class Router {
       logPendingBytes: () => node.wal.pendingBytes,
       takeBack: (batch) => this.#lanes.takeBack(batch),
     });
+    this.pipelines = new Pipelines({
+      now: () => environment.clock.monotonicMs(),
+      logs: () => node.transactions.logs,
+      transact: (operations) => runPipeline(node.transactions.coordinator, this.map, operations),
+    });
     const host = {
       route: (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#first),
       only: () => this.map.only,
@@ -77,8 +84,7 @@ export class Router {
         const route = this.#routes.ofEncoded(operations[0]!.bytes, this.#first);
         return runShared(node.transactions.coordinator, this.map, route, operations);
       },
-      runPipeline: (operations: readonly WaitingOperation[]) =>
-        runPipeline(node.transactions.coordinator, this.map, operations),
+      runPipeline: (pipeline: Pipeline) => this.pipelines.run(pipeline),
       onAnswered: () => system.replica.onAnswered(),
       frame: this.#frame,
     };
@@ -279,6 +285,7 @@ export class Router {
 
   tick(): void {
     if (this.isDivided) this.#frame.look();
+    this.pipelines.tick();
     this.#lanes.tick();
   }
 

@@ -7,6 +7,7 @@ import type { Failure, Wait } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import type { ShardEntrance } from "./entrance.ts";
+import type { Pipeline } from "./lane.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { type LaneHost, SessionLanes } from "./session-lanes.ts";
 
@@ -41,7 +42,7 @@ async function play(
     route: (operation: Uint8Array) => shards[Buffer.from(operation).includes("left") ? 0 : 1]!,
     runShared: () => Promise.resolve([]),
     only: () => null,
-    runPipeline: () => Promise.resolve(false),
+    runPipeline: ({ operations }: Pipeline) => Promise.resolve(operations),
     onAnswered: () => {
       // Ticks look often enough.
     },
@@ -91,7 +92,7 @@ test("scripts for one shard go together, as long as nothing else stands between 
         return Promise.resolve([]);
       },
       only: () => null,
-      runPipeline: () => Promise.resolve(false),
+      runPipeline: ({ operations }: Pipeline) => Promise.resolve(operations),
       onAnswered: () => {
         // The tick looks.
       },
@@ -126,7 +127,7 @@ test("nothing overtakes what is still on its way back from a shard", () => {
     route: () => next,
     runShared: () => Promise.resolve([]),
     only: () => null,
-    runPipeline: () => Promise.resolve(false),
+    runPipeline: ({ operations }: Pipeline) => Promise.resolve(operations),
     onAnswered: () => lanes.proceed(),
     frame: { enter: () => false } as unknown as SharedLogFrame,
   };

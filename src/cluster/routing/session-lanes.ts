@@ -1,6 +1,6 @@
 // The waiting room: what a session has sent and cannot go now, for lack of a leader or because its
 // earlier commands are open in another shard. So they take effect in the order in which they were
-// sent. Two shortcuts: `lane.ts`, `shared-log-frame.ts`.
+// sent. Two shortcuts: `pipelines.ts`, `shared-log-frame.ts`.
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -15,7 +15,14 @@ import type { ShardEntrance } from "./entrance.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { ScriptRequest } from "./script-request.ts";
 import { gaveUp, type Wait } from "../../replica/outcome.ts";
-import { Lane, type WaitingOperation, nextPlace, type Place, type Routing } from "./lane.ts";
+import {
+  Lane,
+  type WaitingOperation,
+  nextPlace,
+  type Pipeline,
+  type Place,
+  type Routing,
+} from "./lane.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Route } from "./slot-map.ts";
 
@@ -30,8 +37,8 @@ export interface LaneHost extends Routing {
    * have not happened and go again.
    */
   runShared(operations: readonly WaitingOperation[]): Promise<readonly WaitingOperation[]>;
-  /** Runs operations as one transaction; false: none has happened. */
-  runPipeline(operations: readonly WaitingOperation[]): Promise<boolean>;
+  /** Runs operations together; returns the last ones, which have not happened. */
+  runPipeline(pipeline: Pipeline): Promise<readonly WaitingOperation[]>;
   /** Something was answered, or may go now. */
   onAnswered(): void;
   readonly frame: SharedLogFrame;
@@ -74,6 +81,8 @@ export class SessionLanes {
     if (shard.lacks !== null && !this.isRelaxed) return false;
     const lane = this.#laneOf(target, sequence);
     if (lane.waiting.length > 0 || lane.overtakes(sequence, target)) return false;
+    // What comes with it in this turn would wait for its answer, and then go without it.
+    if (lane.sendsPipelines && !this.isRelaxed && !this.#host.frame.isAlone) return false;
     if (this.isRelaxed || lane.mayGoTo(shard, target)) {
       lane.goTo(shard);
       lane.sharesFrame = false;
@@ -100,8 +109,9 @@ export class SessionLanes {
   ): void {
     const bytes = encodedOperation(command.id, database, args);
     const isOfOne = this.#host.only() !== null;
-    this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now(), isOfOne });
-    this.#host.onAnswered();
+    const lane = this.#add({ isWrite, bytes, target, sequence, sinceMs: this.#now(), isOfOne });
+    // Others go when the first one does.
+    if (lane.waiting.length === 1) this.#host.onAnswered();
   }
 
   /** Takes operations back that were sent to a shard from which slots have left. */
@@ -167,23 +177,28 @@ export class SessionLanes {
       this.#giveUp(lane, place.wait);
       return;
     }
-    const count = place.kind === "pipeline" ? place.count : 1;
+    lane.sendsPipelines = place.kind === "pipeline";
+    if (place.kind === "pipeline") {
+      const { operations, bytes } = place.pipeline;
+      lane.waiting.splice(0, operations.length);
+      this.pendingBytes -= bytes;
+      this.#pendingCount -= operations.length;
+      this.#noteGone(lane, null, operations.at(-1)!);
+      void this.#runPipeline(place.pipeline);
+      return;
+    }
     const operations =
-      place.kind === "scripts"
-        ? this.#takeScripts(lane, place.route)
-        : Array.from({ length: count }, () => this.#drop(lane));
+      place.kind === "scripts" ? this.#takeScripts(lane, place.route) : [this.#drop(lane)];
     this.#noteGone(lane, place.kind === "shard" ? place.shard : null, operations.at(-1)!);
     const { isWrite, bytes, target, sequence } = operations[0]!;
     if (place.kind === "shard") place.shard.submitEncoded(isWrite, bytes, target, sequence);
-    else if (place.kind === "pipeline") void this.#runPipeline(operations);
     else void this.#runShared(operations);
   }
 
-  async #runPipeline(pipeline: readonly WaitingOperation[]): Promise<void> {
-    if (!(await this.#host.runPipeline(pipeline))) {
-      failpoints.reached?.("lanes.burst.apart");
-      for (const operation of pipeline) this.#comesBack(operation).runsSingly = true;
-    }
+  async #runPipeline(pipeline: Pipeline): Promise<void> {
+    const left = await this.#host.runPipeline(pipeline);
+    if (left.length > 0) failpoints.reached?.("lanes.burst.apart");
+    for (const operation of left) this.#comesBack(operation).runsSingly = true;
     this.#host.onAnswered();
   }
 
@@ -262,7 +277,8 @@ export class SessionLanes {
       lane.wait = "turn";
     }
     const before = lane.waiting.findLastIndex((other) => other.sequence <= sequence);
-    lane.waiting.splice(before + 1, 0, operation);
+    if (before === lane.waiting.length - 1) lane.waiting.push(operation);
+    else lane.waiting.splice(before + 1, 0, operation);
     this.pendingBytes += bytes.length;
     this.#pendingCount++;
     this.#waiting.add(lane);

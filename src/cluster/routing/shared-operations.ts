@@ -26,32 +26,36 @@ import { gaveUp } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 
-/** Runs some as one transaction and answers each; false: none has happened. */
+/** Unless all are answered none has happened. */
+export type PipelineOutcome = "answered" | "notDone" | "tooLarge";
+
+/** Runs some as one transaction and answers each. */
 export async function runPipeline(
   coordinator: TransactionCoordinator,
   map: SlotMap,
   operations: readonly WaitingOperation[],
-): Promise<boolean> {
+): Promise<PipelineOutcome> {
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
   const operation = { command: execCommand, args, database: 0, protocol };
   const outcome = await coordinator.run(operation, placesOf(map));
-  if (outcome.outcome === "again" || outcome.outcome === "notDone") return false;
+  if (outcome.outcome === "again") return "notDone";
+  if (outcome.outcome === "notDone") return outcome.isTooLarge === true ? "tooLarge" : "notDone";
   if (outcome.outcome !== "done") {
-    if (plantedBugs.unknownPipelineGoesAgain) return false;
+    if (plantedBugs.unknownPipelineGoesAgain) return "notDone";
     for (const { target, sequence, isWrite } of operations) {
       target.failReply(sequence, isWrite ? outcome : gaveUp("shard", false));
     }
-    return true;
+    return "answered";
   }
   const reply = Buffer.from(outcome.reply);
   // It has run, and the home had no room for its replies.
   const items = isError(reply) ? operations.map(() => reply) : itemsOf(reply);
   invariant(items.length === operations.length, "each command has its reply");
   for (const [place, { target, sequence, isWrite }] of operations.entries()) {
-    target.rawReply(sequence, Uint8Array.from(items[place]!), !isWrite);
+    target.rawReply(sequence, items[place]!, !isWrite);
   }
-  return true;
+  return "answered";
 }
 
 function placesOf(map: SlotMap, shardsMeant?: readonly number[] | null): SlotPlaces {

@@ -33,16 +33,13 @@ import { WATCH_VERSION_BYTES } from "../../commands/log/watch-versions.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import { tooLarge } from "./home.ts";
 
-/** Commands that look at no value: those stay where they are, however large. */
+/** Commands that look at no value, beside blind writes: those stay where they are, however large. */
 const NEED_NO_VALUES: ReadonlySet<number> = new Set([
   CommandId.dbsize,
   CommandId.keys,
-  CommandId.del,
   CommandId.exists,
-  CommandId.mset,
   CommandId.msetnx,
   CommandId.touch,
-  CommandId.unlink,
 ]);
 const ASTRAY = refused(
   "ERR this command uses keys that it does not name, and finds more of them each time: " +
@@ -133,15 +130,16 @@ export class TransactionCoordinator implements LoanNumbers {
       const reply = await this.#allKeys.read(operation, map);
       if (reply !== BUSY) return reply === null ? AGAIN : { outcome: "done", reply };
     }
+    const named = namedKeys(command, args);
+    const keysOnly = named.isBlind || NEED_NO_VALUES.has(command.id);
     const encoded: Encoded = {
       bytes: encodedOperation(command.id, database, args),
       isScript: isScripted(command.id),
-      keysOnly: NEED_NO_VALUES.has(command.id),
+      keysOnly,
       protocol,
-      named: namedKeys(command, args),
+      named,
       map,
     };
-    const { keysOnly, named } = encoded;
     if (named.onlyReads && !named.readsAll) {
       const groups = groupByShard(encoded, false);
       const keys = groups.map(({ shard, names }) => ({ shard, keys: names.keys }));

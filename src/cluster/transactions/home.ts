@@ -36,6 +36,8 @@ import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 
 const NOTHING = new Uint8Array(0);
+/** A loan of more keys most likely meets the locks of others that are under way. */
+const HASTY_KEYS_MAX = 64;
 const NO_NAMES = { keys: [], system: [] };
 
 /** The copy of the shard at this node. */
@@ -116,7 +118,9 @@ export class Home {
     invariant(shards.at(-1)?.shard === this.shard, "an operation is sent to its home");
     const isKnown = !this.#replica.applier.sessions.isNew(asker.coordinator, asker.number);
     if (isKnown) return this.#refuse(transaction);
-    return this.#attempt(transaction, !flags.allSlots && shards.length > 2);
+    const lentKeys = shards.slice(0, -1).reduce((sum, { names }) => sum + names.keys.length, 0);
+    const willMeet = lentKeys > HASTY_KEYS_MAX && this.#running.size > 0;
+    return this.#attempt(transaction, !flags.allSlots && shards.length > 2 && !willMeet);
   }
 
   async #attempt(transaction: Transaction, noWait: boolean): Promise<Outcome> {

@@ -15,6 +15,7 @@ import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./slots.ts";
 import { recallCommand } from "./recall.ts";
 import { readKeysCommand } from "./read-keys.ts";
+import { readStepsCommand } from "./read-steps.ts";
 import { effectsCommand, rawReplyCommand } from "./steps.ts";
 import { tellOrderCommand } from "./tell-order.ts";
 import { execCommand } from "./transaction.ts";
@@ -56,6 +57,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   ...loanCommands,
   borrowCommand,
   readKeysCommand,
+  readStepsCommand,
   countKeysCommand,
   recallCommand,
   endSessionsCommand,

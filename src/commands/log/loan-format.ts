@@ -257,7 +257,7 @@ export function unpackNames(bytes: Uint8Array): Uint8Array[] {
 /** Adds a copy of a key to those that are gathered by their text, unless it is among them. */
 export function addKey(keys: Map<string, Uint8Array>, key: Uint8Array): void {
   const text = Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
-  if (!keys.has(text)) keys.set(text, Uint8Array.from(key));
+  if (!keys.has(text)) keys.set(text, Buffer.from(key));
 }
 
 /** Names as they stand in the arguments of a step: the keys have to come first. */

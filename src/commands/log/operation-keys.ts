@@ -3,6 +3,7 @@
 import { NO_SLOT, slotOf } from "../../base/slot.ts";
 import type { SlotOwnership } from "../../keyspace/ownership.ts";
 import { Args } from "../../resp/args.ts";
+import { isBlind } from "../blind-writes.ts";
 import type { DataCommand, KeySpecification } from "../command.ts";
 import { CommandId } from "../ids.ts";
 import { countedKeys, keysBehind, visitKeys } from "../table.ts";
@@ -225,17 +226,23 @@ export interface NamedKeys {
   readonly readsAll: boolean;
   /** Nothing in it can write. */
   readonly onlyReads: boolean;
+  /** All in it are writes that look at no value. */
+  readonly isBlind: boolean;
 }
 
 /** Looks through an operation with its arguments. O(keys). */
 export function namedKeys(command: DataCommand, args: Args): NamedKeys {
   const keys = new Map<string, Uint8Array>();
   let tokens: NamedToken[] = [];
-  let [allSlots, readsAll, onlyReads] = [false, false, true];
-  const onOperation = ({ id, flags }: DataCommand, own: Args): true => {
+  let [allSlots, readsAll, onlyReads, areBlind] = [false, false, true, true];
+  const onOperation = (step: DataCommand, own: Args): true => {
+    const { id, flags } = step;
     allSlots ||= needsAllSlots(id, own);
     readsAll ||= readsAllKeys(id);
-    if (id !== CommandId.exec) onlyReads &&= !flags.includes("write");
+    if (id !== CommandId.exec) {
+      onlyReads &&= !flags.includes("write");
+      areBlind &&= isBlind(step, own);
+    }
     if (unscripted(id) === CommandId.stampedOnce) {
       tokens = [{ name: Uint8Array.from(own.look(1)), slot: slotOfStamp(own.look(2)) }];
     } else if (id === CommandId.follow) {
@@ -247,7 +254,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
     addKey(keys, args.bytes.subarray(offset, offset + length));
     return true;
   });
-  return { keys: [...keys.values()], tokens, allSlots, readsAll, onlyReads };
+  return { keys: [...keys.values()], tokens, allSlots, readsAll, onlyReads, isBlind: areBlind };
 }
 
 /** The reply to a write for which {@link isForOtherShard} is true. */

@@ -100,7 +100,13 @@ export function runStepAt(context: CommandContext, args: Args, index: number, re
   releaseBytes(stepArgs);
 }
 
-function decodeStep(context: CommandContext, args: Args, index: number, into: Args): DataCommand {
+/** Points `into` at the arguments of a step, and gives its command. */
+export function decodeStep(
+  context: CommandContext,
+  args: Args,
+  index: number,
+  into: Args,
+): DataCommand {
   const at = args.offset(index);
   const next = decodeOperation(args.bytes, args.view, at, into);
   if (next !== at + args.length(index)) throw damaged("a step of another length");

@@ -4,7 +4,11 @@ import { viewOf } from "../../base/bytes.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { slotOf } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { encodeOperation, OperationBuffer } from "../../commands/log/operation.ts";
+import {
+  encodedOperation,
+  encodeOperation,
+  OperationBuffer,
+} from "../../commands/log/operation.ts";
 import { argsOf } from "../../commands/testing/command-tester.ts";
 import { Ownership } from "../../keyspace/ownership.ts";
 import type { ForwardAnswer } from "./leaders.ts";
@@ -77,7 +81,7 @@ class Nodes {
       isWrite: true,
       epoch: 0,
       term: 5,
-      bytes: new Uint8Array(1),
+      bytes: encodedOperation(CommandId.keys, 0, argsOf(["keys", "*"])),
       ...given,
     };
     this.receiver.onOperation(replica(leads), from, operation, null);

@@ -115,8 +115,8 @@ export class ForwardReceiver {
   readonly writer: RespWriter = new RespWriter(64 * 1024);
   readonly #nodes: AskingNodes;
   readonly #takeLongRead: TakeLongRead;
-  /** By asking node and session. */
-  readonly #sessions = new Map<string, PeerSession>();
+  /** By asking node, and there by session: a name made of both would cost each operation. */
+  readonly #sessions = new Map<number, Map<number, PeerSession>>();
   /** Long reads under way, by asking node and request. */
   readonly #longReads = new Map<string, PeerSession>();
   /**
@@ -157,7 +157,7 @@ export class ForwardReceiver {
       return;
     }
     // Asked again, since an answer may have been lost: what is under way is not begun twice.
-    if (this.#longReads.has(keyOf(from, request))) return;
+    if (this.#longReads.size > 0 && this.#longReads.has(keyOf(from, request))) return;
     if (this.#waiting.get(from)?.sendAgain(request) === true) return;
     failpoints.reached?.("forward.received");
     const session = this.#session(from, operation);
@@ -173,9 +173,11 @@ export class ForwardReceiver {
     session.acknowledged = operation.acknowledged;
     // Not beside other operations of its session, which it might pass.
     const mayPass = !isWrite && session.open === 1 && epoch === replica.operations.epoch;
-    if (mayPass && this.#runsLong(bytes, session, request)) return;
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    if (replica.serving && isLeaderRequest(operationCommandId(view, 0))) {
+    const view = viewOf(bytes);
+    const id = operationCommandId(view, 0);
+    const mayBeLong = mayPass && appliedCommands.byId(id)?.long !== undefined;
+    if (mayBeLong && this.#runsLong(bytes, session, request)) return;
+    if (replica.serving && isLeaderRequest(id)) {
       replica.takeRequest(Buffer.from(bytes), session, request);
     } else replica.submitEncoded(epoch, isWrite, bytes, view, session, request);
   }
@@ -242,9 +244,9 @@ export class ForwardReceiver {
 
   #end(session: PeerSession, request: number): void {
     const { from, sessionId } = session;
-    this.#longReads.delete(keyOf(from, request));
+    if (this.#longReads.size > 0) this.#longReads.delete(keyOf(from, request));
     session.open--;
-    if (session.open === 0) this.#sessions.delete(keyOf(from, sessionId));
+    if (session.open === 0) this.#sessions.get(from)?.delete(sessionId);
   }
 
   /** There may be room again for what a node waits for. */
@@ -267,16 +269,15 @@ export class ForwardReceiver {
 
   /** Who asked is to have patience with what takes long. */
   #tellHeld(): void {
-    const held = new Map<number, number[]>();
-    for (const session of this.#sessions.values()) {
-      const { from, sessionId, isHeld } = session;
-      session.isHeld = true;
-      if (!isHeld) continue;
-      const sessions = held.get(from) ?? [];
-      sessions.push(sessionId);
-      held.set(from, sessions);
+    for (const [from, sessions] of this.#sessions) {
+      const held: number[] = [];
+      for (const session of sessions.values()) {
+        if (session.isHeld) held.push(session.sessionId);
+        session.isHeld = true;
+      }
+      if (held.length > 0) this.#nodes.tellHeld(from, held);
+      if (sessions.size === 0) this.#sessions.delete(from);
     }
-    for (const [from, sessions] of held) this.#nodes.tellHeld(from, sessions);
   }
 
   #send(to: number, request: number, answer: ForwardAnswer): void {
@@ -295,15 +296,19 @@ export class ForwardReceiver {
   }
 
   #session(from: number, operation: ArrivedOperation): PeerSession {
-    const key = keyOf(from, operation.session);
-    const known = this.#sessions.get(key);
+    let sessions = this.#sessions.get(from);
+    if (sessions === undefined) {
+      sessions = new Map();
+      this.#sessions.set(from, sessions);
+    }
+    const known = sessions.get(operation.session);
     if (known !== undefined && known.protocol === operation.protocol) return known;
     const made = new PeerSession(this, from, operation.session, operation.protocol);
-    this.#sessions.set(key, made);
+    sessions.set(operation.session, made);
     return made;
   }
 }
 
-function keyOf(from: number, session: number): string {
-  return `${from}:${session}`;
+function keyOf(from: number, request: number): string {
+  return `${from}:${request}`;
 }

@@ -1,0 +1,117 @@
+// What more machines bring, and what plain clients pay where a cluster is divided: processor time
+// of each node for an operation, two clusters in turn. All nodes run on this machine, so rates say
+// nothing; what a cluster could take follows from its busiest node.
+// `npm run build && npx tsx bench/growth.ts [three six nine pipelines forwarding] [--rounds N]
+// [--round-ms MS] [--warm-ms MS]`
+import { parseArgs } from "node:util";
+import { Cluster } from "./growth/cluster.ts";
+import { costOf, type Load } from "./growth/load.ts";
+import { Children } from "./servers/children.ts";
+import { median, pairedRatios } from "./stats.ts";
+
+const CLIENTS_OF_LEADER = 60;
+const PLAIN_CLIENTS_OF_NODE = 16;
+const PIPELINE = 16;
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: "string", default: "5" },
+    "round-ms": { type: "string", default: "1000" },
+    "warm-ms": { type: "string", default: "3000" },
+  },
+});
+const rounds = countOf("rounds");
+const roundMs = countOf("round-ms");
+const warmMs = countOf("warm-ms");
+
+function countOf(name: keyof typeof values): number {
+  const count = Number(values[name]);
+  if (!Number.isInteger(count) || count < 1) throw new Error(`--${name} takes a number from 1 on`);
+  return count;
+}
+
+/** One figure from the microseconds of all nodes. */
+type Figure = (byNode: readonly number[]) => number;
+const busiest: Figure = (byNode) => Math.max(...byNode);
+const allNodes: Figure = (byNode) => byNode.reduce((sum, usec) => sum + usec, 0);
+
+/** Prints the figure of one load over that of another, and what each node has taken. */
+async function compare(name: string, figure: Figure, over: Load, under: Load): Promise<void> {
+  const sides = [over, under].map((load) => ({ load, costs: new Array<number[]>() }));
+  for (const { load } of sides) await costOf(load, warmMs * Math.max(1, load.roots.length / 3));
+  for (let round = 0; round < rounds; round++) {
+    for (const { load, costs } of sides) costs.push(await costOf(load, roundMs));
+  }
+  const [above, below] = sides.map(({ costs }) => costs.map(figure));
+  const ratios = pairedRatios(above!, below!);
+  const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
+  const [first, second] = sides.map(({ load, costs }) =>
+    load.roots.map((_, node) => median(costs.map((cost) => cost[node]!)).toFixed(1)).join(" "),
+  );
+  process.stdout.write(`${name}: ${median(ratios).toFixed(2)} (${range})\n`);
+  process.stdout.write(`    us of each node: ${first} | ${second}\n`);
+}
+
+const children = new Children();
+const started = new Map<string, Cluster>();
+
+/** Clusters of three nodes serve several rows. */
+async function threeNodes(kind: "whole" | "divided"): Promise<Cluster> {
+  const cluster = started.get(kind) ?? (await Cluster.start(children, 3, kind === "divided"));
+  started.set(kind, cluster);
+  return cluster;
+}
+
+async function growTo(count: number): Promise<void> {
+  const [small, large] = [await threeNodes("divided"), await Cluster.start(children, count, true)];
+  const few = await small.atLeaders("set", CLIENTS_OF_LEADER);
+  const many = await large.atLeaders("set", CLIENTS_OF_LEADER);
+  const name = `${count} nodes (${many.groups.length} lead), 3 copies: writes, of 3 nodes`;
+  await compare(name, busiest, few, many);
+  await large.stop();
+}
+
+/** Rows by the names that the command line takes. */
+const rows: Readonly<Record<string, () => Promise<void>>> = {
+  three: async () => {
+    const [divided, whole] = [await threeNodes("divided"), await threeNodes("whole")];
+    for (const mix of ["set", "get"] as const) {
+      const three = await divided.atLeaders(mix, CLIENTS_OF_LEADER);
+      const one = await whole.atLeaders(mix, CLIENTS_OF_LEADER);
+      await compare(`${mix}, cluster clients: busiest of 3 leaders, of one`, busiest, three, one);
+    }
+  },
+  pipelines: async () => {
+    const clusters = [await threeNodes("divided"), await threeNodes("whole")];
+    for (const mix of ["get", "set"] as const) {
+      const [three, one] = clusters.map((cluster) =>
+        cluster.plain(mix, cluster.ports, PLAIN_CLIENTS_OF_NODE, PIPELINE),
+      );
+      const name = `${mix}, plain clients, pipeline ${PIPELINE}: 3 shards, of one`;
+      await compare(name, allNodes, three!, one!);
+    }
+  },
+  forwarding: async () => {
+    const whole = await threeNodes("whole");
+    const leader = (await whole.leaders())[0]!.port;
+    const follower = whole.ports.find((port) => port !== leader)!;
+    for (const mix of ["get", "set"] as const) {
+      const [far, near] = [follower, leader].map((port) =>
+        whole.plain(mix, [port], CLIENTS_OF_LEADER, 1),
+      );
+      await compare(`${mix}: forwarded, of direct`, allNodes, far!, near!);
+    }
+  },
+  six: () => growTo(6),
+  nine: () => growTo(9),
+};
+
+try {
+  const chosen = positionals.length > 0 ? positionals : Object.keys(rows);
+  const unknown = chosen.find((name) => !Object.hasOwn(rows, name));
+  if (unknown !== undefined) throw new Error(`no row ${unknown}: ${Object.keys(rows).join(", ")}`);
+  for (const name of chosen) await rows[name]!();
+} finally {
+  await children.close();
+}

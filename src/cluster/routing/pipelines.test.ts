@@ -1,0 +1,124 @@
+// Pipelines over shards of many connections: what they share, and what they do not.
+import { afterEach, expect, test } from "vitest";
+import { type Failpoint, failpoints } from "../../base/failpoints.ts";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
+
+type Lines = readonly (readonly string[])[];
+
+const LOAN_BYTES = 8_000;
+const OK = "+OK\r\n";
+const reached = new Map<Failpoint, number>();
+
+afterEach(() => {
+  failpoints.reached = null;
+  changeLimits({});
+});
+
+/** Each machine leads the shard of its number. */
+async function divided(): Promise<DividedCluster> {
+  const cluster = await DividedCluster.of(5);
+  for (const number of MACHINES) {
+    await cluster.handOver(number, number);
+    cluster.nodeOf(number).router.pipelines.mayReadSteps = true;
+  }
+  changeLimits({ loanBytesMax: LOAN_BYTES });
+  failpoints.reached = (name) => reached.set(name, (reached.get(name) ?? 0) + 1);
+  return cluster;
+}
+
+/** Nine keys that go round the shards; other ones for each number. */
+function keysOf(cluster: DividedCluster, number: number): string[] {
+  return Array.from({ length: 9 }, (_, at) =>
+    cluster.keyIn((at % 3) + 1, number * 1000 + at * 100),
+  );
+}
+
+/** Each pipeline by a connection of its own with the first machine, all at once. */
+function send(cluster: DividedCluster, ...pipelines: Lines[]): Promise<string[][]> {
+  reached.clear();
+  const sent = pipelines.map((lines) => {
+    const client = cluster.client(1);
+    return Promise.all(lines.map((line) => client.run(...line)));
+  });
+  return cluster.world.settle(Promise.all(sent));
+}
+
+const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+const gets = (keys: readonly string[]): Lines => keys.map((key) => ["get", key]);
+
+test("connections share their steps, and each gets its own replies", async () => {
+  const cluster = await divided();
+  const all = Array.from({ length: 20 }, (_, number) => keysOf(cluster, number));
+  const written = await send(cluster, ...all.map((keys) => keys.map((key) => ["set", key, key])));
+  expect(new Set(written.flat())).toEqual(new Set([OK]));
+  expect(reached.get("loan.decided")).toBeLessThanOrEqual(2);
+  // Lenders get their keys back behind the replies.
+  const restMs = cluster.world.nowMs + 1_000;
+  await cluster.until("all steps are over", () => cluster.world.nowMs > restMs);
+  const read = await send(cluster, ...all.map(gets));
+  expect(read).toEqual(all.map((keys) => keys.map(bulk)));
+  // Two other leaders, each asked twice.
+  expect(reached.get("forward.received")).toBe(4);
+  expect(reached.has("loan.lent")).toBe(false);
+});
+
+test("below level 9 reads ask for records, as nodes of earlier releases expect", async () => {
+  const cluster = await divided();
+  cluster.nodeOf(1).router.pipelines.mayReadSteps = false;
+  await send(cluster, gets(keysOf(cluster, 0)), gets(keysOf(cluster, 1)));
+  expect(reached.get("forward.received")).toBe(8);
+});
+
+test("reads of a key that changes, or expires, between the two questions go again", async () => {
+  const cluster = await divided();
+  const keys = keysOf(cluster, 0);
+  const [changing, other] = [keys[3]!, keysOf(cluster, 1)];
+  await send(cluster, [["set", changing, "old"]]);
+  cluster.world.fabric.delayMs = { min: 20, max: 20 };
+  // The leader here reads at once, and is asked again when the others have answered.
+  await send(cluster, [["set", changing, "brief", "px", "60"]]);
+  const [expired, untouched] = await send(cluster, gets(keys), gets(other));
+  expect([expired![3], reached.get("lanes.burst.changed")]).toEqual(["$-1\r\n", 1]);
+  expect(untouched).toHaveLength(9);
+  await cluster.run(1, "set", changing, "old");
+  const writing = cluster.client(1).run("set", changing, "new");
+  const reading = send(cluster, gets(keys));
+  expect([(await reading)[0]![3], await writing]).toEqual([bulk("new"), OK]);
+});
+
+test("values that are overwritten unread stay where they are, however large", async () => {
+  const cluster = await divided();
+  const keys = keysOf(cluster, 0);
+  const large = "x".repeat(LOAN_BYTES + 1);
+  await cluster.run(2, "set", keys[1]!, large);
+  const [replies] = await send(
+    cluster,
+    keys.map((key, at) => (at === 4 ? ["del", key] : ["set", key, "short", "ex", "100"])),
+  );
+  expect(replies).toEqual(keys.map((_, at) => (at === 4 ? ":0\r\n" : OK)));
+  expect([reached.get("loan.lent"), reached.has("lanes.burst.apart")]).toEqual([1, false]);
+  expect(await cluster.run(1, "get", keys[1]!)).toBe(bulk("short"));
+});
+
+test("a write that looks at the old value gets it", async () => {
+  const cluster = await divided();
+  const keys = keysOf(cluster, 0);
+  await cluster.run(2, "set", keys[4]!, "old");
+  const lines = keys.map((key, at) => ["set", key, "new", ...(at === 4 ? ["get"] : [])]);
+  expect((await send(cluster, lines))[0]![4]).toBe(bulk("old"));
+});
+
+test("keys of one connection that hold too much send no other one by one", async () => {
+  const cluster = await divided();
+  const [heavy, light] = [keysOf(cluster, 0), keysOf(cluster, 1)];
+  await cluster.run(2, "set", heavy[1]!, "x".repeat(LOAN_BYTES + 1));
+  const raises = [heavy, light].map((keys) => keys.map((key) => ["incr", key]));
+  const [first, second] = await send(cluster, ...raises);
+  expect(first!.map((reply) => reply[0]).join("")).toBe(":-:::::::");
+  expect(new Set(second)).toEqual(new Set([":1\r\n"]));
+  expect([reached.get("lanes.burst.joined"), reached.get("lanes.burst.apart")]).toEqual([1, 1]);
+  const read = await send(cluster, gets(heavy), gets(light));
+  expect(read[0]![1]!.length).toBeGreaterThan(LOAN_BYTES);
+  expect(new Set(read[1])).toEqual(new Set([bulk("1")]));
+});

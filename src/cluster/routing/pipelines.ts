@@ -1,0 +1,119 @@
+// Pipelines that go to and fro between shards. What they cost is mostly the steps between nodes, so
+// those of many connections take them together. See docs/internals/routing.md.
+import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { LogPort } from "../transactions/log-port.ts";
+import type { Pipeline, WaitingOperation } from "./lane.ts";
+import { readPipelines } from "./pipeline-reads.ts";
+import type { PipelineOutcome } from "./shared-operations.ts";
+
+/** Operations that have not happened, and go again one by one. */
+type Left = readonly WaitingOperation[];
+
+/** Where pipelines go. */
+export interface PipelineHost {
+  /** Monotonic milliseconds. */
+  now(): number;
+  logs(): LogPort;
+  /** Runs operations as one transaction. */
+  transact(operations: readonly WaitingOperation[]): Promise<PipelineOutcome>;
+}
+
+/** Pipelines that go together. */
+interface Company {
+  readonly pipelines: Pipeline[];
+  readonly ends: ((left: Left | Promise<Left>) => void)[];
+  readonly sinceMs: number;
+  count: number;
+  bytes: number;
+}
+
+export class Pipelines {
+  /** All members know how to read for pipelines. */
+  mayReadSteps = false;
+  readonly #host: PipelineHost;
+  /** By what they have in common. */
+  readonly #gathered = new Map<string, Company>();
+  /** By the same: the writes that went last, while they are under way. */
+  readonly #writing = new Map<string, Company>();
+
+  constructor(host: PipelineHost) {
+    this.#host = host;
+  }
+
+  /** Runs a pipeline, and answers what has happened of it. */
+  run(pipeline: Pipeline): Promise<Left> {
+    const { kind, operations, shards, bytes } = pipeline;
+    if (kind === "any" || (kind === "reads" && !this.mayReadSteps)) return this.#alone(operations);
+    // Nobody shall wait for a shard that has none of his keys.
+    const used = [...new Set(shards)].sort((left, right) => left - right);
+    const name = `${kind} ${operations[0]!.target.protocol} ${used.join(" ")}`;
+    const company = this.#companyFor(name, pipeline);
+    company.pipelines.push(pipeline);
+    company.count += operations.length;
+    company.bytes += bytes;
+    return new Promise((resolve) => company.ends.push(resolve));
+  }
+
+  /** With the node's tick: nobody waits long for writes of others, which may have met a lock. */
+  tick(): void {
+    for (const [name, { sinceMs }] of this.#gathered) {
+      if (this.#host.now() - sinceMs > limits.joinedWaitMsMax) this.#send(name);
+    }
+  }
+
+  #companyFor(name: string, { operations, bytes }: Pipeline): Company {
+    const known = this.#gathered.get(name);
+    if (known !== undefined) {
+      const hasRoom =
+        known.count + operations.length <= limits.joinedCommandsMax &&
+        known.bytes + bytes <= limits.joinedBytesMax;
+      if (hasRoom) return known;
+      this.#send(name);
+    }
+    const sinceMs = this.#host.now();
+    const company: Company = { pipelines: [], ends: [], sinceMs, count: 0, bytes: 0 };
+    this.#gathered.set(name, company);
+    // Behind all that this turn brings. Two transactions would meet each other's locks.
+    void Promise.resolve().then(() => this.#writing.has(name) || this.#send(name));
+    return company;
+  }
+
+  #send(name: string): void {
+    const company = this.#gathered.get(name);
+    if (company === undefined) return;
+    this.#gathered.delete(name);
+    const { pipelines, ends } = company;
+    if (pipelines.length > 1) failpoints.reached?.("lanes.burst.joined");
+    const ended = pipelines[0]!.kind === "reads" ? this.#read(company) : this.#write(name, company);
+    for (const [place, end] of ends.entries()) end(ended.then((left) => left[place]!));
+  }
+
+  async #read({ pipelines }: Company): Promise<(Left | Promise<Left>)[]> {
+    const answered = await readPipelines(this.#host.logs(), pipelines);
+    return pipelines.map(({ operations }, place) => {
+      if (answered === null) return operations;
+      if (answered[place] === operations.length) return [];
+      failpoints.reached?.("lanes.burst.changed");
+      return this.#alone(operations.slice(answered[place]));
+    });
+  }
+
+  async #write(name: string, company: Company): Promise<(Left | Promise<Left>)[]> {
+    const { pipelines } = company;
+    this.#writing.set(name, company);
+    const outcome = await this.#host.transact(pipelines.flatMap(({ operations }) => operations));
+    if (this.#writing.get(name) === company) {
+      this.#writing.delete(name);
+      this.#send(name);
+    }
+    return pipelines.map(({ operations }) => {
+      if (outcome === "tooLarge" && pipelines.length > 1) return this.#alone(operations);
+      return outcome === "answered" ? [] : operations;
+    });
+  }
+
+  async #alone(operations: readonly WaitingOperation[]): Promise<Left> {
+    return (await this.#host.transact(operations)) === "answered" ? [] : operations;
+  }
+}

@@ -1,0 +1,140 @@
+// The reads that pipelines over several shards have in one of them: the shard runs them, and is
+// asked once more whether their keys are the same. See docs/internals/routing.md.
+import { viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { plantedBugs } from "../../base/planted-bugs.ts";
+import { slotOf } from "../../base/slot.ts";
+import { Args } from "../../resp/args.ts";
+import { argsOfParts } from "../../resp/argument-words.ts";
+import type { Reply } from "../../resp/reply.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
+import { visitKeys } from "../table.ts";
+import { NameRanges } from "./loan-format.ts";
+import { answer } from "./loans.ts";
+import { operationDatabase } from "./operation.ts";
+import { decodeStep, FIRST_STEP, releaseBytes } from "./steps.ts";
+
+/** The state that was read: version f64, position u16. */
+const POINT_BYTES = 10;
+const END_BYTES = 4;
+
+const stepArgs = new Args();
+const replies = new RespWriter(4096, limits.loanBytesMax);
+
+/**
+ * Arguments: the protocol of the replies, or the state that was read before; operations that only
+ * read. It names no keys, and so waits for no lock: it is of many connections.
+ */
+export const readStepsCommand: DataCommand = internalCommand("transactions", {
+  name: "kvorum.read-steps",
+  arity: -3,
+  flags: ["readonly"],
+  summary: "Internal: reads of pipelines over shards, or whether their keys are the same.",
+  complexity: "The sum of its commands",
+  apply(context, args, reply) {
+    const { database } = context;
+    try {
+      if (args.length(1) === POINT_BYTES) check(context, args, reply);
+      else read(context, args, reply);
+    } finally {
+      context.database = database;
+      releaseBytes(stepArgs);
+    }
+  },
+});
+
+/** Arguments that run the steps. */
+export function readStepsArguments(steps: readonly Uint8Array[], protocol: number): Args {
+  return argsOfParts([Uint8Array.of(protocol), ...steps]);
+}
+
+/** What a shard has read. */
+export class StepReplies {
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  readonly #from: number;
+
+  /** @param count Of the steps that were sent. */
+  constructor(bytes: Uint8Array, count: number) {
+    this.#bytes = bytes;
+    this.#view = viewOf(bytes);
+    this.#from = POINT_BYTES + count * END_BYTES;
+  }
+
+  /** Arguments that ask about the same steps. The reply has a byte for each: 1 when it holds. */
+  checkArguments(steps: readonly Uint8Array[]): Args {
+    return argsOfParts([this.#bytes.subarray(0, POINT_BYTES), ...steps]);
+  }
+
+  /** The reply of a step; null: it was not run. */
+  at(place: number): Uint8Array | null {
+    const endAt = POINT_BYTES + place * END_BYTES;
+    const start = place === 0 ? 0 : this.#view.getUint32(endAt - END_BYTES, true);
+    const end = this.#view.getUint32(endAt, true);
+    return end === start ? null : this.#bytes.subarray(this.#from + start, this.#from + end);
+  }
+}
+
+function read(context: CommandContext, args: Args, reply: Reply): void {
+  const { keyspace } = context;
+  const head = Buffer.alloc(POINT_BYTES + (args.count - FIRST_STEP) * END_BYTES);
+  head.writeDoubleLE(keyspace.writeVersion, 0);
+  head.writeUInt16LE(keyspace.writePosition, 8);
+  replies.protocol = args.bytes[args.offset(1)]!;
+  // A damaged value may have ended the last run.
+  replies.length = 0;
+  for (let index = FIRST_STEP; index < args.count && !areTooLong(); index++) {
+    const command = enterStep(context, args, index);
+    context.work = 0;
+    if (openKeys(context, command) !== null) command.apply(context, stepArgs, replies);
+    head.writeUInt32LE(replies.length, POINT_BYTES + (index - FIRST_STEP) * END_BYTES);
+  }
+  const isRefused = areTooLong();
+  const bytes = replies.take();
+  answer(reply, isRefused ? head.fill(0, POINT_BYTES) : Buffer.concat([head, bytes]));
+}
+
+/** Then no step has a reply. */
+function areTooLong(): boolean {
+  return replies.overflowed || replies.length > limits.loanBytesMax;
+}
+
+function check(context: CommandContext, args: Args, reply: Reply): void {
+  const { keyspace, nowMs } = context;
+  const { loans, holdsExpiries } = keyspace;
+  const version = args.view.getFloat64(args.offset(1), true);
+  const position = args.view.getUint16(args.offset(1) + 8, true);
+  const holds = Buffer.alloc(args.count - FIRST_STEP, 1);
+  // Locks and moves are writes as well.
+  const isUnwritten = keyspace.writeVersion === version && keyspace.writePosition === position;
+  for (let index = FIRST_STEP; index < args.count && (holdsExpiries || !isUnwritten); index++) {
+    const names = openKeys(context, enterStep(context, args, index));
+    const isSame = names !== null && loans.areSame(names, version, position);
+    if (!isSame || (holdsExpiries && loans.dueAt(names) <= nowMs)) holds[index - FIRST_STEP] = 0;
+  }
+  answer(reply, holds);
+}
+
+function enterStep(context: CommandContext, args: Args, index: number): DataCommand {
+  const command = decodeStep(context, args, index, stepArgs);
+  context.database = operationDatabase(args.bytes, args.offset(index));
+  return command;
+}
+
+/** The keys of the step; null when one is in another shard, locked, or on disk. */
+function openKeys({ keyspace, database }: CommandContext, command: DataCommand): NameRanges | null {
+  const { ownership, hasColdValues } = keyspace;
+  const { view } = stepArgs;
+  const names = new NameRanges(stepArgs);
+  const closedAt = visitKeys(command.keys, stepArgs, (index) => {
+    const [offset, length] = [stepArgs.offset(index), stepArgs.length(index)];
+    const slot = slotOf(view, offset, length);
+    names.addKey(offset, length);
+    const isLocked = ownership.isLocked(slot) && !plantedBugs.lentKeysRead;
+    if (!ownership.has(slot) || isLocked) return false;
+    return !hasColdValues || keyspace.bytesAway(database, view, offset, length, true) === 0;
+  });
+  return closedAt === 0 ? names : null;
+}
