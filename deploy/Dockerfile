@@ -17,6 +17,7 @@ COPY --from=build /build/package.json ./
 COPY --from=build /build/bin ./bin
 COPY --from=build /build/dist ./dist
 COPY --from=build /build/node_modules ./node_modules
+COPY --from=build /build/deploy/kubernetes/before-stop.mjs ./deploy/kubernetes/
 RUN mkdir /data && chown node:node /data
 USER node
 VOLUME /data

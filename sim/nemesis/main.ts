@@ -52,7 +52,16 @@ async function playAll(options: NemesisOptions): Promise<readonly RoundReport[]>
     const { shards, workers, keep, seconds } = options;
     const shareMs = totalMs / modes.length;
     const faultsMs = seconds === null ? faultsMsOf(mode, seed, shareMs) : seconds * 1_000;
-    const report = await playRound({ mode, seed, shards, workers, faultsMs, faketime, keep });
+    const report = await playRound({
+      mode,
+      seed,
+      shards,
+      workers,
+      faultsMs,
+      faketime,
+      keep,
+      print,
+    });
     print(printRound(report));
     reports.push(report);
   }

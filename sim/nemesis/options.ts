@@ -7,7 +7,7 @@ const MINUTES = 10;
 const SEED_MAX = 1_000_000;
 
 /** Which faults a round has: none, one class, or all at once. */
-export type Mode = "none" | FaultClass | "all";
+export type Mode = "none" | FaultClass | "all" | "tide";
 
 /** Modes in the order of a run. */
 export const MODES: readonly Mode[] = ["none", ...FAULT_CLASSES, "growth", "all"];
@@ -41,6 +41,8 @@ export const HELP: string = `npm run nemesis -- [OPTIONS]: three real nodes unde
   --minutes M  goes through the modes until the time is over, once at least  (${MINUTES})
   --seconds S  how long the faults of a round go on  (drawn)
   --mode MODE  only this one: ${MODES.join(", ")}
+  --mode tide  3 to 9 to 3 nodes while any of them are killed; a round ends when three are left,
+               and with --seconds 1200 one cluster grows and shrinks for 20 minutes
   --mode long  no rounds: one divided cluster for all the minutes, under a thin load, with kills,
                pauses, cuts, moves, and two nodes that are each away for a third of the time
   --seed N     of the first round: decides on faults and load, not on when they meet  (drawn)
@@ -69,10 +71,13 @@ export function parseOptions(args: readonly string[]): NemesisOptions {
   const { mode } = values;
   const workers = Math.max(1, numberOf("--workers", values.workers) ?? 1);
   const possible = workers === 1 ? MODES : WORKERS_MODES;
-  const modes = possible.filter((each) => mode === undefined || each === mode);
+  const isTide = mode === "tide" && workers === 1;
+  const modes: readonly Mode[] = isTide
+    ? ["tide"]
+    : possible.filter((each) => mode === undefined || each === mode);
   const isLong = mode === "long" && workers === 1;
   if (modes.length === 0 && !isLong) {
-    const names = workers === 1 ? [...possible, "long"] : possible;
+    const names = workers === 1 ? [...possible, "tide", "long"] : possible;
     throw new Error(`--mode takes one of ${names.join(", ")}, not "${mode}"`);
   }
   const minutes = numberOf("--minutes", values.minutes) ?? MINUTES;

@@ -19,6 +19,7 @@ import { Nemesis } from "./nemesis.ts";
 import type { Mode } from "./options.ts";
 import { errorText, type RoundReport } from "./report.ts";
 import { FAULT_CLASSES, type FaultClass, Stage } from "./stage.ts";
+import { Tide } from "./tide.ts";
 
 const NODES = 3;
 /** A healed quorum serves within this time, ms. */
@@ -43,6 +44,8 @@ export interface RoundPlan {
   readonly faketime: string | null;
   /** Whether the directory stays also when nothing was found. */
   readonly keep: boolean;
+  /** For the steps of a round that may take long. */
+  readonly print: (text: string) => void;
 }
 
 /** Plays a round. What goes wrong in it, the round itself included, is in the report. */
@@ -95,7 +98,8 @@ class Round {
     const progress = setInterval(() => {
       this.#tell(`${clients.outcomes.ok} acknowledged`);
     }, PROGRESS_EVERY_MS);
-    await pause(faultsMs);
+    if (this.#plan.mode === "tide") await this.#playTides(stage, nemesis, random.fork());
+    else await pause(faultsMs);
     await nemesis.stop();
     clearInterval(progress);
     stage.heal();
@@ -144,8 +148,20 @@ class Round {
     const faults: readonly FaultClass[] =
       mode === "growth"
         ? ["growth", "kill"]
-        : possible.filter((kind) => mode === "all" || mode === kind);
+        : possible.filter((each) => mode === "all" || each === mode);
     return shards === 1 ? faults : [...faults, "shards"];
+  }
+
+  /** A tide has its own kills, and is played to its end. */
+  async #playTides(stage: Stage, { counts }: Nemesis, random: SimRandom): Promise<void> {
+    const endMs = performance.now() + this.#plan.faultsMs;
+    const tell = (name: string, what: string): void => {
+      this.#tell(`${name}: ${what}`);
+      if (name === "kill") counts.set(name, (counts.get(name) ?? 0) + 1);
+      else this.#plan.print(`  ${name}: ${what}`);
+    };
+    do await new Tide(this.#lab, stage, random.fork(), tell).play();
+    while (performance.now() < endMs);
   }
 
   #makeClocks(): Clocks {

@@ -26,6 +26,8 @@ export const LOG_MESSAGES = [
   "members change",
   "not taken back",
   "this node was removed from its cluster: stop it",
+  "this node was removed from its cluster: it ends, and joins anew at its next start",
+  "the data of a removed node are set aside: a new one joins",
   "copy of the address book not usable",
   "level of the cluster",
   "leadership",

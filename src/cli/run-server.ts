@@ -27,6 +27,8 @@ import { sayReady, tellParent } from "./start-news.ts";
 
 /** Exit status when the node stopped because it could not go on safely. */
 const EXIT_FATAL = 70;
+/** Exit status of a node that wants to be started again: service managers do so after failures. */
+const EXIT_AGAIN = 75;
 /** HTTP comes by then, also while there is no leader: it tells how the node is. */
 const HTTP_LATE_MS_MAX = 1_000;
 /** The dashboard, seen from this file and from the bundle alike. */
@@ -61,6 +63,8 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   const config = { ...given, port, httpPort: http?.port ?? 0 };
   const cluster = await openCluster(machine, config, networks.peers, report, onFatal);
   tellParent({ kind: "member" });
+  const { removal } = cluster.membership;
+  removal.onNoted = () => endForRejoin(report);
   const server = openServer(machine, cluster, config, networks.clients, report, {
     shutdown: (save) => stop.want(save),
     certificates: networks.certificates,
@@ -80,12 +84,25 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   await Promise.race([isReady, stop.wanted, pause(HTTP_LATE_MS_MAX)]);
   const parts = { server, cluster, network: networks.peers };
   const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
-  const ready = isReady.then(() => sayReady(cluster, config, port));
+  const ready = isReady.then(() => {
+    // Who is removed while it serves shall go: it must not come back by itself.
+    removal.onNoted = () => {};
+    return sayReady(cluster, config, port);
+  });
   await Promise.race([ready, stop.wanted]);
   await readScriptEngine();
   const save = await stop.wanted;
   isEnding = true;
   await endNode({ cluster, server, web, logger }, save, config.shutdownDelayMs);
+}
+
+function endForRejoin(report: Report): void {
+  report(
+    "warn",
+    "this node was removed from its cluster: it ends, and joins anew at its next start",
+    {},
+  );
+  process.exit(EXIT_AGAIN);
 }
 
 /** Only a warning: the sum is what may be at the worst. */

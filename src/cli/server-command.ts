@@ -4,7 +4,12 @@ import type { Command } from "commander";
 import { runServer } from "./run-server.ts";
 import { resolveServerConfig } from "./settings/server-config.ts";
 import { sourcesByParameter } from "./settings/settings-report.ts";
-import { addServerFlags, gatherSettings, plainValues } from "./settings/setting-sources.ts";
+import {
+  addServerFlags,
+  gatherSettings,
+  type GivenSettings,
+  plainValues,
+} from "./settings/setting-sources.ts";
 import { workerOrder, Workers } from "./workers/run-workers.ts";
 import { workerConfigs } from "./workers/worker-configs.ts";
 
@@ -39,17 +44,28 @@ export function addServerCommand(program: Command): void {
         "there and never starts a cluster by itself. Prints one line with `ready` when it serves.",
     )
     .addHelpText("after", EXAMPLES)
-    .action(async (flags: Record<string, unknown>) => {
-      if (cluster.isWorker) {
-        const { config, sources } = await workerOrder();
-        await runServer(config, sources);
-        return;
-      }
-      const { values, configFile } = await gatherSettings(flags, process.env);
-      const sources = sourcesByParameter(values);
-      const configs = workerConfigs(resolveServerConfig(plainValues(values), configFile));
-      if (configs.length === 1) await runServer(configs[0]!, sources);
-      else process.exit(await new Workers(configs, sources).run());
-    });
+    .action((flags: Record<string, unknown>) => serve(flags));
   addServerFlags(command);
+}
+
+/**
+ * Runs a node, or its workers.
+ *
+ * @param complete Adds to the settings that were given; workers get the outcome from their parent.
+ */
+export async function serve(
+  flags: Readonly<Record<string, unknown>>,
+  complete?: (given: GivenSettings["values"]) => Promise<GivenSettings["values"]>,
+): Promise<void> {
+  if (cluster.isWorker) {
+    const { config, sources } = await workerOrder();
+    await runServer(config, sources);
+    return;
+  }
+  const { values: given, configFile } = await gatherSettings(flags, process.env);
+  const values = (await complete?.(given)) ?? given;
+  const sources = sourcesByParameter(values);
+  const configs = workerConfigs(resolveServerConfig(plainValues(values), configFile));
+  if (configs.length === 1) await runServer(configs[0]!, sources);
+  else process.exit(await new Workers(configs, sources).run());
 }

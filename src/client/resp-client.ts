@@ -90,6 +90,11 @@ export class RespClient {
     throw new DbError("LOGIN_FAILED", reply.text, { replyCode: errorCodeOf(reply.text) });
   }
 
+  /** The address of this machine at which the server sees the connection begin. */
+  get localHost(): string {
+    return this.#socket.localAddress ?? "";
+  }
+
   get open(): boolean {
     return this.#failure === null;
   }

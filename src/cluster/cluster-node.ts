@@ -6,7 +6,7 @@ import type { Authenticator } from "../platform/authenticator.ts";
 import type { Network } from "../platform/network.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { TransportEvent } from "../transport/event-reporter.ts";
-import { ActOutcome, BootstrapOutcome, JoinOutcome } from "../transport/generated/messages.ts";
+import { ActOutcome, JoinOutcome } from "../transport/generated/messages.ts";
 import type {
   CallOrigin,
   CallReply,
@@ -18,7 +18,7 @@ import type { TransportLimits } from "../transport/limits.ts";
 import type { JoinReply, RaftMessage, StatusReply } from "../transport/peer-message.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
 import { AddressList } from "./membership/address-list.ts";
-import { Bootstrap, bootstrapReply } from "./membership/bootstrap.ts";
+import { Bootstrap, bystanderReply } from "./membership/bootstrap.ts";
 import { type Identity, newIdentity } from "./directory/identity.ts";
 import { askToJoin, Backoff, identityOf, joinRequest, toWire } from "./membership/join.ts";
 import { JoinState } from "./membership/join-state.ts";
@@ -27,6 +27,7 @@ import { Membership } from "./membership/membership.ts";
 import { emptyJoinReply } from "./membership/membership-answers.ts";
 import type { MemberAddress } from "./membership/membership-types.ts";
 import { requireNoOriginal } from "./membership/original.ts";
+import { ASIDE_FOLDER, setAside } from "./membership/rejoin.ts";
 import { clusterName } from "./names.ts";
 import { KvorumNode } from "./node.ts";
 import { type NodeEnvironment, type NodeRequest } from "./node-environment.ts";
@@ -66,6 +67,10 @@ export interface ClusterOptions {
    * milliseconds.
    */
   readonly downAfterMs: number;
+  /** One that is silent for so long is removed, if another has joined since; absent: never. */
+  readonly replaceAfterMs?: number | undefined;
+  /** A start on the data of a removed node sets them aside, and joins as a new one. */
+  readonly rejoins?: boolean | undefined;
   readonly release: string;
   readonly transportLimits?: Partial<TransportLimits>;
 }
@@ -175,6 +180,8 @@ class Opening implements PeerHandler {
 
   async run(): Promise<ClusterNode> {
     const { bind, node: nodeOptions, release, downAfterMs } = this.#options;
+    const { replaceAfterMs = Infinity, rejoins = false } = this.#options;
+    if (rejoins) await this.#setAside();
     let port = this.#address.peerPort;
     for (const host of bind) port = await this.transport.listen(host, port);
     failpoints.reached?.("start.listening");
@@ -197,6 +204,8 @@ class Opening implements PeerHandler {
       token: this.#joinState?.token ?? "",
       release,
       downAfterMs,
+      replaceAfterMs,
+      rejoins,
       seeds: () => this.#seeds(),
     });
     this.#node = node;
@@ -204,6 +213,14 @@ class Opening implements PeerHandler {
     await this.#joinState?.remove();
     failpoints.reached?.("start.done");
     return new ClusterNode(node, this.transport, membership, this.#options.secret.length > 0);
+  }
+
+  async #setAside(): Promise<void> {
+    const { disk, report } = this.#environment;
+    const { directory } = this.#options.node;
+    if (!(await setAside(disk, directory))) return;
+    const facts = { folder: `${directory}/${ASIDE_FOLDER}` };
+    report("warn", "the data of a removed node are set aside: a new one joins", facts);
   }
 
   async #requireNoOriginal(node: KvorumNode, { book }: AddressList): Promise<void> {
@@ -237,7 +254,8 @@ class Opening implements PeerHandler {
     if (join.length === 0 && bootstrapExpect <= 1) return newIdentity(random);
     const state = await JoinState.open(disk, node.directory, random);
     this.#joinState = state;
-    if (bootstrapExpect > 0) {
+    // Where a node was removed there is a cluster, whether it answers now or not.
+    if (bootstrapExpect > 0 && !(await disk.list(node.directory)).includes(ASIDE_FOLDER)) {
       const { transport } = this;
       this.#bootstrap = new Bootstrap(state, bootstrapExpect, this.#address, transport, random);
     }
@@ -346,8 +364,7 @@ class Opening implements PeerHandler {
     else if (request.kind === "actRequest") {
       reply({ kind: "actReply", outcome: ActOutcome.actElsewhere, detail: "" });
     } else if (this.#bootstrap === null) {
-      const detail = "it was started without --bootstrap-expect";
-      reply(bootstrapReply(BootstrapOutcome.bootstrapRefused, { detail }));
+      reply(bystanderReply(request, this.#joinState !== null && this.#identity === null));
     } else this.#bootstrap.answer(request).then(reply, this.#environment.onFatal);
   }
 

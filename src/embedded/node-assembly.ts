@@ -134,6 +134,8 @@ export async function openCluster(
       join,
       bootstrapExpect,
       downAfterMs: config.downAfterMs,
+      replaceAfterMs: config.replaceAfterMs,
+      rejoins: config.rejoins,
       release,
     },
   );

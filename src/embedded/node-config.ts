@@ -45,6 +45,9 @@ export interface NodeConfig {
   readonly join: readonly PeerAddress[];
   readonly bootstrapExpect: number;
   readonly downAfterMs: number;
+  /** These two as in `ClusterOptions`. */
+  readonly replaceAfterMs?: number;
+  readonly rejoins?: boolean;
   readonly secret: Uint8Array;
   readonly password: string;
   readonly clientsMax: number;

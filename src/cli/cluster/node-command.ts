@@ -1,6 +1,6 @@
 // `kvorum node`: who belongs to a cluster, and who leads it.
 import { setTimeout as pause } from "node:timers/promises";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { joinCommand } from "../../server/join-command.ts";
 import { type ActFlags, addActFlags, confirm, tell } from "../act.ts";
@@ -16,22 +16,35 @@ import {
 } from "../connect-flags.ts";
 import { callApi } from "../http-client.ts";
 import { drain, type DrainFlags } from "./node-drain.ts";
+import { leave } from "./node-leave.ts";
 import { Progress } from "../progress.ts";
 import { statusJson, statusText } from "./status-text.ts";
 
 const LOOK_MS = 250;
 const NODE_ARGUMENT = "its number or HOST:PORT in kvorum node list";
+const OR_ASKED = `${NODE_ARGUMENT}; left out: the one that is asked`;
 
 const CERTIFICATE_HINT =
   "\nIts certificate must be signed by the same authority as those of the others.\n";
 
 const ADD_EXAMPLES = `
 A node adds itself: it is started with --join, and becomes a voter when it has
-the data. This says with which flags, and --wait shows how far it is.
+the data. This says with which flags, and --wait shows how far it is. On the
+new machine, --start runs it at once; flags of kvorum server stand behind --.
 
 Examples:
   kvorum node add
-  kvorum node add --wait`;
+  kvorum node add --wait
+  export KVORUM_CLI_AUTH=... KVORUM_CLUSTER_SECRET=...
+  kvorum node add --host 10.0.0.1 --start -- --data /var/lib/kvorum`;
+
+const LEAVE_EXAMPLES = `
+Empties the node as kvorum node drain does, and then removes it. Several may
+leave at once. After an interruption, give the command again.
+
+Examples:
+  kvorum node leave --dry-run
+  kvorum node leave 4 --yes`;
 
 const DRAIN_EXAMPLES = `
 Others lead its shards and take its copies; it goes on serving clients. Then
@@ -53,11 +66,20 @@ export function addNodeCommand(program: Command): void {
       process.stdout.write(`${flags.json ? statusJson(status) : statusText(status)}\n`);
     });
   addConnectFlags(node.command("add"))
-    .summary("how to start one more node; waits for it")
+    .summary("start one more node here, or say how; waits for it")
+    .argument("[flags...]", "with --start: flags of kvorum server")
+    .addOption(new Option("--start", "run it on this machine").conflicts(["wait", "json"]))
     .option("--wait", "until a new node has all data", false)
     .option("--json", "as JSON", false)
     .addHelpText("after", ADD_EXAMPLES)
     .action(add);
+  addConnectFlags(addActFlags(node.command("leave")))
+    .summary("let a node give its share back, and take it out of the cluster")
+    .argument("[node]", OR_ASKED)
+    .addHelpText("after", LEAVE_EXAMPLES)
+    .action(async (text: string | undefined, flags: ConnectFlags & ActFlags) =>
+      leave(await findNode(flags, text), flags),
+    );
   addHttpFlags(addActFlags(node.command("remove")))
     .summary("take a node out of the cluster")
     .argument("<node>", NODE_ARGUMENT)
@@ -70,11 +92,13 @@ export function addNodeCommand(program: Command): void {
     );
   addConnectFlags(addActFlags(node.command("drain")))
     .summary("empty a node before it is stopped for good, and say when it may go")
-    .argument("<node>", NODE_ARGUMENT)
+    .argument("[node]", OR_ASKED)
     .option("--undo", "let it have copies and lead again", false)
     .option("--no-wait", "return at once; the nodes go on by themselves")
     .addHelpText("after", DRAIN_EXAMPLES)
-    .action(async (text: string, flags: DrainFlags) => drain(await findNode(flags, text), flags));
+    .action(async (text: string | undefined, flags: DrainFlags) =>
+      drain(await findNode(flags, text), flags),
+    );
   addHttpFlags(addActFlags(node.command("transfer")))
     .summary("let another node lead, before the one that does is stopped")
     .argument(
@@ -89,7 +113,8 @@ export function addNodeCommand(program: Command): void {
 }
 
 /** Which node somebody means. @throws DbError `REFUSED` for an address at which there is none. */
-async function findNode(flags: ConnectFlags, text: string): Promise<number> {
+async function findNode(flags: ConnectFlags, text: string | undefined): Promise<number> {
+  if (text === undefined) return (await withClient(flags, readRunning)).nodeId;
   if (/^[1-9]\d*$/.test(text)) return Number(text);
   return withClient(flags, async (client) => {
     const places = await readPlaces(client);
@@ -118,9 +143,18 @@ async function act(
   tell(flags, done, `done: ${String(done["effect"])}`);
 }
 
-type AddFlags = ConnectFlags & { readonly wait: boolean; readonly json: boolean };
+type AddFlags = ConnectFlags & Readonly<{ wait: boolean; json: boolean; start?: boolean }>;
 
-async function add(flags: AddFlags): Promise<void> {
+async function add(serverFlags: readonly string[], flags: AddFlags): Promise<void> {
+  if (flags.start === true) {
+    // The other subcommands need no server.
+    const { startNode } = await import("./node-start.ts");
+    await startNode(serverFlags, flags);
+    return;
+  }
+  if (serverFlags.length > 0) {
+    throw new DbError("BAD_CONFIG", `"${serverFlags.join(" ")}" means something with --start only`);
+  }
   const [places, { peerTls }] = await withClient(flags, async (client) => {
     return [await readPeers(client), await readRunning(client)] as const;
   });

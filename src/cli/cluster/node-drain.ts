@@ -8,7 +8,7 @@ import { type Division, readShards, changeShards } from "./shard-facts.ts";
 
 const LOOK_MS = 500;
 /** Without any progress for so long there is a reason. */
-const STILL_MS_MAX = 120_000;
+export const STILL_MS_MAX = 120_000;
 const FIRST_SHARD = 1;
 
 /** What commander makes of the flags. */

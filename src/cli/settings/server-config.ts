@@ -63,19 +63,13 @@ export function resolveServerConfig(values: Values, configFile = ""): ServerConf
     "http-port": httpPort,
     "cluster-port": clusterPort,
   });
-  const join = listOf(values, "join").map((text) => parseAddress(text, peerPort));
-  const bootstrapExpect = numberOf(values, "bootstrap-expect");
-  if (bootstrapExpect > 1 && join.length === 0) {
-    throw badConfig(
-      "--bootstrap-expect needs --join: the addresses at which the nodes find each other",
-    );
-  }
+  const membership = membershipOf(values, peerPort);
   const loopbackOnly = bind.every(isLoopback);
   const password = textOf(values, "requirepass");
   const secret = readSecret(values);
   if (!loopbackOnly) requireSafe(bind, password, secret);
   const workers = numberOf(values, "workers");
-  const tls = resolveTls(values, join.length > 0);
+  const tls = resolveTls(values, membership.join.length > 0);
   return Object.freeze({
     port,
     bind,
@@ -96,9 +90,7 @@ export function resolveServerConfig(values: Values, configFile = ""): ServerConf
     maxMemoryBytes: numberOf(values, "maxmemory"),
     cacheBytes: usualCacheBytes(workers),
     maxMemoryPolicy: textOf(values, "maxmemory-policy") as EvictionPolicy,
-    join,
-    bootstrapExpect,
-    downAfterMs: numberOf(values, "down-after") * 1000,
+    ...membership,
     secret,
     password,
     tls,
@@ -120,6 +112,21 @@ export function resolveServerConfig(values: Values, configFile = ""): ServerConf
     configFile,
     parameters: parametersOf(values),
   });
+}
+
+type Joining = "join" | "bootstrapExpect" | "rejoins" | "downAfterMs" | "replaceAfterMs";
+
+function membershipOf(values: Values, peerPort: number): Pick<ServerConfig, Joining> {
+  const join = listOf(values, "join").map((text) => parseAddress(text, peerPort));
+  const bootstrapExpect = numberOf(values, "bootstrap-expect");
+  const rejoins = textOf(values, "rejoin") === "yes";
+  if ((bootstrapExpect > 1 || rejoins) && join.length === 0) {
+    const flag = rejoins ? "--rejoin" : "--bootstrap-expect";
+    throw badConfig(`${flag} needs --join: the addresses at which the nodes find each other`);
+  }
+  const downAfterMs = numberOf(values, "down-after") * 1000;
+  const replaceAfterMs = numberOf(values, "replace-after") * 1000;
+  return { join, bootstrapExpect, rejoins, downAfterMs, replaceAfterMs };
 }
 
 function logFormatOf(values: Values): ServerConfig["logFormat"] {

@@ -168,6 +168,20 @@ export const serverSettings: readonly Setting[] = [
     parse: parseCount,
   },
   {
+    name: "replace-after",
+    value: "seconds",
+    text: "a member that is silent for so long is removed, if a new one has joined meanwhile",
+    group: "Cluster",
+    standard: "3600",
+    parse: parseCount,
+  },
+  {
+    name: "rejoin",
+    text: "a node that was removed sets its data aside at its next start, and joins as a new one",
+    group: "Cluster",
+    ...yesOrNo("no"),
+  },
+  {
     name: "workers",
     value: "n",
     text: "nodes on this machine, as one service: one for each core to use (see the manual)",

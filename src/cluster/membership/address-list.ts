@@ -17,7 +17,7 @@ import { readWhole, replaceFile } from "../directory/small-file.ts";
 import { crc32OfText } from "../../base/checksum.ts";
 
 /** Name of the copy in the data directory. Only a hint: it may be old or missing. */
-const COPY_FILE = "addresses.json";
+export const COPY_FILE = "addresses.json";
 /** Stands before the fields of the book. */
 const CHECKSUM = /^\{"checksum":(\d+),/;
 

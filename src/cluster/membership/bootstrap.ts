@@ -14,6 +14,8 @@ import type { JoinState } from "./join-state.ts";
 import type { MemberAddress } from "./membership-types.ts";
 
 const ANSWER_MS_MAX = 3_000;
+/** Of an empty node that only joins. Earlier releases take it for the lowest, and wait. */
+const NO_CANDIDATE = 0;
 
 /** One round's outcome: an identity for the node that starts the cluster, or what it waits for. */
 export type BootstrapRound =
@@ -61,16 +63,19 @@ export class Bootstrap {
   async round(addresses: readonly PeerAddress[]): Promise<BootstrapRound> {
     const state = this.#state;
     const candidates = new Map<number, PeerAddress>();
+    let bystanders = 0;
     for (const { address, reply } of await this.#askAll(addresses, "")) {
       if (reply.outcome === BootstrapOutcome.hasCluster) {
         return wait("a cluster exists already: joining it");
       }
       if (reply.outcome !== BootstrapOutcome.introduced) return wait(reply.detail);
-      if (reply.candidate !== state.candidate) candidates.set(reply.candidate, address);
+      if (reply.candidate === NO_CANDIDATE) bystanders++;
+      else if (reply.candidate !== state.candidate) candidates.set(reply.candidate, address);
     }
     const found = candidates.size + 1;
     if (found < this.#expect) {
-      return wait(`${found} of ${this.#expect} expected nodes are there`);
+      const more = bystanders === 0 ? "" : `, and ${bystanders} without --bootstrap-expect`;
+      return wait(`${found} of ${this.#expect} expected nodes are there${more}`);
     }
     if ([...candidates.keys()].some((candidate) => candidate < state.candidate)) {
       return wait("another node starts the cluster");
@@ -135,6 +140,18 @@ export class Bootstrap {
       detail,
     });
   }
+}
+
+/**
+ * The answer of a node without `--bootstrap-expect` that is no member yet. An empty one holds
+ * nobody up; one that reads its data does, as its cluster exists.
+ */
+export function bystanderReply(request: BootstrapRequest, isEmpty: boolean): BootstrapReply {
+  if (isEmpty && request.bootstrapId === "") {
+    return bootstrapReply(BootstrapOutcome.introduced, { candidate: NO_CANDIDATE });
+  }
+  const detail = "it has data, or was started without --bootstrap-expect";
+  return bootstrapReply(BootstrapOutcome.bootstrapRefused, { detail });
 }
 
 /** An answer to a bootstrap question with what is known. */

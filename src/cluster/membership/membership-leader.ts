@@ -6,15 +6,23 @@ import { JoinOutcome } from "../../transport/generated/messages.ts";
 import type { CallReply } from "../../transport/handler.ts";
 import type { JoinRequest } from "../../transport/peer-message.ts";
 import type { ConfStep } from "../../raft/types.ts";
-import { keepsMajority } from "./living-majority.ts";
+import { hasAnswered, keepsMajority } from "./living-majority.ts";
 import { lacksTooMuch } from "./member-lags.ts";
 import { fromWire } from "./join.ts";
 import { joinReply, welcome } from "./membership-answers.ts";
-import { heirOf, type MembershipFacts, nextSteps, planRemoval } from "./membership-rules.ts";
+import {
+  hasCaughtUp,
+  heirOf,
+  type MembershipFacts,
+  nextSteps,
+  planRemoval,
+} from "./membership-rules.ts";
 import {
   type AddressBook,
   encodeBook,
+  hasRemoved,
   type Member,
+  type MemberAddress,
   memberOf,
   sameAddress,
   samePlace,
@@ -22,11 +30,14 @@ import {
   withoutMember,
 } from "./membership-types.ts";
 import type { KvorumNode } from "../node.ts";
-import { removalRefusal } from "./refusals.ts";
+import { isNeededBack, mayVoteElsewhere, removalRefusal } from "./refusals.ts";
+import { hasLostPlace, predecessorOf, withoutReturned } from "./successors.ts";
 import type { Membership } from "./membership.ts";
 
 /** A question to join that was not decided after so long is answered "later". */
 const JOIN_MS_MAX = 4_000;
+/** A member that is silent for so long when a node joins is away, and not just on its way in. */
+const AWAY_MS = 5_000;
 
 /** A node that waits for its entry in the book. */
 interface Applicant {
@@ -54,7 +65,9 @@ export class LeaderDuties {
     if (nodeId !== 0 && memberOf(this.#owner.applied, nodeId) === undefined) {
       const detail = `node ${nodeId} was removed from this cluster`;
       const advice = `${detail}: give it an empty data directory`;
-      reply(joinReply(this.#node, this.#owner.self, JoinOutcome.joinRefused, advice));
+      const refusal = joinReply(this.#node, this.#owner.self, JoinOutcome.joinRefused, advice);
+      // With its id it is certain: a leader that was cut off does not know who has joined since.
+      reply({ ...refusal, nodeId: hasRemoved(this.#owner.applied, nodeId) ? nodeId : 0 });
       return;
     }
     const isNew = findApplicant(this.#owner.applied, request) === undefined;
@@ -84,7 +97,12 @@ export class LeaderDuties {
     }
     const own = memberOf(applied, self.id);
     if (own === undefined || !sameAddress(own, self)) {
-      this.#propose([], withMember(applied, self));
+      this.#propose([], withMember(applied, { ...self, ...claimOf(own?.succeeds) }));
+      return;
+    }
+    const mended = withoutReturned(applied, (id) => this.#answers(id));
+    if (mended !== null) {
+      this.#propose([], mended);
       return;
     }
     const facts = this.#facts();
@@ -169,12 +187,56 @@ export class LeaderDuties {
     );
     const token = known?.token ?? request.token;
     const steps: ConfStep[] = known === undefined ? [{ action: "addLearner", id }] : [];
-    if (this.#propose(steps, withMember(book, { id, token, ...address })) !== null) return false;
+    const succeeds = known === undefined ? this.#predecessorOf(book, address) : known.succeeds;
+    const member = { id, token, ...address, ...claimOf(succeeds) };
+    if (this.#propose(steps, withMember(book, member)) !== null) return false;
     failpoints.reached?.("join.proposed");
     const facts = { node: id, address: `${address.host}:${address.peerPort}` };
     const message = known === undefined ? "a node joins" : "a node has another address";
     this.#node.environment.report("info", message, facts);
     return true;
+  }
+
+  #predecessorOf(book: AddressBook, address: MemberAddress): number | undefined {
+    // Level 9: a leader of an earlier release would not note that the old member is back.
+    if (!this.#node.replicas.order.isAllowed) return undefined;
+    return predecessorOf(book, address, (id) => this.#silentMs(id) > AWAY_MS);
+  }
+
+  // ---- those who are gone
+
+  /** As far as this leadership knows. */
+  #silentMs(id: number): number {
+    const { environment, identity } = this.#node;
+    const nowMs = environment.clock.monotonicMs();
+    return id === identity.nodeId ? 0 : nowMs - (this.#heardMs.get(id) ?? nowMs);
+  }
+
+  /** Whether a member that does not answer leaves the cluster. */
+  #isReplaced(id: number): boolean {
+    const { applied, replaceAfterMs } = this.#owner;
+    const old = memberOf(applied, id);
+    if (old === undefined) return false;
+    if (hasLostPlace(applied, old) || this.#isDisplaced(old)) return !isNeededBack(this.#node, id);
+    const successor = applied.members.find(({ succeeds }) => succeeds === id);
+    if (successor === undefined || this.#silentMs(id) <= replaceAfterMs) return false;
+    const { raft } = this.#node.system.replica;
+    const progress = raft.progress(successor.id);
+    const isThere =
+      successor.id === raft.id || (!!progress && hasCaughtUp(progress, raft.lastIndex));
+    // It may still have its data: it goes only when all its votes are with others.
+    return isThere && !raft.conf.voters.includes(id) && !mayVoteElsewhere(this.#node, id);
+  }
+
+  /** The one whose address it took is back: the next restart of that one must not remove it. */
+  #isDisplaced(member: Member): boolean {
+    const isThere = (other: Member): boolean => samePlace(other, member) && this.#answers(other.id);
+    return this.#silentMs(member.id) > AWAY_MS && this.#owner.applied.members.some(isThere);
+  }
+
+  #answers(id: number): boolean {
+    const { raft } = this.#node.system.replica;
+    return id === raft.id || hasAnswered(raft.progress(id));
   }
 
   // ---- changes
@@ -202,20 +264,11 @@ export class LeaderDuties {
 
   #facts(): MembershipFacts {
     const { raft } = this.#node.system.replica;
-    const { members } = this.#owner.applied;
     const { conf, lastIndex } = raft;
     const ids = [...new Set([...conf.voters, ...conf.learners])].filter((id) => id !== raft.id);
     const progress = ids.flatMap((id) => raft.progress(id) ?? []);
     const quiet = progress.filter(({ active }) => !active).map(({ id }) => id);
-    const nowMs = this.#node.environment.clock.monotonicMs();
-    const sinceMs = nowMs - this.#owner.downAfterMs;
-    const silent = quiet.filter((id) => (this.#heardMs.get(id) ?? nowMs) < sinceMs);
-    const replaced = quiet.filter((id) => {
-      const old = members.find((member) => member.id === id);
-      return (
-        old !== undefined && members.some((member) => member.id > id && samePlace(member, old))
-      );
-    });
+    const silent = quiet.filter((id) => this.#silentMs(id) > this.#owner.downAfterMs);
     const lags = this.#node.system.lags.list();
     return {
       leader: raft.id,
@@ -224,10 +277,15 @@ export class LeaderDuties {
       progress,
       silent: new Set(silent),
       behind: new Set(lags.filter(lacksTooMuch).map(({ nodeId }) => nodeId)),
-      replaced: new Set(replaced),
+      replaced: new Set(quiet.filter((id) => this.#isReplaced(id))),
+      leaving: new Set(this.#node.shardSet.plan.drained),
       siteOf: this.#node.siteOf,
     };
   }
+}
+
+function claimOf(succeeds: number | undefined): Pick<Member, "succeeds"> {
+  return succeeds === undefined ? {} : { succeeds };
 }
 
 /** The entry of a node that asks, by its id or else its token. */

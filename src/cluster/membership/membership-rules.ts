@@ -20,10 +20,10 @@ export interface MembershipFacts {
   readonly silent: ReadonlySet<number>;
   /** Members that lack too much of the log: few entries may hold much. */
   readonly behind: ReadonlySet<number>;
-  /**
-   * Members at whose address a newer one has appeared: they lost their data and never come back.
-   */
+  /** Members that never come back: a newer one has their address, or has come for them. */
   readonly replaced: ReadonlySet<number>;
+  /** Members that are emptied, and so about to go. */
+  readonly leaving?: ReadonlySet<number>;
   readonly siteOf: SiteOf;
 }
 
@@ -194,6 +194,10 @@ export function planRemoval(facts: MembershipFacts, id: number): RemovalPlan {
   if (heir !== undefined) {
     return { kind: "steps", steps: [remove, { action: "addVoter", id: heir }] };
   }
+  // One that works is in no hurry: without it a single disk would have the newest writes.
+  if (stay.length === 2 && facts.leaving?.has(id) === true && mayGetHeir(facts, id)) {
+    return refused(`no other node can take the vote of node ${id} yet: is one down, or behind?`);
+  }
   const weakest = weakestVoter(facts, stay);
   invariant(stay.length >= 2, "who gives up a second vote leaves one");
   return { kind: "steps", steps: [remove, { action: "addLearner", id: weakest }] };
@@ -212,13 +216,14 @@ export function heirOf({ conf, progress }: MembershipFacts): number {
   return heir;
 }
 
-/** Among voters who stay, not the leader: one who does not answer, else the one furthest behind. */
+/** Of these voters, not the leader: one who does not answer, goes next, or is furthest behind. */
 function weakestVoter(facts: MembershipFacts, stay: readonly number[]): number {
   let weakest = 0;
   let weakestMatch = Number.POSITIVE_INFINITY;
   for (const progress of facts.progress) {
     if (!stay.includes(progress.id)) continue;
-    const match = progress.active ? progress.match : -1;
+    const worth = facts.leaving?.has(progress.id) === true ? -1 : progress.match;
+    const match = progress.active ? worth : -2;
     if (match >= weakestMatch) continue;
     weakest = progress.id;
     weakestMatch = match;

@@ -21,6 +21,8 @@ export interface Member extends MemberAddress {
   readonly id: number;
   /** Drawn once by a joining node: a repeated question to join gets the same id. */
   readonly token: string;
+  /** The member that was away when this one joined, and has not been heard since. */
+  readonly succeeds?: number;
 }
 
 /** All nodes of a cluster. */
@@ -61,6 +63,11 @@ export function decodeBook(text: string): AddressBook {
 /** The member with this id. */
 export function memberOf(book: AddressBook, id: number): Member | undefined {
   return book.members.find((member) => member.id === id);
+}
+
+/** Whether a node was a member, and is none any more. An older book may just not know it yet. */
+export function hasRemoved(book: AddressBook, id: number): boolean {
+  return id <= book.lastId && memberOf(book, id) === undefined;
 }
 
 /** The book with this member added, or in place of its former entry. */

@@ -18,6 +18,7 @@ import {
   type AddressBook,
   decodeBook,
   EMPTY_BOOK,
+  hasRemoved,
   type Member,
   type MemberAddress,
   memberOf,
@@ -51,6 +52,10 @@ export interface MembershipOptions {
   readonly release: string;
   /** A member that is silent for so long gives its vote to another, milliseconds. */
   readonly downAfterMs: number;
+  /** One that is silent for so long is removed, if another has come for it. */
+  readonly replaceAfterMs: number;
+  /** See `rejoin.ts`. */
+  readonly rejoins: boolean;
   /** Addresses from the command line, for when those of the book are of no use. */
   seeds(): Promise<readonly PeerAddress[]>;
 }
@@ -85,7 +90,7 @@ export class Membership {
     options: MembershipOptions,
   ) {
     this.#node = node;
-    this.removal = new Removal(node);
+    this.removal = new Removal(node, options.rejoins);
     this.#transport = transport;
     this.#addresses = addresses;
     this.#options = options;
@@ -127,6 +132,10 @@ export class Membership {
 
   get downAfterMs(): number {
     return this.#options.downAfterMs;
+  }
+
+  get replaceAfterMs(): number {
+    return this.#options.replaceAfterMs;
   }
 
   /** This node's own entry. */
@@ -279,6 +288,7 @@ export class Membership {
     const id = this.#node.identity.nodeId;
     if (memberOf(this.#applied, id) !== undefined) this.removal.set(false);
     else if (wasMember) this.removal.set(true);
+    if (hasRemoved(this.#applied, id)) this.removal.confirm();
   }
 
   #connect(): void {
@@ -327,7 +337,12 @@ export class Membership {
       ({ host, port }) => host !== address.host || port !== address.peerPort,
     );
     const addresses = [...peers.values(), ...seeds];
-    await askToJoin(this.#transport, request, addresses, (reply) => this.#learn(reply.members));
+    await askToJoin(this.#transport, request, addresses, (reply) => {
+      this.#learn(reply.members);
+      const isOfThis =
+        reply.clusterId === this.#node.identity.clusterId && reply.nodeId === this.self.id;
+      if (isOfThis && reply.outcome === JoinOutcome.joinRefused) this.removal.confirm();
+    });
   }
 
   /** Nodes said where they are. */

@@ -80,6 +80,27 @@ export function removalRefusal(
   return null;
 }
 
+/**
+ * Whether a shard with slots could not go on without a node that is down. Its directory may turn up
+ * again, and be the only way back for that shard: of a removed node it would be of no use.
+ */
+export function isNeededBack(node: KvorumNode, id: number): boolean {
+  const living = livingAt(node);
+  return node.shardSet.plan.shards.some(
+    (shard) =>
+      shard.id !== FIRST_SHARD &&
+      node.router.map.owners.includes(shard.id) &&
+      needOf(node, shard, id, living) !== null,
+  );
+}
+
+/** Whether a node votes in a shard other than the first, or nobody knows. */
+export function mayVoteElsewhere(node: KvorumNode, id: number): boolean {
+  return node.shardSet.plan.shards.some(
+    (shard) => shard.id !== FIRST_SHARD && (copiesOf(node, shard.id)?.voters.includes(id) ?? true),
+  );
+}
+
 /** Null, or why a shard cannot do without a node. */
 function needOf(node: KvorumNode, shard: PlannedShard, id: number, living: Living): string | null {
   const name = `shard ${shard.id}`;

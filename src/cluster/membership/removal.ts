@@ -1,15 +1,31 @@
 // That this node is no member any more: said once in its log, and to all who bring commands.
 import type { KvorumNode } from "../node.ts";
+import { noteRemoval } from "./rejoin.ts";
 
 export class Removal {
   /** For probes; null: the node is a member. */
   text: string | null = null;
   /** Set by who has clients. */
   onChange: () => void = () => {};
+  /** With `--rejoin`: the next start makes a new node. */
+  onNoted: () => void = () => {};
   readonly #node: KvorumNode;
+  #mustNote: boolean;
 
-  constructor(node: KvorumNode) {
+  constructor(node: KvorumNode, rejoins: boolean) {
     this.#node = node;
+    this.#mustNote = rejoins;
+  }
+
+  /** The removal is committed, and so is never taken back. */
+  confirm(): void {
+    if (!this.#mustNote) return;
+    this.#mustNote = false;
+    const { identity, environment, options } = this.#node;
+    noteRemoval(environment.disk, options.directory, identity).then(
+      () => this.onNoted(),
+      environment.onFatal,
+    );
   }
 
   /** It can be taken back: a leader that was cut off does not know who has joined since. */

@@ -33,6 +33,7 @@ export interface BootOptions {
   /** Numbers of the machines to ask; none: alone. */
   readonly join?: readonly number[];
   readonly bootstrapExpect?: number;
+  readonly rejoins?: boolean;
   readonly node?: Partial<NodeRequest>;
   readonly peerPort?: number;
   /** Name under which it says that others reach it; by default its own. */
@@ -261,6 +262,8 @@ export class SimCluster {
       })),
       bootstrapExpect: given.bootstrapExpect ?? 0,
       downAfterMs: 10_000,
+      replaceAfterMs: 15_000,
+      rejoins: given.rejoins,
       release: "0.0.0",
     };
   }

@@ -1,0 +1,95 @@
+// `kvorum node leave`: empties a node and removes it. Each step may be done twice, so after any
+// failure all begins again at the next node; what is safe is judged by the cluster, not here.
+import { setTimeout as pause } from "node:timers/promises";
+import { DbError } from "../../base/errors.ts";
+import type { RespClient } from "../../client/resp-client.ts";
+import { FIRST_SHARD } from "../../keyspace/ownership.ts";
+import { type ActFlags, confirm, tell } from "../act.ts";
+import { addressOf, type ConnectFlags, withAddress, withClient } from "../connect-flags.ts";
+import { Progress } from "../progress.ts";
+import { ask } from "../replies.ts";
+import { readPlaces, readRunning } from "./cluster-status.ts";
+import { STILL_MS_MAX } from "./node-drain.ts";
+import { readShards } from "./shard-facts.ts";
+
+const LOOK_MS = 250;
+/** A removal may wait for a hand-over, an election and a majority. */
+const ANSWER_MS_MAX = 20_000;
+
+/** What is left to do. */
+interface Rest {
+  /** Shards in which the node votes, the first one apart; null: it is no member any more. */
+  readonly shards: number | null;
+  readonly why: string;
+}
+
+const GONE: Rest = { shards: null, why: "" };
+
+/** The action of the subcommand. */
+export async function leave(id: number, flags: ConnectFlags & ActFlags): Promise<void> {
+  const { places, effect } = await withClient(flags, async (client) => {
+    const { nodeId, leaderId, nodes } = await readRunning(client);
+    const stay = nodes.filter((each) => each.id !== id);
+    // One that has left already knows no leader: the others are asked below.
+    const mayBeGone = id === nodeId && leaderId === 0 && !flags.dryRun;
+    if (!mayBeGone) await ask(client, "KV.SHARD", "DRAIN", `${id}`, "DRYRUN");
+    const online = stay.filter(({ isOnline }) => isOnline).length;
+    const rest = `${stay.length} stay, ${online} of them online`;
+    const risk = stay.length < 3 ? ": no failover then" : "";
+    const text = `node ${id} gives its share back and leaves; ${rest}${risk}`;
+    return { places: await readPlaces(client), effect: text };
+  });
+  if (!(await confirm(effect, flags))) return;
+  await insist(id, flags, [flags, ...places]);
+  tell(flags, { done: true, effect }, `node ${id} has left: stop its service`);
+}
+
+async function insist(
+  id: number,
+  flags: ConnectFlags,
+  places: readonly Pick<ConnectFlags, "host" | "port">[],
+): Promise<void> {
+  const progress = new Progress();
+  let [at, least, movedMs, why] = [0, Infinity, performance.now(), "no node answers"];
+  // Not with each look: all acts are written to the log.
+  const look = (client: RespClient): Promise<Rest> => step(client, id, least === Infinity);
+  try {
+    while (performance.now() - movedMs < STILL_MS_MAX) {
+      const { host, port } = places[at % places.length]!;
+      const address = { ...addressOf(flags), host, port };
+      try {
+        const rest = await withAddress(address, look, ANSWER_MS_MAX);
+        if (rest.shards === null) return;
+        if (rest.shards < least) [least, movedMs] = [rest.shards, performance.now()];
+        ({ why } = rest);
+      } catch (error) {
+        // A node that is killed resets its connections: those errors are the system's.
+        if (!(error instanceof Error) || !("code" in error)) throw error;
+        // That one node is out of reach says little beside what another one has said.
+        if (error.code === "REFUSED" || least === Infinity) why = error.message;
+        at++;
+      }
+      progress.show(why, null);
+      await pause(LOOK_MS);
+    }
+  } finally {
+    progress.end();
+  }
+  const next = `give the command again, or kvorum node drain ${id} --undo`;
+  throw new DbError("NOT_DRAINED", `node ${id} has not left: ${why}; ${next}`);
+}
+
+async function step(client: RespClient, id: number, mustDrain: boolean): Promise<Rest> {
+  const { nodeId, leaderId, nodes } = await readRunning(client);
+  // Only the leader's word counts: another node may not have heard that it joined.
+  if (leaderId === nodeId && nodes.every((node) => node.id !== id)) return GONE;
+  // A node without a leader, as one that was removed, would tell of old times for ever.
+  if (leaderId === 0) throw new DbError("NO_STATUS", `node ${nodeId} knows no leader`);
+  if (mustDrain) await ask(client, "KV.SHARD", "DRAIN", `${id}`);
+  const { shards } = await readShards(client);
+  // The first shard is everywhere: its vote and its lead are handed over by the removal.
+  const held = shards.filter((shard) => shard.id !== FIRST_SHARD && shard.voters.includes(id));
+  if (held.length > 0) return { shards: held.length, why: `it has ${held.length} shards to go` };
+  await ask(client, "CLUSTER", "FORGET", `${id}`);
+  return GONE;
+}

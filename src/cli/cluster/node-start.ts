@@ -1,0 +1,43 @@
+// `kvorum node add --start`: runs a node on this machine, with what a member of the cluster says
+// in place of the settings that nobody has given.
+import { Command } from "commander";
+import { isLoopback } from "../../server/loopback.ts";
+import { type ConnectFlags, withClient } from "../connect-flags.ts";
+import { serve } from "../server-command.ts";
+import type { SettingValue } from "../settings/setting.ts";
+import { addServerFlags, type GivenSettings } from "../settings/setting-sources.ts";
+import { readPeers } from "./cluster-status.ts";
+
+const SOURCE = "kvorum node add";
+
+type Values = GivenSettings["values"];
+
+/** @param words Flags of `kvorum server`. */
+export async function startNode(words: readonly string[], flags: ConnectFlags): Promise<void> {
+  const command = new Command("kvorum server");
+  addServerFlags(command);
+  await serve(command.parse(words, { from: "user" }).opts(), (given) => complete(given, flags));
+}
+
+async function complete(given: Values, flags: ConnectFlags): Promise<Values> {
+  const [places, here] = await withClient(flags, async (client) => {
+    return [await readPeers(client), client.localHost] as const;
+  });
+  const join = places.map(({ host, peerPort }) => {
+    // The one that is asked may not know its own name.
+    const name = host || flags.host;
+    return `${name.includes(":") ? `[${name}]` : name}:${peerPort}`;
+  });
+  const found = new Map<string, SettingValue>([["join", join]]);
+  // Tools on this machine ask at 127.0.0.1.
+  if (!isLoopback(here)) found.set("bind", [here, "127.0.0.1"]);
+  if (!isLoopback(here) && given.has("bind")) found.set("announce", here);
+  const missing = [...found].filter(([name]) => !given.has(name));
+  const said = missing.map(([name, value]) => `--${name} ${String(value)}`).join(" ");
+  if (said !== "") process.stderr.write(`for a service, give kvorum server also: ${said}\n`);
+  if (flags.user === "" && flags.pass !== "") missing.push(["requirepass", flags.pass]);
+  return new Map([
+    ...missing.map(([name, value]) => [name, { value, source: SOURCE }] as const),
+    ...given,
+  ]);
+}

@@ -1,0 +1,32 @@
+// When a directory is set aside, and when not.
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { NodeDisk } from "../../platform/system/node-disk.ts";
+import { type Identity, saveIdentity } from "../directory/identity.ts";
+import { noteRemoval, setAside } from "./rejoin.ts";
+
+function identityOf(nodeId: number): Identity {
+  return { clusterId: "c", nodeId, hashSeed: [1, 2], firstVoters: [1] };
+}
+
+test("only the data of the node that the note names go, and only the last are kept", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "kvorum-test-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const disk = new NodeDisk();
+  const shards = join(directory, "snapshots");
+  for (const id of [4, 7]) {
+    await saveIdentity(disk, directory, identityOf(id));
+    mkdirSync(join(shards, `shard-${id}`), { recursive: true });
+    writeFileSync(join(shards, `shard-${id}`, "1.snap"), "");
+    expect(await setAside(disk, directory)).toBe(false);
+    await noteRemoval(disk, directory, identityOf(id + 1));
+    expect(await setAside(disk, directory)).toBe(false);
+    expect(existsSync(shards)).toBe(true);
+    await noteRemoval(disk, directory, identityOf(id));
+    expect(await setAside(disk, directory)).toBe(true);
+    expect(readdirSync(directory).filter((name) => name !== "LOCK")).toEqual(["removed"]);
+    expect(readdirSync(join(directory, "removed", "snapshots"))).toEqual([`shard-${id}`]);
+  }
+});

@@ -1,0 +1,171 @@
+// The manifest in deploy/kubernetes/, played with real processes while a client writes. The tests
+// are the steps of one story.
+import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, beforeAll, expect, onTestFailed, test } from "vitest";
+import { readRunning } from "../../src/cli/cluster/cluster-status.ts";
+import { readShards } from "../../src/cli/cluster/shard-facts.ts";
+import { withAddress } from "../../src/cli/connect-flags.ts";
+import { ask } from "../../src/cli/replies.ts";
+import type { RespClient } from "../../src/client/resp-client.ts";
+import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
+import { Lab, repository } from "../support/lab.ts";
+import { PlayedSet, type Pod, SECRET } from "./played-set.ts";
+
+const SOON = { timeout: 180_000, interval: 250 };
+const WRITE_PAUSE_MS = 200;
+const IS_LONG = process.env["KVORUM_TEST_PODS"] === "1";
+
+let lab: Lab;
+let set: PlayedSet;
+let writing: Promise<void>;
+let isWriting = true;
+const acknowledged: string[] = [];
+
+beforeAll(async () => {
+  lab = new Lab();
+  set = await PlayedSet.open(lab);
+  writing = write();
+});
+afterAll(async () => {
+  isWriting = false;
+  set.close();
+  await lab.close();
+  await writing;
+});
+
+function at<T>(pod: Pod, use: (client: RespClient) => Promise<T>): Promise<T> {
+  const port = set.portOf(set.manifest.clients.spec.ports[0]!.targetPort);
+  return withAddress({ host: pod.ip, port, password: SECRET.password, user: "", tls: null }, use);
+}
+
+/** Through the service, at one pod after the other. */
+async function write(): Promise<void> {
+  for (let count = 0; ; count++) {
+    await pause(WRITE_PAUSE_MS);
+    if (!isWriting) return;
+    const pods = set.endpoints();
+    if (pods.length === 0) continue;
+    const key = `key-${count}`;
+    const sent = at(pods[count % pods.length]!, (client) => client.call("SET", key, key));
+    // Null: the pod has ended meanwhile, and nothing is promised.
+    const reply = await sent.catch(() => null);
+    if (reply !== null && textOf(reply) === "OK") acknowledged.push(key);
+  }
+}
+
+async function idOf(ordinal: number): Promise<number> {
+  return (await at(set.pods.get(ordinal)!, readRunning)).nodeId;
+}
+
+/**
+ * Waits until the members are the pods and no others, so many vote, each shard has three votes
+ * among them, and writes go on; then reads all that was acknowledged.
+ */
+async function expectWhole(voters: number): Promise<void> {
+  onTestFailed(() => {
+    for (const { name, lives } of set.pods.values()) {
+      process.stderr.write(`${name}:\n${lives.at(-1)!.output.slice(-3_000)}\n`);
+    }
+  });
+  await expect.poll(() => set.endpoints().length, SOON).toBe(set.replicas);
+  const ids = (await Promise.all([...set.pods.keys()].map(idOf))).toSorted((a, b) => a - b);
+  const first = set.pods.get(0)!;
+  const seen = async (client: RespClient): Promise<unknown> => {
+    const status = await readRunning(client);
+    const { shards } = await readShards(client);
+    const short = shards.filter(
+      (shard) => shard.voters.filter((id) => ids.includes(id)).length < 3,
+    );
+    return { ids: status.nodes.map(({ id }) => id), voters: status.voters, short };
+  };
+  await expect.poll(() => at(first, seen), SOON).toEqual({ ids, voters, short: [] });
+  const before = acknowledged.length;
+  await expect.poll(() => acknowledged.length, SOON).toBeGreaterThan(before + 3);
+  const keys = [...acknowledged];
+  const values = await at(first, async (client) => {
+    return Promise.all(keys.map(async (key) => textOf(await ask(client, "GET", key))));
+  });
+  expect(values).toEqual(keys);
+}
+
+test("the manifest asks for the rules that are played here, and the image has the hook", () => {
+  const { set: stateful, headless, container } = set.manifest;
+  expect(stateful.spec.podManagementPolicy).toBe("Parallel");
+  expect(stateful.spec.persistentVolumeClaimRetentionPolicy.whenScaled).toBe("Retain");
+  expect(headless.spec).toMatchObject({ clusterIP: "None", publishNotReadyAddresses: true });
+  const [script] = /deploy\S+/.exec(container.lifecycle.preStop.exec.command.join(" "))!;
+  const dockerfile = readFileSync(join(repository, "deploy", "Dockerfile"), "utf8");
+  expect(dockerfile).toContain(`COPY --from=build /build/${script} ./deploy/kubernetes/\n`);
+});
+
+test("three pods found a cluster; two live, and are not ready", async () => {
+  await set.scale(2);
+  const pod = set.pods.get(0)!;
+  await pod.lives[0]!.seen(/2 of 3 expected nodes are there/);
+  expect(await set.probe(pod, "livenessProbe")).toBe(true);
+  expect(await set.probe(pod, "readinessProbe")).toBe(false);
+  await set.scale(set.manifest.set.spec.replicas);
+  await expectWhole(3);
+});
+
+test("three more join, and get copies", async () => {
+  await set.scale(6);
+  await expectWhole(5);
+  const first = set.pods.get(0)!;
+  await at(first, (client) => ask(client, "KV.SHARD", "SPREAD", "3", "COPIES", "3"));
+  const voters = async (): Promise<number> => {
+    const { shards } = await at(first, readShards);
+    const isDone = shards.every(({ comingSlots }) => comingSlots === 0);
+    return isDone ? new Set(shards.slice(1).flatMap((shard) => shard.voters)).size : 0;
+  };
+  await expect.poll(voters, SOON).toBe(6);
+});
+
+test("a pod that is restarted, or switched off with all others, stays a member", async () => {
+  const id = await idOf(5);
+  set.replicas = 0;
+  await set.runHook(set.pods.get(5)!);
+  set.replicas = 6;
+  await set.restart(5);
+  await expectWhole(5);
+  expect(await idOf(5)).toBe(id);
+  const list = itemsOf(await at(set.pods.get(0)!, (client) => ask(client, "KV.SHARD", "LIST")));
+  expect(itemsOf(list[list.findIndex((item) => textOf(item) === "drained") + 1])).toEqual([]);
+});
+
+test("three that are scaled away at once give their share back, and leave", async () => {
+  await set.scale(3);
+  await expectWhole(3);
+  expect(set.events).toEqual([]);
+});
+
+test.runIf(IS_LONG)("one that returns with its old volume joins as a new node", async () => {
+  // As if it had been stopped before it heard of its removal: it finds that out, and starts again.
+  rmSync(join(lab.folder, "data-kvorum-3", "removed.txt"), { force: true });
+  await set.scale(4);
+  await expectWhole(3);
+  expect(await idOf(3)).toBe(7);
+  expect(set.events.splice(0)).toEqual(["kvorum-3: ended with 75"]);
+  expect(readdirSync(join(set.pods.get(3)!.volume, "removed"))).toContain("log");
+});
+
+test.runIf(IS_LONG)("a founder whose volume is lost takes its own place", async () => {
+  await set.lose(1, (volume) => rmSync(volume, { recursive: true }));
+  await expectWhole(3);
+  expect(await idOf(1)).toBe(8);
+  expect(set.events).toEqual([]);
+});
+
+test.runIf(IS_LONG)("all are switched off, come back at other addresses, and grow", async () => {
+  await set.scale(0);
+  await set.scale(4);
+  await expectWhole(3);
+  expect(await idOf(3)).toBe(7);
+  await set.scale(6);
+  await expectWhole(5);
+  await set.scale(3);
+  await expectWhole(3);
+  expect(set.events.filter((event) => !event.endsWith("ended with 75"))).toEqual([]);
+});
