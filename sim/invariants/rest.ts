@@ -93,7 +93,7 @@ function largeSlots({ shards, sharding }: KvorumNode): readonly number[] {
 }
 
 /** What is not done for one shard. */
-function leftOf(
+export function leftOf(
   planned: PlannedShard,
   shard: Shard | undefined,
   copies: number,
@@ -142,15 +142,17 @@ export function unevenCopies(
   { shards, weights }: Pick<ShardPlan, "shards" | "weights">,
   zoneOf: ZoneOf,
 ): string | null {
-  const sizeOf = (id: number): number => new Map(weights).get(id) ?? USUAL_WEIGHT;
+  const sizes = new Map(weights);
+  const sizeOf = (id: number): number => sizes.get(id) ?? USUAL_WEIGHT;
   const placed = shards.filter(({ id }) => id !== FIRST_SHARD);
   const countAt = (id: number): number => placed.filter((shard) => isPlannedAt(shard, id)).length;
+  const counts = new Map([...zoneOf.keys()].map((id) => [id, countAt(id)]));
   for (const [full, zone] of zoneOf) {
     for (const [empty, other] of zoneOf) {
-      const [most, least] = [countAt(full), countAt(empty)];
+      const [most, least] = [counts.get(full)!, counts.get(empty)!];
+      if (zone !== other || most / sizeOf(full) <= (least + 1) / sizeOf(empty)) continue;
       // The one has nothing that the other lacks.
       if (placed.every((shard) => isPlannedAt(shard, empty) || !isPlannedAt(shard, full))) continue;
-      if (zone !== other || most / sizeOf(full) <= (least + 1) / sizeOf(empty)) continue;
       return `node ${full} has copies of ${most} shards, and node ${empty} of ${least}`;
     }
   }
@@ -158,7 +160,10 @@ export function unevenCopies(
 }
 
 /** Who leads two shards more than a voter of one of them hands that over; the first shard stays. */
-function unevenLeaders(led: ReadonlyMap<number, Shard>, ids: readonly number[]): string | null {
+export function unevenLeaders(
+  led: ReadonlyMap<number, Shard>,
+  ids: readonly number[],
+): string | null {
   const counts = new Map(ids.map((id) => [id, 0]));
   for (const { replica } of led.values()) {
     counts.set(replica.raft.id, counts.get(replica.raft.id)! + 1);

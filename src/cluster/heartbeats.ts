@@ -102,6 +102,8 @@ interface Heard extends Omit<HeartbeatFacts, "wallMs" | "isBusy" | "isOnDisk"> {
 export class Heartbeats {
   readonly #owner: HeartbeatsOwner;
   readonly #heard = new Map<number, Heard>();
+  /** Those of them that tell of pressure on their memory: each copy asks for these in each tick. */
+  readonly #pressed = new Map<number, Heard>();
   /** Peers have said that their logs cannot grow: seldom true, and asked for with each write. */
   hasFullLogs = false;
   /** The same of disks that take no more data. */
@@ -135,8 +137,8 @@ export class Heartbeats {
     }
     const wasBusy = this.#busySinceMs.delete(from);
     if (wasBusy && this.#heard.has(from) && this.silentMs(from) < HEARTBEAT_MS) return;
-    const parts = this.#owner.parts();
-    this.#heard.set(from, {
+    const parts = memoryPressurePermille > 0 ? this.#owner.parts() : null;
+    const heard = {
       atMs: clock.monotonicMs(),
       offsetMs: wallMs - clock.wallMs(),
       memoryPressurePermille,
@@ -150,7 +152,10 @@ export class Heartbeats {
       statelessShards: facts.statelessShards,
       usage: facts.usage,
       capacity: facts.capacity,
-    });
+    };
+    this.#heard.set(from, heard);
+    if (memoryPressurePermille > 0) this.#pressed.set(from, heard);
+    else this.#pressed.delete(from);
   }
 
   #limitBytesOf({ memoryPressurePermille, maxMemoryBytes }: HeartbeatFacts): number {
@@ -244,7 +249,7 @@ export class Heartbeats {
   /** A node with a copy of a shard uses more than this part of its memory limit. */
   anyOverMemory(permille: number, shard: number): boolean {
     // Asked for every batch of input: nothing is allocated here.
-    for (const [id, { memoryPressurePermille, atMs, parts }] of this.#heard) {
+    for (const [id, { memoryPressurePermille, atMs, parts }] of this.#pressed) {
       if (memoryPressurePermille <= permille || !this.#isFresh(atMs)) continue;
       if (parts === null || this.#owner.holds(id, shard)) return true;
     }
@@ -254,7 +259,7 @@ export class Heartbeats {
   /** The other node with a copy of a shard that uses most of its memory limit. */
   fullest(shard: number): FullMemory | null {
     let fullest: FullMemory | null = null;
-    for (const [nodeId, heard] of this.#heard) {
+    for (const [nodeId, heard] of this.#pressed) {
       const { memoryPressurePermille: permille, maxMemoryBytes, atMs, parts } = heard;
       if (permille <= (fullest?.permille ?? 0) || !this.#isFresh(atMs)) continue;
       if (parts === null || this.#owner.holds(nodeId, shard))
@@ -288,9 +293,9 @@ export class Heartbeats {
    */
   partBytes(shard: number): number {
     let bytes = Infinity;
-    for (const [id, { memoryPressurePermille, atMs, parts }] of this.#heard) {
+    for (const [id, { memoryPressurePermille, atMs, parts }] of this.#pressed) {
       const part = parts?.get(shard);
-      if (part === undefined || memoryPressurePermille === 0 || !this.#isFresh(atMs)) continue;
+      if (part === undefined || !this.#isFresh(atMs)) continue;
       const most = (part * 1000) / memoryPressurePermille;
       if (most < bytes && this.#owner.holds(id, shard)) bytes = most;
     }
@@ -300,7 +305,7 @@ export class Heartbeats {
   /** Bytes of data here at which the first peer is at its limit; `Infinity` when none has one. */
   limitBytes(): number {
     let bytes = Infinity;
-    for (const { limitBytes, atMs } of this.#heard.values()) {
+    for (const { limitBytes, atMs } of this.#pressed.values()) {
       if (limitBytes < bytes && this.#isFresh(atMs)) bytes = limitBytes;
     }
     return bytes;

@@ -284,9 +284,13 @@ export class KvorumNode {
     return this.#transport?.versionOf(id) ?? 0;
   }
 
-  /** The leader of another shard has told something. */
-  onNews(): void {
-    this.router.onNews();
+  /**
+   * The leader of another shard has told something.
+   *
+   * @param moved Where that only adds to what is known of slots.
+   */
+  onNews(moved?: readonly number[]): void {
+    this.router.onNews(moved);
     this.shardSet.settle();
   }
 
@@ -398,15 +402,20 @@ export class KvorumNode {
   #sendHeartbeat(facts: HeartbeatFacts): void {
     const transport = this.#transport;
     if (transport === null) return;
-    const { raft } = this.system.replica;
-    const { voters, votersOutgoing, learners } = raft.conf;
-    for (const id of new Set([...voters, ...votersOutgoing, ...learners])) {
+    const followers = new Set(
+      this.#led().flatMap(({ replica }) => [...membersOf(replica.raft.conf)]),
+    );
+    for (const id of this.members()) {
       if (id === this.identity.nodeId) continue;
       transport.send(id, {
         kind: "nodeHeartbeat",
         nodeId: this.identity.nodeId,
         incarnation: this.replicas.incarnation,
         ...facts,
+        // Nodes ask only the leaders of their own copies what members lack.
+        lags: followers.has(id) ? facts.lags : [],
+        newsAsTold: this.newsTeller.asToldTo(id),
+        lacksNews: this.farShards.takeLackOf(id),
         address: undefined,
         release: "",
       });

@@ -186,6 +186,8 @@ export class Peers {
         break;
       case "nodeHeartbeat":
         this.#node.heartbeats.onHeartbeat(from, message);
+        this.#node.farShards.onAsTold(from, message.newsAsTold);
+        if (message.lacksNews) this.#node.newsTeller.tellAgain(from);
         break;
       case "channelMessage":
         this.channels.onChannelMessage(message);
@@ -279,7 +281,7 @@ export class Peers {
     failpoints.reached?.("peer.up");
     for (const shard of this.#node.shards.values()) shard.onPeerUp(id);
     this.#node.farShards.askAgain(id);
-    this.#node.newsTeller.onPeerUp();
+    this.#node.newsTeller.tellAgain(id);
     this.channels.onPeerUp(id);
     this.#node.onChange();
   }

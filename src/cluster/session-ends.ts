@@ -45,7 +45,13 @@ export class SessionEnds {
       });
     }
     if (!this.mayTell) return;
-    for (const [id, forwarder] of forwarders) {
+    // Shards may be many, and what is kept grows only with replies.
+    const ids = isDue
+      ? forwarders.keys()
+      : [...shards.keys(), ...[...farShards.inUse].map(({ id }) => id)];
+    for (const id of ids) {
+      const forwarder = forwarders.get(id);
+      if (forwarder === undefined) continue;
       if (!isDue && forwarder.writers.replyBytes < REPLY_BYTES_MAX) continue;
       if (!this.#told.has(id)) this.#tell(id, forwarder);
     }

@@ -40,7 +40,7 @@ export class ShardMembers {
     const members = membersOf(raft.conf);
     for (const shard of shards.values()) {
       if (shard.id === FIRST_SHARD || !shard.replica.serving) continue;
-      const { nodes } = shardSet.plan.shards.find(({ id }) => id === shard.id) ?? {};
+      const { nodes } = shardSet.planned.get(shard.id) ?? {};
       this.#follow(shard, members, nodes?.filter((id) => members.has(id)) ?? []);
     }
   }

@@ -51,6 +51,10 @@ export class ShardSet {
   readonly capacity: Capacity;
   /** Which shards there shall be, as far as this node knows. */
   plan: ShardPlan = UNDIVIDED;
+  /** Its shards by number. */
+  planned: ReadonlyMap<number, PlannedShard> = new Map([[FIRST_SHARD, UNDIVIDED.shards[0]!]]);
+  /** Those of them that shall have a copy here. */
+  #plannedHere: readonly PlannedShard[] = UNDIVIDED.shards;
   #planText: string | undefined;
   readonly #node: KvorumNode;
   /** Copies that were made again and have not caught up since. */
@@ -117,6 +121,9 @@ export class ShardSet {
     this.#planText = text;
     if (isSame) return;
     this.plan = decodePlan(text);
+    const { shards } = this.plan;
+    this.planned = new Map(shards.map((shard) => [shard.id, shard]));
+    this.#plannedHere = shards.filter((shard) => isPlannedAt(shard, this.#node.identity.nodeId));
     this.#node.farShards.follow();
     this.settle();
   }
@@ -133,17 +140,14 @@ export class ShardSet {
   settle(): void {
     if (!this.isDivided || this.#making !== null || this.#isClosed) return;
     const { farShards, identity, environment } = this.#node;
-    const { lastId, shards } = this.plan;
-    const here = (shard: PlannedShard): boolean => isPlannedAt(shard, identity.nodeId);
-    const isMissing = (shard: PlannedShard): boolean => !this.byId.has(shard.id) && here(shard);
-    const born = this.#knowsPresent ? shards.filter(isMissing) : [];
+    const born = this.#knowsPresent ? this.#plannedHere.filter(({ id }) => !this.byId.has(id)) : [];
     // After a start the log tells old plans first: shards with higher numbers are of later ones.
     const gone = [...this.byId.keys()].filter(
-      (id) => id <= lastId && shards.every((shard) => shard.id !== id),
+      (id) => id <= this.plan.lastId && !this.planned.has(id),
     );
-    const left = shards.flatMap((shard) => {
-      const copy = this.byId.get(shard.id);
-      return copy === undefined || here(shard) || !farShards.isOut(copy) ? [] : [copy];
+    const left = [...this.byId.values()].filter((copy) => {
+      const shard = this.planned.get(copy.id);
+      return shard !== undefined && !isPlannedAt(shard, identity.nodeId) && farShards.isOut(copy);
     });
     const whole = [...this.#doubted].filter((id) => {
       const copy = this.byId.get(id);
@@ -187,9 +191,7 @@ export class ShardSet {
 
   /** A shard that there was has left the cluster, and this node: nothing for it waits here. */
   isGone(id: number): boolean {
-    const { lastId, shards } = this.plan;
-    const isHere = this.entranceOf(id) !== undefined;
-    return id <= lastId && !isHere && shards.every((shard) => shard.id !== id);
+    return id <= this.plan.lastId && this.entranceOf(id) === undefined && !this.planned.has(id);
   }
 
   /** Takes other settings of memory into use, which hold for shards to come, too. */

@@ -56,6 +56,12 @@ export interface SlotRun {
   readonly to: number;
 }
 
+/**
+ * Where slots are that have moved, ascending, in four numbers for each run of them: the first, how
+ * many, their shard, their moves.
+ */
+export type MovedSlots = readonly number[];
+
 /** Shared by all shards that know of no moves; never written. */
 const ALL_FIRST = new Uint32Array(SLOT_COUNT).fill(FIRST_SHARD);
 const NO_MOVES = new Uint32Array(SLOT_COUNT);
@@ -94,6 +100,7 @@ export class Ownership {
   count: number;
   /** Null: to be found out anew. */
   #slots: Uint16Array | null = null;
+  #moved: MovedSlots | null = [];
   readonly #locks = new Map<number, SlotLock>();
 
   constructor(shard: number) {
@@ -109,9 +116,19 @@ export class Ownership {
     return lastMove === 0 && versionBase === 0 && this.#moves === NO_MOVES;
   }
 
-  /** Whether it knows of any slot that has ever moved. */
-  get knowsMoves(): boolean {
-    return this.#moves !== NO_MOVES;
+  /** All moves that it knows of: the same list until there is another one. */
+  get moved(): MovedSlots {
+    if (this.#moved !== null) return this.#moved;
+    const [owners, moves] = [this.#owners, this.#moves];
+    const moved: number[] = [];
+    for (let first = 0, end = 0; first < SLOT_COUNT; first = end) {
+      const shard = owners[first]!;
+      const times = moves[first]!;
+      end = first + 1;
+      while (end < SLOT_COUNT && moves[end] === times && owners[end] === shard) end++;
+      if (times > 0) moved.push(first, end - first, shard, times);
+    }
+    return (this.#moved = moved);
   }
 
   /** Moves from here, and loans, that are under way. */
@@ -187,6 +204,7 @@ export class Ownership {
     invariant(!this.isLocked(slot), "a locked slot goes nowhere");
     this.changes++;
     this.#slots = null;
+    this.#moved = null;
     if (this.has(slot)) this.count--;
     this.#owners[slot] = shard;
     this.#moves[slot] = moves;

@@ -29,6 +29,8 @@ const MESSAGES: readonly PeerMessage[] = [
     isEnding: false,
     isBusy: false,
     statelessShards: [],
+    newsAsTold: [],
+    lacksNews: false,
     isOnDisk: false,
   },
   {
@@ -63,6 +65,18 @@ function fill(frames: FrameWriter, room: number): void {
 }
 
 describe("FrameWriter", () => {
+  test("takes next to no memory for frames without a body", () => {
+    const frames = new FrameWriter();
+    const written: Uint8Array[] = [];
+    for (let count = 0; count < 20; count++) {
+      frames.begin(0);
+      frames.end(1);
+      frames.flush((bytes) => written.push(bytes));
+    }
+    expect(written.map(({ length }) => length)).toEqual(Array(20).fill(FRAME_HEADER_BYTES));
+    expect(Math.max(...written.map(({ buffer }) => buffer.byteLength))).toBeLessThan(1024);
+  });
+
   test.each(MESSAGES)("takes $kind wherever the slab ends", (message) => {
     const scratch = new ProtoWriter();
     for (let room = 0; room < ROOM_MAX; room++) {

@@ -45,6 +45,8 @@ export function sealFrameBefore(head: Uint8Array, type: number, rest: Uint8Array
 
 /** Room for the frames of several turns; what was handed to a socket is never written over. */
 const SLAB_BYTES = 64 * 1024;
+/** For a connection with nothing but pings or their answers, of which there are three to a peer. */
+const IDLE_SLAB_BYTES = 512;
 
 /**
  * Encodes the frames of one turn for one connection straight into the memory that goes to the
@@ -97,14 +99,16 @@ export class FrameWriter {
     if (from < this.#end) write(this.#slab.subarray(from, this.#end));
   }
 
-  /** Lets go of the memory while nothing is being sent. */
+  /** Lets go of the memory while nothing is being sent, unless it is little. */
   release(): void {
-    if (this.pendingBytes === 0 && this.#slab.length > 0) this.#useSlab(new Uint8Array(0));
+    if (this.pendingBytes > 0 || this.#slab.length <= IDLE_SLAB_BYTES) return;
+    this.#useSlab(new Uint8Array(0));
   }
 
   #replaceSlab(needed: number): void {
     if (this.#start < this.#end) this.#full.push(this.#slab.subarray(this.#start, this.#end));
-    this.#useSlab(Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, needed)));
+    const isIdle = needed === FRAME_HEADER_BYTES && this.#slab.length < SLAB_BYTES;
+    this.#useSlab(Buffer.allocUnsafeSlow(isIdle ? IDLE_SLAB_BYTES : Math.max(SLAB_BYTES, needed)));
   }
 
   #useSlab(slab: Uint8Array): void {

@@ -98,6 +98,8 @@ describe.each<{ network: string; make: () => Harness }>([
       isBusy: true,
       isDiskFull: false,
       statelessShards: [],
+      newsAsTold: [],
+      lacksNews: false,
       isOnDisk: false,
     } as const;
     const sent = [

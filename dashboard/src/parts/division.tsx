@@ -11,7 +11,7 @@ import { act } from "./toast.tsx";
 import type { DivisionReport, ShardShare } from "../../../src/server/report/types.ts";
 
 const SLOTS = 16_384;
-const SHARDS_MAX = 256;
+const SHARDS_MAX = 1_024;
 const LOOK_MS = 1000;
 
 /** The panel. */

@@ -33,10 +33,11 @@ export function lacksTooMuch({ bytes, ms }: Omit<MemberLag, "nodeId">): boolean 
 export function addLags(lists: readonly (readonly MemberLag[])[]): readonly MemberLag[] {
   const [first, ...others] = lists;
   if (first === undefined || others.length === 0) return first ?? [];
+  const byNode = others.map((list) => new Map(list.map((lag) => [lag.nodeId, lag])));
   return first.flatMap((lag) => {
     let { bytes, ms } = lag;
-    for (const list of others) {
-      const other = list.find(({ nodeId }) => nodeId === lag.nodeId);
+    for (const list of byNode) {
+      const other = list.get(lag.nodeId);
       if (other === undefined) return [];
       bytes += other.bytes;
       ms = Math.max(ms, other.ms);

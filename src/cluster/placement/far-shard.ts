@@ -2,7 +2,6 @@
 // known by the leader's own word. No log, no keys.
 import { viewOf } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
 import { Batch, LOCAL, LOGGED } from "../../replica/operations/batch.ts";
 import type { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { sessionOperationsMax } from "../../replica/operations/intake.ts";
@@ -16,27 +15,32 @@ import { patienceMs, type Wait } from "../../replica/outcome.ts";
 /** Leaders tell of themselves every second: one that is silent for so long leads no more. */
 const SILENT_MS_MAX = 5_000;
 
+/** The node around it. */
+export interface FarShardHost {
+  /** Sees to it that `flush` is called once the input at hand is taken in, and `tick` from now on. */
+  use(far: FarShard): void;
+  /** No majority answers this node. */
+  isAlone(): boolean;
+}
+
 export class FarShard implements ShardEntrance {
   readonly id: number;
   readonly replica = null;
   readonly longReads = null;
   readonly #forwarder: Forwarder;
-  readonly #wantFlush: () => void;
+  readonly #host: FarShardHost;
   #news: HeardNews | null = null;
-  /** Before anybody has told: a shard that has nothing. */
-  readonly #unknown: SlotOwnership;
-  #open: Batch = new Batch();
+  /** Null: nothing waits, as at most shards of a large cluster. */
+  #open: Batch | null = null;
   /** Slots have left since the newest news: more of it is on its way. */
   #isOutdated = false;
-  /** No majority answers this node. */
-  #isAlone = false;
+  /** Ticks in a row that found nothing on its way. */
+  #idleTicks = 0;
 
-  /** @param wantFlush Sees to it that `flush` is called once the input at hand is taken in. */
-  constructor(id: number, forwarder: Forwarder, wantFlush: () => void) {
+  constructor(id: number, forwarder: Forwarder, host: FarShardHost) {
     this.id = id;
     this.#forwarder = forwarder;
-    this.#wantFlush = wantFlush;
-    this.#unknown = new Ownership(id);
+    this.#host = host;
   }
 
   get news(): HeardNews | null {
@@ -58,8 +62,9 @@ export class FarShard implements ShardEntrance {
     return nowMs - (this.#news?.atMs ?? nowMs) > SILENT_MS_MAX ? 0 : this.leader;
   }
 
-  get ownership(): SlotOwnership {
-    return this.#news?.ownership ?? this.#unknown;
+  /** Nothing waits here or is on its way, and a whole tick has passed since anything did. */
+  get isUnused(): boolean {
+    return this.#open === null && this.#idleTicks > 1;
   }
 
   /** Operations may go there: else they wait until it is known where their keys are. */
@@ -68,24 +73,24 @@ export class FarShard implements ShardEntrance {
   }
 
   get epoch(): number {
-    return this.ownership.epoch;
+    return this.#news?.epoch ?? 0;
   }
 
   get lacks(): Wait | null {
     if (this.leader !== 0) return null;
-    return this.#isAlone ? "alone" : "leader";
+    return this.#host.isAlone() ? "alone" : "leader";
   }
 
   /** Bytes that are not with the forwarder yet. */
   get openBytes(): number {
-    return this.#open.bytes;
+    return this.#open?.bytes ?? 0;
   }
 
   /** See `Backend.openMax`. */
   get openMax(): number {
     const { count, bytesInFlight, sessions } = this.#forwarder;
     const nodes = (this.#news?.voters.length ?? 0) + 1;
-    return sessionOperationsMax(count + this.#open.count, bytesInFlight, sessions, nodes);
+    return sessionOperationsMax(count + (this.#open?.count ?? 0), bytesInFlight, sessions, nodes);
   }
 
   submit(
@@ -107,27 +112,28 @@ export class FarShard implements ShardEntrance {
 
   /** See `Operations.observeNewest`. */
   observeNewest(observer: BatchObserver, target: ReplyTarget, sequence: number): boolean {
-    if (!this.#open.askers.isLast(target, sequence)) return false;
+    if (this.#open?.askers.isLast(target, sequence) !== true) return false;
     this.#open.observers.push(observer);
     return true;
   }
 
   #batch(): Batch {
-    if (this.#open.isFull) this.flush();
-    const { epoch } = this.ownership;
-    if (this.#open.count > 0 && this.#open.epoch !== epoch) this.flush();
-    if (this.#open.count === 0) {
+    const { epoch } = this;
+    if (this.#open !== null && (this.#open.isFull || this.#open.epoch !== epoch)) this.flush();
+    if (this.#open === null) {
+      this.#open = new Batch();
       this.#open.epoch = epoch;
-      this.#wantFlush();
+      this.#host.use(this);
     }
     return this.#open;
   }
 
   /** Sends what has come since the last time. */
   flush(): void {
-    if (this.#open.count === 0) return;
     const batch = this.#open;
-    this.#open = new Batch();
+    if (batch === null) return;
+    this.#open = null;
+    this.#idleTicks = 0;
     this.#forwarder.forward(batch, this.leader, this.term);
   }
 
@@ -135,21 +141,21 @@ export class FarShard implements ShardEntrance {
   hear(news: HeardNews): void {
     this.flush();
     const isNewLeader = news.leader !== this.leader || news.term !== this.term;
-    if (news.ownership.epoch > this.ownership.epoch) this.#isOutdated = false;
+    if (news.epoch > this.epoch) this.#isOutdated = false;
     this.#news = news;
     if (isNewLeader) this.#forwarder.sendAll(news.leader, news.term);
   }
 
   /** An operation came back that was sent at this epoch. */
   onMoved(epoch: number): void {
-    if (epoch >= this.ownership.epoch) this.#isOutdated = true;
+    if (epoch >= this.epoch) this.#isOutdated = true;
   }
 
-  /** With the node's tick. Returns whether replies were written. */
-  tick(nowMs: number, isAlone: boolean): boolean {
+  /** With the node's tick, while it is in use. Returns whether replies were written. */
+  tick(nowMs: number): boolean {
     this.flush();
-    this.#isAlone = isAlone;
-    const unsentMsMax = patienceMs(isAlone ? "alone" : "leader");
+    this.#idleTicks = this.#forwarder.count > 0 ? 0 : this.#idleTicks + 1;
+    const unsentMsMax = patienceMs(this.#host.isAlone() ? "alone" : "leader");
     return this.#forwarder.tick(nowMs, this.leader !== 0, unsentMsMax);
   }
 }

@@ -1,8 +1,9 @@
 // Nodes without a copy of some shards: their clients use all keys all the same, copies come and go.
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { encodePlan, PLAN_NAME, type ShardPlan, spreadPlan } from "../sharding/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { newsOf } from "./shard-news.ts";
+import { slotOfKey } from "./testing/scattered.ts";
 
 const MACHINES = [1, 2, 3, 4];
 
@@ -95,6 +96,45 @@ test("news from before a node was taken in leave it with its own copy", async ()
   farShards.onNews(nodeOf(cluster, leader), news);
   await cluster.until("old news are given up", () => !farShards.byId.has(3), 10_000);
   expect(copiesAt(cluster, newcomer)).toContain(3);
+});
+
+/** Shard 3 is not at node 4; resolves to the machine of that node. */
+async function withOutsider(cluster: SimCluster): Promise<number> {
+  await place(cluster, { 2: [1, 2, 3, 4], 3: [1, 2, 3] });
+  await cluster.world.advance(10_000);
+  return MACHINES.find((machine) => nodeOf(cluster, machine) === 4)!;
+}
+
+test("news that were lost are asked for, and until then the old ones do not pass for fresh", async () => {
+  const cluster = await divided(25);
+  const outsider = await withOutsider(cluster);
+  const { farShards, router } = cluster.machine(outsider).node!.node;
+  const far = farShards.byId.get(3)!;
+  const key = ["a", "b", "c", "d"].find((each) => router.map.ownerOf(slotOfKey(each)) === 3)!;
+  const deaf = vi.spyOn(farShards, "onNews").mockImplementation(() => {});
+  await cluster.run(outsider, "set", key, "1");
+  await cluster.until("the leader tells of the key", () => deaf.mock.calls.length > 0);
+  const before = far.news;
+  await cluster.world.advance(4_000);
+  expect(far.news).toBe(before);
+  deaf.mockRestore();
+  await cluster.until("it knows of the key", () => far.news?.keys === 1, 2_500);
+});
+
+test("news come once, and are fresh for as long as their sender leads", async () => {
+  const cluster = await divided(26);
+  const { farShards, environment } = cluster.machine(await withOutsider(cluster)).node!.node;
+  const far = farShards.byId.get(3)!;
+  const leaderNow = (): number => far.leaderAt(environment.clock.monotonicMs());
+  const told = vi.spyOn(farShards, "onNews");
+  await cluster.world.advance(10_000);
+  expect(told).not.toHaveBeenCalled();
+  const leader = leaderNow();
+  expect(leader).not.toBe(0);
+  // It stays up and goes on with its heartbeats, but has no majority.
+  const others = MACHINES.filter((machine) => ![4, leader].includes(nodeOf(cluster, machine)));
+  for (const machine of others) cluster.kill(machine);
+  await cluster.until("nobody is known to lead", () => leaderNow() === 0, 8_000);
 });
 
 test("copies move under load; a copy that comes back begins empty and loses nothing", async () => {

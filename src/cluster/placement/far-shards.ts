@@ -6,7 +6,7 @@ import { type ForwardAnswer, RequestNumbers } from "../../replica/forwarding/lea
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardNews } from "../../transport/peer-message.ts";
 import type { Shard } from "../shard.ts";
-import { FarShard } from "./far-shard.ts";
+import { FarShard, type FarShardHost } from "./far-shard.ts";
 import { type HeardNews, heardNews } from "./shard-news.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -18,6 +18,21 @@ export class FarShards {
   readonly #node: KvorumNode;
   readonly #forwarders = new Map<number, Forwarder>();
   readonly numbers: RequestNumbers;
+  /** Rises when one of them comes or goes, or has another leader or term. */
+  changes = 0;
+  /** Those with operations, or with a copy beside them: turns and ticks visit no others. */
+  readonly #inUse = new Set<FarShard>();
+  /** By shard the newest news, also those that were of no use when they came: they come once. */
+  readonly #heard = new Map<number, HeardNews>();
+  /** Leaders that have named news which are not here. */
+  readonly #lacking = new Set<number>();
+  readonly #host: FarShardHost = {
+    use: (far) => {
+      this.#inUse.add(far);
+      this.#node.wantTurn(this.#node.system.replica);
+    },
+    isAlone: () => this.#node.system.replica.raft.isAlone,
+  };
 
   constructor(node: KvorumNode) {
     this.#node = node;
@@ -27,6 +42,11 @@ export class FarShards {
   /** Of all shards to which this node has sent anything. */
   get forwarders(): ReadonlyMap<number, Forwarder> {
     return this.#forwarders;
+  }
+
+  /** All that have operations are among these. */
+  get inUse(): ReadonlySet<FarShard> {
+    return this.#inUse;
   }
 
   /** What is on its way to the leader of a shard. */
@@ -56,30 +76,56 @@ export class FarShards {
 
   /** The leader of a shard tells of it. */
   onNews(from: number, message: ShardNews): void {
-    const { environment, shards, shardSet } = this.#node;
     const { shard: id, term, index } = message;
-    // The first shard is everywhere; others may have left the cluster meanwhile.
-    if (id === FIRST_SHARD || shardSet.plan.shards.every((shard) => shard.id !== id)) return;
-    const known = this.byId.get(id)?.news;
-    if (known && (known.term > term || (known.term === term && known.index > index))) return;
-    const news = heardNews(from, message, environment.clock.monotonicMs());
-    if (news === null) return;
+    if (id === FIRST_SHARD || isLater(this.#heard.get(id), term, index)) return;
+    const news = heardNews(from, message, this.#node.environment.clock.monotonicMs());
+    if (news !== null) this.#hear(id, news);
+  }
+
+  /** A leader says which of its news hold still: that is as if they came again. */
+  onAsTold(from: number, named: readonly number[]): void {
+    for (let at = 0; at + 2 < named.length; at += 3) {
+      const [id, term, index] = [named[at]!, named[at + 1]!, named[at + 2]!];
+      const known = this.#heard.get(id);
+      if (known?.leader === from && known.term === term && known.index === index) {
+        this.#hear(id, { ...known, atMs: this.#node.environment.clock.monotonicMs() });
+      } else if (!isLater(known, term, index)) this.#lacking.add(from);
+    }
+  }
+
+  /** Whether a node is to tell its news again; true once. */
+  takeLackOf(node: number): boolean {
+    return this.#lacking.delete(node);
+  }
+
+  #hear(id: number, news: HeardNews): void {
+    const { shards, shardSet } = this.#node;
+    this.#heard.set(id, news);
+    // It has left the cluster meanwhile, or is of a plan that is not here yet.
+    if (!shardSet.planned.has(id)) return;
     const shard = shards.get(id);
     if (shard !== undefined && !this.byId.has(id)) {
       const isNeeded = needsLeader(shard.replica, news, news.atMs);
       if (!isNeeded || !mayGo(shard.replica)) return;
     }
-    const changes = known?.ownership;
     const far = this.#farOf(id);
+    const known = far.news;
+    const isSameLeader = known?.leader === news.leader && known.term === news.term;
+    if (!isSameLeader) this.changes++;
     far.hear(news);
     if (shard !== undefined) this.#empty(shard.replica, far);
-    if (changes === undefined || !isSame(changes, news.ownership)) this.#node.onNews();
+    if (known !== null && haveSameSlots(known, news)) return;
+    // One leader never takes back what it has said of slots.
+    this.#node.onNews(known === null || isSameLeader ? news.slots : undefined);
   }
 
   /** A request of this node was answered; returns the shard, 0 for none. */
   onAnswer(from: number, request: number, answer: ForwardAnswer): number {
-    for (const [id, forwarder] of this.#forwarders) {
+    for (const { id, forwarder } of this.#node.shards.values()) {
       if (forwarder.onAnswer(from, request, answer)) return id;
+    }
+    for (const { id } of this.#inUse) {
+      if (this.forwarderOf(id).onAnswer(from, request, answer)) return id;
     }
     return 0;
   }
@@ -95,7 +141,7 @@ export class FarShards {
   }
 
   onWritable(id: number): void {
-    for (const far of this.byId.values()) this.forwarderOf(far.id).onRoom(id);
+    for (const far of this.#inUse) this.forwarderOf(far.id).onRoom(id);
   }
 
   // ---- what happens here
@@ -103,17 +149,19 @@ export class FarShards {
   /** The plan has changed: what it does not name has left the cluster. */
   follow(): void {
     const { shards, shardSet } = this.#node;
-    const planned = new Set(shardSet.plan.shards.map(({ id }) => id));
-    for (const id of planned) if (!shards.has(id)) this.#farOf(id);
+    const { planned, plan } = shardSet;
+    for (const id of planned.keys()) if (!shards.has(id)) this.#farOf(id);
     for (const id of this.byId.keys()) if (!planned.has(id)) this.forget(id);
+    for (const id of this.#heard.keys()) {
+      if (id <= plan.lastId && !planned.has(id)) this.#heard.delete(id);
+    }
     this.#node.onNews();
   }
 
   /** A shard has left the cluster: what waits for it goes where its slots are. */
   forget(id: number): void {
     const forwarder = this.forwarderOf(id);
-    this.byId.get(id)?.flush();
-    this.byId.delete(id);
+    this.#remove(id);
     this.#forwarders.delete(id);
     for (const batch of forwarder.comeBack()) this.#node.router.takeBack(batch);
   }
@@ -138,11 +186,10 @@ export class FarShards {
   settle(): void {
     if (this.byId.size === 0) return;
     const nowMs = this.#node.environment.clock.monotonicMs();
-    for (const [id, far] of this.byId) {
-      const replica = this.#node.shards.get(id)?.replica;
-      if (replica === undefined || needsLeader(replica, far.news, nowMs)) continue;
-      far.flush();
-      this.byId.delete(id);
+    for (const { id, replica } of this.#node.shards.values()) {
+      const far = this.byId.get(id);
+      if (far === undefined || needsLeader(replica, far.news, nowMs)) continue;
+      this.#remove(id);
       if (replica.serving)
         for (const batch of this.forwarderOf(id).comeBack()) this.#node.router.takeBack(batch);
       this.#node.onNews();
@@ -151,7 +198,7 @@ export class FarShards {
 
   /** Sends what has come since the last time. */
   flush(): void {
-    for (const far of this.byId.values()) far.flush();
+    for (const far of this.#inUse) far.flush();
   }
 
   /** With the node's tick. Returns whether replies were written. */
@@ -159,16 +206,18 @@ export class FarShards {
     if (this.byId.size === 0) return false;
     this.settle();
     const nowMs = this.#node.environment.clock.monotonicMs();
-    const { isAlone } = this.#node.system.replica.raft;
     let answered = false;
-    for (const far of this.byId.values()) answered = far.tick(nowMs, isAlone) || answered;
+    for (const far of this.#inUse) {
+      answered = far.tick(nowMs) || answered;
+      if (far.isUnused && !this.#node.shards.has(far.id)) this.#inUse.delete(far);
+    }
     return answered;
   }
 
   /** Bytes that are on their way, to shards that have no copy here. */
   get pendingBytes(): number {
     let bytes = 0;
-    for (const far of this.byId.values()) {
+    for (const far of this.#inUse) {
       if (this.#node.shards.has(far.id)) continue;
       bytes += far.openBytes + this.forwarderOf(far.id).pendingBytes;
     }
@@ -178,15 +227,26 @@ export class FarShards {
   #farOf(id: number): FarShard {
     let far = this.byId.get(id);
     if (far === undefined) {
-      const wantFlush = (): void => this.#node.wantTurn(this.#node.system.replica);
-      far = new FarShard(id, this.forwarderOf(id), wantFlush);
+      far = new FarShard(id, this.forwarderOf(id), this.#host);
       this.byId.set(id, far);
+      this.changes++;
     }
     return far;
   }
 
+  #remove(id: number): void {
+    const far = this.byId.get(id);
+    if (far === undefined) return;
+    far.flush();
+    this.byId.delete(id);
+    this.#inUse.delete(far);
+    this.changes++;
+  }
+
   /** What waits at a copy goes to the leader, in its order. */
-  #empty({ operations, options }: Replica, { leader, term }: FarShard): void {
+  #empty({ operations, options }: Replica, far: FarShard): void {
+    const { leader, term } = far;
+    this.#inUse.add(far);
     const forwarder = this.forwarderOf(options.shard);
     const reads = operations.takeReads();
     if (reads !== null) forwarder.forward(reads, leader, term);
@@ -203,7 +263,7 @@ function needsLeader(
   if (isLeader) return false;
   if (raft.leader === 0) return true;
   if (news === null) return false;
-  if (applier.keyspace.ownership.epoch < news.ownership.epoch) return true;
+  if (applier.keyspace.ownership.epoch < news.epoch) return true;
   // This news may be older than this node's membership. Leaders send members no newer news, so it
   // expires by time.
   const isOld = raft.term > news.term || applier.appliedIndex > news.index;
@@ -219,11 +279,11 @@ function mayGo({ isLeader, operations }: Replica): boolean {
   return !isLeader && operations.proposed.first === null;
 }
 
-function isSame(left: SlotsKnown, right: SlotsKnown): boolean {
-  return left.epoch === right.epoch && left.changes === right.changes;
+function isLater(known: HeardNews | undefined, term: number, index: number): boolean {
+  return known !== undefined && (known.term > term || (known.term === term && known.index > index));
 }
 
-interface SlotsKnown {
-  readonly epoch: number;
-  readonly changes: number;
+function haveSameSlots({ epoch, slots }: HeardNews, other: HeardNews): boolean {
+  if (epoch !== other.epoch || slots.length !== other.slots.length) return false;
+  return slots === other.slots || slots.every((number, at) => number === other.slots[at]);
 }

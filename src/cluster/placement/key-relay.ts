@@ -130,11 +130,24 @@ export class KeyRelay {
   #ask(): void {
     const { signals, farShards } = this.#node;
     if (farShards.byId.size + this.#hearings.size + this.#events.size === 0) return;
-    const far = this.#far();
-    const who = `${[...far].join()} ${[...far.keys()].map((id) => this.#hearsEvents(id)).join()}`;
+    const isWanted = signals.watched > 0 || this.#listener !== null || this.#heard !== null;
+    if (!isWanted && this.#hearings.size === 0) {
+      this.#askedFor = "";
+      return;
+    }
+    // Asked in every turn: shards without a copy may be many.
+    let who = `${farShards.changes}`;
+    for (const { id, replica } of this.#node.shards.values()) {
+      const isBehind = this.#events.get(id)?.isBehind;
+      who +=
+        isBehind === true
+          ? ` ${id}:${replica.raft.leader}:${replica.raft.term}`
+          : ` ${id}:${isBehind}`;
+    }
     const what = `${signals.changes} ${this.#listener !== null} ${this.#heard !== null}`;
     const askedFor = `${what} ${who}`;
     if (askedFor === this.#askedFor) return;
+    const far = this.#far();
     const watched = signals.watchedSlots();
     let areAsked = true;
     for (const [id, [leader, term]] of far) {

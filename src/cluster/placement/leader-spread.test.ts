@@ -9,7 +9,7 @@ const SHARDS = 6;
 
 /** By shard the machine that leads it and serves; 0: none, or two. */
 function leadersOf(cluster: SimCluster): number[] {
-  return Array.from({ length: SHARDS }, (_, at) => {
+  return cluster.machine(1).node!.node.shardSet.plan.shards.map((_, at) => {
     const leaders = MACHINES.filter((number) => {
       return cluster.machine(number).node?.node.shards.get(at + 1)?.replica.serving === true;
     });
@@ -22,12 +22,15 @@ function countsOf(cluster: SimCluster): number[] {
   return MACHINES.map((number) => leaders.filter((leader) => leader === number).length);
 }
 
-async function divided(seed: number): Promise<SimCluster> {
+async function divided(seed: number, shards = SHARDS): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
   await cluster.form(3, 3);
-  const text = encodePlan(withNewShards(UNDIVIDED, SHARDS - 1, MACHINES));
+  const text = encodePlan(withNewShards(UNDIVIDED, shards - 1, MACHINES));
   await cluster.run(cluster.leader(), "kvorum.system-set", PLAN_NAME, text);
-  await cluster.until("a leader of each shard", () => !leadersOf(cluster).includes(0));
+  await cluster.until(
+    "a leader of each shard",
+    () => leadersOf(cluster).filter((leader) => leader !== 0).length === shards,
+  );
   return cluster;
 }
 
@@ -56,6 +59,14 @@ test.each([1, 2, 3])("who leads all hands over until all lead as many, seed %i",
     120_000,
   );
   expect(changed).toBe(false);
+});
+
+test("who leads far more than others hands over several at once", async () => {
+  const cluster = await divided(6, 30);
+  await gather(cluster, 1);
+  // One after the other, they took more than a minute.
+  await cluster.world.advance(25_000);
+  expect(countsOf(cluster)).toEqual([10, 10, 10]);
 });
 
 test("a node that is about to end gets nothing to lead", async () => {

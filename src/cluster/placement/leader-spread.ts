@@ -10,10 +10,17 @@ import type { Shard } from "../shard.ts";
 import type { KvorumNode } from "../node.ts";
 
 const LOOK_MS = 250;
-/** Leaders must have been the same for so long: after a failure they change several times. */
+/**
+ * Both nodes must have led as many shards for so long: after a failure leaders change several
+ * times. Other pairs of nodes act meanwhile.
+ */
 const STEADY_MS = 3_000;
 /** Who leads fewer waits longer, so that one node after the other acts. */
 const TURN_MS = 1_000;
+/** All turns together: those of many nodes are shorter, and few of these compete for one heir. */
+const ROUND_MS_MAX = 5_000;
+/** While a node leads so many more than its heirs, it hands over several at once, up to as many. */
+const FAR_AHEAD = 8;
 /** After a hand-over that came to nothing. */
 const FAILED_MS = 60_000;
 
@@ -50,8 +57,12 @@ export function chooseHandOver<S>(
 export class LeaderSpread {
   readonly #node: KvorumNode;
   #lookedMs = Number.NEGATIVE_INFINITY;
+  /** What {@link #led} was counted from. */
   #leaders = "";
-  #steadySinceMs = Number.NEGATIVE_INFINITY;
+  /** By node how many shards it leads; by 0 those of which nobody is known to. */
+  #led: ReadonlyMap<number, number> = new Map();
+  /** By node since when that number is the same. */
+  readonly #steadySinceMs = new Map<number, number>();
   /** What was handed over last, to be seen when leaders change. */
   #triedMs = Number.NEGATIVE_INFINITY;
 
@@ -66,42 +77,56 @@ export class LeaderSpread {
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
-    const leaders = this.#leadersNow();
-    const text = leaders.join(" ");
-    if (text !== this.#leaders) {
-      this.#leaders = text;
-      this.#steadySinceMs = nowMs;
-      this.#triedMs = Number.NEGATIVE_INFINITY;
+    this.#count(nowMs);
+    if (this.#led.has(0) || nowMs - this.#triedMs < FAILED_MS) return;
+    const { nodeId } = this.#node.identity;
+    const counts = this.#counts();
+    const waitMs = STEADY_MS + this.#turnIn(counts) * Math.min(TURN_MS, ROUND_MS_MAX / counts.size);
+    const isSteady = (id: number): boolean =>
+      nowMs - (this.#steadySinceMs.get(id) ?? -Infinity) >= waitMs;
+    if (!isSteady(nodeId)) return;
+    for (let done = 0; done < FAR_AHEAD; done++) {
+      const next = chooseHandOver(nodeId, counts, this.#offers());
+      if (next === null || !isSteady(next.heir)) return;
+      const [own, heirs] = [counts.get(nodeId) ?? 0, counts.get(next.heir) ?? 0];
+      if (done > 0 && own - heirs < FAR_AHEAD) return;
+      this.#triedMs = nowMs;
+      this.#handOver(next.shard, next.heir);
+      counts.set(nodeId, own - 1).set(next.heir, heirs + 1);
     }
-    if (leaders.includes(0) || nowMs - this.#triedMs < FAILED_MS) return;
-    const counts = this.#countsOf(leaders);
-    if (nowMs - this.#steadySinceMs < STEADY_MS + this.#turnIn(counts) * TURN_MS) return;
-    const next = chooseHandOver(this.#node.identity.nodeId, counts, this.#offers());
-    if (next === null) return;
-    const { replica, id } = next.shard;
-    this.#triedMs = nowMs;
-    invariant(next.heir !== replica.raft.id, "a shard is handed to another node");
-    invariant(replica.raft.conf.voters.includes(next.heir), "only a voter is asked to lead");
-    replica.raft.transferLeadership(next.heir);
-    const facts = { shard: id, to: next.heir };
+  }
+
+  #handOver({ replica, id }: Shard, heir: number): void {
+    invariant(heir !== replica.raft.id, "a shard is handed to another node");
+    invariant(replica.raft.conf.voters.includes(heir), "only a voter is asked to lead");
+    replica.raft.transferLeadership(heir);
     const why = this.#isDrained ? "is emptied" : "leads more shards than others";
-    environment.report("info", `this node ${why}: one goes`, facts);
+    this.#node.environment.report("info", `this node ${why}: one goes`, { shard: id, to: heir });
     this.#node.wantTurn(replica);
   }
 
-  /** By shard, in the order of their numbers; 0: nobody is known to lead it. */
-  #leadersNow(): number[] {
+  /** Counts anew when any leader may be another one. */
+  #count(nowMs: number): void {
     const { shards, farShards } = this.#node;
-    const ids = new Set([...shards.keys(), ...farShards.byId.keys()]);
-    return [...ids]
-      .toSorted((left, right) => left - right)
-      .map((id) => farShards.byId.get(id)?.leader ?? shards.get(id)!.replica.raft.leader);
+    const here = [...shards.values()].filter(({ id }) => !farShards.byId.has(id));
+    const leaders = here.map(({ replica }) => replica.raft.leader);
+    const text = `${farShards.changes} ${leaders.join(" ")}`;
+    if (text === this.#leaders) return;
+    this.#leaders = text;
+    this.#triedMs = Number.NEGATIVE_INFINITY;
+    for (const { leader } of farShards.byId.values()) leaders.push(leader);
+    const led = new Map<number, number>();
+    for (const id of leaders) led.set(id, (led.get(id) ?? 0) + 1);
+    for (const id of [...led.keys(), ...this.#led.keys()]) {
+      if (led.get(id) !== this.#led.get(id)) this.#steadySinceMs.set(id, nowMs);
+    }
+    this.#led = led;
   }
 
-  #countsOf(leaders: readonly number[]): ReadonlyMap<number, number> {
+  #counts(): Map<number, number> {
     const { conf } = this.#node.system.replica.raft;
     const counts = new Map([...membersOf(conf)].map((id) => [id, 0]));
-    for (const id of leaders) counts.set(id, (counts.get(id) ?? 0) + 1);
+    for (const [id, count] of this.#led) counts.set(id, count);
     // Nobody hands anything to these, and they hand over all they have.
     for (const id of this.#node.shardSet.plan.drained ?? []) counts.set(id, Infinity);
     return counts;

@@ -4,23 +4,29 @@ import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isEmptyShard } from "../../commands/log/loan-book.ts";
 import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
-import { FIRST_SHARD, Ownership, type SlotOwnership } from "../../keyspace/ownership.ts";
+import { FIRST_SHARD, type MovedSlots } from "../../keyspace/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
+import type { ConfState } from "../../raft/types.ts";
 import type { ShardNews } from "../../transport/peer-message.ts";
 import type { Shard } from "../shard.ts";
 import type { KvorumNode } from "../node.ts";
 
 /** The first version of the peer protocol that has this message. */
 const PROTOCOL_VERSION_MIN = 6;
-/** So often it is told again: a message may be lost. */
+/** From this one on nodes keep what they are told, and heartbeats say that it holds still. */
+const KEEPING_VERSION_MIN = 9;
+/** So often it is told again to whoever may not have it. */
 const AGAIN_MS = 1_000;
+/** Of so many shards a node gets new figures in a second: with more of them, each tells seldomer. */
+const FIGURES_PER_SECOND = 256;
 
 /** News as it is kept. */
 export interface HeardNews {
   readonly leader: number;
   readonly term: number;
   readonly index: number;
-  readonly ownership: SlotOwnership;
+  readonly epoch: number;
+  readonly slots: MovedSlots;
   readonly voters: readonly number[];
   readonly learners: readonly number[];
   readonly takers: readonly number[];
@@ -35,11 +41,36 @@ export interface HeardNews {
   readonly atMs: number;
 }
 
+/** What is told at once when it changes. */
+interface Standing {
+  readonly term: number;
+  readonly epoch: number;
+  readonly moved: MovedSlots;
+  readonly conf: ConfState;
+  /** Of the first shard. */
+  readonly members: ConfState;
+  /** See `#stillNeeded`. */
+  readonly needed: string;
+}
+
+/** The latest news of a shard. */
+interface Told {
+  readonly standing: Standing;
+  readonly news: ShardNews;
+  /** Who is to have them. */
+  readonly others: readonly number[];
+  /** Those of them that have got them, unless a connection was lost since, and keep them. */
+  readonly keptBy: Set<number>;
+  /** When they were last found true to the figure, and when last sent to those who lack them. */
+  checkedMs: number;
+  sentMs: number;
+}
+
 /** Tells of the shards that this node leads. */
 export class ShardNewsTeller {
   readonly #node: KvorumNode;
-  /** By shard: what was told last, and when. */
-  readonly #told = new Map<number, { readonly state: string; readonly atMs: number }>();
+  /** By shard. */
+  readonly #told = new Map<number, Told>();
   /** By shard: who has had a vote since its members were last known to be settled. */
   readonly #voted = new Map<number, Set<number>>();
 
@@ -47,9 +78,10 @@ export class ShardNewsTeller {
     this.#node = node;
   }
 
-  /** With the node's tick: tells what has changed, and all of it now and then. */
+  /** With the node's tick: tells what has changed. */
   tick(): void {
     const { shards } = this.#node;
+    for (const id of this.#told.keys()) if (!shards.has(id)) this.#told.delete(id);
     if (shards.size === 1) return;
     for (const shard of shards.values()) this.look(shard);
   }
@@ -58,23 +90,42 @@ export class ShardNewsTeller {
   look(shard: Shard): void {
     if (shard.id === FIRST_SHARD) return;
     const needed = this.#stillNeeded(shard);
-    if (!shard.replica.serving) return;
+    if (!shard.replica.serving) {
+      this.#told.delete(shard.id);
+      return;
+    }
     const { system, environment } = this.#node;
-    const { raft, applier } = shard.replica;
-    const { voters } = raft.conf;
-    const others = [...membersOf(system.replica.raft.conf)].filter(
-      (id) => !voters.includes(id) && !needed.includes(id),
-    );
-    if (others.length === 0) return;
-    const { ownership } = applier.keyspace;
-    const { term, conf } = raft;
-    const { changes, epoch } = ownership;
-    const state = [term, changes, epoch, others, voters, ...membersOf(conf)].join(" ");
+    const { term, conf } = shard.replica.raft;
+    const { epoch, moved } = shard.replica.applier.keyspace.ownership;
+    const members = system.replica.raft.conf;
+    const standing = { term, epoch, moved, conf, members, needed: needed.join() };
     const nowMs = environment.clock.monotonicMs();
-    const told = this.#told.get(shard.id);
-    if (told?.state === state && nowMs - told.atMs < AGAIN_MS) return;
-    this.#told.set(shard.id, { state, atMs: nowMs });
-    this.#tell(shard, others);
+    let told = this.#told.get(shard.id);
+    if (told === undefined || !isSameStanding(told.standing, standing)) {
+      const others = [...membersOf(members)].filter(
+        (id) => !conf.voters.includes(id) && !needed.includes(id),
+      );
+      told = this.#renew(shard, standing, others, nowMs);
+    } else if (told.others.length > 0 && nowMs - told.checkedMs >= this.#figuresMs) {
+      told = this.#renew(shard, standing, told.others, nowMs);
+    }
+    if (nowMs - told.sentMs >= AGAIN_MS) this.#tell(told, nowMs);
+  }
+
+  get #figuresMs(): number {
+    return Math.max(1, this.#node.shardSet.plan.shards.length / FIGURES_PER_SECOND) * AGAIN_MS;
+  }
+
+  #renew(shard: Shard, standing: Standing, others: readonly number[], nowMs: number): Told {
+    invariant(shard.replica.serving, "only the leader of a shard tells of it");
+    const before = this.#told.get(shard.id);
+    const news = newsOf(shard, this.#node.sharding.giverOf(shard).stuck);
+    const isSame = before !== undefined && JSON.stringify(before.news) === JSON.stringify(news);
+    const keptBy = new Set(isSame ? others.filter((id) => before.keptBy.has(id)) : []);
+    const sentMs = Number.NEGATIVE_INFINITY;
+    const told = { standing, news, others, keptBy, checkedMs: nowMs, sentMs };
+    this.#told.set(shard.id, told);
+    return told;
   }
 
   /**
@@ -92,18 +143,40 @@ export class ShardNewsTeller {
     return [...voted].filter((voter) => !members.has(voter));
   }
 
-  /** A node is there again: what it was told may be lost. */
-  onPeerUp(): void {
-    this.#told.clear();
+  /** What a node was told may be lost. */
+  tellAgain(node: number): void {
+    for (const told of this.#told.values()) {
+      told.keptBy.delete(node);
+      told.sentMs = Number.NEGATIVE_INFINITY;
+    }
   }
 
-  #tell(shard: Shard, others: readonly number[]): void {
-    const reached = others.filter((id) => this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
-    if (reached.length === 0) return;
-    invariant(shard.replica.serving, "only the leader of a shard tells of it");
-    const news = newsOf(shard, this.#node.sharding.giverOf(shard).stuck);
-    for (const id of reached) this.#node.send(id, news);
+  /** For a heartbeat to a node: shard, term and index of the news there that hold still. */
+  asToldTo(node: number): number[] {
+    const named: number[] = [];
+    for (const [id, { news, keptBy, standing }] of this.#told) {
+      const replica = this.#node.shards.get(id)?.replica;
+      const holds = replica?.serving === true && replica.raft.conf === standing.conf;
+      if (holds && keptBy.has(node)) named.push(id, news.term, news.index);
+    }
+    return named;
   }
+
+  #tell(told: Told, nowMs: number): void {
+    told.sentMs = nowMs;
+    for (const id of told.others) {
+      if (told.keptBy.has(id)) continue;
+      const version = this.#node.versionOf(id);
+      const isSent = version >= PROTOCOL_VERSION_MIN && this.#node.send(id, told.news);
+      if (isSent && version >= KEEPING_VERSION_MIN) told.keptBy.add(id);
+    }
+  }
+}
+
+function isSameStanding(left: Standing, right: Standing): boolean {
+  if (left.term !== right.term || left.epoch !== right.epoch || left.moved !== right.moved)
+    return false;
+  return left.conf === right.conf && left.members === right.members && left.needed === right.needed;
 }
 
 /** What the leader of a shard tells of it. */
@@ -127,9 +200,7 @@ export function newsOf(
     term: raft.term,
     index: applier.appliedIndex,
     epoch: ownership.epoch,
-    slots: ownership
-      .runs()
-      .flatMap(({ first, count, shard, moves }) => [first, count, shard, moves]),
+    slots: [...ownership.moved],
     voters: [...new Set([...raft.conf.voters, ...raft.conf.votersOutgoing])],
     learners: [...membersOf(raft.conf)].filter((node) => !raft.conf.voters.includes(node)),
     takers: [...ownership.locks].map(({ to }) => to),
@@ -144,22 +215,12 @@ export function newsOf(
 
 /** News as it is kept; null when its slots are none. */
 export function heardNews(leader: number, news: ShardNews, atMs: number): HeardNews | null {
-  const { shard, slots, epoch } = news;
-  const ownership = new Ownership(shard);
-  const runs = [];
-  let end = 0;
-  for (let at = 0; at + 3 < slots.length; at += 4) {
-    const [first, count, owner, moves] = slots.slice(at, at + 4) as [
-      number,
-      number,
-      number,
-      number,
-    ];
-    if (first < end || first + count > SLOT_COUNT) return null;
-    end = first + count;
-    runs.push({ first, count, shard: owner, moves, move: 0, to: 0 });
+  const { slots } = news;
+  if (slots.length % 4 !== 0) return null;
+  for (let at = 0, end = 0; at < slots.length; at += 4) {
+    if (slots[at]! < end) return null;
+    end = slots[at]! + slots[at + 1]!;
+    if (end > SLOT_COUNT) return null;
   }
-  ownership.restore(runs);
-  ownership.epoch = epoch;
-  return { ...news, leader, ownership, atMs };
+  return { ...news, leader, atMs };
 }

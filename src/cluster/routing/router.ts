@@ -13,6 +13,7 @@ import { isScripted } from "../../commands/log/script.ts";
 import type { KeySignals } from "../../keyspace/key-signals.ts";
 import type { KeyPrefetch } from "../../keyspace/key-prefetch.ts";
 import { SYSTEM_DATABASE } from "../../keyspace/keyspace.ts";
+import type { MovedSlots } from "../../keyspace/ownership.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { ChangeListener } from "../../replica/notifications/key-changes.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
@@ -51,7 +52,7 @@ export class Router {
   readonly #loads: SlotLoads;
   readonly #heartbeats: Heartbeats;
   #observer: CommandObserver | null = null;
-  #timesAll = false;
+  #timedFrom = timedFrom(appliedCommands.all, false);
   #openMax: number | null = null;
   #isMuted = false;
 
@@ -196,7 +197,7 @@ export class Router {
     for (const { id, replica } of this.#shards.values()) {
       if (replica.operations.observeNewest(observer, target, sequence)) return id;
     }
-    for (const far of this.#far.byId.values()) {
+    for (const far of this.#far.inUse) {
       if (far.observeNewest(observer, target, sequence)) return far.id;
     }
     return 0;
@@ -267,9 +268,10 @@ export class Router {
     return hasChanged;
   }
 
-  /** Leaders of other shards have told something. */
-  onNews(): void {
-    this.map.make();
+  /** Leaders of other shards have told something; see `KvorumNode.onNews`. */
+  onNews(moved?: MovedSlots): void {
+    if (moved === undefined) this.map.make();
+    else this.map.learn(moved);
     this.#lanes.proceed();
   }
 
@@ -328,16 +330,15 @@ export class Router {
 
   /** In shards that are new, too. */
   observeAll(): void {
-    const from = timedFrom(appliedCommands.all, this.#timesAll);
     for (const { id, replica, memory } of this.#shards.values()) {
       memory.access.muted = this.#isMuted;
       replica.applier.observe(this.#relay.observerBeside(id, this.#observer));
-      replica.applier.timer.from = from;
+      replica.applier.timer.from = this.#timedFrom;
     }
   }
 
   timeAll(isAll: boolean): void {
-    this.#timesAll = isAll;
+    this.#timedFrom = timedFrom(appliedCommands.all, isAll);
     this.observeAll();
   }
 

@@ -2,7 +2,7 @@
 // the leaders of other shards have told. Where two disagree, the one is right that knows of more
 // moves of the slot.
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { FIRST_SHARD, type SlotOwnership } from "../../keyspace/ownership.ts";
+import { FIRST_SHARD, type MovedSlots, type SlotOwnership } from "../../keyspace/ownership.ts";
 import type { FarShard } from "../placement/far-shard.ts";
 import type { Shard } from "../shard.ts";
 import type { ShardEntrance } from "./entrance.ts";
@@ -22,8 +22,10 @@ export class SlotMap {
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #far: ReadonlyMap<number, FarShard>;
   readonly #owners = new Uint32Array(SLOT_COUNT).fill(FIRST_SHARD);
-  /** All shards with slots, by number. */
-  owners: readonly number[] = [FIRST_SHARD];
+  /** By slot the moves that its owner is known by. */
+  readonly #moves = new Uint32Array(SLOT_COUNT);
+  /** Null: to be found out anew. */
+  #ownerList: readonly number[] | null = [FIRST_SHARD];
   /** By shard: what it knew when the map was made. */
   readonly #known = new Map<number, { readonly of: SlotOwnership; readonly changes: number }>();
 
@@ -43,9 +45,16 @@ export class SlotMap {
     // A snapshot brings an ownership of its own.
     if (known?.of === ownership && known.changes === changes) return false;
     this.#known.set(shard.id, { of: ownership, changes });
+    if (known?.of === ownership) this.learn(ownership.moved);
     // A new shard knows of no moves: all slots are where they were.
-    if (known !== undefined || changes > 0) this.make();
+    else if (known !== undefined || changes > 0) this.make();
     return true;
+  }
+
+  /** All shards with slots, by number. */
+  get owners(): readonly number[] {
+    this.#ownerList ??= [...new Set(this.#owners)].toSorted((left, right) => left - right);
+    return this.#ownerList;
   }
 
   /** Where operations for a slot go; null: that is not known now. */
@@ -71,27 +80,42 @@ export class SlotMap {
     return this.#owners;
   }
 
-  /** After news of other shards, too. */
+  /** Anew, out of all that is known: shards have come or gone, or somebody else speaks for one. */
   make(): void {
-    const here = [...this.#shards.values()].map(
-      ({ replica }) => replica.applier.keyspace.ownership,
-    );
-    const all = [...here, ...[...this.#far.values()].map(({ ownership }) => ownership)];
-    const known = all.filter(({ knowsMoves }) => knowsMoves);
-    const owners = this.#owners;
-    let isOne = true;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      let moves = 0;
-      owners[slot] = FIRST_SHARD;
-      for (const ownership of known) {
-        if (ownership.movesOf(slot) <= moves) continue;
-        moves = ownership.movesOf(slot);
-        owners[slot] = ownership.wentTo(slot);
-      }
-      isOne &&= owners[slot] === owners[0];
+    this.#owners.fill(FIRST_SHARD);
+    this.#moves.fill(0);
+    for (const { replica } of this.#shards.values()) {
+      this.#add(replica.applier.keyspace.ownership.moved);
     }
-    this.owners = [...new Set(owners)].toSorted((left, right) => left - right);
-    this.only = isOne && !this.#far.has(this.ownerOf(0)) ? this.shardAt(0) : null;
+    for (const { news } of this.#far.values()) if (news !== null) this.#add(news.slots);
+    this.#onChanged();
+  }
+
+  /** One shard knows more than before: what the others know need not be looked at again. */
+  learn(moved: MovedSlots): void {
+    this.#add(moved);
+    this.#onChanged();
+  }
+
+  #add(moved: MovedSlots): void {
+    const [owners, known] = [this.#owners, this.#moves];
+    for (let at = 0; at < moved.length; at += 4) {
+      const end = moved[at]! + moved[at + 1]!;
+      const shard = moved[at + 2]!;
+      const moves = moved[at + 3]!;
+      for (let slot = moved[at]!; slot < end; slot++) {
+        if (moves <= known[slot]!) continue;
+        known[slot] = moves;
+        owners[slot] = shard;
+      }
+    }
+  }
+
+  #onChanged(): void {
+    const first = this.ownerOf(0);
+    const isOne = !this.#far.has(first) && this.#owners.every((owner) => owner === first);
+    this.only = isOne ? this.shardAt(0) : null;
+    this.#ownerList = null;
     this.version++;
   }
 }

@@ -8,7 +8,7 @@ import { invariant } from "../../base/invariant.ts";
 /** Name of the plan among the data that all nodes share. */
 export const PLAN_NAME = "shards";
 /** Shards that a cluster may have. */
-export const SHARDS_MAX = 256;
+export const SHARDS_MAX = 1_024;
 
 /** A shard as it shall be. */
 export interface PlannedShard {

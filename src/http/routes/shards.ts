@@ -1,5 +1,6 @@
 // The shards of the cluster: what each has, and how operators divide it.
 import { z } from "zod";
+import { SHARDS_MAX } from "../../cluster/sharding/shard-plan.ts";
 import { textOf } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import { type Call, pathParameter, route, type Route } from "../route.ts";
@@ -12,7 +13,7 @@ const NOTES =
   "Answers when the nodes know of it. They then follow by themselves, under load: " +
   "`GET /v1/cluster/shards` tells how far they are.";
 
-const count = z.coerce.number().int().max(256);
+const count = z.coerce.number().int().max(SHARDS_MAX);
 
 const shard = z
   .object({

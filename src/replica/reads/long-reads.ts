@@ -21,6 +21,8 @@ import { refused } from "../outcome.ts";
 
 /** Reads under way at once of those that cannot wait: they begin at once, or run in one piece. */
 const BEGUN_MAX = 16;
+/** Each copy of a shard has its own room for replies, and most never need any. */
+const REPLY_BYTES_FIRST = 16 * 1024;
 
 /** What long reads need of their replica. */
 export interface LongReadsHost {
@@ -84,7 +86,7 @@ export class LongReads {
   /** Of those under way, how many wait for the disk. */
   #preparing = 0;
   readonly #args = new Args();
-  readonly #writer = new RespWriter();
+  readonly #writer = new RespWriter(REPLY_BYTES_FIRST);
   #isScheduled = false;
   /** Bytes of arguments, and of replies so far. */
   pendingBytes = 0;

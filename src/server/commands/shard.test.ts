@@ -69,9 +69,9 @@ test.each([
 });
 
 test.each([
-  { line: "ADD 0", error: "ERR a cluster has 1 to 256 shards" },
-  { line: "SPREAD 257", error: "ERR a cluster has 1 to 256 shards" },
-  { line: "SPREAD x", error: "ERR a cluster has 1 to 256 shards" },
+  { line: "ADD 0", error: "ERR a cluster has 1 to 1024 shards" },
+  { line: "SPREAD 1025", error: "ERR a cluster has 1 to 1024 shards" },
+  { line: "SPREAD x", error: "ERR a cluster has 1 to 1024 shards" },
   { line: "SPREAD DRYRUN", error: "ERR syntax error" },
   { line: "SPREAD 2 3", error: "ERR syntax error" },
   { line: "SPREAD 2 COPIES", error: "ERR syntax error" },

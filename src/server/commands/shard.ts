@@ -1,6 +1,7 @@
 // KV.SHARD: how the cluster is divided. Any node takes these commands; the nodes then follow by
 // themselves, and LIST tells how far they are.
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { SHARDS_MAX } from "../../cluster/sharding/shard-plan.ts";
 import { integerArgument } from "../../commands/arguments.ts";
 import { SYNTAX_ERROR } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
@@ -15,7 +16,6 @@ import type { ShardShare, SlotRange } from "../report/types.ts";
 import { container, echoed, type Fields, type Row, writeMap } from "./family.ts";
 import { rangeText } from "./cluster-topology.ts";
 
-const SHARDS_MAX = 256;
 const BAD_COUNT = `ERR a cluster has 1 to ${SHARDS_MAX} shards`;
 const BAD_COPIES =
   "ERR there are 1, 3 or 5 copies: an even number survives no more losses than one less";

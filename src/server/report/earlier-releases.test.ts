@@ -45,7 +45,7 @@ test("INFO's lines say what INFO report says", async () => {
   expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
   // Releases that need these lines take no backups, do not scrub, and tell of no shares.
   const told = statusOfInfo(await infoOf(tester, ...STATUS_SECTIONS));
-  expect({ ...told, backups: [], scrub: fakeValues.scrub, sharing: report.sharing }).toEqual(
+  expect({ ...told, backups: [], scrub: fakeValues.scrub, sharing: expect.anything() }).toEqual(
     report,
   );
   expect((await infoOf(tester, "everything")).has("report")).toBe(false);

@@ -1017,6 +1017,8 @@ export interface NodeHeartbeat {
   readonly statelessShards: readonly number[];
   readonly isOnDisk: boolean;
   readonly capacity: NodeCapacity | undefined;
+  readonly newsAsTold: readonly number[];
+  readonly lacksNews: boolean;
 }
 
 /** Reads a `NodeHeartbeat`; what is missing is zero, empty or undefined. */
@@ -1038,6 +1040,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     statelessShards: [],
     isOnDisk: false,
     capacity: undefined,
+    newsAsTold: [],
+    lacksNews: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1057,6 +1061,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 13) pbf.readPackedVarint(obj.statelessShards);
     else if (field === 15) obj.isOnDisk = pbf.readBoolean();
     else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 20) pbf.readPackedVarint(obj.newsAsTold);
+    else if (field === 21) obj.lacksNews = pbf.readBoolean();
   }
   return obj;
 }
@@ -1079,6 +1085,8 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.statelessShards) pbf.writePackedVarint(13, obj.statelessShards as number[]);
   if (obj.isOnDisk) pbf.writeBooleanField(15, obj.isOnDisk);
   if (obj.capacity) pbf.writeMessage(16, writeNodeCapacity, obj.capacity);
+  if (obj.newsAsTold) pbf.writePackedVarint(20, obj.newsAsTold as number[]);
+  if (obj.lacksNews) pbf.writeBooleanField(21, obj.lacksNews);
 }
 
 /** `NodeCapacity` of the schema. */

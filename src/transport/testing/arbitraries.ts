@@ -185,6 +185,8 @@ export const messagesByKind: {
     isBusy: fc.boolean(),
     isOnDisk: fc.boolean(),
     statelessShards: fc.array(uint53),
+    newsAsTold: fc.array(uint53),
+    lacksNews: fc.boolean(),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),

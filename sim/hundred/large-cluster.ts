@@ -1,0 +1,211 @@
+// A simulated cluster of many nodes in three zones, with three copies of each shard: what can
+// happen to it, and whether it is even. No servers, no load and no faults of chance: they would not fit.
+import { invariant } from "../../src/base/invariant.ts";
+import type { KvorumNode } from "../../src/cluster/node.ts";
+import type { Shard } from "../../src/cluster/shard.ts";
+import {
+  plannedOwners,
+  type ShardPlan,
+  spreadPlan,
+} from "../../src/cluster/sharding/shard-plan.ts";
+import { SimCluster } from "../../src/cluster/testing/sim-cluster.ts";
+import { FIRST_SHARD } from "../../src/keyspace/ownership.ts";
+import { crowdedZone, leftOf, unevenCopies, unevenLeaders } from "../invariants/rest.ts";
+
+export const ZONES = 3;
+const COPIES = 3;
+/** A cluster must be even after so long. */
+const EVEN_MS_MAX = 600_000;
+const LOOK_MS = 1_000;
+/** Written at first, and read after each change. */
+const KEYS = 300;
+const NO_SLOTS: ReadonlySet<number> = new Set();
+
+/** Something that makes a cluster uneven. */
+export interface Change {
+  readonly name: string;
+  readonly act: () => Promise<void>;
+}
+
+export class LargeCluster extends SimCluster {
+  /** Hears at each look what is not even yet. */
+  onLook: (left: string) => void = () => {};
+  /** Numbers of the machines that run. */
+  readonly #up = new Set<number>();
+  #lastMachine = 0;
+
+  constructor(seed: number) {
+    super(seed);
+    // Packets that arrive in pieces cost a tenth of the time, and other runs have enough of them.
+    this.world.fabric.splitChance = 0;
+  }
+
+  /** Those that run, and have opened their data. */
+  get nodes(): KvorumNode[] {
+    return [...this.#up].flatMap((number) => this.machine(number).node?.node ?? []);
+  }
+
+  /** Starts so many machines, and waits until all are members. */
+  async gather(count: number): Promise<void> {
+    while (this.#up.size < count) await this.#join();
+  }
+
+  /** In two steps: one shard alone gives slots to some ten others in a second. */
+  async divide(shards: number): Promise<void> {
+    const { voters } = this.#first.system.replica.raft.conf;
+    const spread = (count: number): Promise<void> =>
+      this.#change((plan) => ({ ...spreadPlan(plan, count, voters), copies: COPIES }));
+    await spread(Math.ceil(Math.sqrt(shards)));
+    await this.untilEven();
+    await spread(shards);
+  }
+
+  /** What happens to it, one after the other. The first machine leads the first shard, and goes. */
+  *changes(): Generator<Change> {
+    yield { name: "a node joins", act: () => this.#join() };
+    yield { name: "a node is drained", act: () => this.#drain(2) };
+    yield { name: "a node dies for good", act: async () => this.#stop([3]) };
+    const zone = [...this.#up].filter((number) => number % ZONES === 1);
+    yield { name: "a zone goes", act: async () => this.#stop(zone) };
+    yield { name: "the zone comes back", act: () => this.#start(zone) };
+  }
+
+  async writeKeys(): Promise<void> {
+    await this.#askAll(
+      (key) => ["set", key, key],
+      () => "+OK\r\n",
+    );
+  }
+
+  /** @throws Error when one is not what was written. */
+  async readKeys(): Promise<void> {
+    await this.#askAll(
+      (key) => ["get", key],
+      (key) => `$${key.length}\r\n${key}\r\n`,
+    );
+  }
+
+  /** @throws Error when that takes too long, or a node fails. */
+  async untilEven(): Promise<void> {
+    const endMs = this.world.nowMs + EVEN_MS_MAX;
+    for (let left = this.whatIsLeft(); left !== null; left = this.whatIsLeft()) {
+      if (this.world.nowMs > endMs) throw new Error(`not even in ${EVEN_MS_MAX} ms: ${left}`);
+      this.onLook(left);
+      await this.world.advance(LOOK_MS);
+      for (const number of this.#up) {
+        const { fatal, lines } = this.machine(number);
+        if (fatal !== null) throw fatal;
+        // They would count as memory of the nodes.
+        lines.length = 0;
+      }
+    }
+  }
+
+  /** Null: copies and leaders are even over the nodes that run and are not drained, as all know. */
+  whatIsLeft(): string | null {
+    if (this.leader() === 0) return "the first shard has no leader";
+    const { nodes } = this;
+    const { plan } = this.#first.shardSet;
+    const ids = nodes.map(({ identity }) => identity.nodeId);
+    const takers = ids.filter((id) => plan.drained?.includes(id) !== true);
+    const zoneOf = new Map(takers.map((id) => [id, this.#first.siteOf(id).zone]));
+    const led = new Map<number, Shard>();
+    for (const { shards } of nodes) {
+      for (const shard of shards.values()) if (shard.replica.serving) led.set(shard.id, shard);
+    }
+    const texts = plan.shards.flatMap((planned) => {
+      if (planned.id === FIRST_SHARD) return [];
+      const text = leftOf(planned, led.get(planned.id), COPIES, zoneOf, NO_SLOTS);
+      return text === null ? [] : [`shard ${planned.id} ${text}`];
+    });
+    if (texts.length > 0) return `${texts[0]}; ${texts.length} shards are not done`;
+    const { voters, votersOutgoing } = this.#first.system.replica.raft.conf;
+    const sites = new Map(ids.map((id) => [id, this.#first.siteOf(id).zone]));
+    const isSafe = voters.every((id) => sites.has(id)) && crowdedZone(voters, sites) === null;
+    if (!isSafe || votersOutgoing.length > 0)
+      return `the first shard has voters ${voters.join(" ")}`;
+    return unevenCopies(plan, zoneOf) ?? unevenLeaders(led, ids) ?? unknownAt(nodes, plan, led);
+  }
+
+  get #first(): KvorumNode {
+    return this.machine(this.leader()).node!.node;
+  }
+
+  /** One more machine: resolves when it is a member. */
+  async #join(): Promise<void> {
+    await this.#start([++this.#lastMachine]);
+  }
+
+  async #drain(number: number): Promise<void> {
+    const { nodeId } = this.machine(number).node!.node.identity;
+    await this.#change((plan) => ({ ...plan, drained: [...(plan.drained ?? []), nodeId] }));
+  }
+
+  /** Takes their power: nobody is told. */
+  #stop(numbers: readonly number[]): void {
+    for (const number of numbers) {
+      this.powerCut(number);
+      this.#up.delete(number);
+    }
+  }
+
+  async #start(numbers: readonly number[]): Promise<void> {
+    const join = [...this.#up].slice(0, ZONES);
+    for (const number of numbers) {
+      this.boot(number, { join, zone: `zone-${number % ZONES}` });
+      this.#up.add(number);
+    }
+    for (const number of numbers) {
+      const machine = this.machine(number);
+      await this.until(`${machine.name} is up`, () => machine.node !== null);
+      // A server does so when all members have shown their level.
+      const { sharding, balancing } = machine.node!.node;
+      sharding.mayMove = true;
+      sharding.mayPlace = true;
+      balancing.mode = "off";
+    }
+  }
+
+  async #change(update: (plan: ShardPlan) => ShardPlan): Promise<void> {
+    await this.untilLeader();
+    const refusal = await this.world.settle(this.#first.sharding.change(update));
+    invariant(refusal === null, "the plan changes");
+  }
+
+  /** A command for each key, at one node after the other. */
+  async #askAll(
+    wordsOf: (key: string) => string[],
+    replyOf: (key: string) => string,
+  ): Promise<void> {
+    const machines = [...this.#up];
+    const asked = Array.from({ length: KEYS }, async (_, at) => {
+      const [key, number] = [`key-${at}`, machines[at % machines.length]!];
+      const reply = await this.client(number).run(...wordsOf(key));
+      if (reply !== replyOf(key)) throw new Error(`machine ${number} says of ${key}: ${reply}`);
+    });
+    await this.world.settle(Promise.all(asked));
+  }
+}
+
+/** What a node does not know yet of slots and leaders, or has yet to drop. */
+function unknownAt(
+  nodes: readonly KvorumNode[],
+  plan: ShardPlan,
+  led: ReadonlyMap<number, Shard>,
+): string | null {
+  const owners = plannedOwners(plan);
+  for (const { identity, router, shards, farShards } of nodes) {
+    const name = `node ${identity.nodeId}`;
+    if (router.map.table.some((owner, slot) => owner !== owners[slot])) {
+      return `${name} does not know where all slots are`;
+    }
+    for (const [id, { replica }] of led) {
+      const [far, copy] = [farShards.byId.get(id), shards.get(id)];
+      if (far !== undefined && copy !== undefined)
+        return `${name} has an unused copy of shard ${id}`;
+      const leader = far?.leader ?? copy?.replica.raft.leader;
+      if (leader !== replica.raft.id) return `${name} does not know who leads shard ${id}`;
+    }
+  }
+  return null;
+}

@@ -1,0 +1,119 @@
+// `npm run sim:hundred`: how soon a large simulated cluster is even after each change, and what a
+// node of it sends and remembers at rest.
+import { performance } from "node:perf_hooks";
+import { parseArgs } from "node:util";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { encodePlan, SHARDS_MAX } from "../../src/cluster/sharding/shard-plan.ts";
+import { limits } from "../../src/base/limits/limits.ts";
+import { LargeCluster, ZONES } from "./large-cluster.ts";
+import { measureTraffic } from "./traffic.ts";
+
+const HELP = `A simulated cluster in three zones, with three copies of each shard, goes through changes.
+
+  --nodes N   at the beginning (100)
+  --shards N  (1000)
+  --seed N    decides all that happens (1)
+  --rest      ends when the cluster has been measured at rest
+  --trace     prints each simulated second what is not even yet`;
+
+/** One is drained, one dies and a zone goes: three in each zone leave room for all copies. */
+const NODES_MIN = 3 * ZONES;
+/** The last news of a change take so long, and so long it is measured. */
+const REST_SECONDS = 5;
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+function numberOf(name: string, text: string, least: number, most: number): number {
+  if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
+  process.stderr.write(`--${name} takes a number from ${least} to ${most}, not "${text}"\n`);
+  return process.exit(2);
+}
+
+function row(name: string, ...cells: readonly (string | number)[]): void {
+  const texts = cells.map((cell) => (typeof cell === "string" ? cell : cell.toFixed(0)));
+  print(name.padEnd(24) + texts.map((text) => text.padStart(13)).join(""));
+}
+
+function usedBytes(): number {
+  setFlagsFromString("--expose_gc");
+  const collect = runInNewContext("gc") as () => void;
+  // Buffers that the first one finds dead are freed behind it.
+  collect();
+  collect();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+function processorSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
+}
+
+async function timed(cluster: LargeCluster, name: string, act: () => Promise<void>): Promise<void> {
+  const [simulatedMs, wallMs, seconds] = [
+    cluster.world.nowMs,
+    performance.now(),
+    processorSeconds(),
+  ];
+  await act();
+  await cluster.untilEven();
+  const wall = (performance.now() - wallMs) / 1000;
+  row(name, (cluster.world.nowMs - simulatedMs) / 1000, wall, processorSeconds() - seconds);
+}
+
+async function printRest(cluster: LargeCluster, bytesBefore: number): Promise<void> {
+  await cluster.world.advance(REST_SECONDS * 1000);
+  const seconds = processorSeconds();
+  const rates = await measureTraffic(cluster, REST_SECONDS);
+  const { nodes } = cluster;
+  const processorMs = ((processorSeconds() - seconds) * 1000) / REST_SECONDS / nodes.length;
+  row("\nsent at rest, a second ", "messages", "at most", "bytes", "at most");
+  for (const [kind, all] of [...rates].toSorted(([left], [right]) => left.localeCompare(right))) {
+    const columns = [all.map(({ messages }) => messages), all.map(({ bytes }) => bytes)];
+    const meanOf = (values: number[]): number =>
+      values.reduce((sum, value) => sum + value) / values.length;
+    row(kind, ...columns.flatMap((values) => [meanOf(values), Math.max(...values)]));
+  }
+  const mebibytes = (usedBytes() - bytesBefore) / nodes.length / 1024 ** 2;
+  print(
+    `a node, with its simulated disk and network: ${mebibytes.toFixed(1)} MiB, ${processorMs.toFixed(1)} ms of processor a second`,
+  );
+  print(`the plan: ${encodePlan(nodes[0]!.shardSet.plan).length} bytes\n`);
+}
+
+const { values } = parseArgs({
+  options: {
+    nodes: { type: "string", default: "100" },
+    shards: { type: "string", default: "1000" },
+    seed: { type: "string", default: "1" },
+    rest: { type: "boolean", default: false },
+    trace: { type: "boolean", default: false },
+    help: { type: "boolean", short: "h", default: false },
+  },
+});
+if (values.help) print(HELP);
+else {
+  const nodes = numberOf("nodes", values.nodes, NODES_MIN, limits.membersMax - 1);
+  const shards = numberOf("shards", values.shards, 2, SHARDS_MAX);
+  const bytesBefore = usedBytes();
+  const cluster = new LargeCluster(numberOf("seed", values.seed, 0, 2 ** 32 - 1));
+  if (values.trace) cluster.onLook = (left) => print(`${cluster.world.stamp} ${left}`);
+  print(`${nodes} nodes, ${shards} shards`);
+  const heading = (): void => row("seconds until even", "simulated", "wall", "processor");
+  heading();
+  await timed(cluster, "nodes gather", () => cluster.gather(nodes));
+  await cluster.writeKeys();
+  await timed(cluster, "it is divided", () => cluster.divide(shards));
+  await printRest(cluster, bytesBefore);
+  if (!values.rest) {
+    heading();
+    for (const { name, act } of cluster.changes()) {
+      await timed(cluster, name, act);
+      await cluster.readKeys();
+    }
+  }
+  print(`in all ${(performance.now() / 1000).toFixed(0)} s`);
+}

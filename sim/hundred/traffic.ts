@@ -1,0 +1,50 @@
+// What nodes hand to their transports in a while, by kind. The transport's own pings are not seen:
+// two to each peer in a second, and as many answers.
+import { FRAME_HEADER_BYTES } from "../../src/transport/frame.ts";
+import { writePeerMessage } from "../../src/transport/peer-codec.ts";
+import { ProtoWriter } from "../../src/transport/proto.ts";
+import { writeRaftMessage } from "../../src/transport/raft-codec.ts";
+import { FIRST_SHARD } from "../../src/keyspace/ownership.ts";
+import type { LargeCluster } from "./large-cluster.ts";
+
+/** Of one node in a second. */
+export interface Rate {
+  messages: number;
+  bytes: number;
+}
+
+/** Runs the world for so many seconds; by kind of message the rate of each node. */
+export async function measureTraffic(
+  cluster: LargeCluster,
+  seconds: number,
+): Promise<ReadonlyMap<string, readonly Rate[]>> {
+  const transports = cluster.nodes.map(({ transport }) => transport!);
+  const rates = new Map<string, Rate[]>();
+  const writer = new ProtoWriter(new Uint8Array(1024));
+  const count = (kind: string, place: number): void => {
+    const all = rates.get(kind) ?? transports.map(() => ({ messages: 0, bytes: 0 }));
+    rates.set(kind, all);
+    all[place]!.messages += 1 / seconds;
+    all[place]!.bytes += (FRAME_HEADER_BYTES + writer.pos) / seconds;
+    writer.pos = 0;
+  };
+  const restorers = transports.map((transport, place) => {
+    const [send, sendRaft] = [transport.send.bind(transport), transport.sendRaft.bind(transport)];
+    transport.send = (to, message) => {
+      if (!send(to, message)) return false;
+      writePeerMessage(message, writer);
+      count(message.kind, place);
+      return true;
+    };
+    transport.sendRaft = (to, shard, message, isOrdered) => {
+      if (!sendRaft(to, shard, message, isOrdered)) return false;
+      writeRaftMessage(shard, message, writer);
+      count(shard === FIRST_SHARD ? "raft, first shard" : "raft, other shards", place);
+      return true;
+    };
+    return () => Object.assign(transport, { send, sendRaft });
+  });
+  await cluster.world.advance(seconds * 1000);
+  for (const restore of restorers) restore();
+  return rates;
+}
