@@ -1,10 +1,13 @@
 // What more machines bring, and what plain clients pay where a cluster is divided: processor time
 // of each node for an operation, two clusters in turn. All nodes run on this machine, so rates say
 // nothing; what a cluster could take follows from its busiest node.
-// `npm run build && npx tsx bench/growth.ts [three six nine pipelines forwarding] [--rounds N]
-// [--round-ms MS] [--warm-ms MS]`
+// `npm run build && npx tsx bench/growth.ts [ROW...] [--rounds N] [--round-ms MS] [--warm-ms MS]
+// [--gb N]`
 import { parseArgs } from "node:util";
 import { Cluster } from "./growth/cluster.ts";
+import { compareCores } from "./growth/cores.ts";
+import { measureFirstSeconds } from "./growth/first-seconds.ts";
+import { measureFilling, measureJoining } from "./growth/joining.ts";
 import { costOf, type Load } from "./growth/load.ts";
 import { Children } from "./servers/children.ts";
 import { median, pairedRatios } from "./stats.ts";
@@ -19,6 +22,7 @@ const { values, positionals } = parseArgs({
     rounds: { type: "string", default: "5" },
     "round-ms": { type: "string", default: "1000" },
     "warm-ms": { type: "string", default: "3000" },
+    gb: { type: "string", default: "1.8" },
   },
 });
 const rounds = countOf("rounds");
@@ -39,15 +43,16 @@ const allNodes: Figure = (byNode) => byNode.reduce((sum, usec) => sum + usec, 0)
 /** Prints the figure of one load over that of another, and what each node has taken. */
 async function compare(name: string, figure: Figure, over: Load, under: Load): Promise<void> {
   const sides = [over, under].map((load) => ({ load, costs: new Array<number[]>() }));
-  for (const { load } of sides) await costOf(load, warmMs * Math.max(1, load.roots.length / 3));
+  for (const { load } of sides)
+    await costOf(load, { ms: warmMs * Math.max(1, load.meters.length / 3) });
   for (let round = 0; round < rounds; round++) {
-    for (const { load, costs } of sides) costs.push(await costOf(load, roundMs));
+    for (const { load, costs } of sides) costs.push(await costOf(load, { ms: roundMs }));
   }
   const [above, below] = sides.map(({ costs }) => costs.map(figure));
   const ratios = pairedRatios(above!, below!);
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
   const [first, second] = sides.map(({ load, costs }) =>
-    load.roots.map((_, node) => median(costs.map((cost) => cost[node]!)).toFixed(1)).join(" "),
+    load.meters.map((_, node) => median(costs.map((cost) => cost[node]!)).toFixed(1)).join(" "),
   );
   process.stdout.write(`${name}: ${median(ratios).toFixed(2)} (${range})\n`);
   process.stdout.write(`    us of each node: ${first} | ${second}\n`);
@@ -70,6 +75,10 @@ async function growTo(count: number): Promise<void> {
   const name = `${count} nodes (${many.groups.length} lead), 3 copies: writes, of 3 nodes`;
   await compare(name, busiest, few, many);
   await large.stop();
+}
+
+async function print(lines: Promise<readonly string[]>): Promise<void> {
+  process.stdout.write(`${(await lines).join("\n")}\n`);
 }
 
 /** Rows by the names that the command line takes. */
@@ -105,6 +114,10 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   six: () => growTo(6),
   nine: () => growTo(9),
+  cores: () => print(compareCores(children, { rounds, roundMs, warmMs })),
+  first: () => print(measureFirstSeconds(children, rounds)),
+  filling: () => print(measureFilling(children)),
+  joining: () => print(measureJoining(children, Number(values.gb))),
 };
 
 try {

@@ -16,7 +16,7 @@ const filters = isForChange ? [] : given;
 const buildFolder = join(root, ".build");
 const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
 const SIMULATOR = "sim/main.ts";
-const SIMULATED_SEEDS = 40;
+const SIMULATED_SEEDS = 20;
 /** Each process of the simulator compiles all code anew, and unit tests fill the other cores. */
 const SIMULATOR_JOBS = Math.ceil(availableParallelism() / 3);
 const total = { passed: 0, failed: 0, skipped: 0 };

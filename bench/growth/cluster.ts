@@ -3,6 +3,7 @@ import { viewOf } from "../../src/base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../src/base/slot.ts";
 import { keyOf, valueOf } from "../load/keys.ts";
 import type { Reply } from "../load/resp-client.ts";
+import { cpuSeconds } from "../proc.ts";
 import { type Children, until } from "../servers/children.ts";
 import {
   type KvorumProcess,
@@ -10,15 +11,12 @@ import {
   startKvorumGroup,
   startKvorumNode,
 } from "../servers/kvorum.ts";
-import { ask, findLeaderPort, withClient } from "../servers/resp-control.ts";
+import { ask, withClient } from "../servers/resp-control.ts";
 import { burstsOf, type Load, VALUE_BYTES } from "./load.ts";
 
 const KEYS: readonly string[] = Array.from({ length: 30_000 }, (_, at) => keyOf(at));
 const FILLED_AT_ONCE = 500;
-const FLAGS = ["--balance", "off"];
-/** Nodes hand shards over when leaders have been the same for some seconds. */
-const SPREAD_MS = 6_000;
-const SPREAD_TRIES = 4;
+const EVEN_MS_MAX = 20 * 60_000;
 
 /** A node that leads shards with slots. */
 export interface Leader {
@@ -34,29 +32,71 @@ function fieldsOf(reply: Reply | undefined): Fields {
 }
 
 export class Cluster {
-  readonly ports: readonly number[];
-  readonly #nodes: readonly KvorumProcess[];
+  readonly #children: Children;
+  readonly #nodes: KvorumProcess[];
+  readonly #flags: readonly string[];
 
-  private constructor(nodes: readonly KvorumProcess[]) {
+  private constructor(children: Children, nodes: KvorumProcess[], flags: readonly string[]) {
+    this.#children = children;
     this.#nodes = nodes;
-    this.ports = nodes.map(({ port }) => port);
+    this.#flags = flags;
   }
 
-  /** Three nodes form it, and the others join. */
+  /** Three nodes form it, and the others join; more than three share their data out. */
   static async start(children: Children, count: number, isDivided: boolean): Promise<Cluster> {
-    const nodes = await startKvorumGroup(children, FLAGS);
-    const joining = [...FLAGS, "--join", nodes.map(({ port }) => peerAddressOf(port)).join(",")];
-    while (nodes.length < count) {
-      nodes.push(await startKvorumNode({ children, standIn: null }, "always", joining));
-    }
-    const cluster = new Cluster(nodes);
-    await cluster.#until("all nodes serve", async () => {
-      await Promise.all(cluster.ports.map((port) => ask(port, "SET", KEYS[0]!, "")));
-      return true;
-    });
-    if (isDivided) await cluster.#divide();
+    const cluster = await Cluster.form(children, []);
+    await cluster.grow(count);
+    if (isDivided && count === 3) await ask(cluster.ports[0]!, "KV.SHARD", "SPREAD", "3");
+    if (isDivided) await cluster.untilEven(count);
     await cluster.#fill();
     return cluster;
+  }
+
+  /** Three nodes without keys. */
+  static async form(children: Children, flags: readonly string[]): Promise<Cluster> {
+    const cluster = new Cluster(children, await startKvorumGroup(children, flags), flags);
+    await cluster.#untilAllServe();
+    return cluster;
+  }
+
+  /** One service, with so many workers. */
+  static async single(children: Children, workers: number, flags: string[]): Promise<Cluster> {
+    const all = [...flags, "--workers", `${workers}`];
+    const node = await startKvorumNode({ children, standIn: null }, "always", all);
+    const cluster = new Cluster(children, [node], all);
+    await cluster.#untilAllServe();
+    await cluster.untilEven(workers);
+    await cluster.#fill();
+    return cluster;
+  }
+
+  get ports(): readonly number[] {
+    return this.#nodes.map(({ port }) => port);
+  }
+
+  get pids(): readonly number[] {
+    return this.#nodes.map(({ child }) => child.pid);
+  }
+
+  /** Starts nodes until there are so many; returns before they have joined. */
+  async grow(count: number): Promise<void> {
+    const joining = [...this.#flags, "--join", this.ports.map(peerAddressOf).join(",")];
+    const context = { children: this.#children, standIn: null };
+    while (this.#nodes.length < count) {
+      this.#nodes.push(await startKvorumNode(context, "always", joining));
+    }
+  }
+
+  /** Until no slot and no copy is on its way, and so many nodes lead keys. */
+  async untilEven(leaders: number): Promise<void> {
+    await this.#until("slots, copies and leaders spread", async () => {
+      const list = fieldsOf(await ask(this.ports[0]!, "KV.SHARD", "LIST"));
+      const shards = (list.get("shards") as Reply[]).map(fieldsOf);
+      const rests = (shard: Fields): boolean =>
+        shard.get("coming-slots") === 0 && shard.get("going-slots") === 0;
+      if (!shards.every(rests) || list.get("coming-copies") !== 0) return false;
+      return new Set(await this.#leaderBySlot()).size >= leaders;
+    });
   }
 
   /** Clients that send each command to the node that leads its key, as many at each. */
@@ -64,7 +104,7 @@ export class Cluster {
     const groups = (await this.leaders()).map(({ port, keys }) => {
       return { port, clients, bursts: burstsOf(mix, keys, 1, port) };
     });
-    return { groups, pipeline: 1, roots: this.#roots };
+    return { groups, pipeline: 1, meters: this.#meters };
   }
 
   /** Clients that send everything to one node, so many at each of these. */
@@ -72,15 +112,20 @@ export class Cluster {
     const groups = ports.map((port) => {
       return { port, clients, bursts: burstsOf(mix, KEYS, pipeline, port) };
     });
-    return { groups, pipeline, roots: this.#roots };
+    return { groups, pipeline, meters: this.#meters };
   }
 
-  async leaders(): Promise<Leader[]> {
+  async #leaderBySlot(): Promise<Uint16Array> {
     const ranges = await ask(this.ports[0]!, "CLUSTER", "SLOTS");
     const bySlot = new Uint16Array(SLOT_COUNT);
     for (const [first, last, [, port]] of ranges as [number, number, [string, number]][]) {
       bySlot.fill(port, first, last + 1);
     }
+    return bySlot;
+  }
+
+  async leaders(): Promise<Leader[]> {
+    const bySlot = await this.#leaderBySlot();
     const portOf = (key: string): number =>
       bySlot[slotOf(viewOf(Buffer.from(key)), 0, key.length)]!;
     return [...new Set(bySlot)].map((port) => {
@@ -92,64 +137,20 @@ export class Cluster {
     await Promise.all(this.#nodes.map((node) => node.kill()));
   }
 
-  get #roots(): readonly number[] {
-    return this.#nodes.map(({ child }) => child.pid);
+  get #meters(): Load["meters"] {
+    return this.pids.map((pid) => () => cpuSeconds([pid]));
   }
 
-  async #divide(): Promise<void> {
-    const count = this.ports.length;
-    if (count === 3) await this.#change("SPREAD", "3");
-    else {
-      await this.#change("SPREAD", `${count + 1}`, "COPIES", "3");
-      await this.#emptyFirstShard();
-    }
-    for (let tries = 0; tries < SPREAD_TRIES; tries++) {
-      const endMs = Date.now() + SPREAD_MS;
-      const isEven = async (): Promise<boolean> => (await this.leaders()).length === count;
-      const isOver = async (): Promise<boolean> => Date.now() > endMs || (await isEven());
-      await this.#until("leaders spread", isOver);
-      if (await isEven()) return;
-      // To the nodes the empty first shard counts as any: its leader gets no other one.
-      const first = await findLeaderPort(this.ports);
-      const leadsKeys = (await this.leaders()).some(({ port }) => port === first);
-      if (!leadsKeys) await ask(first, "FAILOVER");
-    }
-  }
-
-  /** It has a copy at every node. */
-  async #emptyFirstShard(): Promise<void> {
-    const [first, ...others] = await this.#shards();
-    const slots = String(first!.get("slots"))
-      .split(" ")
-      .filter((range) => range !== "")
-      .flatMap((range) => {
-        const [from, to = from] = range.split("-").map(Number);
-        return Array.from({ length: to! - from! + 1 }, (_, at) => `${from! + at}`);
-      });
-    for (const [place, shard] of others.entries()) {
-      const endOf = (parts: number): number => Math.floor((slots.length * parts) / others.length);
-      const share = slots.slice(endOf(place), endOf(place + 1));
-      if (share.length > 0) await this.#change("MOVE", String(shard.get("id")), ...share);
-    }
-  }
-
-  /** Changes the plan, and waits until no slot is on its way. */
-  async #change(...words: string[]): Promise<void> {
-    await ask(this.ports[0]!, "KV.SHARD", ...words);
-    await this.#until("slots arrive", async () => {
-      const shards = await this.#shards();
-      const rests = (shard: Fields): boolean =>
-        shard.get("coming-slots") === 0 && shard.get("going-slots") === 0;
-      return shards.length > 1 && shards.every(rests);
+  #untilAllServe(): Promise<void> {
+    return this.#until("all nodes serve", async () => {
+      await Promise.all(this.ports.map((port) => ask(port, "SET", KEYS[0]!, "")));
+      return true;
     });
   }
 
-  async #shards(): Promise<Fields[]> {
-    const list = fieldsOf(await ask(this.ports[0]!, "KV.SHARD", "LIST"));
-    return (list.get("shards") as Reply[]).map(fieldsOf);
-  }
-
+  /** From then on the division stays as it is. */
   async #fill(): Promise<void> {
+    await ask(this.ports[0]!, "CONFIG", "SET", "balance", "off");
     const value = valueOf(VALUE_BYTES, 0);
     for (const { port, keys } of await this.leaders()) {
       await withClient(port, async (client) => {
@@ -163,6 +164,6 @@ export class Cluster {
 
   #until(what: string, isDone: () => Promise<boolean>): Promise<void> {
     const processes = this.#nodes.map(({ child }) => child);
-    return until(what, processes, isDone, { everyMs: 100 });
+    return until(what, processes, isDone, { everyMs: 250, timeoutMs: EVEN_MS_MAX });
   }
 }

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { randomSource, respCommand, valueOf } from "../load/keys.ts";
 import { ReplyScanner, type Tally } from "../load/reply-scanner.ts";
-import { cpuSeconds } from "../proc.ts";
 import { pause } from "../servers/children.ts";
 
 /** Of all values. */
@@ -26,8 +25,8 @@ export interface Load {
   readonly groups: readonly Group[];
   /** Commands in a burst. */
   readonly pipeline: number;
-  /** The process of each node. */
-  readonly roots: readonly number[];
+  /** Seconds of processor time so far: of each node, or of each kind of thread. */
+  readonly meters: readonly (() => number)[];
 }
 
 /** Bursts of commands on keys that are drawn evenly. */
@@ -48,13 +47,16 @@ export function burstsOf(
   );
 }
 
+/** How long a load is measured: for a while, or from its very first operation on. */
+export type Span = { readonly ms: number } | { readonly operations: number };
+
 /**
- * Runs a load for a while. Returns by node the microseconds of its processor time for each
+ * Runs a load. Returns by meter the microseconds of its processor time for each
  * operation of the whole cluster.
  *
  * @throws Error when a reply is not what was asked for, or a connection is lost.
  */
-export async function costOf({ groups, pipeline, roots }: Load, ms: number): Promise<number[]> {
+export async function costOf({ groups, pipeline, meters }: Load, span: Span): Promise<number[]> {
   const tally: Tally = { errors: 0, firstError: "" };
   const buffer = Buffer.allocUnsafeSlow(1 << 16);
   let [answered, isOver] = [0, false];
@@ -86,10 +88,12 @@ export async function costOf({ groups, pipeline, roots }: Load, ms: number): Pro
     );
   });
   const closed = Promise.all(sockets.map((socket) => once(socket, "close")));
-  await Promise.race([pause(SETTLE_MS), closed]);
-  const [before, answeredBefore] = [roots.map((root) => cpuSeconds([root])), answered];
-  await Promise.race([pause(ms), closed]);
-  const [after, count] = [roots.map((root) => cpuSeconds([root])), answered - answeredBefore];
+  if ("ms" in span) await Promise.race([pause(SETTLE_MS), closed]);
+  const [before, answeredBefore] = [meters.map((read) => read()), answered];
+  const isShort = (): boolean => "operations" in span && answered < span.operations;
+  if ("ms" in span) await Promise.race([pause(span.ms), closed]);
+  while (isShort() && sockets.every(({ destroyed }) => !destroyed)) await pause(1);
+  const [after, count] = [meters.map((read) => read()), answered - answeredBefore];
   if (sockets.some(({ destroyed }) => destroyed)) throw new Error("a node closed a connection");
   isOver = true;
   await closed;

@@ -95,9 +95,9 @@ const MEMORY_BYTES = 700_000;
 const EVICTING_PART = 0.2;
 const SMALL_CACHE_BYTES = 2_000;
 const SMALL_CACHE_PART = 0.5;
-const DIVIDED_PART = 0.5;
-/** Of these: they have more nodes, and take most time. */
-const FEW_COPIES_PART = 0.35;
+const DIVIDED_PART = 0.7;
+/** Of these, and so half of all: they have more nodes than copies. */
+const FEW_COPIES_PART = 0.72;
 const PLACED_PART = 0.5;
 /** Of the others, so many divide themselves. */
 const BALANCED_PART = 0.4;

@@ -1,6 +1,7 @@
 // How long something took, again and again: counts in steps of 9 percent, for LATENCY HISTOGRAM,
 // INFO latencystats and metrics. No single time is kept, and of quick things not every run is
 // timed.
+import { WIDE_ZERO } from "../base/zero.ts";
 
 /** Redis shows steps that double from here, in microseconds. */
 const FIRST_STEP_USEC = 1.032;
@@ -20,7 +21,7 @@ export class LatencyHistogram {
   /** Runs that were counted. */
   count = 0;
   /** What they took together. */
-  sumUsec = 0;
+  sumUsec: number = WIDE_ZERO;
 
   /** Counts a time, for as many runs as had it in common. */
   record(usec: number, runs: number = 1): void {

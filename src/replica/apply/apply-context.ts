@@ -1,4 +1,5 @@
 // What commands see of the entry they are in, and of the reads between entries.
+import { WIDE_ZERO } from "../../base/zero.ts";
 import type {
   AppliedState,
   CommandContext,
@@ -16,7 +17,7 @@ import type { ChangeRecorder } from "../changes/change-recorder.ts";
 export class ApplyContext implements CommandContext {
   readonly keyspace: MemoryKeyspace;
   database = 0;
-  nowMs = 0;
+  nowMs: number = WIDE_ZERO;
   index = 0;
   position = 0;
   hits = 0;

@@ -1,5 +1,6 @@
 // The first bytes of a normal log entry: its times, seeds, and number of operations.
 // Layout: docs/internals/entry-format.md.
+import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { Semantics } from "../../commands/semantics.ts";
@@ -41,11 +42,11 @@ export interface EntryHeader {
 export function emptyHeader(): EntryHeader {
   return {
     operations: 0,
-    timeMs: 0,
-    ceilingMs: 0,
-    orderMs: 0,
-    seed1: 0,
-    seed2: 0,
+    timeMs: WIDE_ZERO,
+    ceilingMs: WIDE_ZERO,
+    orderMs: WIDE_ZERO,
+    seed1: WIDE_ZERO,
+    seed2: WIDE_ZERO,
     workMax: Infinity,
     semantics: Semantics.first,
   };

@@ -1,5 +1,6 @@
 // The interpreter of operations: runs those of log entries, and reads between them. A leader has a
 // second one for its working sets.
+import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved, takesCount } from "../../commands/arguments.ts";
@@ -35,7 +36,7 @@ export class OperationRunner implements AppliedState {
   readonly reading: ApplyContext;
   sessions: SessionTable;
   /** Highest shard time so far, Unix ms. */
-  timeMs = 0;
+  timeMs: number = WIDE_ZERO;
   orderMs = 0;
   /** Of the operation that ran last. */
   readonly args: Args = new Args();

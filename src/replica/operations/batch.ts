@@ -1,4 +1,5 @@
 // Operations that wait for the log together: their bytes, and who wants each reply.
+import { WIDE_ZERO } from "../../base/zero.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { largeBuffers } from "../../base/large-buffers.ts";
@@ -67,16 +68,16 @@ export class Batch {
   /** Reads that came after this batch was proposed and wait for it to apply. */
   behind: Batch | null = null;
   /** Monotonic time at which the first operation came. */
-  sinceMs = 0;
+  sinceMs: number = WIDE_ZERO;
   /**
    * Of the shard when its operations were routed to it: when slots have left since, they go again,
    * perhaps elsewhere.
    */
   epoch = 0;
   /** When it became an entry, when that was durable here and when committed; 0: not yet. */
-  proposedMs = 0;
-  durableMs = 0;
-  committedMs = 0;
+  proposedMs: number = WIDE_ZERO;
+  durableMs: number = WIDE_ZERO;
+  committedMs: number = WIDE_ZERO;
   /** Operations by family of their commands. */
   readonly families: Uint32Array = new Uint32Array(FAMILIES.length);
   /** Who wants to know how this very batch fares; most often nobody. */

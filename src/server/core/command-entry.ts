@@ -1,4 +1,5 @@
 // A command as the server runs it: the table's description with its hot facts as plain fields.
+import { WIDE_ZERO } from "../../base/zero.ts";
 import type { CommandDescription, DataCommand, KeyNeed } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
@@ -99,7 +100,7 @@ export class CommandEntry {
   rejectedCalls = 0;
   failedCalls = 0;
   /** Microseconds in timed runs. */
-  usec = 0;
+  usec: number = WIDE_ZERO;
   /** How long each timed run took; null before the first. */
   latency: LatencyHistogram | null = null;
 

@@ -1,5 +1,6 @@
 // When and how often keys were used, for choosing what to evict. Not part of the state: every node
 // has its own view, and loses it when it ends.
+import { WIDE_ZERO } from "../../../base/zero.ts";
 
 /** Clocks that keys with the same end of the hash share out among themselves. */
 const GROUP_CLOCKS = 4;
@@ -41,7 +42,7 @@ export class AccessClocks {
   #words = new Int32Array(GROUPS_MIN * GROUP_WORDS);
   /** Number of groups, a power of two, less one. */
   #groupMask = GROUPS_MIN - 1;
-  #nowMs = 0;
+  #nowMs = WIDE_ZERO;
   /** The highest that a clock can be now. */
   #now = 0;
   #random: number;

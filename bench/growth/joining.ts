@@ -1,0 +1,109 @@
+// Three nodes with data get three more, and nobody gives a command: how long until all is even,
+// what clients notice meanwhile, and whether nodes that fill hand over in time.
+import { preload } from "../load/fill.ts";
+import { keyOf, valueOf } from "../load/keys.ts";
+import { RespError } from "../load/resp-client.ts";
+import { type Children, pause } from "../servers/children.ts";
+import { ask, infoFields, withClient } from "../servers/resp-control.ts";
+import { Cluster } from "./cluster.ts";
+
+const NODES = 6;
+const STORED_VALUE_BYTES = 1_000;
+const WRITERS = 8;
+const WRITE_PAUSE_MS = 10;
+const COUNT_PAUSE_MS = 3_000;
+const LIMIT_BYTES = 500 * 2 ** 20;
+const FULL_PART = 0.8;
+const MORE_WRITES = 1_000_000;
+const MORE_VALUE_BYTES = 64;
+const MORE_AT_ONCE = 100;
+
+/** Sends commands one after the other until it is told to end; returns the longest time of one. */
+function longestMs(
+  port: number,
+  pauseMs: number,
+  isOver: () => boolean,
+  wordsOf: (turn: number) => string[],
+): Promise<number> {
+  return withClient(port, async (client) => {
+    let longest = 0;
+    for (let turn = 0; !isOver(); turn++) {
+      const sinceMs = performance.now();
+      await client.ask(...wordsOf(turn));
+      longest = Math.max(longest, performance.now() - sinceMs);
+      await pause(pauseMs);
+    }
+    return longest;
+  });
+}
+
+/** @throws Error when a command is refused, or keys are missing. */
+export async function measureJoining(children: Children, gigabytes: number): Promise<string[]> {
+  const cluster = await Cluster.form(children, []);
+  const { ports } = cluster;
+  const keys = Math.ceil((gigabytes * 1e9) / STORED_VALUE_BYTES);
+  await preload((await cluster.leaders())[0]!.port, keys, STORED_VALUE_BYTES);
+  let isEven = false;
+  const writers = Array.from({ length: WRITERS }, (_, at) =>
+    longestMs(
+      ports[at % ports.length]!,
+      WRITE_PAUSE_MS,
+      () => isEven,
+      (turn) => {
+        const number = (turn * WRITERS + at) % keys;
+        return ["SET", keyOf(number), valueOf(STORED_VALUE_BYTES, turn)];
+      },
+    ),
+  );
+  const counter = longestMs(
+    ports[0]!,
+    COUNT_PAUSE_MS,
+    () => isEven,
+    () => ["DBSIZE"],
+  );
+  const sinceMs = performance.now();
+  const even = async (): Promise<number> => {
+    await cluster.grow(NODES);
+    await cluster.untilEven(NODES);
+    isEven = true;
+    return (performance.now() - sinceMs) / 1000;
+  };
+  const [seconds, countMs, ...writeMs] = await Promise.all([even(), counter, ...writers]);
+  const found = await ask(ports[0]!, "DBSIZE");
+  if (found !== keys) throw new Error(`${String(found)} of ${keys} keys are there`);
+  await cluster.stop();
+  return [
+    `three nodes join three with ${gigabytes} GB: even after ${seconds.toFixed(0)} s`,
+    `    longest write ${Math.max(...writeMs).toFixed(0)} ms, DBSIZE ${countMs.toFixed(0)} ms`,
+  ];
+}
+
+/** The writes are of new keys, as quick as one connection can, and begin as the nodes start. */
+export async function measureFilling(children: Children): Promise<string[]> {
+  const cluster = await Cluster.form(children, ["--maxmemory", `${LIMIT_BYTES}`]);
+  const { port } = (await cluster.leaders())[0]!;
+  const usedPart = async (): Promise<number> =>
+    Number((await infoFields(port, "memory")).get("used_memory")) / LIMIT_BYTES;
+  let [next, refused] = [0, 0];
+  const sinceMs = await withClient(port, async (client) => {
+    const write = async (valueBytes: number): Promise<void> => {
+      const value = valueOf(valueBytes, next);
+      const sent = Array.from({ length: MORE_AT_ONCE }, () =>
+        client.send("SET", keyOf(next++), value),
+      );
+      refused += (await Promise.all(sent)).filter((reply) => reply instanceof RespError).length;
+    };
+    while ((await usedPart()) < FULL_PART) {
+      for (let turn = 0; turn < 20; turn++) await write(STORED_VALUE_BYTES);
+    }
+    await cluster.grow(NODES);
+    const startMs = performance.now();
+    for (let done = 0; done < MORE_WRITES; done += MORE_AT_ONCE) await write(MORE_VALUE_BYTES);
+    return startMs;
+  });
+  const seconds = (performance.now() - sinceMs) / 1000;
+  const missing = next - refused - Number(await ask(port, "DBSIZE"));
+  await cluster.stop();
+  const what = `${MORE_WRITES} writes in ${seconds.toFixed(0)} s`;
+  return [`nodes at 80 % get three more, and ${what}: ${refused} refused, ${missing} evicted`];
+}
