@@ -1,8 +1,8 @@
 // A cluster of real processes with keys in it: whole, or with a shard of three copies for each node.
 import { viewOf } from "../../src/base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../src/base/slot.ts";
+import type { SharingReport } from "../../src/server/report/types.ts";
 import { keyOf, valueOf } from "../load/keys.ts";
-import type { Reply } from "../load/resp-client.ts";
 import { cpuSeconds } from "../proc.ts";
 import { type Children, until } from "../servers/children.ts";
 import {
@@ -11,7 +11,7 @@ import {
   startKvorumGroup,
   startKvorumNode,
 } from "../servers/kvorum.ts";
-import { ask, withClient } from "../servers/resp-control.ts";
+import { ask, infoFields, withClient } from "../servers/resp-control.ts";
 import { burstsOf, type Load, VALUE_BYTES } from "./load.ts";
 
 const KEYS: readonly string[] = Array.from({ length: 30_000 }, (_, at) => keyOf(at));
@@ -22,13 +22,6 @@ const EVEN_MS_MAX = 20 * 60_000;
 export interface Leader {
   readonly port: number;
   readonly keys: readonly string[];
-}
-
-type Fields = ReadonlyMap<Reply, Reply>;
-
-function fieldsOf(reply: Reply | undefined): Fields {
-  if (!Array.isArray(reply)) throw new Error(`no list of fields: ${String(reply)}`);
-  return new Map(reply.flatMap((name, at) => (at % 2 === 0 ? [[name, reply[at + 1]!]] : [])));
 }
 
 export class Cluster {
@@ -90,11 +83,9 @@ export class Cluster {
   /** Until no slot and no copy is on its way, and so many nodes lead keys. */
   async untilEven(leaders: number): Promise<void> {
     await this.#until("slots, copies and leaders spread", async () => {
-      const list = fieldsOf(await ask(this.ports[0]!, "KV.SHARD", "LIST"));
-      const shards = (list.get("shards") as Reply[]).map(fieldsOf);
-      const rests = (shard: Fields): boolean =>
-        shard.get("coming-slots") === 0 && shard.get("going-slots") === 0;
-      if (!shards.every(rests) || list.get("coming-copies") !== 0) return false;
+      const report = (await infoFields(this.ports[0]!, "report")).get("report")!;
+      const { sharing } = JSON.parse(report) as { sharing: SharingReport };
+      if (sharing.comingSlots + sharing.comingCopies > 0) return false;
       return new Set(await this.#leaderBySlot()).size >= leaders;
     });
   }
