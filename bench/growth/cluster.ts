@@ -1,4 +1,4 @@
-// A cluster of real processes with keys in it: whole, or with a shard of three copies for each node.
+// A cluster of real processes with keys in it: whole, or with a shard for each node.
 import { viewOf } from "../../src/base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../src/base/slot.ts";
 import type { SharingReport } from "../../src/server/report/types.ts";

@@ -1,5 +1,5 @@
 // A simulated cluster of many nodes in three zones, with three copies of each shard: what can
-// happen to it, and whether it is even. No servers, no load and no faults of chance: they would not fit.
+// happen to it, and whether it is even. No servers, load or faults of chance: they would not fit.
 import { invariant } from "../../src/base/invariant.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import type { Shard } from "../../src/cluster/shard.ts";

@@ -9,7 +9,7 @@ import { limits } from "../../src/base/limits/limits.ts";
 import { LargeCluster, ZONES } from "./large-cluster.ts";
 import { measureTraffic } from "./traffic.ts";
 
-const HELP = `A simulated cluster in three zones, with three copies of each shard, goes through changes.
+const HELP = `A simulated cluster in three zones, with three copies, goes through changes.
 
   --nodes N   at the beginning (100)
   --shards N  (1000)
@@ -78,9 +78,8 @@ async function printRest(cluster: LargeCluster, bytesBefore: number): Promise<vo
     row(kind, ...columns.flatMap((values) => [meanOf(values), Math.max(...values)]));
   }
   const mebibytes = (usedBytes() - bytesBefore) / nodes.length / 1024 ** 2;
-  print(
-    `a node, with its simulated disk and network: ${mebibytes.toFixed(1)} MiB, ${processorMs.toFixed(1)} ms of processor a second`,
-  );
+  const cost = `${mebibytes.toFixed(1)} MiB, ${processorMs.toFixed(1)} ms of processor a second`;
+  print(`a node, with its simulated disk and network: ${cost}`);
   print(`the plan: ${encodePlan(nodes[0]!.shardSet.plan).length} bytes\n`);
 }
 

@@ -18,8 +18,8 @@ describe("a run", () => {
   });
 
   test("of another seed is another run", async () => {
-    const first = await playSeed({ seed: 11, commands: COMMANDS });
-    const second = await playSeed({ seed: 12, commands: COMMANDS });
+    const first = await playSeed({ seed: 1, commands: COMMANDS });
+    const second = await playSeed({ seed: 3, commands: COMMANDS });
     expect(first.digest).not.toBe(second.digest);
   });
 

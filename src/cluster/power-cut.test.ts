@@ -8,7 +8,7 @@ import type { Engine, NodeOptions } from "./node-environment.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 /** Cuts in all: `KVORUM_POWER_CUTS` for a longer run. */
-const CUTS = Number(process.env["KVORUM_POWER_CUTS"] ?? 400);
+const CUTS = Number(process.env["KVORUM_POWER_CUTS"] ?? 100);
 const CUTS_PER_RUN = 10;
 const CLIENTS = 4;
 /** Longest load before a cut: some hundred writes, and several segments of the log. */

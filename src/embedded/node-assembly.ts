@@ -6,7 +6,6 @@ import { defaultNodeOptions, type NodeOptions, USUAL_COPIES } from "../cluster/n
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Network } from "../platform/network.ts";
-import { usableCores } from "../platform/system/cores.ts";
 import { countPossibleClients } from "../platform/system/descriptors.ts";
 import { findPeers } from "../platform/system/find-peers.ts";
 import { nodeAuthenticator } from "../platform/system/node-authenticator.ts";
@@ -28,7 +27,7 @@ import {
 } from "../server/core/server-options.ts";
 import type { NodeConfig } from "./node-config.ts";
 import { describeNode, settingsOf } from "./node-description.ts";
-import { ProcessMeter } from "./process-meter.ts";
+import { ProcessMeter, usableMachine } from "./process-meter.ts";
 import { release } from "./release.ts";
 import { scriptThreads } from "./script-threads.ts";
 
@@ -154,8 +153,7 @@ export function openServer(
   meter.start();
   const { shardSet, sharding } = cluster.node;
   shardSet.room.isWatched = true;
-  const memoryBytes = meter.read().systemBytes;
-  shardSet.capacity.machine = { memoryBytes, cores: usableCores(), nodes: config.workers };
+  shardSet.capacity.machine = { ...usableMachine(), nodes: config.workers };
   sharding.copies = USUAL_COPIES;
   const server = serveNode(
     cluster,

@@ -1,6 +1,7 @@
 // Measures the process: memory, processor time, and how long its loop stood still.
 import { totalmem } from "node:os";
 import { monitorEventLoopDelay, performance } from "node:perf_hooks";
+import { usableCores } from "../platform/system/cores.ts";
 import { isShortage } from "../platform/system/descriptors.ts";
 import type { ProcessView } from "../server/node-view.ts";
 
@@ -21,6 +22,14 @@ const OTHER_BYTES = 256 * 1024 * 1024;
  */
 export function usableMemory(machineBytes: number, limit: number): number {
   return limit > 0 ? Math.min(limit, machineBytes) : machineBytes;
+}
+
+/** What this process may use of its machine, or of its container. */
+export function usableMachine(): { readonly memoryBytes: number; readonly cores: number } {
+  return {
+    memoryBytes: usableMemory(totalmem(), process.constrainedMemory()),
+    cores: usableCores(),
+  };
 }
 
 /**

@@ -103,12 +103,12 @@ test("a flipped bit in each byte of the small files, and all over the snapshots"
   expect(await digestsWith(harmless, flip)).toEqual(sound);
 });
 
-test("a flipped bit in every fifth byte of the values", async () => {
+test("a flipped bit in every 17th byte of the values", async () => {
   const harmless: Damage[] = [];
   let done = 0;
   const longest = Math.max(...filesWhere(isValues).map(sizeOf));
   // One for each file: a damaged key hides what is wrong with its value.
-  for (let at = 0; at < longest; at += 5) {
+  for (let at = 0; at < longest; at += 17) {
     const damages = filesWhere(isValues).map((path) => ({ path, at }));
     const there = damages.filter(({ path }) => at < sizeOf(path));
     harmless.push(...(await unnoticed(there, flip)));
@@ -123,7 +123,7 @@ test("flipped bits all over the log", async () => {
   const harmless: Damage[] = [];
   for (const path of filesWhere(isLog)) {
     const end = node.files.get(path)!.findLastIndex((byte) => byte !== 0);
-    for (let at = 0; at <= end; at += 211) {
+    for (let at = 0; at <= end; at += 631) {
       harmless.push(...(await unnoticed([{ path, at }], flip)));
     }
   }

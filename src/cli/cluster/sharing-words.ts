@@ -9,7 +9,11 @@ const LASTS_MS_MAX = 365 * DAY_MS;
 /** Up to so many machines each has everything anyway. */
 const FEW_HOSTS = 3;
 
-/** Sentences for `status`; none where there is nothing to know. @param hosts That may have copies. */
+/**
+ * Sentences for `status`; none where there is nothing to know.
+ *
+ * @param hosts That may have copies.
+ */
 export function sharingWords(sharing: SharingReport | undefined, hosts: number): string[] {
   if (sharing === undefined) return [];
   return [...copyWords(sharing, hosts), ...moveWords(sharing), ...lastingWords(sharing, hosts)];

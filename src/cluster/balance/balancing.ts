@@ -166,8 +166,8 @@ export class Balancing {
   }
 
   /**
-   * The bytes of a slot are guessed. One that is much larger than its neighbours would go to and fro
-   * for ever, so that each try waits longer.
+   * The bytes of a slot are guessed. One that is much larger than its neighbours would go to and
+   * fro for ever, so that each try waits longer.
    */
   #heldMs({ kind, isUrgent }: Advice): number {
     if (isUrgent === true) return URGENT_MS;

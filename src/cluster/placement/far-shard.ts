@@ -17,7 +17,7 @@ const SILENT_MS_MAX = 5_000;
 
 /** The node around it. */
 export interface FarShardHost {
-  /** Sees to it that `flush` is called once the input at hand is taken in, and `tick` from now on. */
+  /** Sees to it that `flush` is called behind the input at hand, and `tick` from now on. */
   use(far: FarShard): void;
   /** No majority answers this node. */
   isAlone(): boolean;

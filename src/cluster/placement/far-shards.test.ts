@@ -105,7 +105,7 @@ async function withOutsider(cluster: SimCluster): Promise<number> {
   return MACHINES.find((machine) => nodeOf(cluster, machine) === 4)!;
 }
 
-test("news that were lost are asked for, and until then the old ones do not pass for fresh", async () => {
+test("lost news are asked for, and until then old ones do not pass for fresh", async () => {
   const cluster = await divided(25);
   const outsider = await withOutsider(cluster);
   const { farShards, router } = cluster.machine(outsider).node!.node;

@@ -17,7 +17,7 @@ const PROTOCOL_VERSION_MIN = 6;
 const KEEPING_VERSION_MIN = 9;
 /** So often it is told again to whoever may not have it. */
 const AGAIN_MS = 1_000;
-/** Of so many shards a node gets new figures in a second: with more of them, each tells seldomer. */
+/** Of so many shards a node gets new figures in a second: of more, each tells less often. */
 const FIGURES_PER_SECOND = 256;
 
 /** News as it is kept. */

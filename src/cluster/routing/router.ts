@@ -28,11 +28,9 @@ import type { KeyRelay } from "../placement/key-relay.ts";
 import { SharedData } from "../shared-data.ts";
 import type { Shard } from "../shard.ts";
 import { SharedLogFrame } from "./shared-log-frame.ts";
-import type { Pipeline, WaitingOperation } from "./lane.ts";
-import { Pipelines } from "./pipelines.ts";
+import { LaneWays } from "./lane-ways.ts";
 import { SessionLanes } from "./session-lanes.ts";
-import { runPipeline, runShared } from "./shared-operations.ts";
-import { type Route, Routes, SlotMap } from "./slot-map.ts";
+import { Routes, SlotMap } from "./slot-map.ts";
 import { refused } from "../../replica/outcome.ts";
 import type { KvorumNode } from "../node.ts";
 
@@ -40,7 +38,7 @@ export class Router {
   readonly map: SlotMap;
   readonly operationLimit: OperationLimit = new OperationLimit();
   readonly refusals: WriteRefusals;
-  readonly pipelines: Pipelines;
+  readonly pipelines: LaneWays["pipelines"];
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #far: FarShards;
   readonly #relay: KeyRelay;
@@ -73,23 +71,9 @@ export class Router {
       logPendingBytes: () => node.wal.pendingBytes,
       takeBack: (batch) => this.#lanes.takeBack(batch),
     });
-    this.pipelines = new Pipelines({
-      now: () => environment.clock.monotonicMs(),
-      logs: () => node.transactions.logs,
-      transact: (operations) => runPipeline(node.transactions.coordinator, this.map, operations),
-    });
-    const host = {
-      route: (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#first),
-      only: () => this.map.only,
-      runShared: (operations: readonly WaitingOperation[]) => {
-        const route = this.#routes.ofEncoded(operations[0]!.bytes, this.#first);
-        return runShared(node.transactions.coordinator, this.map, route, operations);
-      },
-      runPipeline: (pipeline: Pipeline) => this.pipelines.run(pipeline),
-      onAnswered: () => system.replica.onAnswered(),
-      frame: this.#frame,
-    };
-    this.#lanes = new SessionLanes(host, () => environment.clock.monotonicMs());
+    const ways = new LaneWays(node, this.map, this.#routes, this.#frame);
+    this.pipelines = ways.pipelines;
+    this.#lanes = new SessionLanes(ways, () => environment.clock.monotonicMs());
   }
 
   /** Several shards have keys. */

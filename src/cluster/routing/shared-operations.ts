@@ -18,6 +18,7 @@ import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
 import type { SlotMap as SlotPlaces, TransactionCoordinator } from "../transactions/coordinator.ts";
 import { itemsOf } from "../transactions/reply-parts.ts";
+import type { Transactions } from "../transactions/transactions.ts";
 import type { UndeclaredKeys } from "../../keyspace/loans.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
 import type { WaitingOperation } from "./lane.ts";
@@ -75,7 +76,7 @@ function placesOf(map: SlotMap, shardsMeant?: readonly number[] | null): SlotPla
  * @returns Those that have not happened, and go again.
  */
 export async function runShared(
-  coordinator: TransactionCoordinator,
+  { coordinator, movePauses }: Pick<Transactions, "coordinator" | "movePauses">,
   map: SlotMap,
   route: Route,
   operations: readonly WaitingOperation[],
@@ -114,9 +115,7 @@ export async function runShared(
   const operation = { command, args, database, protocol, isGone };
   const attempt = coordinator.run(operation, places, undeclared);
   const mayUseAll = undeclared?.wantsAll === true || isOfOtherKeys(command, args);
-  const outcome = await (mayUseAll
-    ? coordinator.movePauses.during(operations[0]!, places, attempt)
-    : attempt);
+  const outcome = await (mayUseAll ? movePauses.during(operations[0]!, places, attempt) : attempt);
   if (outcome.outcome === "again") return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);

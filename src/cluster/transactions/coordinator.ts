@@ -27,13 +27,12 @@ import { EarlierLoans, type LoanNumbers } from "./earlier-loans.ts";
 import { recallReply } from "./earlier-replies.ts";
 import { KeyReads, type KeyReadsHost } from "./key-reads.ts";
 import { bulkOf, bytesOf, GONE, type LogPort } from "./log-port.ts";
-import { MovePauses } from "./move-pauses.ts";
 import type { Returns } from "./returns.ts";
 import { WATCH_VERSION_BYTES } from "../../commands/log/watch-versions.ts";
 import { argsOf } from "../../resp/argument-words.ts";
 import { tooLarge } from "./home.ts";
 
-/** Commands that look at no value, beside blind writes: those stay where they are, however large. */
+/** Commands that look at no value, as blind writes do: values stay where they are. */
 const NEED_NO_VALUES: ReadonlySet<number> = new Set([
   CommandId.dbsize,
   CommandId.keys,
@@ -81,7 +80,6 @@ export class TransactionCoordinator implements LoanNumbers {
   /** Some members are of a release whose homes lead nothing. */
   hasEarlierNodes = false;
   readonly earlier: EarlierLoans;
-  readonly movePauses: MovePauses;
   readonly #port: LogPort;
   readonly #identity: number;
   #last = 0;
@@ -95,7 +93,6 @@ export class TransactionCoordinator implements LoanNumbers {
     this.#port = port;
     this.#identity = identity;
     this.earlier = new EarlierLoans(port, returns, this);
-    this.movePauses = new MovePauses(port, host.clock);
     this.#keyReads = new KeyReads(port, host);
     this.#allKeys = new AllKeys(port, host.random);
   }

@@ -1,5 +1,6 @@
 // Transactions over shards at one node: those of its clients, those whose home it leads, and the
 // timer that ends what others have left.
+import { MovePauses } from "./move-pauses.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -27,6 +28,7 @@ const LOOK_MS = 250;
 
 export class Transactions {
   readonly coordinator: TransactionCoordinator;
+  readonly movePauses: MovePauses;
   readonly logs: ShardLogs;
   readonly #node: KvorumNode;
   readonly #returns: Returns;
@@ -55,6 +57,7 @@ export class Transactions {
     const own = identities.take("coordinator");
     this.#returns = new Returns(this.logs);
     this.coordinator = new TransactionCoordinator(this.logs, this.#returns, own, reads);
+    this.movePauses = new MovePauses(this.logs, reads.clock);
     this.#settler = new AbandonedLoans(this.#returns);
   }
 
@@ -98,7 +101,7 @@ export class Transactions {
     if (id === CommandId.askHome) {
       answer(target, sequence, await this.#answerLender(replica, home, args));
     } else if (id === CommandId.giveSlots) {
-      const wanted = this.coordinator.movePauses.allowed(readSlotsWanted(args));
+      const wanted = this.movePauses.allowed(readSlotsWanted(args));
       answer(target, sequence, await this.#node.sharding.give(replica, wanted));
     } else {
       invariant(id === CommandId.transact, "there are three requests to leaders");
@@ -134,7 +137,7 @@ export class Transactions {
     const { shards, shardSet, environment, replicas } = this.#node;
     // Also while there is one shard: a change of the plan waits for a leader here.
     this.logs.tick();
-    if (!this.coordinator.hasEarlierNodes) this.coordinator.movePauses.tick();
+    if (!this.coordinator.hasEarlierNodes) this.movePauses.tick();
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;

@@ -1,5 +1,4 @@
 // The parts of the engine and what they do together for one record: find, make, overwrite, let go.
-import { WIDE_ZERO } from "../../base/zero.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
@@ -78,7 +77,8 @@ const COLD_LEAF_BYTES_MAX = 256;
  * it.
  */
 export class Store {
-  nowMs: number = WIDE_ZERO;
+  // Begins as a double: see `WIDE_ZERO`.
+  nowMs: number = -0;
   writeIndex = 0;
   writePosition = 0;
   /** Whether fields of small hashes stand as they were put; in old log entries they do not. */

@@ -1,3 +1,4 @@
+// The cores that a process may use, by the files of control groups.
 import { expect, test } from "vitest";
 import { usableCores } from "./cores.ts";
 

@@ -194,7 +194,7 @@ export interface DivisionReport {
   readonly copies: number;
   /** Copies that shall be somewhere and have not arrived there. */
   readonly comingCopies: number;
-  /** Until all slots are where they shall be, at their pace so far; null: not known, or they are. */
+  /** Until all slots have moved, at their pace so far; null: not known, or they have. */
   readonly leftMs: number | null;
   /** Of the nodes that are up and tell it. */
   readonly capacities: readonly CapacityReport[];

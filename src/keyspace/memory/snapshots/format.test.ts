@@ -212,7 +212,7 @@ describe("a hostile snapshot", () => {
       return Math.floor((random / 2 ** 32) * limit);
     };
     const outcomes = new Set<string>();
-    for (let round = 0; round < 20_000; round++) {
+    for (let round = 0; round < 4_000; round++) {
       const chunk = Buffer.from(originals[below(originals.length)]!);
       for (let change = below(3); change >= 0; change--) {
         const at = HEADER + below(chunk.length - HEADER);

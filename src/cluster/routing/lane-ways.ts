@@ -1,0 +1,47 @@
+// The ways on which operations leave the waiting room of a node: to a shard, as a transaction, or
+// with the pipelines of others.
+import type { KvorumNode } from "../node.ts";
+import type { ShardEntrance } from "./entrance.ts";
+import type { Pipeline, WaitingOperation } from "./lane.ts";
+import { Pipelines } from "./pipelines.ts";
+import type { LaneHost } from "./session-lanes.ts";
+import type { SharedLogFrame } from "./shared-log-frame.ts";
+import { runPipeline, runShared } from "./shared-operations.ts";
+import type { Route, Routes, SlotMap } from "./slot-map.ts";
+
+export class LaneWays implements LaneHost {
+  readonly pipelines: Pipelines;
+  readonly frame: SharedLogFrame;
+  readonly #node: KvorumNode;
+  readonly #map: SlotMap;
+  readonly #routes: Routes;
+
+  constructor(node: KvorumNode, map: SlotMap, routes: Routes, frame: SharedLogFrame) {
+    this.#node = node;
+    this.#map = map;
+    this.#routes = routes;
+    this.frame = frame;
+    this.pipelines = new Pipelines({
+      now: () => node.environment.clock.monotonicMs(),
+      logs: () => node.transactions.logs,
+      transact: (operations) => runPipeline(node.transactions.coordinator, map, operations),
+    });
+  }
+
+  readonly route = (bytes: Uint8Array): Route => this.#routes.ofEncoded(bytes, this.#node.system);
+
+  readonly only = (): ShardEntrance | null => this.#map.only;
+
+  runShared(operations: readonly WaitingOperation[]): Promise<readonly WaitingOperation[]> {
+    const route = this.route(operations[0]!.bytes);
+    return runShared(this.#node.transactions, this.#map, route, operations);
+  }
+
+  runPipeline(pipeline: Pipeline): Promise<readonly WaitingOperation[]> {
+    return this.pipelines.run(pipeline);
+  }
+
+  onAnswered(): void {
+    this.#node.system.replica.onAnswered();
+  }
+}
