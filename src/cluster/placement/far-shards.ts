@@ -152,8 +152,10 @@ export class FarShards {
     const { planned, plan } = shardSet;
     for (const id of planned.keys()) if (!shards.has(id)) this.#farOf(id);
     for (const id of this.byId.keys()) if (!planned.has(id)) this.forget(id);
-    for (const id of this.#heard.keys()) {
+    for (const [id, news] of this.#heard) {
       if (id <= plan.lastId && !planned.has(id)) this.#heard.delete(id);
+      // They have come before the plan that names their shard.
+      else if (this.byId.get(id)?.news === null) this.#hear(id, news);
     }
     this.#node.onNews();
   }
