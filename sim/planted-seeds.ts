@@ -56,7 +56,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   jointChangeSkipped: { seed: 2, commands: 600, fault: "split growth", rule: LEASE },
   retriesLostInSnapshot: { seed: 15, commands: 600, load: "counter", rule: STATES },
   readBeforeNoop: {
-    seed: 69,
+    seed: 112,
     commands: 600,
     fault: "slow succession",
     rule: "expiring strings are linearizable",
