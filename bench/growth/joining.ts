@@ -1,8 +1,7 @@
 // Three nodes with data get three more, and nobody gives a command: how long until all is even,
 // what clients notice meanwhile, and whether nodes that fill hand over in time.
-import { preload } from "../load/fill.ts";
-import { keyOf, valueOf } from "../load/keys.ts";
-import { RespError } from "../load/resp-client.ts";
+import { preload, sendCommands, tallyCommands } from "../load/fill.ts";
+import { keyOf, respCommand, valueOf } from "../load/keys.ts";
 import { type Children, pause } from "../servers/children.ts";
 import { ask, infoFields, withClient } from "../servers/resp-control.ts";
 import { Cluster } from "./cluster.ts";
@@ -16,7 +15,7 @@ const LIMIT_BYTES = 500 * 2 ** 20;
 const FULL_PART = 0.8;
 const MORE_WRITES = 1_000_000;
 const MORE_VALUE_BYTES = 64;
-const MORE_AT_ONCE = 100;
+const FILLED_AT_ONCE = 4_000;
 
 /** Sends commands one after the other until it is told to end; returns the longest time of one. */
 function longestMs(
@@ -78,32 +77,27 @@ export async function measureJoining(children: Children, gigabytes: number): Pro
   ];
 }
 
-/** The writes are of new keys, as quick as one connection can, and begin as the nodes start. */
+/** The writes are of new keys, at full speed, and begin as the new nodes start. */
 export async function measureFilling(children: Children): Promise<string[]> {
   const cluster = await Cluster.form(children, ["--maxmemory", `${LIMIT_BYTES}`]);
   const { port } = (await cluster.leaders())[0]!;
   const usedPart = async (): Promise<number> =>
-    Number((await infoFields(port, "memory")).get("used_memory")) / LIMIT_BYTES;
-  let [next, refused] = [0, 0];
-  const sinceMs = await withClient(port, async (client) => {
-    const write = async (valueBytes: number): Promise<void> => {
-      const value = valueOf(valueBytes, next);
-      const sent = Array.from({ length: MORE_AT_ONCE }, () =>
-        client.send("SET", keyOf(next++), value),
-      );
-      refused += (await Promise.all(sent)).filter((reply) => reply instanceof RespError).length;
-    };
-    while ((await usedPart()) < FULL_PART) {
-      for (let turn = 0; turn < 20; turn++) await write(STORED_VALUE_BYTES);
-    }
-    await cluster.grow(NODES);
-    const startMs = performance.now();
-    for (let done = 0; done < MORE_WRITES; done += MORE_AT_ONCE) await write(MORE_VALUE_BYTES);
-    return startMs;
-  });
+    Number((await infoFields(port, "memory")).get("used_memory_dataset")) / LIMIT_BYTES;
+  let next = 0;
+  function* writes(count: number, valueBytes: number): Generator<string> {
+    const value = valueOf(valueBytes, 0);
+    for (let done = 0; done < count; done++) yield respCommand("SET", keyOf(next++), value);
+  }
+  while ((await usedPart()) < FULL_PART) {
+    await sendCommands(port, writes(FILLED_AT_ONCE, STORED_VALUE_BYTES));
+  }
+  await cluster.grow(NODES);
+  const sinceMs = performance.now();
+  const { errors, firstError } = await tallyCommands(port, writes(MORE_WRITES, MORE_VALUE_BYTES));
   const seconds = (performance.now() - sinceMs) / 1000;
-  const missing = next - refused - Number(await ask(port, "DBSIZE"));
+  const missing = next - errors - Number(await ask(port, "DBSIZE"));
   await cluster.stop();
   const what = `${MORE_WRITES} writes in ${seconds.toFixed(0)} s`;
-  return [`nodes at 80 % get three more, and ${what}: ${refused} refused, ${missing} evicted`];
+  const result = `${errors} refused, ${missing} evicted ${firstError}`;
+  return [`nodes at 80 % get three more, and ${what}: ${result.trimEnd()}`];
 }

@@ -39,12 +39,22 @@ export async function sendCommands(
   commands: Generator<string>,
   integerMin = 0,
 ): Promise<void> {
+  const tally = await tallyCommands(port, commands, integerMin);
+  if (tally.errors > 0) throw new Error(`${tally.errors} wrong replies: ${tally.firstError}`);
+}
+
+/** The same, where error replies are counted. */
+export async function tallyCommands(
+  port: number,
+  commands: Generator<string>,
+  integerMin = 0,
+): Promise<Tally> {
   const tally: Tally = { errors: 0, firstError: "" };
   const scanners = Array.from({ length: CONNECTIONS }, () => {
     return new ReplyScanner(tally, { bulkBytes: -1, integerMin });
   });
   await Promise.all(scanners.map((scanner) => sendLane(port, commands, scanner)));
-  if (tally.errors > 0) throw new Error(`${tally.errors} wrong replies: ${tally.firstError}`);
+  return tally;
 }
 
 /** Sets keys number 0 to `keys` - 1 to values of one length. */

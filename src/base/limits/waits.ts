@@ -13,6 +13,7 @@ export type WaitLimit =
   | "homeSendsMs"
   | "stepsHoldMsMax"
   | "brakeMsMax"
+  | "roomAwaitMsMax"
   | "endedLoansMax"
   | "keptChangesBytesMax"
   | "otherShardAheadMsMax"
@@ -93,6 +94,14 @@ export const waits: Record<WaitLimit, Limit> = {
     unit: "ms",
     protects: "a write that is held up, since files of values are written anew too slowly",
     beyond: "it goes on, and the files take more than twice the data",
+  },
+  roomAwaitMsMax: {
+    value: 60_000,
+    unit: "ms",
+    protects:
+      "writers at nearly full nodes, who are slowed down for a new machine, if no slot moves",
+    beyond: "they go on at full speed, and are refused at `maxmemory`",
+    drawn: [2_000, 10_000],
   },
   endedLoansMax: {
     value: 64,

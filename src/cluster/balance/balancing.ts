@@ -11,6 +11,7 @@ import { countHosts } from "../placement/sites.ts";
 import { encodePlan, plannedOwners, type ShardPlan } from "../sharding/shard-plan.ts";
 import { type Advice, adviceFor } from "./balancer.ts";
 import { MoveProgress } from "./move-progress.ts";
+import { RoomBrake } from "./room-brake.ts";
 import {
   adviceBySize,
   FILLING_PART,
@@ -65,6 +66,7 @@ export class Balancing {
   patience = 1;
   readonly progress: MoveProgress = new MoveProgress();
   readonly #node: KvorumNode;
+  readonly #brake: RoomBrake;
   #lookedMs = 0;
   #notedMs = 0;
   #kind: Advice["kind"] | null = null;
@@ -78,6 +80,7 @@ export class Balancing {
 
   constructor(node: KvorumNode) {
     this.#node = node;
+    this.#brake = new RoomBrake(node);
   }
 
   /** What it would do now; a text when that is nothing: why. */
@@ -138,6 +141,7 @@ export class Balancing {
       this.progress.note(nowMs, this.#slotsLeft());
       if (this.progress.slotsLeft === 0) this.#reached = shardSet.plan;
     }
+    this.#brake.tick(this.progress.slotsLeft, this.mode === "on" && this.#node.sharding.mayShare);
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
