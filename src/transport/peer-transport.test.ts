@@ -94,13 +94,13 @@ describe.each<{ network: string; make: () => Harness }>([
       maxMemoryBytes: 0,
       isLogFull: false,
       usage: undefined,
-      capacity: undefined,
       isBusy: true,
       isDiskFull: false,
       statelessShards: [],
+      isOnDisk: false,
+      capacity: undefined,
       newsAsTold: [],
       lacksNews: false,
-      isOnDisk: false,
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },

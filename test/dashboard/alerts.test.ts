@@ -30,7 +30,7 @@ function node(id: number, facts: Partial<NodeReport> = {}): NodeReport {
 
 function stateOf(...nodes: NodeReport[]): StateReport {
   const leader = nodes.find(({ leads }) => leads.length > 0)?.id ?? null;
-  const shard = { id: "shard", leader, nodes: nodes.map(({ id }) => id) };
+  const shard = { id: "shard", leader, slots: [[0, 16_383]], nodes: nodes.map(({ id }) => id) };
   return {
     cluster: { id: "c", self: 1, version: "1", nodes, shards: [shard] },
     writeRefusal: null,
