@@ -24,7 +24,7 @@ export class LaneWays implements LaneHost {
     this.pipelines = new Pipelines({
       now: () => node.environment.clock.monotonicMs(),
       logs: () => node.transactions.logs,
-      transact: (operations) => runPipeline(node.transactions.coordinator, map, operations),
+      transact: (operations) => runPipeline(node.transactions, map, operations),
     });
   }
 

@@ -16,7 +16,7 @@ import { readUndeclared } from "../../commands/log/loan-format.ts";
 import { REPLY_FORGOTTEN } from "../../replica/apply/session-table.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/argument-words.ts";
-import type { SlotMap as SlotPlaces, TransactionCoordinator } from "../transactions/coordinator.ts";
+import type { SharedOutcome, SlotMap as SlotPlaces } from "../transactions/coordinator.ts";
 import { itemsOf } from "../transactions/reply-parts.ts";
 import type { Transactions } from "../transactions/transactions.ts";
 import type { UndeclaredKeys } from "../../keyspace/loans.ts";
@@ -27,19 +27,31 @@ import { gaveUp } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";
 import { plantedBugs } from "../../base/planted-bugs.ts";
 
+type Steps = Pick<Transactions, "coordinator" | "movePauses">;
+
+/** Of a pipeline that meets slots on the move: one by one its commands take far longer. */
+const PIPELINE_TRIES = 6;
+
 /** Unless all are answered none has happened. */
 export type PipelineOutcome = "answered" | "notDone" | "tooLarge";
 
 /** Runs some as one transaction and answers each. */
 export async function runPipeline(
-  coordinator: TransactionCoordinator,
+  { coordinator, movePauses }: Steps,
   map: SlotMap,
   operations: readonly WaitingOperation[],
 ): Promise<PipelineOutcome> {
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
   const operation = { command: execCommand, args, database: 0, protocol };
-  const outcome = await coordinator.run(operation, placesOf(map));
+  const attempt = (): Promise<SharedOutcome> => {
+    const places = placesOf(map);
+    return movePauses.during(operation, places, coordinator.run(operation, places));
+  };
+  let outcome = await attempt();
+  for (let tries = 1; outcome.outcome === "again" && tries < PIPELINE_TRIES; tries++) {
+    outcome = await attempt();
+  }
   if (outcome.outcome === "again") return "notDone";
   if (outcome.outcome === "notDone") return outcome.isTooLarge === true ? "tooLarge" : "notDone";
   if (outcome.outcome !== "done") {
@@ -76,7 +88,7 @@ function placesOf(map: SlotMap, shardsMeant?: readonly number[] | null): SlotPla
  * @returns Those that have not happened, and go again.
  */
 export async function runShared(
-  { coordinator, movePauses }: Pick<Transactions, "coordinator" | "movePauses">,
+  { coordinator, movePauses }: Steps,
   map: SlotMap,
   route: Route,
   operations: readonly WaitingOperation[],

@@ -1,5 +1,6 @@
 // Commands on all keys are answered while many groups of slots move, and these get there.
 import { afterEach, expect, test } from "vitest";
+import { failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { spreadPlan } from "../sharding/shard-plan.ts";
@@ -10,7 +11,10 @@ const KEYS = 200;
 /** Of simulated time: a pause that somebody else has had, as long for moves, and one's own. */
 const ANSWER_MS_MAX = 1_500;
 
-afterEach(() => changeLimits({}));
+afterEach(() => {
+  failpoints.reached = null;
+  changeLimits({});
+});
 
 async function spread(cluster: SimCluster, count: number): Promise<() => boolean> {
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
@@ -73,4 +77,19 @@ test("slots get there although clients of all nodes count keys without a break",
   await cluster.world.settle(Promise.all(MACHINES.map(count)), 60_000);
   expect([...replies]).toEqual([`:${KEYS}\r\n`]);
   expect(longestMs).toBeLessThan(ANSWER_MS_MAX);
+});
+
+test("pipelines of writes stay whole meanwhile", async () => {
+  const { cluster, isEven } = await moving();
+  let apart = 0;
+  failpoints.reached = (name) => void (apart += Number(name === "lanes.burst.apart"));
+  const client = cluster.client(2);
+  let rounds = 0;
+  for (; !isEven(); rounds++) {
+    const sent = Array.from({ length: 50 }, (_, at) => client.run("incr", `k${at}`));
+    const replies = await cluster.world.settle(Promise.all(sent));
+    expect(new Set(replies)).toEqual(new Set([`:${rounds + 2}\r\n`]));
+  }
+  expect(rounds).toBeGreaterThan(5);
+  expect(apart).toBeLessThan(rounds / 10);
 });

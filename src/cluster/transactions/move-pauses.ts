@@ -1,5 +1,5 @@
-// Moves of slots pause for operations on all keys: these begin anew whenever slots have left a
-// shard, and groups follow each other without a gap. Nothing but time depends on it.
+// Moves of slots pause for operations on all keys, and for pipelines: these begin anew when slots
+// have left a shard, and groups follow each other without a gap. Nothing but time depends on it.
 import { limits } from "../../base/limits/limits.ts";
 import {
   giveArguments,
