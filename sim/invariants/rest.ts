@@ -3,6 +3,7 @@
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { votersWanted } from "../../src/cluster/membership/membership-rules.ts";
 import { USUAL_WEIGHT } from "../../src/cluster/placement/place-copies.ts";
+import { isWork } from "../../src/cluster/placement/leader-spread.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import {
   encodePlan,
@@ -165,7 +166,7 @@ export function unevenLeaders(
   ids: readonly number[],
 ): string | null {
   const counts = new Map(ids.map((id) => [id, 0]));
-  for (const { replica } of led.values()) {
+  for (const { replica } of [...led.values()].filter(isWork)) {
     counts.set(replica.raft.id, counts.get(replica.raft.id)! + 1);
   }
   for (const { id, replica } of led.values()) {

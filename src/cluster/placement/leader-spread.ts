@@ -54,6 +54,12 @@ export function chooseHandOver<S>(
   return best;
 }
 
+/** The first shard without slots is none: else its leader would be the one node without keys. */
+export function isWork({ id, replica }: Shard): boolean {
+  const isEmpty = id === FIRST_SHARD && replica.applier.keyspace.ownership.count === 0;
+  return !isEmpty || replica.raft.leader === 0;
+}
+
 export class LeaderSpread {
   readonly #node: KvorumNode;
   #lookedMs = Number.NEGATIVE_INFINITY;
@@ -108,7 +114,9 @@ export class LeaderSpread {
   /** Counts anew when any leader may be another one. */
   #count(nowMs: number): void {
     const { shards, farShards } = this.#node;
-    const here = [...shards.values()].filter(({ id }) => !farShards.byId.has(id));
+    const here = [...shards.values()].filter(
+      (shard) => !farShards.byId.has(shard.id) && isWork(shard),
+    );
     const leaders = here.map(({ replica }) => replica.raft.leader);
     const text = `${farShards.changes} ${leaders.join(" ")}`;
     if (text === this.#leaders) return;
