@@ -1,8 +1,10 @@
 // Commands on all keys are answered while many groups of slots move, and these get there.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { giveArguments, giveSlotsCommand } from "../../commands/log/leader-requests.ts";
+import { ledLoan } from "../../commands/log/loan-format.ts";
 import { spreadPlan } from "../sharding/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
@@ -92,4 +94,18 @@ test("pipelines of writes stay whole meanwhile", async () => {
   }
   expect(rounds).toBeGreaterThan(5);
   expect(apart).toBeLessThan(rounds / 10);
+});
+
+test("who asks for a pause does not wait behind those who take slots", async () => {
+  const { cluster } = await moving();
+  for (const number of MACHINES) {
+    const { sharding } = cluster.machine(number).node!.node;
+    vi.spyOn(sharding, "give").mockReturnValue(new Promise(() => {}));
+  }
+  const args = giveArguments({ loan: ledLoan(0, 1, 0), version: 0, slots: [] });
+  let isAnswered = false;
+  const { logs } = cluster.machine(2).node!.node.transactions;
+  void logs.run(1, giveSlotsCommand, args).then(() => (isAnswered = true));
+  await cluster.world.advance(100);
+  expect(isAnswered).toBe(true);
 });

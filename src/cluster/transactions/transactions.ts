@@ -101,8 +101,11 @@ export class Transactions {
     if (id === CommandId.askHome) {
       answer(target, sequence, await this.#answerLender(replica, home, args));
     } else if (id === CommandId.giveSlots) {
-      const wanted = this.movePauses.allowed(readSlotsWanted(args));
-      answer(target, sequence, await this.#node.sharding.give(replica, wanted));
+      const wanted = readSlotsWanted(args);
+      const allowed = this.movePauses.allowed(wanted);
+      // Not in line with those who take slots: the pause would be over before it is asked for anew.
+      if (wanted.slots.length === 0) answer(target, sequence, new Uint8Array(0));
+      else answer(target, sequence, await this.#node.sharding.give(replica, allowed));
     } else {
       invariant(id === CommandId.transact, "there are three requests to leaders");
       const decided = await home.transact(readTransaction(args));
