@@ -11,17 +11,22 @@ import type { Clock } from "../../platform/clock.ts";
 import type { SlotMap } from "./coordinator.ts";
 import type { LogPort } from "./log-port.ts";
 
-/** Who asks for no slots asks for a pause. Leaders that know of none answer that none can go. */
+/**
+ * Who asks for no slots asks for a pause, of as many milliseconds as the version says. Leaders that
+ * know of none answer that none can go.
+ */
 const NO_SLOTS: SlotsWanted = { loan: ledLoan(0, 1, 0), version: 0, slots: [] };
 /** Behind a pause slots move for twice as long, and at most for so many times `movePauseMs`. */
 const MOVING_PAUSES_MAX = 5;
+/** On busy machines a short pause is over before it is asked for anew: so many times as long. */
+const LONG_PAUSES_MAX = 15;
 
 /** Of one node: it asks for pauses, and grants them as a leader. */
 export class MovePauses {
   readonly #port: LogPort;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** By operation: the version of the map when it was first tried. */
-  readonly #versions = new WeakMap<object, number>();
+  /** By operation: when it was first tried, and the version of the map then. */
+  readonly #firsts = new WeakMap<object, { readonly atMs: number; readonly version: number }>();
   readonly #open = new Map<object, SlotMap>();
   /** Shards that have not answered yet. */
   readonly #asked = new Set<number>();
@@ -35,7 +40,9 @@ export class MovePauses {
 
   /** One attempt of an operation on all keys. @param operation The same in all its attempts. */
   async during<T>(operation: object, map: SlotMap, attempt: Promise<T>): Promise<T> {
-    if (!this.#versions.has(operation)) this.#versions.set(operation, map.version);
+    if (!this.#firsts.has(operation)) {
+      this.#firsts.set(operation, { atMs: this.#clock.monotonicMs(), version: map.version });
+    }
     this.#open.set(operation, map);
     try {
       return await attempt;
@@ -47,34 +54,36 @@ export class MovePauses {
   /** With the node's tick: asks all shards for a pause while a move has met an open operation. */
   tick(): void {
     for (const [operation, map] of this.#open) {
-      if (map.version === this.#versions.get(operation)) continue;
-      for (const shard of map.shards) this.#ask(shard);
+      const { atMs, version } = this.#firsts.get(operation)!;
+      if (map.version === version) continue;
+      const wantedMs = Math.floor((this.#clock.monotonicMs() - atMs) / 2);
+      for (const shard of map.shards) this.#ask(shard, wantedMs);
     }
   }
 
-  #ask(shard: number): void {
+  #ask(shard: number, wantedMs: number): void {
     if (this.#asked.has(shard)) return;
     this.#asked.add(shard);
     // Whatever the answer: while the operation waits, the next tick asks again.
-    const answer = this.#port.run(shard, giveSlotsCommand, giveArguments(NO_SLOTS));
+    const args = giveArguments({ ...NO_SLOTS, version: wantedMs });
+    const answer = this.#port.run(shard, giveSlotsCommand, args);
     void answer.then(() => this.#asked.delete(shard));
   }
 
   /** What a leader here may give of what it is asked for: in a pause no more slots. */
   allowed(wanted: SlotsWanted): SlotsWanted {
     const nowMs = this.#clock.monotonicMs();
-    if (wanted.slots.length === 0) this.#grant(nowMs);
+    if (wanted.slots.length === 0) this.#grant(nowMs, wanted.version);
     return nowMs < this.#pause.untilMs ? { ...wanted, slots: [] } : wanted;
   }
 
   /** Those who pause go on with it until the others have had their time, and pause too. */
-  #grant(nowMs: number): void {
+  #grant(nowMs: number, wantedMs: number): void {
     const { sinceMs, untilMs } = this.#pause;
     const { movePauseMs } = limits;
     const movingMs = Math.min(2 * (untilMs - sinceMs), MOVING_PAUSES_MAX * movePauseMs);
-    if (nowMs < untilMs) this.#pause.untilMs = nowMs + movePauseMs;
-    else if (nowMs >= untilMs + movingMs) {
-      this.#pause = { sinceMs: nowMs, untilMs: nowMs + movePauseMs };
-    }
+    const endMs = nowMs + Math.max(movePauseMs, Math.min(wantedMs, LONG_PAUSES_MAX * movePauseMs));
+    if (nowMs < untilMs) this.#pause.untilMs = Math.max(untilMs, endMs);
+    else if (nowMs >= untilMs + movingMs) this.#pause = { sinceMs: nowMs, untilMs: endMs };
   }
 }
