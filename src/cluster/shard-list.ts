@@ -18,6 +18,20 @@ export interface BornShard {
    * stays until a new copy, if there is one, has caught up.
    */
   readonly wasDropped?: boolean;
+  /** Where the log of that copy ended; absent: not known. */
+  readonly droppedIndex?: number;
+}
+
+/** The note of a copy that is about to be dropped with a log that ends there. */
+export function dropped(note: BornShard, lastIndex: number): BornShard {
+  if (note.wasDropped === true && note.droppedIndex === undefined) return note;
+  return { ...note, wasDropped: true, droppedIndex: Math.max(note.droppedIndex ?? 0, lastIndex) };
+}
+
+/** Apart from the other checksum, which earlier releases make of the fields that they know. */
+function indexChecksumOf(shards: readonly BornShard[]): number | undefined {
+  const indexes = shards.map(({ droppedIndex }) => droppedIndex);
+  return indexes.some((index) => index !== undefined) ? crc32OfText(indexes.join()) : undefined;
 }
 
 /** The list as text, the same for equal lists. */
@@ -42,9 +56,12 @@ export async function loadShards(disk: Disk, directory: string): Promise<readonl
     const file = JSON.parse(Buffer.from(bytes).toString("utf8")) as {
       format: number;
       checksum: number;
+      indexChecksum?: number;
       shards: readonly BornShard[];
     };
-    const isWhole = file.checksum === crc32OfText(encodeShards(file.shards));
+    const isWhole =
+      file.checksum === crc32OfText(encodeShards(file.shards)) &&
+      file.indexChecksum === indexChecksumOf(file.shards);
     if (file.format === FORMAT && isWhole) return file.shards;
   } catch (error) {
     throw corrupt(path, error);
@@ -65,8 +82,11 @@ export async function saveShards(
   directory: string,
   shards: readonly BornShard[],
 ): Promise<void> {
-  const text = encodeShards(shards);
-  const file = { format: FORMAT, checksum: crc32OfText(text), shards: JSON.parse(text) as unknown };
+  const checksum = crc32OfText(encodeShards(shards));
+  const noted = shards.map(({ id, voters, wasDropped, droppedIndex }) => {
+    return wasDropped === true ? { id, voters, wasDropped, droppedIndex } : { id, voters };
+  });
+  const file = { format: FORMAT, checksum, indexChecksum: indexChecksumOf(noted), shards: noted };
   const bytes = Buffer.from(`${JSON.stringify(file, null, 2)}\n`);
   await replaceFile(disk, directory, SHARDS_FILE, bytes);
 }

@@ -14,7 +14,7 @@ import { LogKeeper } from "./log-keeper.ts";
 import { Capacity } from "./room/capacity.ts";
 import { DiskRoom } from "./room/disk-room.ts";
 import { Shard } from "./shard.ts";
-import { bornAs, type BornShard, loadShards, saveShards } from "./shard-list.ts";
+import { bornAs, dropped, type BornShard, loadShards, saveShards } from "./shard-list.ts";
 import {
   decodePlan,
   isPlannedAt,
@@ -252,15 +252,15 @@ export class ShardSet {
     const noted = await loadShards(environment.disk, options.directory);
     const notes = new Map(noted.map((shard) => [shard.id, shard]));
     for (const { id, voters } of born) {
-      const wasDropped = notes.get(id)?.wasDropped === true;
-      notes.set(id, wasDropped ? { id, voters, wasDropped } : { id, voters });
+      notes.set(id, { ...notes.get(id), id, voters });
     }
     // Before anything is lost: a crash in between costs some doubt, at worst.
-    for (const { id } of left) notes.set(id, { ...notes.get(id)!, wasDropped: true });
+    for (const { id, replica } of left)
+      notes.set(id, dropped(notes.get(id)!, replica.raft.lastIndex));
     for (const id of whole) notes.set(id, { id, voters: notes.get(id)!.voters });
     // After a start the log tells old plans first, which may make them once more, for a moment.
     // Their notes stay for good: a start that finds one of them in the log needs its note.
-    for (const id of gone) notes.set(id, { ...notes.get(id)!, wasDropped: true });
+    for (const id of gone) notes.set(id, { id, voters: notes.get(id)!.voters, wasDropped: true });
     await saveShards(environment.disk, options.directory, [...notes.values()]);
     for (const id of gone) {
       await this.#drop(id);

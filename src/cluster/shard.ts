@@ -70,7 +70,7 @@ export class Shard implements ShardEntrance {
   /** Reads the snapshot that the log begins behind, and makes a replica that goes on from there. */
   static async restore(
     node: KvorumNode,
-    { id, voters, wasDropped }: BornShard,
+    { id, voters, wasDropped, droppedIndex = Infinity }: BornShard,
     recovered: RecoveredShard,
     store: SnapshotStore,
   ): Promise<Shard> {
@@ -98,7 +98,7 @@ export class Shard implements ShardEntrance {
     };
     const shard = new Shard(node, id, { applier, initial, store, file, values });
     // What an earlier copy at this node acknowledged is lost: its vote may not count again.
-    if (wasDropped === true) shard.replica.raft.distrust();
+    if (wasDropped === true) shard.replica.raft.distrust(droppedIndex);
     return shard;
   }
 

@@ -151,7 +151,7 @@ function mayGrant(raft: RaftState, message: Message, pre: boolean): boolean {
     raft.vote === message.from ||
     (raft.vote === 0 && raft.leader === 0) ||
     (pre && message.term > raft.term);
-  return free && raft.log.isUpToDate(message.logTerm, message.index);
+  return free && !raft.abstains && raft.log.isUpToDate(message.logTerm, message.index);
 }
 
 function grant(raft: RaftState, message: Message, pre: boolean): void {

@@ -356,8 +356,12 @@ export class Raft {
    * syncing, machine crash). Its vote then counts only in an election in which all voters vote
    * alike, and its leader forgets what it was told by an earlier life. Ends by itself (`trusted`)
    * once the node leads, or durably has all that a leader who knows of this had committed.
+   *
+   * @param formerLastIndex Of a log that it has thrown away. With less it neither votes nor stands:
+   *   it takes old members for the present ones, and all of those may have done the same.
    */
-  distrust(): void {
+  distrust(formerLastIndex: Index = 0): void {
+    this.#state.formerLastIndex = formerLastIndex;
     // Unlike in earlier lives, whose answers may still be remembered.
     this.#state.doubt = this.#state.random() + 1;
     this.#state.trustedFrom = Number.POSITIVE_INFINITY;

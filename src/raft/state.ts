@@ -85,6 +85,8 @@ export class RaftState {
   heartbeatElapsed = 0;
   electionTimeout = 0;
   votes: Map<NodeId, Vote> = new Map();
+  /** Of a log that this node has thrown away; 0: there was none. */
+  formerLastIndex: Index = 0;
   /** The last time this node asked around, no majority answered. */
   asksAgain = false;
   /** Why to stand, in this term, once a committed change of members is applied. */
@@ -212,8 +214,14 @@ export class RaftState {
     return this.confIndexes.length > 0 && this.confIndexes[0]! <= this.commit;
   }
 
+  /** See `Raft.distrust`. */
+  get abstains(): boolean {
+    return this.doubt !== 0 && this.log.lastIndex < this.formerLastIndex;
+  }
+
   /** Whether this node may stand for election. */
   get promotable(): boolean {
+    if (this.abstains) return false;
     return this.installing === 0 && !this.isStateLost && this.members.votes(this.id);
   }
 

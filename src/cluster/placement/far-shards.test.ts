@@ -164,6 +164,27 @@ test("copies move under load; a copy that comes back begins empty and loses noth
   );
 });
 
+test("a shard that comes back to all its first voters is not born a second time", async () => {
+  const cluster = await divided(25);
+  const first = cluster.machine(1).node!.node.shardSet.planned.get(2)!.voters;
+  const far = MACHINES.find((machine) => !first.includes(nodeOf(cluster, machine)))!;
+  const others = MACHINES.filter((machine) => machine !== far);
+  for (let key = 0; key < 20; key++) await cluster.run(1, "set", `key${key}`, "1");
+  await place(cluster, { 2: [nodeOf(cluster, far)], 3: [1, 2, 3] });
+  cluster.kill(far);
+  await change(cluster, (plan) => placedAt(plan, { 2: first }));
+  await cluster.world.advance(5_000);
+  for (const machine of others) {
+    expect(cluster.machine(machine).node!.node.shards.get(2)!.replica.raft.term).toBe(0);
+  }
+  cluster.boot(far, { join: [1] });
+  await cluster.until("it is back", () => cluster.machine(far).node !== null);
+  await cluster.until("the copies are back", () => !copiesAt(cluster, far).includes(2));
+  for (let key = 0; key < 20; key++) {
+    expect(await cluster.run(1, "get", `key${key}`)).toBe("$1\r\n1\r\n");
+  }
+});
+
 test("a leader's end is heard of where there is no copy", async () => {
   const cluster = await divided(23);
   await place(cluster, { 2: [1, 2, 3], 3: [1, 2, 3] });
