@@ -19,7 +19,7 @@ export interface BornShard {
    */
   readonly wasDropped?: boolean;
   /** Where the log of that copy ended; absent: not known. */
-  readonly droppedIndex?: number;
+  readonly droppedIndex?: number | undefined;
 }
 
 /** The note of a copy that is about to be dropped with a log that ends there. */
