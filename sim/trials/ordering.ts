@@ -40,10 +40,10 @@ export async function orderedReads(scene: Scene): Promise<void> {
   fleet.world.fabric.delayMs = DELAY_MS;
   const looks: Look[] = [];
   const clients: LoadClient[] = [];
-  let isWanted = true;
+  const load = { isWanted: true };
   const repeat = async (client: LoadClient, step: () => Promise<boolean>): Promise<void> => {
     clients.push(client);
-    while (isWanted) {
+    while (load.isWanted) {
       if ((await client.ready()) && !(await step())) return;
       await client.sleep(client.random.fraction() * THINK_MS_MAX);
     }
@@ -60,7 +60,7 @@ export async function orderedReads(scene: Scene): Promise<void> {
     if (phase > 0) handOver(scene);
     await scene.pass(PHASE_MS);
   }
-  isWanted = false;
+  load.isWanted = false;
   await scene.within(Promise.all([...writers, ...readers]), LAST_ANSWER_MS);
   for (const client of clients) client.leave();
   fleet.world.fabric.delayMs = run.stage.pace.delayMs;
@@ -82,7 +82,9 @@ function handOver(scene: Scene): void {
 /** One round; false: nobody knows what the keys hold from now on. */
 async function write(client: LoadClient, chain: Chain): Promise<boolean> {
   const pairs = chain.keys.map((key) => [key, `${chain.rounds + 1}`]);
-  const sets = chain.isAtomic ? [["MSET", ...pairs.flat()]] : pairs.map((pair) => ["SET", ...pair]);
+  const sets = chain.isAtomic
+    ? [["MSET", ...pairs.flat()]]
+    : pairs.map((pair) => ["SET"].concat(pair));
   if (!allDone(await client.ask(...sets))) return false;
   chain.rounds++;
   return true;

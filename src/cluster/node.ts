@@ -403,7 +403,7 @@ export class KvorumNode {
     const transport = this.#transport;
     if (transport === null) return;
     const followers = new Set(
-      this.#led().flatMap(({ replica }) => [...membersOf(replica.raft.conf)]),
+      this.#led().flatMap(({ replica }) => Array.from(membersOf(replica.raft.conf))),
     );
     for (const id of this.members()) {
       if (id === this.identity.nodeId) continue;

@@ -20,5 +20,5 @@ async function answer(name, options, callback) {
 }
 
 dns.promises.lookup = find;
-dns.lookup = (name, options, callback = options) => void answer(name, options, callback);
+dns.lookup = (name, options, ...rest) => void answer(name, options, rest[0] ?? options);
 syncBuiltinESMExports();

@@ -105,7 +105,7 @@ test("a write that looks at the old value gets it", async () => {
   const cluster = await divided();
   const keys = keysOf(cluster, 0);
   await cluster.run(2, "set", keys[4]!, "old");
-  const lines = keys.map((key, at) => ["set", key, "new", ...(at === 4 ? ["get"] : [])]);
+  const lines = keys.map((key, at) => ["set", key, "new"].concat(at === 4 ? ["get"] : []));
   expect((await send(cluster, lines))[0]![4]).toBe(bulk("old"));
 });
 

@@ -59,8 +59,8 @@ test("commands on all keys do not wait until all slots have moved", async () => 
     await cluster.until("slots move", () => map.version > version + 4);
     const sinceMs = cluster.world.nowMs;
     expect(await cluster.run(2, ...command.split(" "))).toMatch(new RegExp(reply));
-    expect(cluster.world.nowMs - sinceMs, command).toBeLessThan(ANSWER_MS_MAX);
-    expect(isEven(), command).toBe(false);
+    expect(cluster.world.nowMs - sinceMs).toBeLessThan(ANSWER_MS_MAX);
+    expect(isEven()).toBe(false);
   }
 });
 

@@ -109,7 +109,8 @@ function check(context: CommandContext, args: Args, reply: Reply): void {
   const holds = Buffer.alloc(args.count - FIRST_STEP, 1);
   // Locks and moves are writes as well.
   const isUnwritten = keyspace.writeVersion === version && keyspace.writePosition === position;
-  for (let index = FIRST_STEP; index < args.count && (holdsExpiries || !isUnwritten); index++) {
+  const end = isUnwritten && !holdsExpiries ? FIRST_STEP : args.count;
+  for (let index = FIRST_STEP; index < end; index++) {
     const names = openKeys(context, enterStep(context, args, index));
     const isSame = names !== null && loans.areSame(names, version, position);
     if (!isSame || (holdsExpiries && loans.dueAt(names) <= nowMs)) holds[index - FIRST_STEP] = 0;
