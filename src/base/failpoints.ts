@@ -177,6 +177,7 @@ export const FAILPOINTS = [
   "forward.answer.taken",
   "forward.answer.gathered",
   "forward.answer.moved",
+  "forward.renewed",
   "lanes.burst.apart",
   "lanes.burst.joined",
   "lanes.burst.changed",

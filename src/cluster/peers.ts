@@ -23,8 +23,10 @@ import { ColdForwards } from "./values/cold-forwards.ts";
 const PARTS_VERSION = 7;
 /** From this one on, a refusal is told apart from a reply. */
 const OUTCOMES_VERSION = 8;
-/** Bit of a forward's `hops` that marks a read. */
+/** Bits of a forward's `hops`. Earlier releases set and look at the first alone. */
 const FORWARD_READ = 0x100;
+const MAY_BE_RENEWED = 0x200;
+const TAKES_UNDECLARED = 0x400;
 const NO_BYTES = new Uint8Array(0);
 const OUTCOMES = {
   done: ForwardOutcome.done,
@@ -86,7 +88,10 @@ export class Peers {
       acknowledged: operation.acknowledged,
       protocol: operation.protocol,
       database: 0,
-      hops: operation.isWrite ? 0 : FORWARD_READ,
+      hops:
+        MAY_BE_RENEWED |
+        (operation.isWrite ? 0 : FORWARD_READ) |
+        (operation.takesUndeclared ? TAKES_UNDECLARED : 0),
       epoch: operation.epoch,
       term,
       orderMs: this.#node.replicas.order.latestMs,
@@ -248,16 +253,19 @@ export class Peers {
     const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
     this.#node.replicas.order.hear(forward.orderMs);
-    const { request, session, acknowledged, protocol, epoch, term } = forward;
-    const isWrite = (forward.hops & FORWARD_READ) === 0;
+    const { request, session, sequence, acknowledged, protocol, epoch, term, hops } = forward;
+    const isWrite = (hops & FORWARD_READ) === 0;
     const operation = {
       request,
       session,
+      sequence,
       acknowledged,
       protocol,
       isWrite,
       epoch,
       term,
+      mayBeRenewed: (hops & MAY_BE_RENEWED) !== 0,
+      takesUndeclared: (hops & TAKES_UNDECLARED) !== 0,
       bytes: forward.operation,
     };
     const mayAsk = isWrite && shard.replica.applier.sessions.isFull && isOfClient(session);

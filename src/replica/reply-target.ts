@@ -50,6 +50,8 @@ export interface ReplyTarget {
   readonly isUnordered?: boolean;
   /** Not even within a shard: each goes to the leader as soon as it can. */
   readonly keepsNoOrder?: boolean;
+  /** It knows what to do when a script turns out to use keys of other shards. */
+  readonly takesUndeclared?: boolean;
   /** Its writes may run twice: no shard has to remember their replies. */
   readonly isRepeatable?: boolean;
   /** Nobody waits for this reply any more: a long read may be given up, without a reply. */

@@ -80,7 +80,7 @@ export interface Forward {
   /** RESP version of the wanted reply: 2 or 3. */
   readonly protocol: number;
   readonly database: number;
-  /** Nodes it has passed. */
+  /** Bits: see the schema. */
   readonly hops: number;
   /** Of the shard when it was chosen; 0 in clusters that were never divided. */
   readonly epoch: number;

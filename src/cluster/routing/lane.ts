@@ -119,7 +119,9 @@ export class Lane {
 
   /** Whether an operation would overtake others that are on their way back. */
   overtakes(sequence: number, { acknowledged }: ReplyTarget): boolean {
-    return sequence > this.back && acknowledged <= this.back;
+    if (sequence > this.back) return acknowledged <= this.back;
+    // They may come back in any order: one is missing between it and the last that went again.
+    return sequence > this.last + 1 && acknowledged < sequence;
   }
 
   /** Whether nothing is open in another shard, or went to this one before slots left it. */

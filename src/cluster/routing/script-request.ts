@@ -47,6 +47,7 @@ function encoded(scripts: readonly WaitingOperation[]): Uint8Array {
 
 /** Stands before who asked, and looks at the reply first. */
 export class ScriptRequest implements ReplyTarget {
+  readonly takesUndeclared = true;
   /** Sequence of the last script. */
   readonly last: number;
   readonly #scripts: readonly WaitingOperation[];

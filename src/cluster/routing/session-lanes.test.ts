@@ -133,14 +133,20 @@ test("nothing overtakes what is still on its way back from a shard", () => {
   };
   const lanes: SessionLanes = new SessionLanes(host, () => 0);
   const target = { sessionId: 1, acknowledged: 1 } as unknown as ReplyTarget;
-  for (const sequence of [1, 2]) expect(lanes.enter(old, true, target, sequence)).toBe(true);
+  for (const sequence of [1, 2, 3]) expect(lanes.enter(old, true, target, sequence)).toBe(true);
   const set = appliedCommands.byName("set")!;
-  const batch = new Batch();
-  batch.add(LOGGED, set.id, 0, argsOf(["SET", "a", "1"]), target, 1);
-  lanes.takeBack(batch);
-  expect(sent).toEqual([1]);
+  const comeBack = (sequence: number): void => {
+    const batch = new Batch();
+    batch.add(LOGGED, set.id, 0, argsOf(["SET", "a", "1"]), target, sequence);
+    lanes.takeBack(batch);
+  };
+  comeBack(1);
   // The second one is not back yet.
-  expect(lanes.enter(next, true, target, 3)).toBe(false);
+  expect(lanes.enter(next, true, target, 4)).toBe(false);
+  comeBack(3);
+  expect(sent).toEqual([1]);
+  comeBack(2);
+  expect(sent).toEqual([1, 2, 3]);
 });
 
 test("what is sent when slots have left the shard passes nothing that was sent before", () => {

@@ -76,7 +76,10 @@ class Nodes {
     const operation = {
       request,
       session: 1,
+      sequence: 0,
       acknowledged: 0,
+      mayBeRenewed: false,
+      takesUndeclared: false,
       protocol: 2,
       isWrite: true,
       epoch: 0,
@@ -159,7 +162,10 @@ test("a write that names keys of another shard is refused before the log", () =>
   for (const [place, key] of ["a", "b"].entries()) {
     const operation = {
       session: 1,
+      sequence: 0,
       acknowledged: 0,
+      mayBeRenewed: false,
+      takesUndeclared: false,
       protocol: 2,
       isWrite: true,
       epoch: 0,

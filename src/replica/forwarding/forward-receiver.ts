@@ -7,6 +7,8 @@ import { decodeOperation, operationCommandId } from "../../commands/log/operatio
 import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/log/operation-keys.ts";
 import { Args } from "../../resp/args.ts";
 import type { ForwardAnswer } from "./leaders.ts";
+import { isStillRight, type RenewedRoute } from "./old-routes.ts";
+import type { ForwardedOperation } from "./outstanding.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { Replica } from "../replica.ts";
@@ -28,16 +30,11 @@ const TOO_MUCH_WAITS = Buffer.from(
 const HELD_TICKS = 20;
 
 /** A forwarded operation as it arrived; bytes are good only during the call. */
-export interface ArrivedOperation {
-  readonly request: number;
-  readonly session: number;
-  readonly acknowledged: number;
-  readonly protocol: number;
-  readonly isWrite: boolean;
-  readonly epoch: number;
+export interface ArrivedOperation extends ForwardedOperation {
   /** In which the sender has heard that this node leads; 0 from earlier releases. */
   readonly term: number;
-  readonly bytes: Uint8Array;
+  /** The sender keeps the order though some operations of an old epoch run and others do not. */
+  readonly mayBeRenewed: boolean;
 }
 
 /** A client session at another node, as long as something of it runs here. */
@@ -53,6 +50,7 @@ class PeerSession implements ReplyTarget {
   isHeld = false;
   /** Long reads that nobody wants any more, though they may be answered yet. */
   left: Set<number> | null = null;
+  renewed: RenewedRoute | null = null;
   readonly #owner: ForwardReceiver;
 
   constructor(owner: ForwardReceiver, from: number, sessionId: number, protocol: number) {
@@ -149,7 +147,7 @@ export class ForwardReceiver {
     operation: ArrivedOperation,
     refusal: string | null,
   ): void {
-    const { request, isWrite, epoch, term, bytes } = operation;
+    const { request, isWrite, term, bytes } = operation;
     // A leader that does not serve yet keeps it: refused, it could be passed by what comes after
     // it. What was sent for an earlier term could pass what this node has refused in between.
     if (!replica.isLeader || (term !== 0 && term < replica.raft.term)) {
@@ -171,6 +169,7 @@ export class ForwardReceiver {
       return;
     }
     session.acknowledged = operation.acknowledged;
+    const epoch = epochOf(replica, session, operation);
     // Not beside other operations of its session, which it might pass.
     const mayPass = !isWrite && session.open === 1 && epoch === replica.operations.epoch;
     const view = viewOf(bytes);
@@ -307,6 +306,17 @@ export class ForwardReceiver {
     sessions.set(operation.session, made);
     return made;
   }
+}
+
+/** The epoch at which an operation counts as routed to its shard. */
+function epochOf(replica: Replica, session: PeerSession, operation: ArrivedOperation): number {
+  const { epoch, sequence, mayBeRenewed } = operation;
+  if (!mayBeRenewed || !replica.serving || epoch >= replica.operations.epoch) return epoch;
+  const { ownership } = replica.applier.keyspace;
+  if (!isStillRight(operation, ownership, session.renewed)) return epoch;
+  failpoints.reached?.("forward.renewed");
+  session.renewed = { sequence, epoch: ownership.epoch };
+  return ownership.epoch;
 }
 
 function keyOf(from: number, request: number): string {

@@ -22,6 +22,8 @@ export interface ForwardedOperation {
   readonly isWrite: boolean;
   /** Of the shard when the operation was routed there. */
   readonly epoch: number;
+  /** See `ReplyTarget`. */
+  readonly takesUndeclared: boolean;
   /** The encoded operation; a write carries its origin. */
   readonly bytes: Uint8Array;
 }
@@ -102,6 +104,10 @@ export class Outstanding implements ForwardedOperation {
   dropParts(): void {
     this.#parts = [];
     this.gatheredBytes = 0;
+  }
+
+  get takesUndeclared(): boolean {
+    return this.target.takesUndeclared === true;
   }
 
   /** Others of its session may pass it, and it them. */

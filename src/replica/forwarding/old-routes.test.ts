@@ -1,0 +1,42 @@
+// What a leader takes from a node that has not heard of the last moves.
+import { expect, test } from "vitest";
+import { CommandId } from "../../commands/ids.ts";
+import { encodedOperation } from "../../commands/log/operation.ts";
+import { FIRST_SHARD, Ownership } from "../../keyspace/ownership.ts";
+import { argsOf } from "../../resp/argument-words.ts";
+import { isStillRight, type RenewedRoute } from "./old-routes.ts";
+import type { ForwardedOperation } from "./outstanding.ts";
+
+const SLOT_OF_A = 15495;
+const ownership = new Ownership(FIRST_SHARD);
+ownership.note(SLOT_OF_A, 2, 1);
+ownership.epoch = 5;
+
+const bytesOf = (id: number, ...words: string[]): Uint8Array =>
+  encodedOperation(id, 0, argsOf(["", ...words]));
+
+function isTaken(given: Partial<ForwardedOperation>, last: RenewedRoute | null = null): boolean {
+  const usual = { request: 1, session: 1, sequence: 7, acknowledged: 7, protocol: 2, epoch: 1 };
+  const write = { isWrite: true, takesUndeclared: false, bytes: bytesOf(CommandId.incr, "b") };
+  return isStillRight({ ...usual, ...write, ...given }, ownership, last);
+}
+
+test("all its keys must be here", () => {
+  expect(isTaken({})).toBe(true);
+  expect(isTaken({ bytes: bytesOf(CommandId.del, "b", "a") })).toBe(false);
+  expect(isTaken({ bytes: bytesOf(CommandId.flushdb) })).toBe(false);
+  expect(isTaken({ bytes: bytesOf(CommandId.dbsize) })).toBe(false);
+});
+
+test("nothing before it may be on its way back", () => {
+  expect(isTaken({ acknowledged: 5 })).toBe(false);
+  expect(isTaken({ acknowledged: 5 }, { sequence: 6, epoch: 5 })).toBe(true);
+  expect(isTaken({ acknowledged: 5 }, { sequence: 5, epoch: 5 })).toBe(false);
+  expect(isTaken({ acknowledged: 5 }, { sequence: 6, epoch: 4 })).toBe(false);
+});
+
+test("a script only when its node knows that there are other shards", () => {
+  const bytes = bytesOf(CommandId.script, "", ":", "return 1", "1", "b");
+  expect(isTaken({ bytes })).toBe(false);
+  expect(isTaken({ bytes, takesUndeclared: true })).toBe(true);
+});
