@@ -214,6 +214,8 @@ test("a monitor that does not read is closed, and one whose worker does not", as
   await server.seen(/output buffer limit/);
 
   for (const stopped of [pid, server.pid]) {
+    // This goes behind the rest of the last flood, whose loss would close the next monitor.
+    await expect.poll(() => far.ask("SLOWLOG", "LEN"), PATIENT).toMatch(/^:\d+$/);
     const monitor = await at(1);
     await monitor.call("MONITOR");
     await whileStopped(stopped, flood);

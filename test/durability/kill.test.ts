@@ -16,7 +16,7 @@ const RUN_MS_MAX = 250;
 /** Some rounds are killed while a snapshot is written, some again while they recover. */
 const SNAPSHOT_EVERY = 4;
 const KILL_IN_RECOVERY_EVERY = 7;
-const ROUND_MS_MAX = 20_000;
+const ROUND_MS_MAX = 60_000;
 /** Most of the writes have keys in several shards, if there are several: these take longer. */
 const WRITES_MIN = shardsWanted === 1 ? 20 : 2;
 
@@ -38,9 +38,7 @@ describe("a node killed under load", () => {
     const all: ClientHistory[] = [];
     let acknowledged = 0;
     let unacknowledged = 0;
-    // A busy machine answers few writes in a round: it gets more rounds.
-    for (let round = 0; round < 4 * ROUNDS; round++) {
-      if (round >= ROUNDS && acknowledged > ROUNDS * WRITES_MIN) break;
+    for (let round = 0; round < ROUNDS; round++) {
       const histories = await loadAndKill(server, round);
       if (round % KILL_IN_RECOVERY_EVERY === 0) await killInRecovery(server);
       await server.restart();
@@ -67,6 +65,12 @@ async function loadAndKill(server: KvorumServer, round: number): Promise<ClientH
   const names = Array.from({ length: CLIENTS }, (_, client) => `r${round}c${client}`);
   const clients = await Promise.all(names.map((name) => WritingClient.open(name, server.port)));
   const runs = clients.map((client) => client.run());
+  const acknowledged = (): number =>
+    clients.reduce((sum, { history }) => sum + history.acknowledgedCount, 0);
+  // By count: a busy disk may answer nothing for seconds. Every other kill meets the first writes.
+  if (round % 2 === 0) {
+    await expect.poll(acknowledged, { timeout: ROUND_MS_MAX }).toBeGreaterThan(2 * WRITES_MIN);
+  }
   const snapshot = round % SNAPSHOT_EVERY === 0 ? server.connect() : null;
   void snapshot?.then((connection) => connection.write("BGSAVE\r\n"));
   await pause(randomInt(RUN_MS_MAX));

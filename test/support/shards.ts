@@ -1,9 +1,12 @@
 // Divides clusters as an operator would, and lets clients work meanwhile.
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import { limits } from "../../src/base/limits/limits.ts";
 import { kvorumPath } from "./kvorum-server.ts";
 import { inherited } from "./program.ts";
+import type { Reply } from "./reply.ts";
 import { RespConnection } from "./resp-connection.ts";
+import { timeLimit } from "./time-limit.ts";
 
 const KEYS = 200;
 let loads = 0;
@@ -59,18 +62,31 @@ export class SteadyLoad {
   async #run(port: number, client: number): Promise<void> {
     const connection = await RespConnection.open(port);
     const counts = new Map<string, number>();
+    let servedMs = performance.now();
     for (let round = 0; !this.#isEnding || round % KEYS !== 0; round++) {
       const key = `${this.#name}:${client}:${round % KEYS}`;
-      const count = (counts.get(key) ?? 0) + 1;
-      counts.set(key, count);
       const replies = await connection.pipeline([
         ["INCR", key],
         ["GET", key],
       ]);
-      const seen = replies.map(({ text }) => text).join(" ");
-      if (seen !== `${count} ${count}`) this.surprises.push(`${key} at ${count}: ${seen}`);
+      const count = (counts.get(key) ?? 0) + (isTimeOut(replies[0]!) ? 0 : 1);
+      counts.set(key, count);
+      // A node that gives up has measured a time: it is held to a limit as other times are.
+      const waitedMs = Math.round(performance.now() - servedMs);
+      const isSlow = waitedMs > limits.lockedMsMax && waitedMs < timeLimit(limits.lockedMsMax);
+      const isRight = (reply: Reply): boolean =>
+        isTimeOut(reply) ? isSlow : (reply.kind === "null" ? "0" : reply.text) === `${count}`;
+      if (!replies.every(isRight)) {
+        const seen = replies.map(({ text }) => text).join(" ");
+        this.surprises.push(`${key} at ${count}, after ${waitedMs} ms: ${seen}`);
+      }
+      if (!replies.some(isTimeOut)) servedMs = performance.now();
       this.commands += 2;
     }
     connection.close();
   }
+}
+
+function isTimeOut({ kind, text }: Reply): boolean {
+  return kind === "error" && /^(CLUSTERDOWN|TRYAGAIN) .*the command was not executed$/.test(text);
 }
