@@ -11,6 +11,8 @@ const IN_PROCESS = ["test/{raft,conformance}/**/*.test.ts", "test/damage/on-disk
 const SYSTEM = [
   "{bench,src/cli,src/embedded,src/http,src/platform/system,src/transport}/**/*.test.ts",
   "src/**/{glob,hostile-scripts,source-reader,wal-node}.test.ts",
+  // It replaces a module, which takes vitest's own runner.
+  "src/**/loaded-engine.test.ts",
   // It counts steps with V8's coverage, which throws away all code that the process has optimised.
   "src/**/greedy-commands.test.ts",
 ];
@@ -76,6 +78,8 @@ class LongFirst extends BaseSequencer {
 const ANY_GROUP = {
   // Loading the sources anew for each file would take a third of the time.
   isolate: false,
+  // The last lines of `npm test` repeat the message of a failure alone: it must show the values.
+  chaiConfig: { truncateThreshold: 2_000 },
   testTimeout: NEVER_ENDS_MS,
   hookTimeout: NEVER_ENDS_MS,
 };
@@ -97,7 +101,8 @@ const config: ViteUserConfig = defineConfig({
           name: "unit",
           include: [...IN_PROCESS, "{src,sim,tools,proto}/**/*.test.ts"],
           exclude: SYSTEM,
-          execArgv: [...V8_FLAGS],
+          execArgv: [...V8_FLAGS, "--import", "./tools/strip-types.mjs"],
+          experimental: { viteModuleRunner: false, nodeLoader: false },
           testTimeout: UNIT_NEVER_ENDS_MS,
           hookTimeout: UNIT_NEVER_ENDS_MS,
         },
