@@ -15,7 +15,7 @@ import { StartupPort } from "../server/startup-port.ts";
 import { findParameter, setParameters } from "../server/config/parameters.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { openLog, reportTo } from "./node-log.ts";
-import { raiseInliningLimits } from "./settings/compiler-limits.ts";
+import { setV8Options } from "./settings/v8-options.ts";
 import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./settings/server-config.ts";
 import { endNode } from "./end-node.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
@@ -39,7 +39,7 @@ type SettingPlaces = ReadonlyMap<string, string>;
 
 /** Opens the data directory, serves, and ends the process when the node has stopped. */
 export async function runServer(given: ServerConfig, sources: SettingPlaces): Promise<void> {
-  raiseInliningLimits();
+  setV8Options();
   const logger = openLog(given, given.worker);
   const onFatal = (error: Error): void => {
     logger.fatal({ err: error }, "the node stops: it cannot go on safely");

@@ -1,11 +1,11 @@
 // The options that the server sets must exist in the V8 it runs on.
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { inliningLimits } from "./compiler-limits.ts";
+import { v8Options } from "./v8-options.ts";
 
 // V8 says nothing about an option that it no longer has.
-test.each(Object.entries(inliningLimits))("this V8 has %s, at a lower limit", (option, bytes) => {
+test.each(Object.entries(v8Options))("this V8 has %s, at a lower limit", (option, value) => {
   const options = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
   const found = new RegExp(`--${option} .*\\n.*default: (?:--${option}=)?(\\d+)`).exec(options);
-  expect(Number(found?.[1])).toBeLessThan(bytes);
+  expect(Number(found?.[1])).toBeLessThan(value);
 });
