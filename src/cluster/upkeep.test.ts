@@ -2,7 +2,9 @@
 import { setImmediate as pause } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { noteDropped } from "../base/dropped-memory.ts";
+import { DividedCluster } from "./testing/divided-cluster.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const WRITES = 150;
@@ -100,4 +102,24 @@ test("but not for ever, where keys expire without end", async () => {
   expect(isSaved(cluster)).toBe(false);
   await cluster.world.advance(2_000);
   expect(isSaved(cluster)).toBe(true);
+});
+
+test("garbage is collected when all shards are quiet, not when the first one is", async () => {
+  const cluster = await DividedCluster.of(1, 2);
+  const key = cluster.keyIn(2);
+  const work = async (): Promise<void> => {
+    for (let round = 0; round < 10; round++) {
+      await cluster.run(1, "set", key, "x".repeat(50_000));
+      await cluster.world.advance(250);
+    }
+  };
+  await work();
+  // Whatever other tests have dropped is collected with this.
+  noteDropped(2 ** 30);
+  const allocating = vi.spyOn(Buffer, "allocUnsafeSlow");
+  onTestFinished(() => allocating.mockRestore());
+  const isCollected = (): boolean => allocating.mock.calls.some(([bytes]) => bytes > 100e6);
+  await work();
+  expect(isCollected()).toBe(false);
+  await cluster.until("a collection", isCollected);
 });

@@ -55,6 +55,10 @@ export class Upkeep {
   #lookedMs = 0;
   /** Of `appendedBytes`, when it was last looked whether the shard is quiet. */
   #lookedBytes = 0;
+  /** The same of all shards of the node. */
+  #lookedNodeBytes = 0;
+  /** Slots that the shard had then. */
+  #lookedSlots: number;
   /** A snapshot is to be saved once the replica has caught up. */
   #wanted = false;
   /** A snapshot is to be saved once no other shard saves one, and expired keys are gone. */
@@ -69,6 +73,7 @@ export class Upkeep {
     this.#replica = shard.replica;
     this.#snapshots = shard.snapshots;
     this.#logBytesAtSnapshot = this.#savedLogBytes = -foundBytes;
+    this.#lookedSlots = shard.replica.applier.keyspace.ownership.count;
   }
 
   /** Bytes of the log that a snapshot would let go. */
@@ -128,10 +133,13 @@ export class Upkeep {
     if (!this.#shard.expirer.isBehind) this.#noExpiryMs = nowMs;
     if (nowMs - this.#lookedMs < QUIET_MS) return;
     const { appendedBytes } = this.#replica.persister;
-    const isQuiet = appendedBytes - this.#lookedBytes < QUIET_BYTES;
+    const { count } = this.#replica.applier.keyspace.ownership;
+    // Giving slots away takes little log; cleaning and saving would copy what is about to go.
+    const isQuiet = appendedBytes - this.#lookedBytes < QUIET_BYTES && count === this.#lookedSlots;
+    this.#lookedSlots = count;
     this.#lookedMs = nowMs;
     this.#lookedBytes = appendedBytes;
-    if (this.#replica.options.shard === FIRST_SHARD) this.#tidyMemory(isQuiet);
+    if (this.#replica.options.shard === FIRST_SHARD) this.#tidyMemory();
     this.#replica.applier.keyspace.isQuiet = isQuiet;
     this.#wantCleaning();
     if (!isQuiet) return;
@@ -152,9 +160,13 @@ export class Upkeep {
   }
 
   /** The process has one memory: the shard that is never idle cares for it. */
-  #tidyMemory(isQuiet: boolean): void {
+  #tidyMemory(): void {
     largeBuffers.age();
-    if (isQuiet) collectDropped();
+    let bytes = 0;
+    for (const { replica } of this.#node.shards.values()) bytes += replica.persister.appendedBytes;
+    // Not by this shard alone, which has no slots in a large cluster: a collection is much work.
+    if (bytes - this.#lookedNodeBytes < QUIET_BYTES) collectDropped();
+    this.#lookedNodeBytes = bytes;
   }
 
   /** Saves a snapshot for somebody who waits for it; joins a save that runs. */
