@@ -21,6 +21,7 @@ export interface FarShardHost {
   use(far: FarShard): void;
   /** No majority answers this node. */
   isAlone(): boolean;
+  monotonicMs(): number;
 }
 
 export class FarShard implements ShardEntrance {
@@ -123,6 +124,7 @@ export class FarShard implements ShardEntrance {
     if (this.#open === null) {
       this.#open = new Batch();
       this.#open.epoch = epoch;
+      this.#open.sinceMs = this.#host.monotonicMs();
       this.#host.use(this);
     }
     return this.#open;

@@ -32,6 +32,7 @@ export class FarShards {
       this.#node.wantTurn(this.#node.system.replica);
     },
     isAlone: () => this.#node.system.replica.raft.isAlone,
+    monotonicMs: () => this.#node.environment.clock.monotonicMs(),
   };
 
   constructor(node: KvorumNode) {

@@ -1,7 +1,8 @@
 // A node that hears of moves later than groups of slots follow each other.
 import { afterEach, expect, test } from "vitest";
-import { changeLimits } from "../../base/limits/limits.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { scattered } from "../placement/testing/scattered.ts";
 import { DividedCluster, MACHINES } from "../testing/divided-cluster.ts";
 import { spreadPlan } from "./shard-plan.ts";
 
@@ -30,4 +31,24 @@ test.each([1, 8])("its clients are answered meanwhile, %i commands at a time", a
     expect(world.nowMs - sinceMs).toBeLessThan(8 * BEHIND_MS);
   }
   expect(rounds).toBeGreaterThan(20);
+});
+
+test("a write that came back is not as old as its node", async () => {
+  changeLimits({ sessionIdleMsMax: 45_000, slotGroupSlotsMax: 512 });
+  const cluster = await scattered(1);
+  const { world } = cluster;
+  await world.advance(limits.resendMsMax);
+  cluster.turnMs = 2;
+  const { sharding } = cluster.machine(cluster.leader()).node!.node;
+  const untilMs = world.nowMs + 1_000;
+  const replies = new Set<string>();
+  const write = async (machine: number): Promise<void> => {
+    const client = cluster.client(machine);
+    for (let key = 0; world.nowMs < untilMs; key++) {
+      replies.add(await client.run("incr", `${machine}:${key}`));
+    }
+  };
+  const changed = sharding.change((plan) => spreadPlan(plan, 2, MACHINES));
+  await world.settle(Promise.all([changed, ...MACHINES.map(write)]));
+  expect([...replies]).toEqual([":1\r\n"]);
 });

@@ -206,3 +206,12 @@ describe("an open batch", () => {
     expect(holdMsOf(operations, { ...conf, voters: [1] }, proposedMs)).toBe(0);
   });
 });
+
+test("reads have the time at which they came: held back, their batch takes writes, too", () => {
+  const { operations, add } = setUp();
+  add(1, false);
+  operations.putFirst([operations.takeReads()!]);
+  add(2, true);
+  expect(operations.failOpen(4)).toBe(false);
+  expect(sequencesOf(operations.open)).toEqual([1, 2]);
+});

@@ -120,23 +120,24 @@ export class Operations {
     if (!isPassing && (this.#later.length > 0 || open.isFull)) return this.#laterBatch();
     if (isPassing || (!isWrite && canRead && open.count === 0)) {
       const reads = this.#readBatch();
-      if (reads.count === 0) reads.epoch = epoch;
+      if (reads.count === 0) this.#begin(reads);
       if (reads.epoch === epoch) return reads;
     }
-    if (open.count === 0) {
-      // The clock is asked once per batch: per operation it would cost a percent.
-      open.sinceMs = this.#clock.monotonicMs();
-      open.epoch = epoch;
-    }
+    if (open.count === 0) this.#begin(open);
     return open.epoch === epoch && !open.isFull ? open : this.#laterBatch();
+  }
+
+  /** The clock is asked once per batch: per operation it would cost a percent. */
+  #begin(batch: Batch): void {
+    batch.sinceMs = this.#clock.monotonicMs();
+    batch.epoch = this.epoch;
   }
 
   #laterBatch(): Batch {
     const last = this.#later.at(-1);
     if (last !== undefined && !last.isFull && last.epoch === this.epoch) return last;
     const batch = this.fresh();
-    batch.sinceMs = this.#clock.monotonicMs();
-    batch.epoch = this.epoch;
+    this.#begin(batch);
     this.#later.push(batch);
     return batch;
   }
@@ -265,8 +266,6 @@ export class Operations {
       if (reads === null) return null;
       const [chosen, others] = this.divide(reads, ({ sessionId }) => sessions.has(sessionId));
       this.recycle(reads);
-      // Batches of reads have no time of their own.
-      chosen.sinceMs = this.#clock.monotonicMs();
       if (chosen.count > 0) taken.push(chosen);
       return others.count > 0 ? others : null;
     };
