@@ -2,7 +2,7 @@
 // of each node for an operation, two clusters in turn. All nodes run on this machine, so rates say
 // nothing; what a cluster could take follows from its busiest node.
 // `npm run build && npx tsx bench/growth.ts [ROW...] [--rounds N] [--round-ms MS] [--warm-ms MS]
-// [--gb N]`
+// [--gb N] [--disk]`
 import { parseArgs } from "node:util";
 import { Cluster } from "./growth/cluster.ts";
 import { compareCores } from "./growth/cores.ts";
@@ -15,6 +15,8 @@ import { median, pairedRatios } from "./stats.ts";
 const CLIENTS_OF_LEADER = 60;
 const PLAIN_CLIENTS_OF_NODE = 16;
 const PIPELINE = 16;
+/** For more data than this machine has memory for, six times over. */
+const ON_DISK = ["--engine", "disk", "--maxmemory", "1gb"];
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -23,6 +25,7 @@ const { values, positionals } = parseArgs({
     "round-ms": { type: "string", default: "1000" },
     "warm-ms": { type: "string", default: "3000" },
     gb: { type: "string", default: "1.8" },
+    disk: { type: "boolean", default: false },
   },
 });
 const rounds = countOf("rounds");
@@ -117,7 +120,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   cores: () => print(compareCores(children, { rounds, roundMs, warmMs })),
   first: () => print(measureFirstSeconds(children, rounds)),
   filling: () => print(measureFilling(children)),
-  joining: () => print(measureJoining(children, Number(values.gb))),
+  joining: () => print(measureJoining(children, Number(values.gb), values.disk ? ON_DISK : [])),
 };
 
 try {

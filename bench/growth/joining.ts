@@ -2,6 +2,7 @@
 // what clients notice meanwhile, and whether nodes that fill hand over in time.
 import { preload, sendCommands, tallyCommands } from "../load/fill.ts";
 import { keyOf, respCommand, valueOf } from "../load/keys.ts";
+import { RespError } from "../load/resp-client.ts";
 import { type Children, pause } from "../servers/children.ts";
 import { ask, infoFields, withClient } from "../servers/resp-control.ts";
 import { Cluster } from "./cluster.ts";
@@ -22,13 +23,17 @@ function longestMs(
   port: number,
   pauseMs: number,
   isOver: () => boolean,
+  errors: string[],
   wordsOf: (turn: number) => string[],
 ): Promise<number> {
   return withClient(port, async (client) => {
     let longest = 0;
     for (let turn = 0; !isOver(); turn++) {
       const sinceMs = performance.now();
-      await client.ask(...wordsOf(turn));
+      await client.ask(...wordsOf(turn)).catch((error: unknown) => {
+        if (!(error instanceof RespError)) throw error;
+        errors.push(`${new Date().toISOString()}, port ${port}: ${error.message}`);
+      });
       longest = Math.max(longest, performance.now() - sinceMs);
       await pause(pauseMs);
     }
@@ -36,18 +41,24 @@ function longestMs(
   });
 }
 
-/** @throws Error when a command is refused, or keys are missing. */
-export async function measureJoining(children: Children, gigabytes: number): Promise<string[]> {
-  const cluster = await Cluster.form(children, []);
+/** @throws Error when keys are missing. */
+export async function measureJoining(
+  children: Children,
+  gigabytes: number,
+  flags: readonly string[],
+): Promise<string[]> {
+  const cluster = await Cluster.form(children, flags);
   const { ports } = cluster;
   const keys = Math.ceil((gigabytes * 1e9) / STORED_VALUE_BYTES);
   await preload((await cluster.leaders())[0]!.port, keys, STORED_VALUE_BYTES);
   let isEven = false;
+  const errors: string[] = [];
   const writers = Array.from({ length: WRITERS }, (_, at) =>
     longestMs(
       ports[at % ports.length]!,
       WRITE_PAUSE_MS,
       () => isEven,
+      errors,
       (turn) => {
         const number = (turn * WRITERS + at) % keys;
         return ["SET", keyOf(number), valueOf(STORED_VALUE_BYTES, turn)];
@@ -58,6 +69,7 @@ export async function measureJoining(children: Children, gigabytes: number): Pro
     ports[0]!,
     COUNT_PAUSE_MS,
     () => isEven,
+    errors,
     () => ["DBSIZE"],
   );
   const sinceMs = performance.now();
@@ -74,6 +86,7 @@ export async function measureJoining(children: Children, gigabytes: number): Pro
   return [
     `three nodes join three with ${gigabytes} GB: even after ${seconds.toFixed(0)} s`,
     `    longest write ${Math.max(...writeMs).toFixed(0)} ms, DBSIZE ${countMs.toFixed(0)} ms`,
+    `    ${errors.length} errors ${errors[0] ?? ""}`.trimEnd(),
   ];
 }
 
