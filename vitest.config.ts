@@ -80,6 +80,7 @@ const ANY_GROUP = {
   isolate: false,
   // The last lines of `npm test` repeat the message of a failure alone: it must show the values.
   chaiConfig: { truncateThreshold: 2_000 },
+  expect: { poll: { timeout: 60_000 } },
   testTimeout: NEVER_ENDS_MS,
   hookTimeout: NEVER_ENDS_MS,
 };

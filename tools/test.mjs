@@ -58,7 +58,7 @@ async function checkSources() {
 
 async function simulate() {
   const options = ["--seeds", `${SIMULATED_SEEDS}`, "--jobs", `${SIMULATOR_JOBS}`, "--no-minimise"];
-  const args = ["--import", "tsx", SIMULATOR, ...options];
+  const args = ["--import", "./tools/strip-types.mjs", SIMULATOR, ...options];
   const { worked, lines } = await runProgram(process.execPath, args, "low");
   const wanted = `seeds        ${SIMULATED_SEEDS}, 0 failed, 0 undecided`;
   check(`simulator, ${SIMULATED_SEEDS} seeds`, worked && lines.includes(wanted));

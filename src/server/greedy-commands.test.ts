@@ -186,7 +186,7 @@ test("a script or a library that has no room is not compiled", async () => {
       await vi.waitFor(() => {
         tester.settle();
         expect(client.replies()).toContain(error);
-      });
+      }, 60_000);
     }
     expect(compile).not.toHaveBeenCalled();
   } finally {

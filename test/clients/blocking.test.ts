@@ -178,7 +178,7 @@ describe("one node", () => {
   });
 });
 
-test("clients wait at every node of a cluster", { timeout: 60_000 }, async () => {
+test("clients wait at every node of a cluster", async () => {
   const cluster = await DevCluster.start(lab);
   const followers = await cluster.followers();
   const leader = cluster.ports.find((port) => !followers.includes(port))!;

@@ -60,7 +60,11 @@ describe("three nodes", () => {
     const killedMs = performance.now();
     await cluster.leader(leader);
     const leaderlessMs = performance.now() - killedMs;
-    await pause(700);
+    for (const key of ["counter:0", "counter:1"]) {
+      const counted = async (): Promise<number> =>
+        Number(/^"(\d+)"$/.exec(await cluster.ask(places[0]!, "GET", key))?.[1] ?? 0);
+      await expect.poll(counted).toBeGreaterThan((await counted()) + 20);
+    }
     load.running = false;
     const acknowledged = await Promise.all(workers);
     expect(leaderlessMs).toBeLessThan(timeLimit(5_000));

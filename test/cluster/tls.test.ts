@@ -108,6 +108,7 @@ describe("three nodes with certificates", () => {
   test("a node whose certificate somebody else has signed does not get in", async () => {
     const stranger = start(3, "stranger");
     await stranger.seen(/certificate is signed by another authority/);
+    await expect.poll(() => nodes.map(({ output }) => output).join("")).toMatch(/UNABLE_TO_VERIFY/);
     await pause(500);
     await stranger.kill();
     expect(stranger.output).not.toMatch(READY);

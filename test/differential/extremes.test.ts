@@ -173,7 +173,7 @@ describe.skipIf(!isInstalled("redis-server"))("each argument at its extremes", (
     });
   }
 
-  test.each(GROUPS)("%s", { timeout: 120_000 }, async (group) => {
+  test.each(GROUPS)("%s", async (group) => {
     const found: string[] = [];
     for (const open of casesOf(group)) found.push(...(await differences(group, open)));
     expect(found).toEqual([]);

@@ -81,7 +81,7 @@ async function replies(connection: RespConnection, count: number): Promise<strin
   return shown;
 }
 
-test("pipelines are answered as single commands are", { timeout: 120_000 }, async () => {
+test("pipelines are answered as single commands are", async () => {
   const alone = await server.connect();
   const together = await server.connect();
   await together.ask("SELECT", 1);

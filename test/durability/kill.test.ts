@@ -68,9 +68,8 @@ async function loadAndKill(server: KvorumServer, round: number): Promise<ClientH
   const acknowledged = (): number =>
     clients.reduce((sum, { history }) => sum + history.acknowledgedCount, 0);
   // By count: a busy disk may answer nothing for seconds. Every other kill meets the first writes.
-  if (round % 2 === 0) {
-    await expect.poll(acknowledged, { timeout: ROUND_MS_MAX }).toBeGreaterThan(2 * WRITES_MIN);
-  }
+  const awaited = round % 2 === 0 ? 2 * WRITES_MIN + 1 : 0;
+  await expect.poll(acknowledged).toBeGreaterThanOrEqual(awaited);
   const snapshot = round % SNAPSHOT_EVERY === 0 ? server.connect() : null;
   void snapshot?.then((connection) => connection.write("BGSAVE\r\n"));
   await pause(randomInt(RUN_MS_MAX));

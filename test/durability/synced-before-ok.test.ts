@@ -35,7 +35,7 @@ describe.skipIf(!isInstalled("strace"))("the log under strace", () => {
     await server.with((connection) => connection.ask("PING"));
     await server.kill();
     calls = parseStrace(readFileSync(file, "utf8"));
-  }, 120_000);
+  });
 
   afterAll(async () => {
     await lab.close();

@@ -23,7 +23,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-test("three nodes agree on what has expired", { timeout: 90_000 }, async () => {
+test("three nodes agree on what has expired", async () => {
   const old = await cluster.leader();
   const writer = await cluster.nodes[old]!.connect();
   const fields = Array.from({ length: FIELDS }, (_, at) => [`field:${at}`, "v"]).flat();

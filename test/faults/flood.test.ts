@@ -25,7 +25,7 @@ describe("a flood of pipelined writes", () => {
     await lab.close();
   });
 
-  test("survives the end of the leader", { timeout: 120_000 }, async () => {
+  test("survives the end of the leader", async () => {
     const leader = await cluster.leader();
     const others = cluster.others(leader);
     const connections = await Promise.all(

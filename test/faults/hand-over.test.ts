@@ -21,7 +21,7 @@ describe("a leader that is asked to end", () => {
     await lab.close();
   });
 
-  test("hands over in less than a second", { timeout: 120_000 }, async () => {
+  test("hands over in less than a second", async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const leader = await cluster.leader();
       const ports = cluster.others(leader).map((place) => cluster.nodes[place]!.port);

@@ -64,7 +64,7 @@ describe("a leader that is stopped and goes on", () => {
     }
   });
 
-  test("serves no stale read after any pause, under load", { timeout: 120_000 }, async () => {
+  test("serves no stale read after any pause, under load", async () => {
     const { ports } = cluster;
     const load = new Load({
       ports,

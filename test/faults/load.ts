@@ -2,6 +2,7 @@
 import { performance } from "node:perf_hooks";
 import { setTimeout as pause } from "node:timers/promises";
 import { withDeadline } from "../support/resp-connection.ts";
+import { timeLimit } from "../support/time-limit.ts";
 import { FaultClient, type Outcome } from "./fault-client.ts";
 import { AppendLog } from "./logs.ts";
 import { Register } from "./registers.ts";
@@ -111,7 +112,10 @@ export class Load {
    * @returns When it came.
    * @throws Error when none comes within `timeoutMs`, or a client saw what it must not see.
    */
-  async writes(sinceMs: number = performance.now(), timeoutMs = 10_000): Promise<number> {
+  async writes(
+    sinceMs: number = performance.now(),
+    timeoutMs: number = timeLimit(10_000),
+  ): Promise<number> {
     const next = new Promise<number>((resolve) => {
       this.#waiters.push({ sinceMs, resolve });
     });

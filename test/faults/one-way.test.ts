@@ -67,7 +67,7 @@ describe("bytes between nodes that vanish", () => {
     return new Load({ ports, ...clients, answerMsMax: ANSWER_MS_MAX, prefix: `${prefix}:` });
   }
 
-  test.each(PARTITIONS)("$name", { timeout: 90_000 }, async ({ name, cuts }) => {
+  test.each(PARTITIONS)("$name", async ({ name, cuts }) => {
     const load = startLoad(name);
     await load.progress(100);
     const swallowed = network.swallowedBytes;
@@ -92,7 +92,7 @@ describe("bytes between nodes that vanish", () => {
     const load = startLoad("ring");
     await load.progress(100);
     const leader = await cut(["LA", "AB", "BL"]);
-    await pause(LAST_ACKS_MS);
+    await pause(timeLimit(LAST_ACKS_MS));
     const { acknowledged } = load;
     await pause(SILENCE_MS);
     expect(load.acknowledged, "writes without a majority").toBe(acknowledged);

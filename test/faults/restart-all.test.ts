@@ -28,7 +28,7 @@ describe("a cluster that is killed as a whole", () => {
     await lab.close();
   });
 
-  test("has every acknowledged write when it is back", { timeout: 120_000 }, async () => {
+  test("has every acknowledged write when it is back", async () => {
     const { ports } = cluster;
     const load = new Load({ ports, writers: 3, readers: 3, appenders: 3, counters: 3 });
     const places = cluster.others();

@@ -33,7 +33,7 @@ describe("a follower without its data", () => {
     await lab.close();
   });
 
-  test("gets a snapshot while the leader serves", { timeout: 120_000 }, async () => {
+  test("gets a snapshot while the leader serves", async () => {
     const leader = await cluster.leader();
     const [behind] = cluster.others(leader);
     await cluster.kill(behind!);

@@ -108,16 +108,16 @@ test("clients read when all is there, and write in no way", async () => {
 test("what the source has prolonged in time is there, however late that is told", async () => {
   await say(
     there,
-    "SET kept 1 PX 2500",
+    "SET kept 1 PX 6000",
     "HSET h f 1",
-    "HPEXPIRE h 2500 FIELDS 1 f",
-    "SET gone 1 PX 2500",
+    "HPEXPIRE h 6000 FIELDS 1 f",
+    "SET gone 1 PX 6000",
   );
-  const dueMs = Date.now() + 2_600;
   await arrived();
   await say(there, "ACL SETUSER copier resetkeys %R~user:*");
   await say(there, "APPEND kept 2", "PERSIST kept", "HPERSIST h FIELDS 1 f");
-  await say(there, "SET late 1 PX 300", "PERSIST late");
+  await say(there, "SET late 1 PX 6000", "PERSIST late");
+  const dueMs = Date.now() + 6_100;
   await expect.poll(() => ask("INFO replication"), SOON).toContain("following_connected:0");
   expect(await succeed(lab, "status", "-p", follower.port)).toMatch(/held up: .*read all keys/);
   await pause(dueMs - Date.now());

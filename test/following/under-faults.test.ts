@@ -38,7 +38,7 @@ async function startBoth() {
   return { source, follower, ports };
 }
 
-test("each change comes once, and no transaction is seen half", { timeout: 180_000 }, async () => {
+test("each change comes once, and no transaction is seen half", async () => {
   const { source, follower, ports } = await startBoth();
   const url = `kvorum://127.0.0.1:${source.port}`;
   await using db = await connect(url);

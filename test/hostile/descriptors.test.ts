@@ -57,7 +57,7 @@ describe("more connections than descriptors", () => {
     });
   });
 
-  test("the log goes on while every port is crowded", { timeout: 60_000 }, async () => {
+  test("the log goes on while every port is crowded", async () => {
     const writer = await server.connect();
     expect(await writer.ask("SET", "before", "1")).toBe("+OK");
     const crowds: Socket[][] = [];
@@ -78,7 +78,7 @@ describe("more connections than descriptors", () => {
       .toContain("1");
   });
 
-  test("a program's own database goes on as well", { timeout: 60_000 }, async () => {
+  test("a program's own database goes on as well", async () => {
     const program = join(import.meta.dirname, "crowded-program.ts");
     const [shell, ...limited] = limitedTo(PROGRAM_DESCRIPTORS);
     const command = [...limited, process.execPath, ...typescriptArgs, program];

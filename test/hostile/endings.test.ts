@@ -7,7 +7,7 @@ import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
 
 const IMPATIENT = 130;
-const DELAY_MS = 1_500;
+const DELAY_MS = timeLimit(1_500);
 /** Three requests to the collector. */
 const SPANS = 3_000;
 const DOCKER_MS_MAX = 10_000;
@@ -72,12 +72,13 @@ describe("a node that was told to stop", () => {
   test("ends at once when it is told again later", async () => {
     const server = await KvorumServer.start(lab, { flags: ["--shutdown-delay-ms", "60000"] });
     server.program.signal("SIGTERM");
+    await server.program.seen(/"stopping"/);
     await pause(1_200);
     server.program.signal("SIGTERM");
     expect((await server.program.end()).code).toBe(IMPATIENT);
   });
 
-  test("does not wait for a collector of traces that hangs", { timeout: 30_000 }, async () => {
+  test("does not wait for a collector of traces that hangs", async () => {
     const collector = createServer(() => {});
     await new Promise<void>((resolve) => {
       collector.listen(0, "127.0.0.1", resolve);

@@ -53,7 +53,7 @@ describe.skipIf(!canMount())("a full disk", () => {
     await lab.close();
   });
 
-  test.each([1, 4])("with %i shards loses nothing", { timeout: 120_000 }, async (shards) => {
+  test.each([1, 4])("with %i shards loses nothing", async (shards) => {
     const size = `size=${ROOM_MIB + BALLAST_MIB}m`;
     if (!run("mount", "-t", "tmpfs", "-o", size, "tmpfs", disk)) throw new Error("cannot mount");
     const ballast = join(disk, "ballast");

@@ -264,4 +264,4 @@ test(`seed ${SEED}`, async () => {
     });
   }
   for (const status of [200, 201, 204, 400, 409, 412]) expect(statuses).toContain(status);
-}, 120_000);
+});

@@ -2,6 +2,7 @@
 import { createServer, connect as dial, type Socket } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CachingDatabase, connect, type EmbeddedDatabase, open } from "../../src/index.ts";
+import { timeLimit } from "../support/time-limit.ts";
 
 let owner: EmbeddedDatabase;
 let db: CachingDatabase;
@@ -71,7 +72,9 @@ test("names that are no text, or very long, are read each time", async () => {
 });
 
 test("copies go with the bytes they may take, and with their age", async () => {
-  const small = await connect(url(owner.port!), { cache: { bytes: 10_000, maxAgeMs: 300 } });
+  const small = await connect(url(owner.port!), {
+    cache: { bytes: 10_000, maxAgeMs: timeLimit(500) },
+  });
   for (let at = 0; at < 20; at++) await owner.set(`big:${at}`, "x".repeat(1000));
   for (let at = 0; at < 20; at++) await small.cached.get(`big:${at}`);
   await asked();
@@ -79,7 +82,7 @@ test("copies go with the bytes they may take, and with their age", async () => {
   expect(await asked()).toBeGreaterThan(10);
   await small.cached.get("big:0");
   expect(await asked()).toBe(0);
-  await new Promise((resolve) => setTimeout(resolve, 350));
+  await new Promise((resolve) => setTimeout(resolve, timeLimit(500) + 50));
   await small.cached.get("big:0");
   expect(await asked()).toBe(1);
   await small.close();

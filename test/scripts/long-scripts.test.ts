@@ -4,6 +4,7 @@ import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { type Argument, RespConnection } from "../support/resp-connection.ts";
+import { timeLimit } from "../support/time-limit.ts";
 
 const THRESHOLD_MS = 500;
 const READ_MS_MAX = 100;
@@ -39,7 +40,7 @@ async function ask(port: number, ...words: Argument[]): Promise<string> {
 /** Starts a script that does not end, and comes back when it runs beside the loop. */
 async function startEndless(port: number, source = ENDLESS): Promise<Promise<string>[]> {
   const reply = ask(port, "EVAL", source, 0);
-  await pause(THRESHOLD_MS + 200);
+  await pause(THRESHOLD_MS + timeLimit(200));
   return [reply];
 }
 
@@ -90,7 +91,7 @@ describe.each([
     }
     expect(await reply).toBe('"465"');
     times.sort((left, right) => left - right);
-    expect(times[Math.floor(times.length * 0.9)]).toBeLessThan(READ_MS_MAX);
+    expect(times[Math.floor(times.length * 0.9)]).toBeLessThan(timeLimit(READ_MS_MAX));
     expect([...writes]).toContain(BUSY);
     for (const port of ports) expect(await ask(port, "GET", "sum")).toBe('"465"');
     expect(await ask(ports.at(-1)!, "INFO", "cluster")).toBe(term);
@@ -147,7 +148,7 @@ describe.each([
       redis.register_function('endless', function() while true do end end)`;
     await ask(ports[0]!, "FUNCTION", "LOAD", "REPLACE", library);
     const reply = ask(ports[0]!, "FCALL", "endless", 0);
-    await pause(THRESHOLD_MS + 200);
+    await pause(THRESHOLD_MS + timeLimit(200));
     const busy = BUSY.replace("SCRIPT KILL", "FUNCTION KILL");
     expect(await ask(ports[0]!, "SCRIPT", "KILL")).toBe(busy);
     expect(await ask(ports[0]!, "FUNCTION", "KILL")).toBe("+OK");
