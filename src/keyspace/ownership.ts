@@ -80,6 +80,8 @@ export class Ownership {
   shard: number;
   /** Rises whenever slots have left: a route that was chosen before may be wrong. */
   epoch = 0;
+  /** No slot has come at a later epoch, as far as this node can tell. */
+  arrivalEpoch = 0;
   /** It has all slots, and none is locked. */
   isWhole: boolean;
   /** The highest number of a move from here so far: the next one needs a higher one. */
@@ -208,7 +210,10 @@ export class Ownership {
     if (this.has(slot)) this.count--;
     this.#owners[slot] = shard;
     this.#moves[slot] = moves;
-    if (this.has(slot)) this.count++;
+    if (this.has(slot)) {
+      this.count++;
+      this.arrivalEpoch = this.epoch;
+    }
     this.#seeWhole();
   }
 

@@ -362,7 +362,10 @@ export class Replica {
     if (batch.loggedCount === 0) {
       const { last } = this.operations.proposed;
       if (last === null) this.#reads.take(this.operations.takeOpen());
-      else this.operations.putBehind(last);
+      else {
+        const older = this.operations.putBehind(last);
+        if (older !== null) this.giveBack(older);
+      }
       return;
     }
     if (this.#isHeld === true && !isRunning) {

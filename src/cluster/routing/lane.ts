@@ -71,7 +71,7 @@ export class Lane {
   sharesFrame = false;
   target: ReplyTarget;
   /** The newest that was ever sent, and what that was when one came back: more may follow it. */
-  sent = -1;
+  sent: number;
   back = -1;
   /** What the first of those waits for. */
   wait: Wait = "turn";
@@ -93,7 +93,7 @@ export class Lane {
   /** What came before the operation with this sequence may be open anywhere. */
   constructor(target: ReplyTarget, sequence: number) {
     this.target = target;
-    this.last = sequence - 1;
+    this.last = this.sent = sequence - 1;
   }
 
   /** Nothing is open. */

@@ -117,7 +117,7 @@ test("scripts for one shard go together, as long as nothing else stands between 
   expect(sent).toEqual(["1 2", "3 4", "5", "6"]);
 });
 
-test("nothing overtakes what is still on its way back from a shard", () => {
+test.each([[[1, 2, 3]], [[]]])("nothing overtakes what is on its way back; seen: %j", (seen) => {
   const sent: number[] = [];
   const submitEncoded = (...args: readonly unknown[]): void =>
     void sent.push(args.at(-1) as number);
@@ -132,8 +132,8 @@ test("nothing overtakes what is still on its way back from a shard", () => {
     frame: { enter: () => false } as unknown as SharedLogFrame,
   };
   const lanes: SessionLanes = new SessionLanes(host, () => 0);
-  const target = { sessionId: 1, acknowledged: 1 } as unknown as ReplyTarget;
-  for (const sequence of [1, 2, 3]) expect(lanes.enter(old, true, target, sequence)).toBe(true);
+  const target = { sessionId: 1, acknowledged: 1, openOperations: 3 } as unknown as ReplyTarget;
+  for (const sequence of seen) expect(lanes.enter(old, true, target, sequence)).toBe(true);
   const set = appliedCommands.byName("set")!;
   const comeBack = (sequence: number): void => {
     const batch = new Batch();

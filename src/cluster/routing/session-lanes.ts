@@ -218,6 +218,11 @@ export class SessionLanes {
   /** It has not happened: it goes again, before what its session sent behind it. */
   #comesBack(operation: WaitingOperation): Lane {
     const lane = this.#add(operation);
+    if (lane.waiting.length === 1) {
+      // While one shard had all slots, operations went there without a lane.
+      const { acknowledged, openOperations = 0 } = operation.target;
+      lane.sent = Math.max(lane.sent, acknowledged + openOperations - 1);
+    }
     lane.back = lane.sent;
     lane.last = Math.min(lane.last, operation.sequence - 1);
     return lane;

@@ -315,7 +315,8 @@ function epochOf(replica: Replica, session: PeerSession, operation: ArrivedOpera
   const { ownership } = replica.applier.keyspace;
   if (!isStillRight(operation, ownership, session.renewed)) return epoch;
   failpoints.reached?.("forward.renewed");
-  session.renewed = { sequence, epoch: ownership.epoch };
+  // A script may have to go again with more keys: nothing follows it.
+  session.renewed = operation.takesUndeclared ? null : { sequence, epoch: ownership.epoch };
   return ownership.epoch;
 }
 

@@ -10,6 +10,8 @@ import type { ForwardedOperation } from "./outstanding.ts";
 const SLOT_OF_A = 15495;
 const ownership = new Ownership(FIRST_SHARD);
 ownership.note(SLOT_OF_A, 2, 1);
+ownership.epoch = 1;
+ownership.note(0, FIRST_SHARD, 2);
 ownership.epoch = 5;
 
 const bytesOf = (id: number, ...words: string[]): Uint8Array =>
@@ -39,4 +41,8 @@ test("a script only when its node knows that there are other shards", () => {
   const bytes = bytesOf(CommandId.script, "", ":", "return 1", "1", "b");
   expect(isTaken({ bytes })).toBe(false);
   expect(isTaken({ bytes, takesUndeclared: true })).toBe(true);
+});
+
+test("no slot may have left and come back since it was routed", () => {
+  expect(isTaken({ epoch: 0 })).toBe(false);
 });

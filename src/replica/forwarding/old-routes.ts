@@ -19,7 +19,7 @@ export interface RenewedRoute {
 
 /** Whether an operation with an older epoch may count as routed to this shard now. */
 export function isStillRight(
-  { session, sequence, acknowledged, takesUndeclared, bytes }: ForwardedOperation,
+  { session, sequence, acknowledged, epoch, takesUndeclared, bytes }: ForwardedOperation,
   ownership: SlotOwnership,
   last: RenewedRoute | null,
 ): boolean {
@@ -28,6 +28,8 @@ export function isStillRight(
   // These keep no order, and say themselves which of their keys are elsewhere.
   if (isSlotStep(id) || id === CommandId.readKeys || id === CommandId.readSteps) return true;
   if (!isOfClient(session) || (isScripted(id) && !takesUndeclared)) return false;
+  // Its keys may have been apart meanwhile, and another sending have run as a transaction.
+  if (epoch < ownership.arrivalEpoch) return false;
   // Nothing before it may be on its way back: with the same epoch both go back, or the later one.
   const follows = last?.sequence === sequence - 1 && last.epoch === ownership.epoch;
   if (sequence !== acknowledged && !follows) return false;

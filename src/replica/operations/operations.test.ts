@@ -215,3 +215,14 @@ test("reads have the time at which they came: held back, their batch takes write
   expect(operations.failOpen(4)).toBe(false);
   expect(sequencesOf(operations.open)).toEqual([1, 2]);
 });
+
+test("reads do not take on the old epoch of others behind the same entry", () => {
+  const { operations, add } = setUp();
+  add(1, true);
+  const proposed = operations.onProposed(1, 1);
+  add(2, false);
+  operations.epoch = 1;
+  add(3, false);
+  expect(sequencesOf(operations.putBehind(proposed))).toEqual([2]);
+  expect([proposed.behind?.epoch, sequencesOf(proposed.behind)]).toEqual([1, [3]]);
+});

@@ -156,14 +156,22 @@ export class Operations {
     return batch;
   }
 
-  /** Puts the open batch, which holds reads alone, behind the last proposed one. */
-  putBehind(last: Batch): void {
+  /**
+   * Puts the open batch, which holds reads alone, behind the last proposed one.
+   *
+   * @returns Reads of an older epoch that stood there, and go back. Taken along, the new ones would
+   *   be passed by later writes of their sessions.
+   */
+  putBehind(last: Batch): Batch | null {
     const batch = this.takeOpen();
-    if (last.behind === null) last.behind = batch;
-    else {
-      last.behind.append(batch);
-      this.recycle(batch);
+    const { behind } = last;
+    if (behind === null || behind.epoch < batch.epoch) {
+      last.behind = batch;
+      return behind;
     }
+    behind.append(batch);
+    this.recycle(batch);
+    return null;
   }
 
   /** Leaves so many operations in the open batch; those behind them come next. */

@@ -180,7 +180,7 @@ export class SlotMover {
 export function restoreOwnership(store: Store, facts: ShardItem, runs: readonly SlotRun[]): void {
   const ownership = new Ownership(facts.shard);
   ownership.restore(runs);
-  ownership.epoch = facts.epoch;
+  ownership.epoch = ownership.arrivalEpoch = facts.epoch;
   ownership.versionBase = facts.versionBase;
   ownership.lastMove = facts.lastMove;
   store.ownership = ownership;
