@@ -1,5 +1,5 @@
 // Clients of a node that has no copy of their keys notice nothing of that.
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { slotOf } from "../../src/base/slot.ts";
 import { viewOf } from "../../src/base/bytes.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
@@ -14,6 +14,7 @@ import { Fleet } from "./fleet.ts";
 import type { Machine } from "./machine.ts";
 
 const world = new SimWorld(5);
+let machines: readonly Machine[];
 let far: Machine;
 /** Keys of two shards that have no copy at `far`, and one of a shard that has. */
 let keys: readonly [string, string, string];
@@ -24,6 +25,7 @@ beforeAll(async () => {
   const messages = new MessageFaults(new SimRandom(1));
   const fleet = new Fleet(world, { knobs, messages }, nobody);
   await fleet.form(4, false);
+  ({ machines } = fleet);
   const nodes = fleet.machines.map(({ server }) => server!.cluster.node);
   for (const { sharding } of nodes) sharding.mayMove = sharding.mayPlace = true;
   const change = nodes[0]!.sharding.change((plan) => ({
@@ -94,6 +96,53 @@ test("who waits is woken by a transaction over shards, too", async () => {
     await ask(writer, "EXEC");
     expect(textOf(await world.settle(heard))).toBe(`${key} x`);
     await ask(writer, "DEL", one, other);
+  }
+});
+
+test("who waits is woken though others wait for other keys of the slot, in his turn", async () => {
+  const [a, b] = [`{${keys[0]}}a`, `{${keys[0]}}b`];
+  const heard: Promise<ReplyValue>[] = [];
+  for (const key of [a, a, b, b]) {
+    heard.push(client().call("BLPOP", key, "10"));
+    await world.advance(200);
+  }
+  for (const [key, first] of [
+    [b, 2],
+    [a, 0],
+  ] as const) {
+    await ask(client(), "RPUSH", key, "1", "2");
+    const replies = await world.settle(Promise.all(heard.slice(first, first + 2)));
+    expect(replies.map(textOf)).toEqual([`${key} 1`, `${key} 2`]);
+  }
+});
+
+test("BLMOVE waits on beside a source of another type, and tells of such a target", async () => {
+  const [source, target, writer] = [`{${keys[0]}}s`, `{${keys[0]}}t`, client()];
+  const heard: string[] = [];
+  for (let count = 0; count < 2; count++) {
+    void client()
+      .call("BLMOVE", source, target, "LEFT", "LEFT", "0")
+      .then((reply) => heard.push(textOf(reply)));
+  }
+  await world.advance(200);
+  await ask(writer, "MSET", source, "text", target, "text");
+  await world.advance(500);
+  const submit = vi.spyOn(far.server!.cluster.node.router, "submit");
+  await world.advance(3_000);
+  expect([heard, submit.mock.calls.map(([{ name }]) => name)]).toEqual([[], []]);
+  submit.mockRestore();
+  await ask(writer, "DEL", source);
+  await ask(writer, "RPUSH", source, "x");
+  await world.advance(500);
+  expect(heard.map((text) => text.split(" ")[0])).toEqual(["WRONGTYPE", "WRONGTYPE"]);
+  await ask(writer, "DEL", source, target);
+});
+
+test("no node is said to lack entries of shards in which it has no part", async () => {
+  await world.advance(2_000);
+  for (const { server } of machines) {
+    const lags = server!.resp.node.report.nodes().map(({ lag }) => lag ?? 0);
+    expect(lags).toEqual([0, 0, 0, 0]);
   }
 });
 

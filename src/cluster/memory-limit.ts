@@ -222,8 +222,15 @@ export class Memory {
 
   /** Bytes of this shard at which it can address no more, or a peer with other data is full. */
   #partBytes(): number {
-    const peerBytes = this.#peers.partBytes(this.#replica.options.shard);
+    const peerBytes = this.#hasSlots
+      ? this.#peers.partBytes(this.#replica.options.shard)
+      : Infinity;
     return this.isAddressed ? Math.min(peerBytes, this.dataBytes / this.#addressed) : peerBytes;
+  }
+
+  /** Without any it takes no data to other nodes, though the first shard has copies at all. */
+  get #hasSlots(): boolean {
+    return this.#replica.applier.keyspace.ownership.count > 0;
   }
 
   /** Above 1 this shard is full, whatever memory the machine has. */
@@ -245,7 +252,7 @@ export class Memory {
     return Math.min(this.#nodeBytes(), this.#partBytes());
   }
 
-  /** A limit holds here, or at a peer: the same for all shards of a node. */
+  /** A limit holds here, or at a peer with a copy. */
   get isLimited(): boolean {
     return this.cache !== null || this.#limitBytes() !== Infinity;
   }
@@ -277,7 +284,7 @@ export class Memory {
     }
     const { shard } = this.#replica.options;
     const isFull = this.#pressurePermille(stats) > FULL_PERMILLE;
-    return isFull || this.#peers.anyOverMemory(FULL_PERMILLE, shard);
+    return isFull || (this.#hasSlots && this.#peers.anyOverMemory(FULL_PERMILLE, shard));
   }
 
   /** Used part of the memory limit in thousandths; 0 without a limit, unless a shard is full. */

@@ -404,7 +404,7 @@ export class KvorumNode {
     if (transport === null) return;
     const followers = new Set(
       this.#led().flatMap(({ replica }) => Array.from(membersOf(replica.raft.conf))),
-    );
+    ).add(this.system.replica.raft.leader);
     for (const id of this.members()) {
       if (id === this.identity.nodeId) continue;
       transport.send(id, {
@@ -412,7 +412,7 @@ export class KvorumNode {
         nodeId: this.identity.nodeId,
         incarnation: this.replicas.incarnation,
         ...facts,
-        // Nodes ask only the leaders of their own copies what members lack.
+        // What members lack concerns those with copies, and the one who tells how the cluster is.
         lags: followers.has(id) ? facts.lags : [],
         newsAsTold: this.newsTeller.asToldTo(id),
         lacksNews: this.farShards.takeLackOf(id),

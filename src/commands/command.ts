@@ -304,10 +304,10 @@ export interface WaitForm {
   /** A key that comes to hold another type ends the waiting with the error; else it goes on. */
   readonly endsOnWrongType?: boolean;
   /**
-   * Of a command with keys that are not waited for: whether what it waited for is there, so that an
-   * error about a type is about those.
+   * Of a command with keys that are not waited for: the type that it wants of the first. While that
+   * key has it, an error about a type is about the others.
    */
-  readonly isRefusedByOther?: (context: CommandContext, args: Args) => boolean;
+  readonly sourceType?: string;
   /**
    * Arguments in which what depends on the moment (`$`, the last entry so far) is spelled out:
    * called once, when the waiting begins.

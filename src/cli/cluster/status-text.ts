@@ -414,7 +414,14 @@ function nodeJson(node: AskedNode, leader: StatusReport | null): object {
   const who = { address, name, nodeId, zone, online: report !== null || isHeard };
   if (report === null) return { ...who, failure, start, lag: null, lagBytes: null, lagMs: null };
   const { peerTls: _a, nodes: _b, shards: _c, backups: _d, sharing: _e, ...facts } = report;
-  const lag = leader === null ? null : Math.max(0, leader.lastIndex - report.appliedIndex);
+  const lag = leader === null ? null : entriesBehind(leader, report);
   const { lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
   return { ...who, ...facts, lag, lagBytes, lagMs };
+}
+
+/** Indexes are sums over the shards of a node: null where nodes have different ones. */
+function entriesBehind(leader: StatusReport, { appliedIndex }: StatusReport): number | null {
+  const { sharing, shards, nodes, lastIndex } = leader;
+  const isApart = shards.length > 1 && (sharing?.copies ?? Infinity) < nodes.length;
+  return isApart ? null : Math.max(0, lastIndex - appliedIndex);
 }

@@ -1,6 +1,7 @@
 // The memory limit where nodes hold different shards: each makes room for what it holds.
 import { expect, test } from "vitest";
 import { evictionDefaults } from "../../replica/removals/eviction-policy.ts";
+import { plannedOwners, withOwners } from "../sharding/shard-plan.ts";
 import { MACHINES, scattered, slotOfKey } from "./testing/scattered.ts";
 
 const LIMIT_BYTES = 1_000_000;
@@ -39,4 +40,39 @@ test("leaders make room at a full node, in the shards that it holds alone", asyn
   const bytes = full.shardSet.dataBytesBeside(null);
   expect(bytes).toBeGreaterThan(LIMIT_BYTES / 2);
   expect(bytes).toBeLessThan(LIMIT_BYTES * 1.1);
+});
+
+test("a full node stops the leaders of its copies, and no others", async () => {
+  const cluster = await scattered(33, 2);
+  const nodes = MACHINES.map((machine) => cluster.machine(machine).node!.node);
+  const emptied = nodes[0]!.sharding.change((plan) =>
+    withOwners(
+      plan,
+      plannedOwners(plan).map((owner) => Math.max(owner, 2)),
+    ),
+  );
+  await cluster.world.settle(emptied);
+  await cluster.world.advance(15_000);
+  const first = nodes.find(({ system }) => system.replica.isLeader)!;
+  const isApart = (id: number): boolean => id === 1 || !first.shards.has(id);
+  const full = nodes.find(
+    ({ shards }) =>
+      [...shards.keys()].every(isApart) &&
+      [...shards.values()].some(({ id, replica }) => id > 1 && !replica.isLeader),
+  )!;
+  const held = [...full.shards.values()].find(({ id, replica }) => id > 1 && !replica.isLeader)!.id;
+  const leader = nodes.findIndex(({ shards }) => shards.get(held)?.replica.isLeader) + 1;
+  full.shardSet.configureMemory({
+    ...evictionDefaults,
+    maxMemoryPolicy: "noeviction",
+    maxMemoryBytes: LIMIT_BYTES,
+  });
+  const keys = Array.from({ length: 800 }, (_, at) => `${at}`);
+  let reply = "";
+  for (const key of keys.filter((each) => full.router.map.ownerOf(slotOfKey(each)) === held)) {
+    reply = await cluster.run(leader, "set", key, VALUE);
+    await cluster.world.advance(50);
+  }
+  expect.soft(reply).toMatch(/^-OOM/);
+  expect(first.router.writeRefusal(true, () => LIMIT_BYTES)).toBeNull();
 });

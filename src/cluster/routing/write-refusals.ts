@@ -94,15 +94,16 @@ export class WriteRefusals {
 
   #ofMemory(bytesTaken: (() => number) | undefined): string | null {
     const { system, shards, identity } = this.#node;
-    const { isLimited, cache, settings } = system.memory;
+    const { cache, settings } = system.memory;
     if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
       return `${OUT_OF_MEMORY} ${mustStay(cache.stuckBytes)}`;
     }
     if (system.memory.isAtMaxDisk) return AT_MAX_DISK;
-    const bytes = isLimited ? (bytesTaken?.() ?? 0) : 0;
+    let bytes: number | undefined;
     for (const shard of shards.values()) {
-      const { isAddressed } = shard.memory;
-      if (!isLimited && !isAddressed) continue;
+      const { isLimited, isAddressed } = shard.memory;
+      if (!isLimited) continue;
+      bytes ??= bytesTaken?.() ?? 0;
       if (!shard.memory.refuses(bytes)) continue;
       if (isAddressed) return ALL_ADDRESSED;
       // More memory would not help.

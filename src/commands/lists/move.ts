@@ -77,10 +77,7 @@ function waitsFor(timeoutAt: number, isInOrder: (args: Args) => boolean): WaitFo
       typeof parseTimeout(args, timeoutAt, context.nowMs) === "string" ||
       findKey(context, args, 1) !== 0,
     nothing: (reply) => reply.nil(),
-    isRefusedByOther: (context, args) => {
-      const source = findKey(context, args, 1);
-      return source !== 0 && context.keyspace.typeOf(source) === RecordType.list;
-    },
+    sourceType: "list",
   };
 }
 

@@ -52,7 +52,7 @@ export function isUndisturbed(before: KeyCount, after: KeyCount): boolean {
 /** Whether no slot was on its way between two moments, of which all shards have told. */
 export function areSettled(before: readonly KeyCount[], after: readonly KeyCount[]): boolean {
   // Nodes of an earlier release do not tell.
-  if (before.some((each) => each.slots === 0)) return true;
+  if (before.some((each) => each.slots === 0 && each.epoch === 0)) return true;
   const slots = before.reduce((sum, each) => sum + each.slots, 0);
   if (slots !== SLOT_COUNT) return false;
   return before.every(

@@ -42,7 +42,7 @@ export interface Progress extends LogProgress {
 
 /** A shard with what stays within the server. */
 export interface ShardDetail extends ShardReport, Progress {
-  /** By node id the highest durable log index: of this node, and of all others when it leads. */
+  /** By node id the highest durable log index: of this node, and of all copies when it leads. */
   readonly durable: ReadonlyMap<number, number>;
 }
 
@@ -96,13 +96,16 @@ export class ClusterReporter {
     const shards = this.shards();
     const compared = comparable(shards);
     const { lastIndex } = sumOf(compared);
-    const lags = this.#lags();
+    const lags = this.#lags(this.leadsFirst() ? shards : this.localShards());
     const members = [...book.members.filter(({ id }) => id !== self.id), self];
     return byId(members).map((member) => {
       const { id } = member;
       const isSelf = id === self.id;
       const isOnline = isSelf || transport.isUp(id);
-      const known = compared.flatMap(({ durable }) => durable.get(id) ?? []);
+      // A node lacks nothing of a shard in which it has no part.
+      const known = compared.flatMap(
+        (shard) => shard.durable.get(id) ?? (shard.role === "leader" ? shard.lastIndex : []),
+      );
       const durableIndex = known.length === 0 ? null : known.reduce((sum, index) => sum + index);
       const lag = lags.find(({ nodeId }) => nodeId === id);
       // A node that came back at other ports says so before the address book has them.
@@ -230,9 +233,9 @@ export class ClusterReporter {
   }
 
   /** What members lack, all shards together, by the word of their leaders. */
-  #lags(): readonly MemberLag[] {
+  #lags(shards: readonly ShardDetail[]): readonly MemberLag[] {
     const { heartbeats } = this.#cluster.node;
-    const leaders = new Set(this.#local().map(({ replica }) => replica.raft.leader));
+    const leaders = new Set(shards.map(({ leader }) => leader ?? 0));
     leaders.delete(0);
     const told = [...leaders].map((leader) =>
       heartbeats.lagsFrom(leader).concat({ nodeId: leader, bytes: 0, ms: 0 }),
@@ -252,7 +255,7 @@ export class ClusterReporter {
     const { raft, lease, applier, isLeader } = shard.replica;
     const leaseMs = lease.untilMs - this.#nowMs;
     const durable = new Map([[raft.id, raft.persistedIndex]]);
-    for (const { id } of isLeader ? this.#cluster.membership.book.members : []) {
+    for (const id of isLeader ? membersOf(raft.conf) : []) {
       if (id !== raft.id) durable.set(id, raft.progress(id)?.match ?? 0);
     }
     return Object.assign(this.#placeOf(shard.id, raft.leader, membersOf(raft.conf)), {

@@ -29,6 +29,8 @@ export class Waiter {
   attempt = -1;
   /** What is on its way asks what its arguments stand for. */
   isAsking = false;
+  /** What is on its way asks for the type of the key that it waits for. */
+  asksType = false;
   /** The last attempt has a failure in the place of its reply. */
   hasFailed = false;
   /** There was nothing for it: from then on others may rely on it that it waits. */
@@ -39,6 +41,8 @@ export class Waiter {
   begunIn = -1;
   /** Something happened to its keys while the attempt was on its way. */
   again = false;
+  /** The look since which keys of it without a copy here may have something; else `Infinity`. */
+  dueIn: number = Infinity;
   /** The last attempt was refused, as it seems for keys that it does not wait for. */
   isDoubted = false;
   /** Its client sends no more: it does not wait on when the attempt finds nothing. */
@@ -62,6 +66,17 @@ export class Waiter {
       slots.add(slotOf(args.view, args.offset(index), args.length(index)));
     }
     this.slots = slots;
+  }
+
+  /** Whether it finds nothing whenever another one does not. Readers of streams differ in more. */
+  wantsSameAs({ command, database, args }: Waiter): boolean {
+    if (command !== this.command || database !== this.database) return false;
+    const [own, other] = [this.form.keys(this.args), this.form.keys(args)];
+    if (command.group === "stream" || own.last !== other.last) return false;
+    for (let index = own.first; index <= own.last; index++) {
+      if (Buffer.compare(this.args.look(index), args.look(index)) !== 0) return false;
+    }
+    return true;
   }
 }
 

@@ -1,6 +1,8 @@
 // Clients that wait in blocking commands: woken by what this node applies, first come, first
 // served.
 import type { CommandContext } from "../../../commands/command.ts";
+import { appliedCommands } from "../../../commands/log/applied-commands.ts";
+import { argsOf } from "../../../resp/argument-words.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { Reply } from "../../../resp/reply.ts";
 import { RespWriter } from "../../../resp/writer.ts";
@@ -13,6 +15,7 @@ import type { Session } from "../../core/session.ts";
 import { Attempts, Waiter } from "./waiter.ts";
 import { errorCodeIn } from "../../../resp/error-replies.ts";
 
+const TYPE = appliedCommands.byName("type")!;
 /** The byte with which errors begin: `-`. */
 const ERROR_TYPE = 0x2d;
 /** Longest delay that timers take. */
@@ -33,6 +36,8 @@ export class Waiting implements Part {
   readonly #bySlot = new Map<number, Set<Waiter>>();
   /** By slot: the attempt on its way that was begun for it. */
   readonly #busy = new Map<number, Waiter>();
+  /** Slots in which a waiter may be due, whatever the data here say. */
+  readonly #due = new Set<number>();
   readonly #bySession = new Map<Session, Waiter>();
   readonly #attempts: readonly [Attempts, Attempts];
   readonly #writer = new RespWriter(64);
@@ -137,6 +142,11 @@ export class Waiting implements Part {
     this.#looks++;
     const { signals } = this.#server.backend;
     for (let slot = signals.take(); slot !== -1; slot = signals.take()) this.#wake(slot);
+    if (this.#due.size === 0) return;
+    for (const slot of [...this.#due]) {
+      this.#due.delete(slot);
+      this.#wakeDue(slot);
+    }
   }
 
   /** CLIENT UNBLOCK: false when the session does not wait. */
@@ -188,6 +198,11 @@ export class Waiting implements Part {
   #wake(slot: number): void {
     const waiters = this.#bySlot.get(slot);
     if (waiters === undefined) return;
+    if (!this.#server.backend.hasCopy(slot)) {
+      for (const waiter of waiters) waiter.dueIn = Math.min(waiter.dueIn, this.#looks);
+      this.#due.add(slot);
+      return;
+    }
     const busy = this.#busy.get(slot);
     if (busy !== undefined) {
       this.#note(busy);
@@ -196,14 +211,36 @@ export class Waiting implements Part {
     for (const waiter of waiters) {
       if (waiter.attempt !== -1) {
         this.#note(waiter);
-      } else if (this.#isReady(waiter, !this.#server.backend.hasCopy(slot))) {
-        this.#busy.set(slot, waiter);
-        waiter.isWoken = true;
-        waiter.begunIn = this.#looks;
-        this.#attempt(waiter);
+      } else if (this.#isReady(waiter)) {
+        this.#attemptFor(slot, waiter);
         return;
       }
     }
+  }
+
+  /**
+   * Without a copy nobody here knows which keys have something: all waiters try, one after the
+   * other, and first who has been due for longest.
+   */
+  #wakeDue(slot: number): void {
+    if (this.#busy.has(slot)) return;
+    const waiters = this.#bySlot.get(slot) ?? [];
+    let next: Waiter | undefined;
+    for (const waiter of waiters) {
+      if (waiter.attempt === -1 && waiter.dueIn < (next?.dueIn ?? Infinity)) next = waiter;
+    }
+    if (next === undefined) return;
+    // If it finds something, all are due again.
+    for (const waiter of waiters)
+      if (!waiter.asksType && waiter.wantsSameAs(next)) waiter.dueIn = Infinity;
+    this.#attemptFor(slot, next);
+  }
+
+  #attemptFor(slot: number, waiter: Waiter): void {
+    this.#busy.set(slot, waiter);
+    waiter.isWoken = true;
+    waiter.begunIn = this.#looks;
+    this.#attempt(waiter);
   }
 
   /** Something happened that the attempt on its way has perhaps not seen. */
@@ -211,19 +248,15 @@ export class Waiting implements Part {
     if (waiter.begunIn !== this.#looks) waiter.again = true;
   }
 
-  /**
-   * By the data that are applied here.
-   *
-   * @param inDoubt What to say of keys that are elsewhere: only their leader knows.
-   */
-  #isReady({ database, form, args, slots }: Waiter, inDoubt: boolean): boolean {
+  /** By the data that are applied here. */
+  #isReady({ database, form, args, slots }: Waiter): boolean {
     const { backend } = this.#server;
     if (!backend.isDivided) return form.isReady(backend.localContext(database), args);
     for (const slot of slots) {
       if (!backend.hasCopy(slot)) continue;
       if (form.isReady(backend.localContext(database, slot), args)) return true;
     }
-    return inDoubt;
+    return false;
   }
 
   #attempt(waiter: Waiter): void {
@@ -231,10 +264,15 @@ export class Waiting implements Part {
     const { command, database, args } = waiter;
     const isWrite = command.flags.includes("write");
     waiter.again = false;
+    waiter.dueIn = Infinity;
     waiter.hasFailed = false;
     waiter.attempt = attempts.begin(waiter);
-    const question = waiter.form.inquiry?.next(args) ?? null;
-    waiter.isAsking = question !== null;
+    const inquiry = waiter.form.inquiry?.next(args) ?? null;
+    waiter.isAsking = inquiry !== null;
+    // Of the leader: there may be no copy here.
+    const question = waiter.asksType
+      ? { command: TYPE, args: argsOf(["TYPE", args.look(1)]) }
+      : inquiry;
     if (question !== null) {
       const { attempt } = waiter;
       const { backend } = this.#server;
@@ -254,6 +292,7 @@ export class Waiting implements Part {
     }
     waiter.hasLooked = true;
     const { slots } = waiter;
+    const isOfType = waiter.asksType || isWrongType(reply);
     for (const slot of slots) if (this.#busy.get(slot) === waiter) this.#busy.delete(slot);
     if (!waiter.isOver) {
       const isNothing = this.#isNothing(waiter, reply);
@@ -264,14 +303,18 @@ export class Waiting implements Part {
     // There may be more to take, for this one or for the next. Not before what runs now is over.
     const { signals } = this.#server.backend;
     if (waiter.again || waiter.isOver) for (const slot of slots) signals.signal(slot);
-    else if (!isWrongType(reply)) this.#lookAgain(waiter);
+    else if (!isOfType) this.#lookAgain(waiter);
+    // No signal: that would make all others due, and two could wake each other for ever.
+    if (waiter.asksType) waiter.dueIn = 0;
+    // Also where a copy has come since waiters were found due.
+    if (!waiter.isOver) for (const slot of slots) this.#due.add(slot);
   }
 
   /**
    * An attempt that another node ran found nothing; what came since may be applied here already.
    */
   #lookAgain(waiter: Waiter): void {
-    if (!this.#isReady(waiter, false)) return;
+    if (!this.#isReady(waiter)) return;
     for (const slot of waiter.slots) this.#server.backend.signals.signal(slot);
   }
 
@@ -289,17 +332,19 @@ export class Waiting implements Part {
   }
 
   #isNothing(waiter: Waiter, reply: Uint8Array): boolean {
-    const { form, args, database } = waiter;
+    const { form, isDoubted } = waiter;
+    waiter.isDoubted = false;
+    if (waiter.asksType) {
+      waiter.asksType = false;
+      // The attempt may have met what is replaced by now: if not, the next one says the same.
+      waiter.isDoubted = Buffer.from(`+${form.sourceType}\r\n`).equals(reply);
+      waiter.again ||= waiter.isDoubted;
+      return !waiter.hasFailed;
+    }
     // A key that came as something else is not what it waits for; one that was there is an error.
     if (isWrongType(reply) && waiter.isWoken && form.endsOnWrongType !== true) {
-      const [slot] = waiter.slots;
-      const context = this.#server.backend.localContext(database, slot);
-      const isByOther = form.isRefusedByOther?.(context, args) === true;
-      // The leader may have met what is replaced by now: if not, it says the same again.
-      const isSure = isByOther && waiter.isDoubted;
-      waiter.isDoubted = isByOther;
-      waiter.again ||= isByOther && !isSure;
-      return !isSure;
+      waiter.asksType = form.sourceType !== undefined && !isDoubted;
+      return !isDoubted;
     }
     const writer = this.#writer;
     writer.protocol = waiter.session.protocol;
