@@ -422,6 +422,7 @@ function nodeJson(node: AskedNode, leader: StatusReport | null): object {
 /** Indexes are sums over the shards of a node: null where nodes have different ones. */
 function entriesBehind(leader: StatusReport, { appliedIndex }: StatusReport): number | null {
   const { sharing, shards, nodes, lastIndex } = leader;
-  const isApart = shards.length > 1 && (sharing?.copies ?? Infinity) < nodes.length;
+  const copies = sharing?.copies ?? 0;
+  const isApart = shards.length > 1 && copies > 0 && copies < nodes.length;
   return isApart ? null : Math.max(0, lastIndex - appliedIndex);
 }
