@@ -2,6 +2,7 @@
 import { Cluster, Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { collect, EVERY_BYTE } from "./values.ts";
@@ -133,7 +134,7 @@ describe.each([2, 3] as const)("ioredis with RESP%i", (protocol) => {
 });
 
 describe("an ioredis Cluster", () => {
-  test("finds the node by --cluster-port and uses all slots", async () => {
+  test.skipIf(nodesWanted > 1)("finds the node by --cluster-port and uses all slots", async () => {
     const cluster = new Cluster([{ host: "127.0.0.1", port: clusterPort }]);
     for (let index = 0; index < 300; index++) await cluster.set(`c:${index}`, index);
     const values = await Promise.all(

@@ -2,6 +2,7 @@
 import { createClient, createCluster, RESP_TYPES, WatchError } from "redis";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { collect, EVERY_BYTE } from "./values.ts";
@@ -147,7 +148,7 @@ test("node-redis keeps copies, and drops them when another client writes", async
 });
 
 describe.each([2, 3] as const)("a node-redis cluster client with RESP%i", (RESP) => {
-  test("finds the node by --cluster-port and uses all slots", async () => {
+  test.skipIf(nodesWanted > 1)("finds the node by --cluster-port and uses all slots", async () => {
     const cluster = createCluster({ RESP, rootNodes: [{ socket: { port: clusterPort } }] });
     cluster.on("error", () => undefined);
     await cluster.connect();

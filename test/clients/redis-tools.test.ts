@@ -1,6 +1,7 @@
 // redis-cli and redis-benchmark as processes, and a person at a plain socket.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { DevCluster } from "../support/dev-cluster.ts";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled } from "../support/redis-server.ts";
@@ -42,7 +43,7 @@ describe.skipIf(!isInstalled("redis-cli"))("redis-cli", () => {
     { args: ["CONFIG", "GET", "hash-max-listpack-*"], output: /entries\n512\n/ },
     { args: ["CONFIG", "SET", "appendfsync", "everysec"], output: /^OK\n$/ },
     { args: ["CONFIG", "GET", "appendfsync"], output: /\nalways\n/ },
-    { args: ["WAITAOF", "1", "0", "0"], output: /^1\n0\n$/ },
+    { args: ["WAITAOF", "1", "0", "0"], output: nodesWanted > 1 ? /^1\n[1-4]\n$/ : /^1\n0\n$/ },
   ])("runs $args", async ({ args, output }) => {
     const result = await run(...args);
     expect(result.code).toBe(0);

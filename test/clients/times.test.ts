@@ -1,5 +1,6 @@
 // Times that a real server tells: its clock, and what quick commands take.
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
@@ -28,7 +29,8 @@ test.each([
   expect(Math.max(...apart)).toBeGreaterThanOrEqual(200);
 });
 
-test("many GETs have a time in INFO commandstats and in LATENCY HISTOGRAM", async () => {
+// Commands are timed where they run.
+test.skipIf(nodesWanted > 1)("many GETs have a time in INFO and in LATENCY HISTOGRAM", async () => {
   const count = 30_000;
   await connection.call("SET", "key", "value");
   const gets = Array.from({ length: 1_000 }, () => ["GET", "key"]);

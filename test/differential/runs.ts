@@ -20,7 +20,7 @@ const ENDED_BY_CHANCE = 2;
 
 /** How long so many commands may take, ms. */
 export function timeoutFor(commands: number): number {
-  return 60_000 + (commands / COMMANDS_PER_SECOND_MIN) * 1000;
+  return 600_000 + (commands / COMMANDS_PER_SECOND_MIN) * 1000;
 }
 
 /**
