@@ -19,8 +19,11 @@ import { readsAllKeys } from "../../commands/log/operation-keys.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { Route } from "./slot-map.ts";
 
-/** Shards that answer within this do: a long pipeline to and fro may take its time. */
-const ANSWER_MS_MAX = 1_000;
+/**
+ * Who answers within this part of the time after which shards give up is slow, and not away: a long
+ * pipeline to and fro may take its time.
+ */
+const ANSWER_PART = 0.8;
 const COUNT_MAX = 100;
 /** Longer values are not sent from shard to shard without need. */
 const BYTES_MAX = 256 * 1024;
@@ -104,7 +107,8 @@ export class Lane {
   /** For how long shards have not answered, in all, until now. */
   stillAt(nowMs: number): number {
     const gapMs = this.isReadingAll ? 0 : nowMs - this.movedMs;
-    const counts = gapMs > ANSWER_MS_MAX || this.wait === "alone";
+    const answerMsMax = ANSWER_PART * Math.min(patienceMs("leader"), patienceMs("lock"));
+    const counts = gapMs > answerMsMax || this.wait === "alone";
     return counts ? this.stillMs + gapMs : this.stillMs;
   }
 

@@ -66,10 +66,10 @@ async function play(
   return { failed: failed.size, endMs: nowMs };
 }
 
-test("a long pipeline to and fro takes its time", async () => {
-  const { failed, endMs } = await play([200, 200]);
+test.each([200, 2_000])("a long pipeline to and fro takes its time: %i ms each", async (ms) => {
+  const { failed, endMs } = await play([ms, ms]);
   expect(failed).toBe(0);
-  expect(endMs).toBeLessThan(COMMANDS * 200 + 200);
+  expect(endMs).toBeLessThan(COMMANDS * ms + 200);
 });
 
 test("it is given up when one of the shards does not answer in time, again and again", async () => {
