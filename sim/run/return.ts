@@ -73,11 +73,13 @@ export async function returnUnderLoad(stage: ReturnStage, client: LoadClient): P
   const shardsBefore = shardCount();
   // One that had ended by itself was started again meanwhile.
   for (const machine of coming) if (machine.down) machine.start();
-  const isThere = await stage.until(() => coming.every((one) => fleet.isBeside(one)), CAUGHT_UP_MS);
+  // Each further shard has files of its own that are slow: the one at the start, and a new one.
+  const msMax = CAUGHT_UP_MS + (shardsBefore - 1) * 2 * ACCESSES_PER_FILE * slowMs;
+  const isThere = await stage.until(() => coming.every((one) => fleet.isBeside(one)), msMax);
   const transfers = stage.transfers() - before;
   const most = coming.length * Math.max(shardsBefore, shardCount()) * TRANSFERS_MAX;
   if (!isThere || transfers > most) {
-    const when = isThere ? "are there" : `are not there after ${CAUGHT_UP_MS} ms`;
+    const when = isThere ? "are there" : `are not there after ${msMax} ms`;
     stage.found(`${names} ${when}, ${transfers} whole states were sent: ${fleet.describe()}`);
   }
   writer.isWanted = false;
