@@ -19,6 +19,8 @@ const LINK_BYTES_PER_MS = [3_000, 8_000] as const;
 const VALUE = "r".repeat(30_000);
 /** So does the leader's disk: a reader needs four accesses for a file of the log; three times. */
 const ACCESSES_PER_FILE = 12;
+/** To load the small state of one shard. */
+const ACCESSES_PER_STATE = 4;
 
 /** What such a phase needs of its run. */
 export interface ReturnStage {
@@ -74,7 +76,7 @@ export async function returnUnderLoad(stage: ReturnStage, client: LoadClient): P
   // One that had ended by itself was started again meanwhile.
   for (const machine of coming) if (machine.down) machine.start();
   // Each further shard has files of its own that are slow: the one at the start, and a new one.
-  const msMax = CAUGHT_UP_MS + (shardsBefore - 1) * 2 * ACCESSES_PER_FILE * slowMs;
+  const msMax = CAUGHT_UP_MS + (shardsBefore - 1) * 2 * ACCESSES_PER_STATE * slowMs;
   const isThere = await stage.until(() => coming.every((one) => fleet.isBeside(one)), msMax);
   const transfers = stage.transfers() - before;
   const most = coming.length * Math.max(shardsBefore, shardCount()) * TRANSFERS_MAX;
