@@ -96,7 +96,8 @@ export class ClusterReporter {
     const shards = this.shards();
     const compared = comparable(shards);
     const { lastIndex } = sumOf(compared);
-    const lags = this.#lags(this.leadsFirst() ? shards : this.localShards());
+    const heardOf = shards.filter(({ number }) => this.leadsFirst() || node.shards.has(number));
+    const lags = this.#lags(heardOf);
     const members = [...book.members.filter(({ id }) => id !== self.id), self];
     return byId(members).map((member) => {
       const { id } = member;
