@@ -45,6 +45,21 @@ function misrouted(): Promise<number> {
   return sumOf("errorstats", /errorstat_MOVED:count=(\d+)/);
 }
 
+/**
+ * A client reads all keys and is never sent elsewhere. Shards are still handed over after a division,
+ * each for a MOVED, so it has several tries; one that does not learn the way is misrouted in all.
+ */
+async function expectReadsAtLeaders(read: (key: number) => Promise<string | null>): Promise<void> {
+  const values: [found: string | null, written: string][] = [];
+  const misroutedReads = async (): Promise<number> => {
+    const before = await misrouted();
+    for (let key = 0; key < KEYS; key++) values.push([await read(key), `${key}`]);
+    return (await misrouted()) - before;
+  };
+  await expect.poll(misroutedReads, { timeout: 30_000 }).toBe(0);
+  expect(values.filter(([found, written]) => found !== written)).toEqual([]);
+}
+
 beforeAll(async () => {
   cluster = await ProcessCluster.start(lab);
   await spread(SHARDS);
@@ -59,9 +74,7 @@ test("ioredis Cluster goes to the right node for each key, through a division to
   const client = new Cluster(nodes);
   try {
     for (let key = 0; key < KEYS; key++) await client.set(`io:${key}`, `${key}`);
-    const before = await misrouted();
-    for (let key = 0; key < KEYS; key++) expect(await client.get(`io:${key}`)).toBe(`${key}`);
-    expect((await misrouted()) - before).toBe(0);
+    await expectReadsAtLeaders((key) => client.get(`io:${key}`));
     expect(await client.mget("io:1", "io:2", "io:3", "io:4")).toEqual(["1", "2", "3", "4"]);
     expect(await client.del("io:1", "io:2", "io:3", "io:4")).toBe(4);
     const division = spread(SHARDS + 1);
@@ -84,9 +97,7 @@ test("node-redis cluster as well, and its transactions over several shards", asy
   await client.connect();
   try {
     for (let key = 0; key < KEYS; key++) await client.set(`node:${key}`, `${key}`);
-    const before = await misrouted();
-    for (let key = 0; key < KEYS; key++) expect(await client.get(`node:${key}`)).toBe(`${key}`);
-    expect((await misrouted()) - before).toBe(0);
+    await expectReadsAtLeaders((key) => client.get(`node:${key}`));
     const replies = await client.multi().set("tx:1", "a").set("tx:2", "b").get("tx:3").exec();
     expect(replies).toEqual(["OK", "OK", null]);
     const division = spread(SHARDS);
