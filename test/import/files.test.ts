@@ -18,7 +18,7 @@ import { type Argument, encode, type RespConnection } from "../support/resp-conn
 import { FAR_MS } from "./all-types.ts";
 import { contentsOf } from "./contents.ts";
 import { releases, unpack } from "./fixtures/releases.ts";
-import { Importer, losingProxy } from "./importer.ts";
+import { Importer, laggingProxy, losingProxy } from "./importer.ts";
 
 const lab = new Lab();
 let kvorum: KvorumServer;
@@ -179,6 +179,14 @@ describe("what is refused changes nothing", () => {
     const keys = Object.keys(await contentsOf(target)).filter((key) => !key.startsWith("library"));
     expect([code, keys.length]).toEqual([1, count]);
   });
+});
+
+test("keys that INFO does not tell of yet are not overwritten unasked", async () => {
+  await target.call("SET", "a", "mine");
+  const file = commandsFile(["SET", "a", "theirs"]);
+  const outcome = await importer.run(file, "-p", await laggingProxy(kvorum.port));
+  expect(outcome).toEqual([1, expect.stringContaining("has 1 key already")]);
+  expect(await target.ask("GET", "a")).toBe('"mine"');
 });
 
 test("commands that cannot run are named, and the others run", async () => {

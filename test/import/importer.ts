@@ -106,3 +106,19 @@ export async function losingProxy(
   onTestFinished(() => void server.close());
   return { port: (server.address() as AddressInfo).port, losses: () => losses };
 }
+
+/** Passes connections on to a port, whose INFO then tells of no keys, as at a node that lags. */
+export async function laggingProxy(port: number): Promise<string> {
+  const server = createServer((client) => {
+    const upstream = connect(port, "127.0.0.1").setEncoding("latin1");
+    client.pipe(upstream);
+    upstream.on("data", (text: string) => {
+      client.write(text.replaceAll(/^db(?=\d+:keys=)/gm, "no"), "latin1");
+    });
+    client.on("error", () => {}).on("close", () => upstream.destroy());
+    upstream.on("error", () => {}).on("close", () => client.destroy());
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close());
+  return String((server.address() as AddressInfo).port);
+}

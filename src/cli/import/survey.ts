@@ -1,7 +1,8 @@
 // What two servers are and hold, looked at before an import begins.
 import { DbError } from "../../base/errors.ts";
-import type { ClientAddress } from "../../client/resp-client.ts";
-import { readInfo } from "../replies.ts";
+import type { ClientAddress, RespClient } from "../../client/resp-client.ts";
+import { DATABASE_COUNT } from "../../keyspace/keyspace.ts";
+import { numberOf, readInfo } from "../replies.ts";
 import { withAddress } from "../connect-flags.ts";
 
 /** What a server says of itself. */
@@ -33,7 +34,7 @@ export async function surveyBoth(
 /** Looks at Redis, or a Kvorum in its place. @throws DbError when it is not reached, or refuses. */
 export async function surveySource(address: ClientAddress): Promise<Survey> {
   const fields = await fieldsOf("Redis", address);
-  if (fields.has("kvorum_version")) return ofKvorum(fields);
+  if (fields.has("kvorum_version")) return ofKvorum(address, fields);
   const name = fields.get("server_name") === "valkey" ? "Valkey" : "Redis";
   const version = fields.get("valkey_version") ?? fields.get("redis_version") ?? "";
   const isPart = fields.get("cluster_enabled") === "1";
@@ -50,14 +51,39 @@ export async function surveyTarget(address: ClientAddress): Promise<Survey> {
     const advice = "say with -h and -p where Kvorum is";
     throw new DbError("REFUSED", `${nameOf(address)} is no Kvorum: ${advice}`);
   }
-  return ofKvorum(fields);
+  return ofKvorum(address, fields);
 }
 
-function ofKvorum(fields: ReadonlyMap<string, string>): Survey {
+async function ofKvorum(
+  address: ClientAddress,
+  fields: ReadonlyMap<string, string>,
+): Promise<Survey> {
   const title = `Kvorum ${fields.get("kvorum_version")}`;
   const runId = fields.get("run_id") ?? "";
   const clusterId = fields.get("cluster_id") ?? runId;
-  return { title, runId, clusterId, isPart: false, keys: keysOf(fields), bytes: 0 };
+  const keys = await talk("Kvorum", address, (client) => countKeys(client, keysOf(fields)));
+  return { title, runId, clusterId, isPart: false, keys, bytes: 0 };
+}
+
+/**
+ * INFO tells what one node has applied, or has heard of shards elsewhere: a moment ago the keys may
+ * have come or gone. DBSIZE is a read, and sees every write that was answered.
+ *
+ * @param told What INFO says. It stands where DBSIZE is refused, as for a user who may not ask.
+ */
+async function countKeys(
+  client: RespClient,
+  told: ReadonlyMap<number, number>,
+): Promise<Map<number, number>> {
+  const keys = new Map<number, number>();
+  for (let database = 0; database < DATABASE_COUNT; database++) {
+    const isSelected = (await client.call("SELECT", String(database))).kind !== "error";
+    const size = isSelected ? await client.call("DBSIZE") : null;
+    const count =
+      size === null || size.kind === "error" ? (told.get(database) ?? 0) : numberOf(size);
+    if (count > 0) keys.set(database, count);
+  }
+  return keys;
 }
 
 /** See {@link Survey.runId}. */
@@ -70,9 +96,18 @@ export function nameOf({ host, port }: ClientAddress): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-async function fieldsOf(name: string, address: ClientAddress): Promise<Map<string, string>> {
+function fieldsOf(name: string, address: ClientAddress): Promise<Map<string, string>> {
+  return talk(name, address, (client) => readInfo(client));
+}
+
+/** @throws DbError, which says with whom it went wrong. */
+async function talk<T>(
+  name: string,
+  address: ClientAddress,
+  use: (client: RespClient) => Promise<T>,
+): Promise<T> {
   try {
-    return await withAddress(address, (client) => readInfo(client));
+    return await withAddress(address, use);
   } catch (error) {
     // Such as one of TLS, when a certificate is wanted.
     if (!(error instanceof Error)) throw error;
