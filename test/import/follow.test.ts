@@ -2,6 +2,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { redisProgram } from "../../bench/servers/redis.ts";
+import { SLOT_COUNT, slotOfKey } from "../../src/base/slot.ts";
+import { shardsIn } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
@@ -156,6 +158,31 @@ describe.skipIf(!isThere).each([1, 3])("into %i shards", (shards) => {
     expect(await target.ask("GETRANGE", "large", -2, -1)).toContain("xy");
     expect(await target.ask("MGET", "n", "key:9")).toBe(await source.ask("MGET", "n", "key:9"));
   });
+
+  test.runIf(shards > 1)(
+    "and right after its slot has moved, beside writes elsewhere",
+    async () => {
+      await startRedis();
+      await source.call("SETRANGE", "large", 17 << 20, "x");
+      const program = await following();
+      const slot = slotOfKey(Buffer.from("large"));
+      const other = slot < SLOT_COUNT / shards ? 2 : 1;
+      expect((await target.call("KV.SHARD", "MOVE", other, slot)).kind).not.toBe("error");
+      const isMoved = async (): Promise<boolean> =>
+        shardsIn(await target.call("KV.SHARD", "LIST")).every(({ isThere: has }) => has);
+      await expect.poll(isMoved).toBe(true);
+      const counts = Array.from({ length: 10 }, (_, at) => ["INCR", `key:${at}`]);
+      await source.pipeline([
+        ...counts,
+        ["APPEND", "large", "y"],
+        ...counts,
+        ["APPEND", "large", "z"],
+      ]);
+      await arrived();
+      await program.kill();
+      await expectFinish();
+    },
+  );
 });
 
 describe.skipIf(!isThere)("what goes wrong", () => {

@@ -180,9 +180,7 @@ export class Journal {
   async restart(point: Point, wipes = false): Promise<void> {
     const lanes = await patiently(this.#patience, () => Lanes.read(this.link(0)));
     const keys = lanes.all.map((lane) => lanes.keyOf(lane));
-    // What is left of a position that has lost a part; the first key tells who owns all.
-    for (const key of keys.slice(1))
-      if (!this.#texts.has(key)) this.#texts.set(key, (await this.#read([key]))[0] ?? null);
+    for (const key of keys.slice(1)) await this.#adopt(key);
     const next = new Map<string, string | null>([...this.#texts.keys()].map((key) => [key, null]));
     for (const [lane, key] of keys.entries()) {
       next.set(key, this.#textOf(point, point.offset, lane === 0 ? lanes : null, false));
@@ -200,10 +198,31 @@ export class Journal {
 
   /** Follows the shards where they have changed. @returns Whether they have. */
   async renewLanes(): Promise<boolean> {
-    if (this.isUneven) return false;
-    const { slots } = await patiently(this.#patience, () => Lanes.read(this.link(0)));
-    if (String(slots) === String(this.lanes.slots)) return false;
+    if (this.isUneven || !(await this.#haveShardsChanged())) return false;
     await this.restart(this.point);
+    return true;
+  }
+
+  /**
+   * The same for a command that was refused, perhaps because its slot has left the shard with the
+   * key of its lane. While lanes are uneven they cannot be laid out anew: the slot gets its own.
+   *
+   * @returns Whether the command has another lane now.
+   */
+  async renewLaneOf(slot: number): Promise<boolean> {
+    if (!this.isUneven) return this.renewLanes();
+    const lanes = this.lanes.withLaneFor(slot);
+    if (lanes === null || !(await this.#haveShardsChanged())) return false;
+    const offset = this.offsetOf(this.lanes.of(slot));
+    const key = lanes.keyOf(lanes.of(slot));
+    await this.#adopt(key);
+    const next = new Map([
+      [POSITION_KEY, this.#textOf(this.point, this.offsetOf(0), lanes, this.#isOpen)],
+      [key, this.#textOf(this.point, offset, null, this.#isOpen)],
+    ]);
+    await this.#swap(0, new CommandBuffer().add("MULTI"), next);
+    this.lanes = lanes;
+    this.#laneOffsets.push(offset);
     return true;
   }
 
@@ -257,6 +276,16 @@ export class Journal {
 
   close(): void {
     for (const link of Object.values(this.#links)) link.close();
+  }
+
+  async #haveShardsChanged(): Promise<boolean> {
+    const { slots } = await patiently(this.#patience, () => Lanes.read(this.link(0)));
+    return String(slots) !== String(this.lanes.slots);
+  }
+
+  /** A key may be left of a position that has lost a part; the first key tells who owns all. */
+  async #adopt(key: string): Promise<void> {
+    if (!this.#texts.has(key)) this.#texts.set(key, (await this.#read([key]))[0] ?? null);
   }
 
   #textOf(point: Point, laneOffset: number, lanes: Lanes | null, isOpen: boolean): string {

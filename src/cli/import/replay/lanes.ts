@@ -20,7 +20,7 @@ export function isPositionKey(key: Buffer): boolean {
 
 /** Which slot goes by which lane. */
 export class Lanes {
-  /** For each lane but the first, which has all others: `0-99 200`. */
+  /** For each lane but the first, which has all others: `0-99 200`. Of two with a slot the later counts. */
   readonly slots: readonly string[];
   readonly #bySlot = new Uint16Array(SLOT_COUNT);
 
@@ -52,6 +52,12 @@ export class Lanes {
 
   of(slot: number): number {
     return this.#bySlot[slot]!;
+  }
+
+  /** With one more, which has this slot alone. Null: the key of a lane is in that slot already. */
+  withLaneFor(slot: number): Lanes | null {
+    const isThere = this.all.some((lane) => slotOfKey(Buffer.from(this.keyOf(lane))) === slot);
+    return isThere ? null : new Lanes([...this.slots, String(slot)]);
   }
 
   /** The key with its position, in one of its slots. */

@@ -115,11 +115,16 @@ export class Replay {
       const middle = (from + end) >>> 1;
       await this.#applySome(batch, from, middle);
       await this.#applySome(batch, middle, end);
-    } else if (await journal.renewLanes()) await this.#applySome(batch, from, end);
+    } else if (await this.#renewLaneOf(batch, from)) await this.#applySome(batch, from, end);
     else {
       await this.#onFailure({ command: textAt(batch, from), error: refusal, isPassed: false });
       await journal.store(last);
     }
+  }
+
+  #renewLaneOf(batch: Batch, index: number): Promise<boolean> {
+    const slot = batch.slots[batch.slotStart(index)]!;
+    return slot === ALL_SLOTS ? this.#journal.renewLanes() : this.#journal.renewLaneOf(slot);
   }
 
   #partsOf(batch: Batch, from: number, end: number): Part[] {
