@@ -2,6 +2,7 @@
 // is refused learns which node it is.
 import { expect, test } from "vitest";
 import { evictionDefaults } from "../replica/removals/eviction-policy.ts";
+import { spreadPlan } from "./sharding/shard-plan.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const VALUE = "x".repeat(100_000);
@@ -68,5 +69,33 @@ test("a node with a small maxmemory is named by all", async () => {
     const reply = await cluster.run(number, "set", "more", VALUE);
     expect(reply).toMatch(/^-OOM command not allowed when used memory > 'maxmemory'\. /);
     expect(reply).toContain(reason);
+  }
+});
+
+test("a node with a full disk goes on when shards come and go, and follows when it has room", async () => {
+  const cluster = new SimCluster(9);
+  await cluster.form(3, 3);
+  const nodeOf = (number: number) => cluster.machine(number).node!.node;
+  for (const number of [1, 2, 3]) nodeOf(number).sharding.mayMove = true;
+  const leader = cluster.leader();
+  const full = [1, 2, 3].find((each) => each !== leader)!;
+  const { storage } = cluster.world.host(`n${full}`);
+  const { sharding, shards } = nodeOf(leader);
+  for (const [before, count] of [
+    [1, 3],
+    [3, 1],
+  ] as const) {
+    storage.limitBytes = storage.usedBytes;
+    const changed = sharding.change((plan) => spreadPlan(plan, count, [1, 2, 3]));
+    expect(await cluster.world.settle(changed)).toBeNull();
+    await cluster.until("the others have followed", () => shards.size === count, 60_000);
+    await cluster.world.advance(10_000);
+    expect(nodeOf(full).shardSet.plan.shards).toHaveLength(count);
+    expect(nodeOf(full).shards.size).toBe(before);
+    for (const key of ["a", "b", "c", "d"]) {
+      expect(await cluster.run(full, "append", key, "x")).toBe(`:${before === 1 ? 1 : 2}\r\n`);
+    }
+    storage.limitBytes = Infinity;
+    await cluster.until("it has followed", () => nodeOf(full).shards.size === count);
   }
 });

@@ -6,6 +6,7 @@ import { readSystemValue } from "../commands/log/system.ts";
 import { standsAlone } from "../raft/conf-change.ts";
 import { noServices, type ScriptServices } from "../replica/scripts/script-services.ts";
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
+import { isNoSpace } from "../wal/segment-pool.ts";
 import type { MemorySettings } from "./memory-limit.ts";
 import { type Recovery, RecoveredShard } from "./directory/recovery.ts";
 import { KeptTokens } from "./kept-tokens.ts";
@@ -29,6 +30,9 @@ import { ValueCache } from "./values/value-cache.ts";
 import type { DataCommand } from "../commands/command.ts";
 import type { Args } from "../resp/args.ts";
 import { awaitKeys } from "./routing/cold-keys.ts";
+
+/** Copies that found no room on the disk are tried again after so long. */
+const NO_ROOM_PAUSE_MS = 1_000;
 
 interface Changes {
   /** To be made here. */
@@ -64,6 +68,8 @@ export class ShardSet {
   #memory: MemorySettings | null = null;
   #scripts: ScriptServices = noServices;
   #making: Promise<void> | null = null;
+  /** When a change last found the disk full; null: the last one did not. */
+  #noRoomMs: number | null = null;
   #isClosed = false;
   /** Known once the log is read. */
   logKeeper!: LogKeeper;
@@ -154,6 +160,7 @@ export class ShardSet {
       return copy?.replica.raft.trusted === true && !left.includes(copy);
     });
     if (born.length + gone.length + left.length + whole.length === 0) return;
+    if (environment.clock.monotonicMs() < (this.#noRoomMs ?? -Infinity) + NO_ROOM_PAUSE_MS) return;
     this.#making = this.#change({ born, gone, left, whole }).catch(environment.onFatal);
   }
 
@@ -247,8 +254,9 @@ export class ShardSet {
     for (const shard of this.byId.values()) await shard.close();
   }
 
-  async #change({ born, gone, left, whole }: Changes): Promise<void> {
-    const { environment, options, farShards } = this.#node;
+  async #change(changes: Changes): Promise<void> {
+    const { born, gone, left, whole } = changes;
+    const { environment, options } = this.#node;
     const noted = await loadShards(environment.disk, options.directory);
     const notes = new Map(noted.map((shard) => [shard.id, shard]));
     for (const { id, voters } of born) {
@@ -261,7 +269,40 @@ export class ShardSet {
     // After a start the log tells old plans first, which may make them once more, for a moment.
     // Their notes stay for good: a start that finds one of them in the log needs its note.
     for (const id of gone) notes.set(id, { id, voters: notes.get(id)!.voters, wasDropped: true });
-    await saveShards(environment.disk, options.directory, [...notes.values()]);
+    if (
+      await this.#hasRoomFor(saveShards(environment.disk, options.directory, [...notes.values()]))
+    ) {
+      await this.#letGo(changes);
+      if (await this.#hasRoomFor(this.#add(born.map(({ id }) => notes.get(id)!))))
+        this.#noRoomMs = null;
+    }
+    this.#making = null;
+    // The plan may be another one meanwhile.
+    this.follow();
+  }
+
+  /** A full disk leaves the copies as they are: others serve those that are missing here. */
+  async #hasRoomFor(step: Promise<void>): Promise<boolean> {
+    const { clock, report } = this.#node.environment;
+    try {
+      await step;
+      return true;
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      if (this.#noRoomMs === null) {
+        report(
+          "error",
+          "disk full: this node neither makes nor drops copies until it has room",
+          {},
+        );
+      }
+      this.#noRoomMs = clock.monotonicMs();
+      return false;
+    }
+  }
+
+  async #letGo({ gone, left, whole }: Changes): Promise<void> {
+    const { farShards } = this.#node;
     for (const id of gone) {
       await this.#drop(id);
       farShards.forget(id);
@@ -273,10 +314,6 @@ export class ShardSet {
         await this.#drop(shard.id);
       } else this.#doubted.add(shard.id);
     }
-    await this.#add(born.map(({ id }) => notes.get(id)!));
-    this.#making = null;
-    // The plan may be another one meanwhile.
-    this.follow();
   }
 
   /** Its slots, if it has any, are at other nodes. */

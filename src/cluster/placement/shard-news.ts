@@ -1,4 +1,4 @@
-// What the leader of a shard tells nodes that have no vote in it: who leads, where its slots are,
+// What the leader of a shard tells nodes that have no vote in it, or no copy: who leads, where its slots are,
 // who has copies. They cannot see that for themselves.
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
@@ -17,6 +17,8 @@ const PROTOCOL_VERSION_MIN = 6;
 const KEEPING_VERSION_MIN = 9;
 /** So often it is told again to whoever may not have it. */
 const AGAIN_MS = 1_000;
+/** A voter that has taken nothing from a leader for so long may have no copy: its disk is full. */
+const COPY_MS_MAX = 2_000;
 /** Of so many shards a node gets new figures in a second: of more, each tells less often. */
 const FIGURES_PER_SECOND = 256;
 
@@ -51,6 +53,8 @@ interface Standing {
   readonly members: ConfState;
   /** See `#stillNeeded`. */
   readonly needed: string;
+  /** See `withoutCopy`. */
+  readonly lacking: string;
 }
 
 /** The latest news of a shard. */
@@ -61,6 +65,8 @@ interface Told {
   readonly others: readonly number[];
   /** Those of them that have got them, unless a connection was lost since, and keep them. */
   readonly keptBy: Set<number>;
+  /** When this leader first told of the shard. */
+  readonly sinceMs: number;
   /** When they were last found true to the figure, and when last sent to those who lack them. */
   checkedMs: number;
   sentMs: number;
@@ -98,12 +104,21 @@ export class ShardNewsTeller {
     const { term, conf } = shard.replica.raft;
     const { epoch, moved } = shard.replica.applier.keyspace.ownership;
     const members = system.replica.raft.conf;
-    const standing = { term, epoch, moved, conf, members, needed: needed.join() };
     const nowMs = environment.clock.monotonicMs();
     let told = this.#told.get(shard.id);
+    const lacking = nowMs - (told?.sinceMs ?? nowMs) < COPY_MS_MAX ? [] : withoutCopy(shard);
+    const standing = {
+      term,
+      epoch,
+      moved,
+      conf,
+      members,
+      needed: needed.join(),
+      lacking: lacking.join(),
+    };
     if (told === undefined || !isSameStanding(told.standing, standing)) {
       const others = [...membersOf(members)].filter(
-        (id) => !conf.voters.includes(id) && !needed.includes(id),
+        (id) => lacking.includes(id) || (!conf.voters.includes(id) && !needed.includes(id)),
       );
       told = this.#renew(shard, standing, others, nowMs);
     } else if (told.others.length > 0 && nowMs - told.checkedMs >= this.#figuresMs) {
@@ -123,7 +138,8 @@ export class ShardNewsTeller {
     const isSame = before !== undefined && JSON.stringify(before.news) === JSON.stringify(news);
     const keptBy = new Set(isSame ? others.filter((id) => before.keptBy.has(id)) : []);
     const sentMs = Number.NEGATIVE_INFINITY;
-    const told = { standing, news, others, keptBy, checkedMs: nowMs, sentMs };
+    const sinceMs = before?.sinceMs ?? nowMs;
+    const told = { standing, news, others, keptBy, sinceMs, checkedMs: nowMs, sentMs };
     this.#told.set(shard.id, told);
     return told;
   }
@@ -173,10 +189,16 @@ export class ShardNewsTeller {
   }
 }
 
+/** Voters that have acknowledged nothing to this leader: they may not know who leads. */
+function withoutCopy({ replica: { raft } }: Shard): readonly number[] {
+  return raft.conf.voters.filter((id) => id !== raft.id && raft.progress(id)?.match === 0);
+}
+
 function isSameStanding(left: Standing, right: Standing): boolean {
   if (left.term !== right.term || left.epoch !== right.epoch || left.moved !== right.moved)
     return false;
-  return left.conf === right.conf && left.members === right.members && left.needed === right.needed;
+  if (left.needed !== right.needed || left.lacking !== right.lacking) return false;
+  return left.conf === right.conf && left.members === right.members;
 }
 
 /** What the leader of a shard tells of it. */
