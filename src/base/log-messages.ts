@@ -51,6 +51,7 @@ export const LOG_MESSAGES = [
 
   // Disk and log
   "disk full: this node takes no writes",
+  "disk full: this node neither makes nor drops copies until it has room",
   "disk has room again: writes resume",
   "the disk takes no more data",
   "the disk takes data again",
