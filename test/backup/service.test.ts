@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { chromiumPath, openBrowser, openTab } from "../dashboard/browser.ts";
 import { type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
-import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
+import { ALONE, kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { isInstalled } from "../support/redis-server.ts";
 import { backUp, say, succeed } from "./tools.ts";
@@ -57,7 +57,7 @@ it("the unit's command follows, as a user with one right, and the cluster knows"
 });
 
 it.skipIf(!isInstalled("promtool"))("the alert and the status say when it is old", async () => {
-  const server = await start();
+  const server = await KvorumServer.start(lab, { ...ALONE, fsync: "no", http: true });
   const scrapes: Scrape[] = [await scrape([urlOf(server)])];
   const said: string[] = [];
   for (const [minutes, rest] of [

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { KvorumServer } from "../support/kvorum-server.ts";
+import { ALONE, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled } from "../support/redis-server.ts";
 import { parseStrace, type SystemCall } from "./strace-log.ts";
@@ -29,7 +29,10 @@ describe.skipIf(!isInstalled("strace"))("the log under strace", () => {
     lab = new Lab("disk");
     const file = join(lab.freshFolder("strace"), "calls");
     const options = ["-f", "-ttt", "-T", "-y", "-s", "20000", "-e", `trace=${TRACED}`];
-    const server = await KvorumServer.start(lab, { under: ["strace", ...options, "-o", file] });
+    const server = await KvorumServer.start(lab, {
+      ...ALONE,
+      under: ["strace", ...options, "-o", file],
+    });
     await Promise.all(Array.from({ length: CLIENTS }, (_, client) => writeMarked(server, client)));
     // The last call that strace saw begin has no end in its log: let that not be an +OK.
     await server.with((connection) => connection.ask("PING"));

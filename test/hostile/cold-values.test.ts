@@ -1,7 +1,7 @@
 // Clients in odd moments of values that are on disk: asked for in masses, by those who leave before
 // they come, by transactions and scripts, and while others move them.
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
-import { KvorumServer } from "../support/kvorum-server.ts";
+import { ALONE, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
@@ -18,7 +18,7 @@ let client: RespConnection;
 
 beforeAll(async () => {
   lab = new Lab("disk");
-  server = await KvorumServer.start(lab, { engine: "disk", fsync: "no" });
+  server = await KvorumServer.start(lab, { ...ALONE, engine: "disk", fsync: "no" });
   client = await server.connect();
 });
 

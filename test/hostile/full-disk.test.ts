@@ -58,7 +58,7 @@ describe.skipIf(!canMount())("a full disk", () => {
     if (!run("mount", "-t", "tmpfs", "-o", size, "tmpfs", disk)) throw new Error("cannot mount");
     const ballast = join(disk, "ballast");
     writeFileSync(ballast, Buffer.alloc(BALLAST_MIB * MIB));
-    const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards });
+    const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards, nodes: 1 });
     let acknowledged = 0;
     let refusal = "";
     await server.with(async (connection) => {
@@ -110,7 +110,11 @@ describe.skipIf(!canMount())("a full disk", () => {
       const isMounted = run("mount", "-t", "tmpfs", "-o", "size=300m", "tmpfs", disk);
       if (!isMounted) throw new Error("cannot mount");
       const ballast = join(disk, "ballast");
-      const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards: 4 });
+      const server = await KvorumServer.start(lab, {
+        data: join(disk, "data"),
+        shards: 4,
+        nodes: 1,
+      });
       await server.with(async (connection) => {
         let writes = 0;
         const write = (): Promise<string> => connection.ask("SET", `key:${writes++ % 12}`, VALUE);

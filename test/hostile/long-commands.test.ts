@@ -1,6 +1,7 @@
 // Commands with, or over, very many keys, and very many commands: others are served meanwhile. How
 // long they wait depends on what else the machine does; how often they are served does not.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { type Reply, show } from "../support/reply.ts";
@@ -108,49 +109,58 @@ describe("long reads", () => {
     expect(await outcome).toBe("unharmed");
   });
 
-  test("the keys they found are counted, and the time they took", async () => {
-    await server.with(async (connection) => {
-      await connection.pipeline([
-        ["CONFIG", "RESETSTAT"],
-        ["SLOWLOG", "RESET"],
-        ["CONFIG", "SET", "slowlog-log-slower-than", "1000"],
-      ]);
-      await connection.call("MGET", ...keys.slice(0, 30_000), "none", "nothing");
-      await connection.pipeline([
-        ["GET", "key:1"],
-        ["GET", "none"],
-        ["SET", "key:1", "value"],
-      ]);
-      expect(await field(connection, "stats", "keyspace_hits")).toBe("30001");
-      expect(await field(connection, "stats", "keyspace_misses")).toBe("3");
-      // On a slow machine others take a millisecond, too.
-      const slow = (await connection.call("SLOWLOG", "GET")).items;
-      const words = slow.map(({ items }) => items[3]!.items.slice(0, 2).map(({ text }) => text));
-      expect(words.map((each) => each.join(" ").toLowerCase())).toContain("mget key:0");
-    });
-  });
+  // Each node counts what it has run.
+  test.skipIf(nodesWanted > 1)(
+    "the keys they found are counted, and the time they took",
+    async () => {
+      await server.with(async (connection) => {
+        await connection.pipeline([
+          ["CONFIG", "RESETSTAT"],
+          ["SLOWLOG", "RESET"],
+          ["CONFIG", "SET", "slowlog-log-slower-than", "1000"],
+        ]);
+        await connection.call("MGET", ...keys.slice(0, 30_000), "none", "nothing");
+        await connection.pipeline([
+          ["GET", "key:1"],
+          ["GET", "none"],
+          ["SET", "key:1", "value"],
+        ]);
+        expect(await field(connection, "stats", "keyspace_hits")).toBe("30001");
+        expect(await field(connection, "stats", "keyspace_misses")).toBe("3");
+        // On a slow machine others take a millisecond, too.
+        const slow = (await connection.call("SLOWLOG", "GET")).items;
+        const words = slow.map(({ items }) => items[3]!.items.slice(0, 2).map(({ text }) => text));
+        expect(words.map((each) => each.join(" ").toLowerCase())).toContain("mget key:0");
+      });
+    },
+  );
 });
 
 describe("long writes", () => {
-  test("the slow log shows a DEL of 100,000 keys, and commandstats its time", async () => {
-    await server.with(async (connection) => {
-      await connection.pipeline([
-        ["CONFIG", "RESETSTAT"],
-        ["SLOWLOG", "RESET"],
-        ["CONFIG", "SET", "slowlog-log-slower-than", "1000"],
-      ]);
-      const deleted = await callLong(connection, ["DEL", ...keys.slice(0, 100_000)]);
-      expect(show(deleted)).toBe(":100000");
-      await connection.call("SET", "key:0", "value");
-      const { items } = await connection.call("SLOWLOG", "GET");
-      // On a busy machine any command may take a millisecond.
-      const [, , usec, words] = items.find((one) => one.items[3]!.items[0]!.text === "del")!.items;
-      expect(words!.items.slice(0, 2).map(({ text }) => text)).toEqual(["del", "key:0"]);
-      expect(words!.items.at(-1)!.text).toMatch(/more arguments/);
-      expect(Number(usec!.text)).toBeGreaterThan(1000);
-      const stats = await field(connection, "commandstats", "cmdstat_del");
-      expect(stats).toMatch(new RegExp(`^calls=1,usec=${usec!.text},`));
-      expect(await field(connection, "commandstats", "cmdstat_set")).toMatch(/^calls=1,usec=0,/);
-    });
-  });
+  test.skipIf(nodesWanted > 1)(
+    "the slow log shows a DEL of 100,000 keys, and commandstats its time",
+    async () => {
+      await server.with(async (connection) => {
+        await connection.pipeline([
+          ["CONFIG", "RESETSTAT"],
+          ["SLOWLOG", "RESET"],
+          ["CONFIG", "SET", "slowlog-log-slower-than", "1000"],
+        ]);
+        const deleted = await callLong(connection, ["DEL", ...keys.slice(0, 100_000)]);
+        expect(show(deleted)).toBe(":100000");
+        await connection.call("SET", "key:0", "value");
+        const { items } = await connection.call("SLOWLOG", "GET");
+        // On a busy machine any command may take a millisecond.
+        const [, , usec, words] = items.find(
+          (one) => one.items[3]!.items[0]!.text === "del",
+        )!.items;
+        expect(words!.items.slice(0, 2).map(({ text }) => text)).toEqual(["del", "key:0"]);
+        expect(words!.items.at(-1)!.text).toMatch(/more arguments/);
+        expect(Number(usec!.text)).toBeGreaterThan(1000);
+        const stats = await field(connection, "commandstats", "cmdstat_del");
+        expect(stats).toMatch(new RegExp(`^calls=1,usec=${usec!.text},`));
+        expect(await field(connection, "commandstats", "cmdstat_set")).toMatch(/^calls=1,usec=0,/);
+      });
+    },
+  );
 });

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vite
 import { freePort } from "../../bench/servers/ports.ts";
 import { callApi } from "../../src/cli/http-client.ts";
 import { ProcessCluster } from "../cluster/trio.ts";
+import { shardsWanted } from "../support/divided.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { commandOf, RELEASES } from "../support/releases.ts";
@@ -71,7 +72,7 @@ describe("three nodes", () => {
     expect(stages.at(-1)!.count).toBeGreaterThan(0);
   });
 
-  test("slow commands and hot keys name their nodes", async () => {
+  test.skipIf(shardsWanted > 1)("slow commands and hot keys name their nodes", async () => {
     // A command that is passed on to the leader is timed nowhere.
     const leader = await cluster.leader();
     const follower = cluster.url((leader + 1) % 3);

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { kvorumDriver } from "../../src/adapters/unstorage.ts";
 import { connect, type Database, open } from "../../src/index.ts";
+import { nodesWanted } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -81,7 +82,8 @@ test("a value that is too long fails alone", async () => {
   await db.close();
 });
 
-test("sessions that were in use a moment ago are used again", async () => {
+// In a cluster the library opens connections to learn its way, too.
+test.skipIf(nodesWanted > 1)("sessions that were in use a moment ago are used again", async () => {
   const db = await connect(`kvorum://127.0.0.1:${server.port}`);
   const received = async (): Promise<number> => {
     const text = String(await db.command("INFO", "stats"));

@@ -93,7 +93,7 @@ describe.skipIf(!hasRedis)("a node without log-keep, on disk", () => {
   let client: RespConnection;
 
   beforeAll(async () => {
-    server = await KvorumServer.start(lab, { fsync: "no", engine: "disk" });
+    server = await KvorumServer.start(lab, { nodes: 1, fsync: "no", engine: "disk" });
     client = await server.connect();
     await fillPlainly(client);
     await save(client);
@@ -162,7 +162,7 @@ describe.skipIf(!hasRedis)("a node with log-keep", () => {
   let client: RespConnection;
 
   beforeAll(async () => {
-    server = await KvorumServer.start(lab, { fsync: "no", flags: KEEPS });
+    server = await KvorumServer.start(lab, { nodes: 1, fsync: "no", flags: KEEPS });
     client = await server.connect();
     await fillPlainly(client);
   });

@@ -100,7 +100,8 @@ describe.each([
   test("SCRIPT KILL ends an endless one from any node, and it has done nothing", async () => {
     for (const port of ports) {
       const [reply] = await startEndless(ports[0]!);
-      expect(await ask(port, "SET", "{trace}other", "value")).toBe(BUSY);
+      // In a divided cluster it begins anew where its key is, and when its shard is handed over.
+      await expect.poll(() => ask(port, "SET", "{trace}other", "value")).toBe(BUSY);
       expect(await ask(port, "FUNCTION", "KILL")).toBe(BUSY);
       expect(await ask(port, "SCRIPT", "KILL")).toBe("+OK");
       expect(await reply).toBe(KILLED);

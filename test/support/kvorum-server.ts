@@ -51,6 +51,9 @@ export interface KvorumOptions {
   readonly engine?: Engine;
 }
 
+/** For a test of one process, its disk or its counters: never divided, and nobody joins it. */
+export const ALONE: KvorumOptions = { nodes: 1, shards: 1 };
+
 /** What one node of a server has for itself. */
 export interface OwnPlace {
   readonly port: number;
@@ -141,7 +144,9 @@ export class KvorumServer {
     await program.seen(READY);
     if (this.#isDivided || this.#options.command !== undefined) return;
     this.#isDivided = true;
-    const { shards = shardsWanted, nodes = nodesWanted } = this.#options;
+    // A test of strangers and passwords needs no cluster, whose nodes would want a secret.
+    const isLocked = this.#options.flags?.includes("--requirepass") === true;
+    const { shards = shardsWanted, nodes = isLocked ? 1 : nodesWanted } = this.#options;
     if (nodes > 1) await this.#addNodes(nodes);
     await divide(this.port, shards);
   }
