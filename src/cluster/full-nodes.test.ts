@@ -18,6 +18,15 @@ async function fillDisk(cluster: SimCluster, number: number, by: number): Promis
   }
 }
 
+/** The same, until a write of its log waits for room, which no snapshot makes. */
+async function fillLog(cluster: SimCluster, number: number, by: number): Promise<void> {
+  await fillDisk(cluster, number, by);
+  cluster.world.host(`n${number}`).storage.limitBytes = 0;
+  for (let write = 0; write < 200; write++) await cluster.run(by, "set", `k${write % 10}`, VALUE);
+  await cluster.world.advance(1_000);
+  expect(cluster.machine(number).node!.node.wal.writing).toBe(true);
+}
+
 test("a follower with a full disk forwards the writes of its clients", async () => {
   const cluster = new SimCluster(5);
   await cluster.form(3, 3);
@@ -29,6 +38,16 @@ test("a follower with a full disk forwards the writes of its clients", async () 
   await cluster.world.advance(2_000);
   const { heartbeats } = cluster.machine(leader).node!.node;
   expect(heartbeats.isLogFull(cluster.machine(follower).node!.node.identity.nodeId)).toBe(true);
+});
+
+test("it goes on with that when its log has used up the last of its room", async () => {
+  const cluster = new SimCluster(5);
+  await cluster.form(3, 3);
+  const leader = cluster.leader();
+  const follower = [1, 2, 3].find((each) => each !== leader)!;
+  await fillLog(cluster, follower, leader);
+  expect(await cluster.run(follower, "set", "a", "1")).toBe("+OK\r\n");
+  expect(await cluster.run(follower, "get", "a")).toBe("$1\r\n1\r\n");
 });
 
 test("a leader with a full disk lets one lead that has room", async () => {
@@ -98,4 +117,23 @@ test("a node with a full disk goes on when shards come and go, and follows when 
     storage.limitBytes = Infinity;
     await cluster.until("it has followed", () => nodeOf(full).shards.size === count);
   }
+});
+
+test("a node whose log stands still says so for keys that have gone to shards it does not know", async () => {
+  const cluster = new SimCluster(10);
+  await cluster.form(3, 3);
+  const nodeOf = (number: number) => cluster.machine(number).node!.node;
+  for (const number of [1, 2, 3]) nodeOf(number).sharding.mayMove = true;
+  const leader = cluster.leader();
+  const full = [1, 2, 3].find((each) => each !== leader)!;
+  await fillLog(cluster, full, leader);
+  const changed = nodeOf(leader).sharding.change((plan) => spreadPlan(plan, 5, [1, 2, 3]));
+  expect(await cluster.world.settle(changed)).toBeNull();
+  await cluster.world.advance(10_000);
+  // The slots of both have left the first shard.
+  expect(await cluster.run(full, "get", "a")).toMatch(/^-CLUSTERDOWN this node is behind/);
+  expect(await cluster.run(full, "mset", "a", "1", "d", "1")).toMatch(/^-UNCERTAIN this node is/);
+  cluster.world.host(`n${full}`).storage.limitBytes = Infinity;
+  await cluster.world.advance(10_000);
+  expect(await cluster.run(full, "incr", "a")).toBe(":1\r\n");
 });

@@ -43,6 +43,7 @@ export type Wait =
   | "answer"
   | "turn"
   | "shard"
+  | "route"
   | "lock"
   | "client";
 
@@ -70,6 +71,11 @@ const WAITS: Readonly<Record<Wait, Waiting>> = {
     limit: "loanStepMsMax",
     code: "CLUSTERDOWN",
     why: "a shard with keys of this command did not answer",
+  },
+  route: {
+    limit: "forwardAnswerMsMax",
+    code: "CLUSTERDOWN",
+    why: "this node is behind, and has not learnt where the keys have gone",
   },
   lock: {
     limit: "lockedMsMax",

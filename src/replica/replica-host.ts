@@ -26,6 +26,8 @@ export interface ReplicaOptions {
 export interface ReplicaLog {
   /** A write is on its way to the disk. */
   readonly writing: boolean;
+  /** That has taken a whole tick: the disk is full, or hangs. */
+  readonly isStuck: boolean;
   /** Number of the frame that is being filled. */
   readonly nextSequence: number;
   /** Bytes of entries appended since start. */

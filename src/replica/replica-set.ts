@@ -181,6 +181,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
 
   #tick(): void {
     if (this.#closed) return;
+    this.#log!.tick();
     for (const replica of this.#ticked) {
       replica.tick();
       if (replica.hasWork) this.#wake(replica);
@@ -262,6 +263,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     if (this.#closed) return;
     const nowMs = this.clock.monotonicMs();
     this.logTimes.ended(nowMs);
+    this.#log!.onDurable();
     for (const replica of this.#awake) replica.onDurable(frame, nowMs);
     // Inside a turn it was written at once: that turn goes on with what is durable now.
     if (!this.#inTurn) this.#takeTurn();

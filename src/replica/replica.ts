@@ -205,7 +205,7 @@ export class Replica {
 
   /** First half of a turn: what must be on disk goes to the log's open frame. */
   collect(): void {
-    if (!this.#host.log.writing || this.options.relaxedSync) {
+    if (this.#mayClose()) {
       const hasLeader = this.#serving || this.#canForward();
       if (this.operations.dropAbandoned(hasLeader)) this.#host.onApplied(this);
       if (!this.proposer.holds(this.operations)) {
@@ -217,11 +217,16 @@ export class Replica {
     if (this.raft.hasReady()) this.#takeReady();
   }
 
+  /** A batch fills while the log writes; but what another node runs needs no disk here. */
+  #mayClose(): boolean {
+    const { log } = this.#host;
+    return !log.writing || this.options.relaxedSync || (log.isStuck && this.#canForward());
+  }
+
   /** Something waits that the next turn can do, whatever the disk does. */
   get hasWork(): boolean {
     if (this.raft.hasReady() || this.operations.hasReads) return true;
-    const canClose = !this.#host.log.writing || this.options.relaxedSync;
-    if (!canClose || this.operations.open.count === 0 || this.#refused) return false;
+    if (!this.#mayClose() || this.operations.open.count === 0 || this.#refused) return false;
     if (this.proposer.holds(this.operations)) return false;
     return this.#serving || this.#canForward();
   }

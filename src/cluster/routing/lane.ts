@@ -39,6 +39,8 @@ export interface WaitingOperation {
   readonly sinceMs: number;
   /** It came while one shard had all slots: while that is so, it goes there whatever it is. */
   readonly isOfOne?: boolean;
+  /** It has come back for too long: see {@link Lane.goesInCircles}. */
+  readonly isAstray?: boolean;
 }
 
 /**
@@ -61,6 +63,14 @@ export interface Routing {
   readonly route: (operation: Uint8Array) => Route;
   /** The shard that has all slots; null: several have some. */
   readonly only: () => ShardEntrance | null;
+}
+
+/** One operation has come back again and again, and its node has learnt nothing meanwhile. */
+interface Returns {
+  readonly sequence: number;
+  readonly epoch: number;
+  readonly sinceMs: number;
+  lastMs: number;
 }
 
 /** What is known of a session that has something open. */
@@ -92,6 +102,8 @@ export class Lane {
   leaderlessMs: number = -Infinity;
   /** What is open reads all keys: it takes as long as there are many, and gives up by itself. */
   isReadingAll = false;
+  /** How the oldest open operation has come back so far. */
+  #returns: Returns | null = null;
 
   /** What came before the operation with this sequence may be open anywhere. */
   constructor(target: ReplyTarget, sequence: number) {
@@ -119,6 +131,29 @@ export class Lane {
   isLate(nowMs: number): boolean {
     const sinceMs = this.waiting[0]?.sinceMs ?? nowMs;
     return Math.min(nowMs - sinceMs, this.stillAt(nowMs)) > patienceMs(this.wait);
+  }
+
+  /**
+   * Notes that an operation has come back, for slots have left its shard. It goes to and fro until
+   * this node has learnt of that, which one with a full log never does.
+   *
+   * @returns Whether that has gone on for too long.
+   */
+  goesInCircles(
+    { acknowledged }: ReplyTarget,
+    sequence: number,
+    epoch: number,
+    nowMs: number,
+  ): boolean {
+    const patience = patienceMs("route");
+    const known = this.#returns;
+    const isSame = known?.epoch === epoch && nowMs - known.lastMs < patience;
+    // Those behind one that was given up would each take as long.
+    const isOver = isSame && known.lastMs - known.sinceMs > patience;
+    if (isOver || (isSame && known.sequence === sequence)) known.lastMs = nowMs;
+    else if (sequence === acknowledged)
+      this.#returns = { sequence, epoch, sinceMs: nowMs, lastMs: nowMs };
+    return isOver;
   }
 
   /** Whether an operation would overtake others that are on their way back. */
@@ -153,12 +188,14 @@ export type Place =
 
 const TURN: Place = { kind: "waits", wait: "turn" };
 const SHARD_UNKNOWN: Place = { kind: "waits", wait: "shard" };
+const ASTRAY: Place = { kind: "nowhere", wait: "route" };
 const LEFT: Place = { kind: "nowhere", wait: "client" };
 
 /** Where the first operation goes that waits in a lane, or what it waits for. It only looks. */
 export function nextPlace(lane: Readonly<Lane>, routing: Routing, nowMs: number): Place {
-  const { bytes, target, sequence, sinceMs, isOfOne } = lane.waiting[0]!;
+  const { bytes, target, sequence, sinceMs, isOfOne, isAstray } = lane.waiting[0]!;
   if (lane.overtakes(sequence, target)) return TURN;
+  if (isAstray === true) return ASTRAY;
   if (hasOrigin(bytes, 0) && isTooOld(sinceMs, nowMs)) return { kind: "nowhere", wait: lane.wait };
   const only = isOfOne === true ? routing.only() : null;
   const route = only ?? routing.route(bytes);

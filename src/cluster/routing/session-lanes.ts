@@ -123,9 +123,15 @@ export class SessionLanes {
         return;
       }
       const bytes = Uint8Array.from(buffer.bytes.subarray(at, at + length));
-      const { sinceMs } = batch;
+      const { sinceMs, epoch } = batch;
+      const isAstray = this.#laneOf(target, sequence).goesInCircles(
+        target,
+        sequence,
+        epoch,
+        this.#now(),
+      );
       // All that the session sent behind it comes back, too.
-      this.#comesBack({ isWrite: kind === LOGGED, bytes, target, sequence, sinceMs });
+      this.#comesBack({ isWrite: kind === LOGGED, bytes, target, sequence, sinceMs, isAstray });
     });
     this.#host.onAnswered();
   }

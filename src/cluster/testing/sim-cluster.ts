@@ -98,6 +98,10 @@ export class SimClient implements ReplyTarget {
     return this.#answered;
   }
 
+  get openOperations(): number {
+    return this.#issued - this.#answered;
+  }
+
   /** Sends a command; resolves to its reply in RESP2. */
   run(...words: string[]): Promise<string> {
     const { node } = this.#machine;

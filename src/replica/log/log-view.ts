@@ -11,6 +11,8 @@ export class LogView implements ReplicaLog {
   urgent = false;
   readonly #wal: Wal;
   appendedBytes = 0;
+  /** Ticks that have found the present write on its way. */
+  #writingTicks = 0;
 
   constructor(wal: Wal) {
     this.#wal = wal;
@@ -18,6 +20,20 @@ export class LogView implements ReplicaLog {
 
   get writing(): boolean {
     return this.#wal.writing;
+  }
+
+  get isStuck(): boolean {
+    return this.#writingTicks > 1;
+  }
+
+  /** With the node's tick. */
+  tick(): void {
+    if (this.writing) this.#writingTicks++;
+  }
+
+  /** A write has ended. */
+  onDurable(): void {
+    this.#writingTicks = 0;
   }
 
   get nextSequence(): number {

@@ -7,6 +7,7 @@ import type { ReplicaLog } from "../replica-host.ts";
 
 class Log implements ReplicaLog {
   readonly writing = false;
+  readonly isStuck = false;
   readonly nextSequence = 1;
   readonly appendedBytes = 0;
   readonly behind = false;
