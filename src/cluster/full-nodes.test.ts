@@ -91,7 +91,7 @@ test("a node with a small maxmemory is named by all", async () => {
   }
 });
 
-test("a node with a full disk goes on when shards come and go, and follows when it has room", async () => {
+test("a node with a full disk bears that shards come and go, and follows later", async () => {
   const cluster = new SimCluster(9);
   await cluster.form(3, 3);
   const nodeOf = (number: number) => cluster.machine(number).node!.node;
@@ -119,7 +119,7 @@ test("a node with a full disk goes on when shards come and go, and follows when 
   }
 });
 
-test("a node whose log stands still says so for keys that have gone to shards it does not know", async () => {
+test("a node whose log stands still gives up on keys in shards that it does not know", async () => {
   const cluster = new SimCluster(10);
   await cluster.form(3, 3);
   const nodeOf = (number: number) => cluster.machine(number).node!.node;

@@ -46,8 +46,8 @@ function misrouted(): Promise<number> {
 }
 
 /**
- * A client reads all keys and is never sent elsewhere. Shards are still handed over after a division,
- * each for a MOVED, so it has several tries; one that does not learn the way is misrouted in all.
+ * A client reads all keys and is never sent elsewhere. Shards are still handed over after a
+ * division, each for a MOVED, so it has several tries; one that does not learn is misrouted in all.
  */
 async function expectReadsAtLeaders(read: (key: number) => Promise<string | null>): Promise<void> {
   const values: [found: string | null, written: string][] = [];

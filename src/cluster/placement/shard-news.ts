@@ -1,5 +1,5 @@
-// What the leader of a shard tells nodes that have no vote in it, or no copy: who leads, where its slots are,
-// who has copies. They cannot see that for themselves.
+// What the leader of a shard tells nodes that have no vote in it, or no copy: who leads, where
+// its slots are, who has copies. They cannot see that for themselves.
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isEmptyShard } from "../../commands/log/loan-book.ts";
