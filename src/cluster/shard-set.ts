@@ -269,12 +269,11 @@ export class ShardSet {
     // After a start the log tells old plans first, which may make them once more, for a moment.
     // Their notes stay for good: a start that finds one of them in the log needs its note.
     for (const id of gone) notes.set(id, { id, voters: notes.get(id)!.voters, wasDropped: true });
-    if (
-      await this.#hasRoomFor(saveShards(environment.disk, options.directory, [...notes.values()]))
-    ) {
+    const saving = saveShards(environment.disk, options.directory, [...notes.values()]);
+    if (await this.#hasRoomFor(saving)) {
       await this.#letGo(changes);
-      if (await this.#hasRoomFor(this.#add(born.map(({ id }) => notes.get(id)!))))
-        this.#noRoomMs = null;
+      const adding = this.#add(born.map(({ id }) => notes.get(id)!));
+      if (await this.#hasRoomFor(adding)) this.#noRoomMs = null;
     }
     this.#making = null;
     // The plan may be another one meanwhile.

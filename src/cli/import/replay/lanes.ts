@@ -20,7 +20,7 @@ export function isPositionKey(key: Buffer): boolean {
 
 /** Which slot goes by which lane. */
 export class Lanes {
-  /** For each lane but the first, which has all others: `0-99 200`. A later one takes precedence. */
+  /** For each lane but the first, which has all others: `0-99 200`. The last with a slot has it. */
   readonly slots: readonly string[];
   readonly #bySlot = new Uint16Array(SLOT_COUNT);
 
