@@ -1,9 +1,6 @@
-// The repository keeps its own rules, and every rule of the style check can fail: one bad file
-// each.
+// Shows on small samples that each check of tidy can fail.
 import { describe, expect, test } from "vitest";
-import { check, describeFinding, readTree, treeOf } from "./tidy.ts";
-import { tightenRatchet } from "./tidy/lengths.ts";
-import { parseSource } from "./tidy/source.ts";
+import { check, describeFinding, treeOf } from "./tidy.ts";
 import { wrapComments } from "./tidy/wrap.ts";
 
 /**
@@ -17,10 +14,6 @@ function findingsOf(files: Readonly<Record<string, string>>): string[] {
   }));
   return check(treeOf(entries)).map(describeFinding);
 }
-
-test("the repository is tidy", () => {
-  expect(check(readTree()).map(describeFinding)).toEqual([]);
-});
 
 test("broken syntax is one finding, not a crash", () => {
   expect(findingsOf({ "sim/a.ts": "function (" })).toEqual([
@@ -116,23 +109,7 @@ describe("import direction", () => {
   });
 });
 
-describe("import graph", () => {
-  test("refuses a cycle, and names it", () => {
-    const found = findingsOf({
-      "src/base/a.ts": 'import { b } from "./b.ts";\nexport const a = () => b;\n',
-      "src/base/b.ts": 'import { a } from "./a.ts";\nexport const b = () => a;\n',
-    });
-    expect(found.join("\n")).toContain("src/base/a.ts -> src/base/b.ts -> src/base/a.ts");
-  });
-
-  test("lets types refer to each other", () => {
-    const found = findingsOf({
-      "src/base/a.ts": 'import type { B } from "./b.ts";\nexport type A = B | 1;\n',
-      "src/base/b.ts": 'import type { A } from "./a.ts";\nexport type B = A | 2;\n',
-    });
-    expect(found).toEqual([]);
-  });
-
+describe("statements", () => {
   test("refuses re-exports but in src/index.ts", () => {
     const files = {
       "src/base/a.ts": "export const a = 1;\n",
@@ -146,77 +123,11 @@ describe("import graph", () => {
     ]);
   });
 
-  test("refuses a file that only a test uses, once there is a product", () => {
-    const files = {
-      "src/base/a.ts": "export const a = 1;\n",
-      "src/base/a.test.ts": 'import { a } from "./a.ts";\na;\n',
-      "src/index.ts": "export const version = 1;\n",
-    };
-    expect(findingsOf(files)).toEqual([]);
-    const withCommand = { ...files, "src/cli/main.ts": "export const main = 1;\n" };
-    expect(findingsOf(withCommand)).toEqual([
-      expect.stringMatching(/^src\/base\/a\.ts:1: nothing/),
-    ]);
-  });
-
-  test("counts tests as users of the simulated platform, and a worker's URL as use", () => {
-    const found = findingsOf({
-      "src/platform/simulated/a.ts": "export const a = 1;\n",
-      "sim/main.ts": 'import { a } from "../src/platform/simulated/a.ts";\na;\n',
-      "src/cli/worker.ts": "export const worker = 1;\n",
-      "src/cli/main.ts": 'export const url = new URL("./worker.js", import.meta.url);\n',
-      "src/index.ts": "export const version = 1;\n",
-    });
-    expect(found).toEqual([]);
-  });
-});
-
-describe("banned calls", () => {
-  test.each([
-    { code: "Date.now();", says: "Clock" },
-    { code: "const at = new Date();", says: "Clock" },
-    { code: "performance.now();", says: "Clock" },
-    { code: "globalThis.performance.now();", says: "Clock" },
-    { code: "Math.random();", says: "Random" },
-    { code: "crypto.randomUUID();", says: "Random" },
-    { code: "setTimeout(() => 1, 5);", says: "Scheduler" },
-    { code: "const later = { later: setImmediate };", says: "Scheduler" },
-    { code: "const later = { setInterval };", says: "Scheduler" },
-    { code: "queueMicrotask(() => 1);", says: "Scheduler" },
-    { code: "await fetch(url);", says: "Network" },
-    { code: "process.env;", says: "configuration" },
-    { code: 'import * as fs from "node:fs";', says: "src/platform/system/" },
-    { code: 'import type { Socket } from "net";', says: "src/platform/system/" },
-    { code: 'import { crc32 } from "node:zlib";', says: "src/platform/system/" },
-    { code: "console.log(1);", says: "logger" },
-    { code: "let anything: any;", says: "unknown" },
-    { code: "try { act(); } catch { }", says: "empty catch" },
-    { code: "try { act(); } catch { /* Gone already. */ }", says: "empty catch" },
-  ])("refuses $code", ({ code, says }) => {
-    expect(findingsOf({ "src/raft/a.ts": code })).toEqual([expect.stringContaining(says)]);
-    expect(findingsOf({ "src/raft/a.ts": code })[0]).toContain("src/raft/a.ts:2: ");
-  });
-
-  test.each([
-    { path: "src/raft/a.ts", code: "clock.setTimeout(5); const t = { Date: 1 }; t.Date;" },
-    { path: "src/raft/a.ts", code: "class A { performance = 1; process() { return 1; } }" },
-    { path: "src/raft/a.ts", code: "function run(process: number) { return process; }" },
-    { path: "src/raft/a.ts", code: "const { process, x: [fetch] } = options; fetch(process);" },
-    { path: "src/raft/a.ts", code: "// Date.now()\nconst text = 'Date.now()';" },
-    { path: "src/raft/a.ts", code: 'import { Buffer } from "node:buffer";' },
-    { path: "src/base/checksum.ts", code: 'import { crc32 } from "node:zlib";' },
-    { path: "src/platform/system/a.ts", code: 'import * as fs from "node:fs"; Date.now();' },
-    { path: "src/server/a.ts", code: "setTimeout(() => process.exit(), Math.random());" },
-    { path: "src/cli/a.ts", code: "console.log(process.argv);" },
-    { path: "src/raft/a.test.ts", code: "Date.now(); console.log(Math.random());" },
-    { path: "bench/a.ts", code: "try { Date.now(); } catch { /* Gone already. */ }" },
-  ])("lets $path say $code", ({ path, code }) => {
-    expect(findingsOf({ [path]: code })).toEqual([]);
-  });
-
-  test("holds the simulated platform to the same rules", () => {
-    const found = findingsOf({ "src/platform/simulated/a.ts": "Date.now();" });
-    expect(found).toEqual([expect.stringContaining("Clock")]);
+  test("refuses a catch block with only a comment, but only in product code", () => {
+    const code = "try { act(); } catch { /* Already closed. */ }";
+    expect(
+      findingsOf({ "src/raft/a.ts": code, "src/raft/a.test.ts": code, "bench/a.ts": code }),
+    ).toEqual([expect.stringContaining("src/raft/a.ts:2: an empty catch")]);
   });
 });
 
@@ -271,17 +182,16 @@ describe("lengths", () => {
     `function ${name}() {\n${"  act();\n".repeat(lines - 2)}}\n`;
 
   test.each([
-    { name: "a file", text: "act();\n".repeat(600), says: "a file of 601 lines" },
-    { name: "a function", text: long("run", 71), says: "function run: 71 lines" },
+    { name: "a function", text: long("run", 71), says: "a function of 71 lines" },
     { name: "a line", text: `// ${"x".repeat(98)}\n`, says: "a line of 101 characters" },
   ])("refuses $name that is too long", ({ text, says }) => {
-    const found = findingsOf({ "sim/a.ts": text });
+    const found = findingsOf({ "sim/a.sim.test.ts": text });
     expect(found).toEqual([expect.stringContaining(says)]);
   });
 
   test("lets everything of exactly the limit pass", () => {
-    const text = `// ${"x".repeat(97)}\n${long("run", 70)}${"act();\n".repeat(329)}`;
-    expect(findingsOf({ "sim/a.ts": text })).toEqual([]);
+    const text = `// ${"x".repeat(97)}\n${long("run", 70)}`;
+    expect(findingsOf({ "sim/a.test.ts": text })).toEqual([]);
   });
 
   test("does not count the callbacks of tests, but counts what is in them", () => {
@@ -291,49 +201,14 @@ describe("lengths", () => {
     expect(findingsOf({ "src/base/a.test.ts": inner })).toHaveLength(1);
   });
 
-  test.each([
-    { name: "as many as the limit", path: "src/cli/a.ts", count: 25, allowed: 0, says: [] },
-    { name: "one more", path: "src/cli/a.ts", count: 26, allowed: 0, says: ["26 imports"] },
-    { name: "a listed file", path: "src/cli/a.ts", count: 30, allowed: 30, says: [] },
-    { name: "growth", path: "src/cli/a.ts", count: 31, allowed: 30, says: ["31 imports"] },
-    { name: "a test", path: "src/cli/a.test.ts", count: 26, allowed: 0, says: [] },
-  ])("imports: $name", ({ path, count, allowed, says }) => {
-    const lines = Array.from({ length: count }, (_, at) => `import "package-${at}";\n`);
-    const found = findingsOf({
-      [path]: `${lines.join("")}import type { A } from "package-0";\n`,
-      "tools/ratchet.json": JSON.stringify({ [`imports ${path}`]: allowed }),
-    });
-    expect(found).toEqual(says.map((text) => expect.stringContaining(text) as string));
+  test("does not count tests as part of the helper that defines them", () => {
+    const each = `test("x", () => {\n${"  act();\n".repeat(40)}});\n`;
+    expect(findingsOf({ "test/a.ts": `function suite() {\n${each}${each}}\n` })).toEqual([]);
+    expect(findingsOf({ "test/a.ts": long("suite", 71) })).toHaveLength(1);
   });
 
   test("does not measure generated files", () => {
-    expect(findingsOf({ "sim/generated/a.ts": "act();\n".repeat(500) })).toEqual([]);
-  });
-
-  test.each([
-    { name: "an exception that is met", allowed: 80, lines: 80, says: [] },
-    { name: "growth", allowed: 80, lines: 81, says: ["81 lines"] },
-    { name: "an exception that is too wide", allowed: 80, lines: 75, says: ["has shrunk"] },
-    { name: "an exception no longer needed", allowed: 80, lines: 20, says: ["has shrunk"] },
-  ])("ratchet: $name", ({ allowed, lines, says }) => {
-    const found = findingsOf({
-      "sim/a.ts": long("run", lines),
-      "tools/ratchet.json": JSON.stringify({ "function sim/a.ts run": allowed }),
-    });
-    expect(found).toEqual(says.map((text) => expect.stringContaining(text) as string));
-  });
-
-  test("tightening lowers and drops exceptions, and never raises or adds one", () => {
-    const text = long("a", 75) + long("b", 90) + long("c", 20) + long("d", 99);
-    const ratchet = {
-      "function sim/a.ts a": 80,
-      "function sim/a.ts b": 85,
-      "function sim/a.ts c": 72,
-    };
-    expect(tightenRatchet([parseSource("sim/a.ts", text)], ratchet)).toEqual({
-      "function sim/a.ts a": 75,
-      "function sim/a.ts b": 85,
-    });
+    expect(findingsOf({ "sim/generated/a.ts": `// ${"x".repeat(98)}\n` })).toEqual([]);
   });
 });
 

@@ -1,52 +1,47 @@
-// The style check: `npm run tidy [-- PATH..]` prints what is wrong; `--update` tightens the
-// ratchet, `--wrap PATH..` breaks comment lines that are too long. Runs as a test too
-// (tidy.test.ts). What it holds code to is explained in CONTRIBUTING.md.
+// Checks the coding conventions of CONTRIBUTING.md that oxlint and knip cannot express.
+// `npm run tidy [-- PATH..]` prints the findings, and `--wrap PATH..` wraps long comment lines.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { checkBans } from "./tidy/bans.ts";
 import { checkDocumentation } from "./tidy/documentation.ts";
 import { checkFeatures } from "./tidy/features.ts";
-import { checkGraph } from "./tidy/graph.ts";
 import { checkIdentifiers } from "./tidy/identifiers.ts";
 import { checkLayers } from "./tidy/layers.ts";
-import { checkLengths, LINE_CHARACTERS_MAX, tightenRatchet, type Ratchet } from "./tidy/lengths.ts";
+import { checkLengths, LINE_CHARACTERS_MAX } from "./tidy/lengths.ts";
 import { checkLinks } from "./tidy/links.ts";
 import { checkDecisions, checkIndexes } from "./tidy/pages.ts";
 import { checkErrorCodes, checkLeaks, ERROR_PAGE, type TextFile } from "./tidy/repository.ts";
 import { isGenerated, parseSource, type Finding, type Source } from "./tidy/source.ts";
+import { checkStatements } from "./tidy/statements.ts";
 import { wrapComments } from "./tidy/wrap.ts";
 
 const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
-const RATCHET_PATH = "tools/ratchet.json";
 const CODE = /^(src|sim|bench|tools|test|proto)\/.*\.(ts|mjs)$/;
 
 /** Everything the checks look at. */
 export interface Tree {
   readonly files: readonly TextFile[];
   readonly sources: readonly Source[];
-  readonly ratchet: Ratchet;
 }
 
 /** Builds a tree from files in memory. */
 export function treeOf(files: readonly TextFile[]): Tree {
-  const ratchet = files.find(({ path }) => path === RATCHET_PATH)?.text ?? "{}";
   const sources = files
     .filter(({ path }) => CODE.test(path))
     .map((file) => parseSource(file.path, file.text));
-  return { files, sources, ratchet: JSON.parse(ratchet) as Ratchet };
+  return { files, sources };
 }
 
 /**
  * Reads the files of the repository that are tracked or about to be: all that git does not ignore.
  */
-export function readTree(root: string = ROOT): Tree {
-  const options = { cwd: root, encoding: "utf8", maxBuffer: 1 << 26 } as const;
+function readTree(): Tree {
+  const options = { cwd: ROOT, encoding: "utf8", maxBuffer: 1 << 26 } as const;
   const listed = execFileSync("git", ["ls-files", "-coz", "--exclude-standard"], options);
-  const paths = listed.split("\0").filter((path) => path !== "" && existsSync(join(root, path)));
+  const paths = listed.split("\0").filter((path) => path !== "" && existsSync(join(ROOT, path)));
   const files = [...new Set(paths)].toSorted().map((path) => {
-    const text = readFileSync(join(root, path), "utf8");
+    const text = readFileSync(join(ROOT, path), "utf8");
     // Images are there to be linked to, not to be read.
     return { path, text: text.includes("\0") ? "" : text };
   });
@@ -54,16 +49,15 @@ export function readTree(root: string = ROOT): Tree {
 }
 
 /** Runs every check; findings sorted by file and line. */
-export function check({ files, sources, ratchet }: Tree): Finding[] {
+export function check({ files, sources }: Tree): Finding[] {
   const errorPage = files.find(({ path }) => path === ERROR_PAGE)?.text ?? null;
   return [
     ...sources.flatMap(checkSyntax),
     ...checkLayers(sources),
     ...checkFeatures(sources),
-    ...checkGraph(sources),
-    ...checkBans(sources),
+    ...checkStatements(sources),
     ...checkDocumentation(sources),
-    ...checkLengths(sources, ratchet),
+    ...checkLengths(sources),
     ...checkLeaks(files),
     ...checkLinks(files),
     ...checkIdentifiers(files, sources),
@@ -74,7 +68,7 @@ export function check({ files, sources, ratchet }: Tree): Finding[] {
 }
 
 function checkSyntax({ path, syntaxError }: Source): Finding[] {
-  return syntaxError === null ? [] : [{ path, line: 1, message: `${syntaxError}; npm run check` }];
+  return syntaxError === null ? [] : [{ path, line: 1, message: `${syntaxError}; fix the syntax` }];
 }
 
 /** One line per finding: `file:line: what is wrong; what to do instead`. */
@@ -88,14 +82,8 @@ function main(args: readonly string[]): void {
   const starts = paths.map((path) => (path === "." ? "" : path.replace(/^\.\//, "")));
   const isChosen = ({ path }: { readonly path: string }): boolean =>
     starts.length === 0 || starts.some((start) => path.startsWith(start));
-  if (args.includes("--update")) updateRatchet(tree);
-  else if (args.includes("--wrap")) wrapFiles(tree.files.filter(isChosen));
+  if (args.includes("--wrap")) wrapFiles(tree.files.filter(isChosen));
   else report(check(tree).filter(isChosen), tree.files.length);
-}
-
-function updateRatchet({ sources, ratchet }: Tree): void {
-  const tightened = tightenRatchet(sources, ratchet);
-  writeFileSync(join(ROOT, RATCHET_PATH), `${JSON.stringify(tightened, null, 2)}\n`);
 }
 
 function wrapFiles(files: readonly TextFile[]): void {

@@ -159,6 +159,7 @@ export async function keepLast(
 
 /** A time as all messages and `--at` have it. */
 export function timeText(timeMs: number): string {
+  // oxlint-disable-next-line no-restricted-globals -- formats a given time and reads no clock
   return new Date(timeMs).toISOString();
 }
 

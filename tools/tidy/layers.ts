@@ -45,6 +45,7 @@ function checkFile(source: Source): Finding[] {
     const message = `no layer "${layerOf(source.path)}" in tools/tidy/layers.ts; use one of those`;
     found.push(findingAt(source, 0, message));
   }
+  if (isTestCode(source.path)) return found;
   for (const { target, offset } of importsOf(source)) {
     const message = target === null ? null : complaintAbout(source.path, target);
     if (message !== null) found.push(findingAt(source, offset, message));
@@ -53,7 +54,6 @@ function checkFile(source: Source): Finding[] {
 }
 
 function complaintAbout(from: string, to: string): string | null {
-  if (isTestCode(from)) return null;
   if (!to.startsWith("src/"))
     return `imports ${to} from outside src/; move what is shared into src/`;
   if (isTestCode(to))

@@ -57,7 +57,7 @@ export function checkErrorCodes(sources: readonly Source[], page: string | null)
   if (page === null) return [];
   const explained = new Set(page.match(/\b[A-Z][A-Z0-9_]+\b/g));
   return sources
-    .filter(({ path }) => isProduct(path))
+    .filter(({ path, text }) => isProduct(path) && text.includes("DbError"))
     .flatMap((source) =>
       errorCodes(source)
         .filter(({ code }) => !explained.has(code))

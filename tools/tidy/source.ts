@@ -77,23 +77,20 @@ export function lineAt({ lineStarts }: Source, offset: number): number {
   return low + 1;
 }
 
-/** Called for a node; `ancestors` ends with the parent, and is valid during the call alone. */
-export type Visit = (node: Node, ancestors: readonly Node[]) => void;
-
-/** Visits a node and all below it, parents first. */
-export function walk(node: Node, visit: Visit): void {
-  descend(node, visit, []);
+/** Visits a node and all nodes below it, parents first. */
+export function walk(node: Node, visit: (node: Node) => void): void {
+  visit(node);
+  for (const each of childNodes(node)) walk(each, visit);
 }
 
-function descend(node: Node, visit: Visit, ancestors: Node[]): void {
-  visit(node, ancestors);
-  ancestors.push(node);
+/** The nodes directly below a node, in any field. */
+export function childNodes(node: Node): Node[] {
+  const found: Node[] = [];
   for (const value of Object.values(node)) {
-    for (const item of Array.isArray(value) ? value : [value]) {
-      if (isNode(item)) descend(item, visit, ancestors);
-    }
+    if (Array.isArray(value)) found.push(...value.filter(isNode));
+    else if (isNode(value)) found.push(value);
   }
-  ancestors.pop();
+  return found;
 }
 
 /** The node in a field, or null when the field is empty. */
@@ -137,11 +134,8 @@ export function isProduct(path: string): boolean {
 
 /** An import of another file or package, however it is written. */
 export interface Import {
-  readonly specifier: string;
   /** The file meant, when the specifier is relative. */
   readonly target: string | null;
-  /** `import type` and the like: nothing of it is left when the program runs. */
-  readonly isErased: boolean;
   readonly offset: number;
 }
 
@@ -154,9 +148,7 @@ export function importsOf(source: Source): Import[] {
   walk(source.program, (node) => {
     const specifier = specifierOf(node);
     if (specifier === null) return;
-    const target = resolve(source.path, specifier);
-    const isErased = node["importKind"] === "type" || node.type === "TSImportType";
-    found.push({ specifier, target, isErased, offset: node.start });
+    found.push({ target: resolve(source.path, specifier), offset: node.start });
   });
   return found;
 }

@@ -1,0 +1,37 @@
+// Two kinds of statement that oxlint has no rule for: re-exports, and `catch` blocks that contain
+// only a comment.
+import {
+  child,
+  children,
+  findingAt,
+  isProduct,
+  walk,
+  type Finding,
+  type Source,
+} from "./source.ts";
+
+/** Checks re-exports in src/ and `catch` blocks in product code. */
+export function checkStatements(sources: readonly Source[]): Finding[] {
+  const modules = sources.filter(({ path }) => path.startsWith("src/") && path !== "src/index.ts");
+  const catching = sources.filter(({ path, text }) => isProduct(path) && text.includes("catch"));
+  return [...modules.flatMap(checkReExports), ...catching.flatMap(checkCatches)];
+}
+
+function checkReExports(source: Source): Finding[] {
+  const message = "only src/index.ts may re-export; import the name from the file that declares it";
+  return children(source.program, "body")
+    .filter((node) => node.type.startsWith("Export") && node["source"])
+    .map((node) => findingAt(source, node.start, message));
+}
+
+/** Unlike oxlint's `no-empty`, this check does not accept a comment in place of a statement. */
+function checkCatches(source: Source): Finding[] {
+  const message = "an empty catch hides a failure; handle the error or let it propagate";
+  const found: Finding[] = [];
+  walk(source.program, (node) => {
+    if (node.type === "CatchClause" && children(child(node, "body"), "body").length === 0) {
+      found.push(findingAt(source, node.start, message));
+    }
+  });
+  return found;
+}
