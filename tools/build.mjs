@@ -1,20 +1,24 @@
-// Builds the product into dist/: compiles src/, drops what has no source any more, bundles the
-// command, copies what is not compiled. `isBuilt()` lets a start without changes skip all of it, on
-// plain Node before any dependency is there.
+// Compiles src/ into .build/compiled/ and bundles it into dist/, which holds exactly what the npm
+// package ships. `isBuilt()` works before any dependency is installed. With `--if-stale`, nothing
+// is built when dist/ is up to date. KVORUM_SOURCE_MAPS=1 adds source maps to the ES modules.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
 const dist = join(root, "dist");
+const compiled = join(root, ".build", "compiled");
 const stampFile = join(dist, ".stamp");
 const LUA_PACKAGE = "wasmoon-lua5.1";
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
+const hasSourceMaps = process.env.KVORUM_SOURCE_MAPS === "1";
+/** Modules that run as threads. The sources find them in dist/ by these paths. */
+const THREADS = ["embedded/script-thread", "platform/system/io-threads/run"];
 
 /** Says whether dist/ was built from exactly the sources that are there now. */
 export function isBuilt() {
@@ -25,25 +29,19 @@ export function isBuilt() {
  * Builds dist/. Returns false, with the compiler's messages printed, when a source has an error.
  */
 export function build() {
-  // A build that did not end may have left out files that the compiler believes written.
-  if (!existsSync(stampFile)) rmSync(join(dist, ".tsbuildinfo"), { force: true });
+  // An interrupted build may have left out files that the compiler believes it has written.
+  if (!existsSync(stampFile)) rmSync(compiled, { recursive: true, force: true });
   rmSync(stampFile, { force: true });
   const stamp = sourceStamp();
-  const compiled = spawnSync(
-    process.execPath,
-    [compiler, "-p", join(root, "tsconfig.build.json")],
-    {
-      cwd: root,
-      stdio: "inherit",
-    },
-  );
-  if (compiled.status !== 0) return false;
-  dropOrphans();
+  const args = [compiler, "-p", join(root, "tsconfig.build.json")];
+  if (spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status !== 0) return false;
+  rmSync(dist, { recursive: true, force: true });
+  const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   embedLua();
-  bundleCommand();
-  bundleLibrary();
+  inlineDevDependencies(manifest, bundleModules(manifest));
+  bundleCommonJs(manifest);
+  copyDeclarations(manifest);
   if (!bundleDashboard()) return false;
-  mkdirSync(dist, { recursive: true });
   writeFileSync(stampFile, stamp);
   return true;
 }
@@ -52,7 +50,7 @@ export function build() {
  * Names, sizes and times of all files the build reads: cheap to compute, different after any edit.
  */
 function sourceStamp() {
-  const hash = createHash("sha256").update(process.version);
+  const hash = createHash("sha256").update(`${process.version} ${hasSourceMaps}`);
   const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json", "tools/build.mjs"];
   const files = [...single.map((name) => join(root, name)), ...filesUnder("src")];
   for (const file of [...files, ...filesUnder("dashboard")]) {
@@ -75,13 +73,15 @@ function filesUnder(folder) {
     .toSorted();
 }
 
-/** Deletes compiled files whose source has gone, so that nothing can still import them. */
-function dropOrphans() {
-  for (const file of filesUnder("dist")) {
-    const source = file.replace(/(\.d\.ts|\.js\.map|\.js)$/, ".ts");
-    if (source === file || file.startsWith(join(dist, "dashboard") + sep)) continue;
-    if (!existsSync(join(root, "src", relative(dist, source)))) rmSync(file);
-  }
+/** The paths of the package's exports in dist/, without extension, such as `adapters/keyv`. */
+function libraryEntries({ exports }) {
+  const files = Object.values(exports).flatMap((conditions) => conditions.import ?? []);
+  return files.map((file) => relative(dist, join(root, file)).replace(/\.js$/, ""));
+}
+
+/** An esbuild entry point that bundles a compiled module into a path in dist/. */
+function entryPoint(name, out = name) {
+  return { in: join(compiled, `${name}.js`), out };
 }
 
 /** Whoever bundles a program takes modules along, and no other files: Lua's code becomes one. */
@@ -96,7 +96,7 @@ function embedLua() {
     'const bytes = () => Buffer.from(code, "base64");',
     "export const embeddedWasm = { emptyFile: devNull, bytes };\n",
   ];
-  writeFileSync(join(dist, "scripts", "lua-wasm.js"), lines.join("\n"));
+  writeFileSync(join(compiled, "scripts", "lua-wasm.js"), lines.join("\n"));
 }
 
 const LUA_NOTICE =
@@ -107,33 +107,60 @@ const REQUIRE =
   'import { createRequire as makeRequire } from "node:module"; ' +
   "const require = makeRequire(import.meta.url);";
 
+const ES_MODULE_OPTIONS = {
+  absWorkingDir: root,
+  bundle: true,
+  format: "esm",
+  platform: "node",
+  sourcemap: hasSourceMaps,
+  metafile: true,
+  logLevel: "warning",
+};
+
 /**
- * Puts the modules of the command into a few files: Node takes about a millisecond to find, read
- * and link each, see docs/decisions/0008-the-command-is-bundled.md. Depends on the depth of the
- * folder: sources find package.json and bin/ from their own place.
+ * Bundles the command, the library and the threads into ES modules that share their chunks; see
+ * docs/decisions/0008-the-command-is-bundled.md. Chunks must be two levels below the package,
+ * because the sources find bin/, the dashboard and the threads relative to their own location.
+ * Returns esbuild's description of the output files.
  */
-function bundleCommand() {
-  const { dependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  const { metafile } = require("esbuild").buildSync({
-    absWorkingDir: root,
-    entryPoints: [join(dist, "cli", "main.js")],
-    outdir: join(dist, "command"),
-    bundle: true,
+function bundleModules(manifest) {
+  const names = [...libraryEntries(manifest), ...THREADS];
+  return require("esbuild").buildSync({
+    ...ES_MODULE_OPTIONS,
+    entryPoints: [entryPoint("cli/main", "command/main"), ...names.map((name) => entryPoint(name))],
+    outdir: dist,
+    chunkNames: "command/[name]-[hash]",
     splitting: true,
-    format: "esm",
-    platform: "node",
-    // All else goes in, and is no dependency of the package: what HTTP needs is some hundred
-    // modules, which would take a third of a start.
-    external: Object.keys(dependencies),
-    banner: { js: REQUIRE },
-    sourcemap: true,
-    metafile: true,
-    logLevel: "warning",
-  });
-  writeFileSync(join(dist, "command", "LICENSES.txt"), licencesOf(Object.keys(metafile.inputs)));
+    packages: "external",
+  }).metafile.outputs;
 }
 
-/** Where the compiled modules lie that a bundle in dist/ was made of: one of them is a thread's. */
+/**
+ * Inlines fastify and zod into the chunk that imports them, because loading their hundreds of
+ * modules would take a third of the startup time. This is a separate pass so that the `require`
+ * shim they need stays out of the library's chunks, where it would break users' bundlers.
+ */
+function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
+  const isInlined = ({ path }) => /^(?:@[^/]+\/)?[^/]*/.exec(path)[0] in devDependencies;
+  const files = Object.keys(outputs);
+  const inputs = files
+    .filter((file) => outputs[file].imports.some(isInlined))
+    .flatMap((file) => {
+      const others = files.filter((other) => other !== file).map((other) => join(root, other));
+      const { metafile } = require("esbuild").buildSync({
+        ...ES_MODULE_OPTIONS,
+        entryPoints: [join(root, file)],
+        outfile: file,
+        allowOverwrite: true,
+        external: [...Object.keys(dependencies), ...others],
+        banner: { js: REQUIRE },
+      });
+      return Object.keys(metafile.inputs);
+    });
+  writeFileSync(join(dist, "command", "LICENSES.txt"), licencesOf(inputs));
+}
+
+/** Replaces `import.meta.url` in CommonJS bundles, so that they find the script thread. */
 const MODULE_URL =
   'const moduleUrl = require("node:url").pathToFileURL(' +
   'require("node:path").join(__dirname, "embedded", "index.js")).href;';
@@ -142,14 +169,12 @@ const MODULE_URL =
  * The library for runtimes that cannot load modules by `require`: Jest is one. Node takes the
  * modules themselves, by the condition `module-sync`, so that no program has the library twice.
  */
-function bundleLibrary() {
-  const { exports, dependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  const entries = Object.values(exports).flatMap(({ require: file }) => file ?? []);
+function bundleCommonJs(manifest) {
+  const { dependencies } = manifest;
   const { metafile } = require("esbuild").buildSync({
     absWorkingDir: root,
-    entryPoints: entries.map((file) => file.replace(/\.cjs$/, ".js")),
+    entryPoints: libraryEntries(manifest).map((name) => entryPoint(name)),
     outdir: dist,
-    outbase: dist,
     outExtension: { ".js": ".cjs" },
     bundle: true,
     format: "cjs",
@@ -167,6 +192,20 @@ function bundleLibrary() {
   for (const [file, { inputs }] of Object.entries(metafile.outputs)) {
     const licences = licencesOf(Object.keys(inputs));
     if (licences !== "") appendFileSync(join(root, file), `/*! Contains:\n\n${licences}*/\n`);
+  }
+}
+
+/** Copies the declaration files that the package's exports refer to, directly or indirectly. */
+function copyDeclarations(manifest) {
+  const names = new Set(libraryEntries(manifest));
+  // Iterating over a set also visits the names that are added along the way.
+  for (const name of names) {
+    const file = join(compiled, `${name}.d.ts`);
+    cpSync(file, join(dist, `${name}.d.ts`));
+    const imports = readFileSync(file, "utf8").matchAll(
+      /(?:from |import\(?\s*)"(\.[^"]*)\.[jt]s"/g,
+    );
+    for (const [, path] of imports) names.add(join(dirname(name), path));
   }
 }
 
@@ -194,4 +233,7 @@ function bundleDashboard() {
   return spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status === 0;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) process.exit(build() ? 0 : 1);
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+  const isUpToDate = process.argv.includes("--if-stale") && isBuilt();
+  process.exit(isUpToDate || build() ? 0 : 1);
+}

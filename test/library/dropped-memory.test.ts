@@ -15,12 +15,12 @@ function run(program: string, ...flags: string[]): string[] {
 }
 
 function built(file: string): string {
-  return JSON.stringify(pathToFileURL(join(repository, "dist", file)));
+  return JSON.stringify(pathToFileURL(join(repository, file)));
 }
 
 test("no buffer is detached by large commands, deletions, snapshots, scripts and rest", () => {
   const program = `
-    import { open } from ${built("index.js")};
+    import { open } from ${built("dist/index.js")};
     const db = await open(":memory:", { clock: "virtual" });
     const value = "x".repeat(300_000);
     for (let key = 0; key < 300; key++) await db.set("key:" + key, value);
@@ -41,7 +41,7 @@ test("no buffer is detached by large commands, deletions, snapshots, scripts and
 test("much that was dropped goes at once, a little when there is nothing else to do", () => {
   const program = `
     import { setTimeout as pause } from "node:timers/promises";
-    import { collectDropped, noteDropped } from ${built("base/dropped-memory.js")};
+    import { collectDropped, noteDropped } from ${built(".build/compiled/base/dropped-memory.js")};
     let gone = 0;
     const buffers = new FinalizationRegistry(() => gone++);
     async function drop(byteCount) {

@@ -1,11 +1,12 @@
 // The package from a git address: npm clones it, builds it there and keeps what the package has.
 // What is installed is the last commit, not the working tree.
 import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { Lab, repository } from "../support/lab.ts";
 
+const UNPACKED_BYTES_MAX = 15_000_000;
 const lab = new Lab();
 
 afterAll(() => lab.close());
@@ -15,8 +16,23 @@ test("installs from a git address, with strict engines", { timeout: 600_000 }, (
   writeFileSync(join(cwd, "package.json"), '{ "type": "module" }');
   const run = (command: string, ...args: string[]): string =>
     execFileSync(command, args, { cwd, encoding: "utf8" });
-  run("npm", "install", "--engine-strict", "--no-audit", `git+file://${repository}`);
+  run(
+    "npm",
+    "install",
+    "--engine-strict",
+    "--no-audit",
+    "--prefer-offline",
+    `git+file://${repository}`,
+  );
   const program = 'import { open } from "kvorum"; await (await open(":memory:")).close();';
   run(process.execPath, "--input-type=module", "--eval", program);
-  expect(run(join("node_modules", ".bin", "kvorum"), "--version")).toMatch(/^\d+\.\d+\.\d+/);
+  const installed = join(cwd, "node_modules", "kvorum");
+  const manifest = readFileSync(join(installed, "package.json"), "utf8");
+  const { version } = JSON.parse(manifest) as { version: string };
+  expect(run(join("node_modules", ".bin", "kvorum"), "--version")).toBe(`${version}\n`);
+  // It is as lean as the archive that `npm run package` checks.
+  const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
+  expect(files.filter((file) => /^(src|test|\.build)\b|\.map$/.test(file))).toEqual([]);
+  const bytes = files.reduce((sum, file) => sum + statSync(join(installed, file)).size, 0);
+  expect(bytes).toBeLessThanOrEqual(UNPACKED_BYTES_MAX);
 });
