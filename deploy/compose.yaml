@@ -4,7 +4,7 @@
 # Then: redis-cli -a $KVORUM_REQUIREPASS -p 7000, and http://127.0.0.1:9000 for the dashboard.
 x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
-  image: kvorum
+  image: kvorum:0.4.0-dev
   restart: unless-stopped
   # A leader hands over and saves what is under way before it ends.
   stop_grace_period: 30s

@@ -113,7 +113,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: kvorum }
       containers:
         - name: kvorum
-          image: kvorum:0.1.0
+          image: kvorum:0.4.0-dev
           command:
             - sh
             - -c

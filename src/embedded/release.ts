@@ -1,4 +1,5 @@
-// The release of this package: text here, since programs are bundled without their package.json.
+// The version of this package. It is a literal because programs bundle the library without its
+// package.json. `tools/version.mjs` writes it; do not edit it by hand.
 
-/** As in package.json, which a test compares: `1.2.3`. */
-export const release = "0.1.0";
+/** The version in package.json, such as `1.2.3`, or `1.3.0-dev` between releases. */
+export const release = "0.4.0-dev";
