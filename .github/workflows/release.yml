@@ -1,0 +1,66 @@
+# The third test tier, with one job for each part. It publishes nothing; see RELEASING.md.
+name: Release tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  part:
+    name: ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # Keep this in step with `npm run test:release -- --list`.
+        part:
+          - full
+          - simulator
+          - disk-engine
+          - four-shards
+          - five-nodes
+          - nemesis
+          - upgrade
+          - redis-suite
+          - package
+    steps:
+      # The upgrade tests build earlier releases from the git history.
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          cache: npm
+      - run: npm ci
+      - run: .ci/install
+      - name: Get the sources of Redis
+        if: matrix.part == 'redis-suite'
+        uses: actions/checkout@v4
+        with:
+          repository: redis/redis
+          ref: 7.0.15
+          path: .build/redis-source
+          persist-credentials: false
+      - name: Prepare Redis's test suite
+        if: matrix.part == 'redis-suite'
+        run: |
+          sudo apt-get update -qq
+          sudo apt-get install -y -qq --no-install-recommends tcl
+          echo "REDIS_SOURCE=$PWD/.build/redis-source" >> "$GITHUB_ENV"
+      - run: npm run test:release -- ${{ matrix.part }}
+      - name: Keep the results
+        if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: release-${{ matrix.part }}
+          path: .build/release/
+          include-hidden-files: true
