@@ -255,7 +255,7 @@ export interface CommandDescription {
    * The source of `COMMAND DOCS` and of the reference pages.
    */
   readonly syntax?: string | undefined;
-  /** Version of Redis that had it first. */
+  /** The version of Redis that introduced it, or of Kvorum (0.x) for Kvorum's own commands. */
   readonly since: string;
   readonly complexity: string;
 }
@@ -390,4 +390,9 @@ export type IsThere = (view: DataView, offset: number, length: number) => boolea
 export interface KeyNeed extends Pick<DataCommand, "keys" | "spanOf" | "foresee"> {
   /** Absent: it is no data command. */
   readonly id?: number | undefined;
+}
+
+/** Names the product whose version is in a command's `since`. Redis versions start at 1.0.0. */
+export function introducedBy({ since }: { readonly since: string }): "Kvorum" | "Redis" {
+  return since.startsWith("0.") ? "Kvorum" : "Redis";
 }

@@ -1,6 +1,6 @@
 // What the REPL knows of commands: completion of names and words of syntax, and HELP.
 import { displaySyntax } from "../../commands/description/syntax.ts";
-import type { CommandDescription } from "../../commands/command.ts";
+import { type CommandDescription, introducedBy } from "../../commands/command.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { ownCommands } from "../../server/server.ts";
 
@@ -62,11 +62,12 @@ export function help(words: readonly string[]): string {
   if (command === undefined) return `There is no command "${words.join(" ")}" here.`;
   const subcommands = commands.filter((each) => each.name.startsWith(`${command.name}|`));
   if (subcommands.length > 0) return subcommands.map(lineFor).join("\n");
+  const since = `${introducedBy(command)} ${command.since}`;
   return [
     "",
     `  ${typedName(command.name)} ${displaySyntax(command.syntax ?? "")}`.trimEnd(),
     `  ${command.summary}`,
-    `  group: ${command.group}; since: Redis ${command.since}; ${command.complexity}`,
+    `  group: ${command.group}; since: ${since}; ${command.complexity}`,
     "",
   ].join("\n");
 }

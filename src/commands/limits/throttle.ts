@@ -17,7 +17,7 @@ export const throttleCommand: DataCommand = defineCommand("string", {
   tips: ["nondeterministic_output"],
   summary: "Takes from a rate limit; tells whether that was refused, and what is left.",
   syntax: "key max-burst:integer count:integer period:integer [quantity:integer] [MS]",
-  since: "0.1.0",
+  since: "0.3.0",
   semantics: Semantics.workDoneOnce,
   apply: throttle,
 });

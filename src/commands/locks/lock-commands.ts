@@ -51,7 +51,7 @@ const waits: WaitForm = {
   endsOnWrongType: true,
 };
 
-const common = { since: "0.1.0", semantics: Semantics.workDoneOnce };
+const common = { since: "0.3.0", semantics: Semantics.workDoneOnce };
 
 export const lockCommands: readonly DataCommand[] = defineCommands("string", [
   {

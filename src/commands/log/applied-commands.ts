@@ -40,7 +40,7 @@ export function scriptedIf(hasScripts: boolean, command: DataCommand): DataComma
 }
 
 /** EXEC of which nothing stays when a step fails: the leader tries it first. From level 10 on. */
-export const atomicExecCommand: DataCommand = scripted(execCommand, "kvorum.atomic-exec");
+export const atomicExecCommand: DataCommand = scripted(execCommand, "kvorum.atomic-exec", "0.3.0");
 
 /** The commands that a replica can apply: those of clients, and the internal ones. */
 export const appliedCommands: CommandTable<DataCommand> = new CommandTable([

@@ -82,6 +82,7 @@ const capture = new RespWriter(4096);
  */
 export const borrowCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.borrow",
+  since: "0.2.0",
   arity: -5,
   flags: ["write"],
   keys: BORROWED_KEYS,

@@ -22,6 +22,7 @@ export interface KeyCount {
 /** Replies with these numbers as one text. */
 export const countKeysCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.count-keys",
+  since: "0.2.0",
   arity: 1,
   flags: ["readonly"],
   summary: "Internal: how many keys there are, and where the log is.",

@@ -20,7 +20,7 @@ export const endSessionsCommand: DataCommand = internalCommand("server", {
   arity: 3,
   flags: ["write"],
   summary: "Internal: forgets replies that nobody will ask for again.",
-  since: "0.2.0",
+  since: "0.3.0",
   complexity: "O(N) in the sessions that the shard remembers",
   apply: ({ state, nowMs }, args, reply) => {
     state?.sessions.forget(pairsOf(args.look(1)), pairsOf(args.look(2)), nowMs);

@@ -16,7 +16,7 @@ export const endShardCommand: DataCommand = internalCommand("server", {
   arity: 2,
   flags: ["write"],
   summary: "Internal: ends a shard that has nothing any more.",
-  since: "0.2.0",
+  since: "0.3.0",
   complexity: "O(N) in the transactions and moves that are under way",
   apply({ keyspace }, args, reply) {
     const shard = integerArgument(args, 1);

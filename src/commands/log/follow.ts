@@ -38,6 +38,7 @@ class ErrorReply extends NullReply {
  */
 export const followCommand: DataCommand = internalCommand("server", {
   name: "kvorum.follow",
+  since: "0.3.0",
   arity: -3,
   flags: ["write"],
   summary: "Internal: applies those changes of another cluster that have not happened here.",

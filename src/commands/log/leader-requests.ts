@@ -24,7 +24,7 @@ import { packSlots, unpackSlots } from "./slots.ts";
 
 const common = {
   flags: ["write"],
-  since: "0.2.0",
+  since: "0.3.0",
   complexity: "That of the steps that follow",
   apply(): void {
     throw new InvariantError("leaders take requests out of what they propose");

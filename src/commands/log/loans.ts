@@ -69,6 +69,7 @@ const common = {
 export const lendKeysCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.lend-keys",
+  since: "0.2.0",
   arity: -3,
   keys: { first: FIRST_KEY, last: -1, step: 1 },
   summary: "Internal: lends keys to a transaction over shards.",
@@ -79,6 +80,7 @@ export const lendKeysCommand: DataCommand = internalCommand("server", {
 export const returnKeysCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.return-keys",
+  since: "0.2.0",
   arity: 3,
   summary: "Internal: takes back the keys of a transaction over shards.",
   apply: takeBack,
@@ -88,6 +90,7 @@ export const returnKeysCommand: DataCommand = internalCommand("server", {
 export const declineLoanCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.decline-loan",
+  since: "0.2.0",
   arity: 2,
   summary: "Internal: ends a transaction over shards, unless it has happened.",
   apply: decline,
@@ -97,6 +100,7 @@ export const declineLoanCommand: DataCommand = internalCommand("server", {
 export const forgetLoansCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.forget-loans",
+  since: "0.2.0",
   arity: 2,
   summary: "Internal: forgets transactions over shards that are over everywhere.",
   apply(context, args, reply) {

@@ -57,6 +57,7 @@ export const onceCommand: DataCommand = internalCommand("transactions", {
 export const stampedOnceCommand: DataCommand = internalCommand(onceCommand.group, {
   ...onceCommand,
   name: "kvorum.stamped-once",
+  since: "0.2.0",
   arity: 4,
   apply: (context, args, reply) => once(context, args, args.look(2), reply),
 });

@@ -35,6 +35,7 @@ export type ReadPurposeCode = (typeof ReadPurpose)[keyof typeof ReadPurpose];
 /** Arguments: the purpose, and perhaps a read point; keys. */
 export const readKeysCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.read-keys",
+  since: "0.2.0",
   arity: -3,
   flags: ["readonly"],
   keys: { first: FIRST_KEY, last: -1, step: 1 },

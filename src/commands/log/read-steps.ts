@@ -29,6 +29,7 @@ const replies = new RespWriter(4096, limits.loanBytesMax);
  */
 export const readStepsCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.read-steps",
+  since: "0.3.0",
   arity: -3,
   flags: ["readonly"],
   summary: "Internal: reads of pipelines over shards, or whether their keys are the same.",

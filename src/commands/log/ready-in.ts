@@ -12,6 +12,7 @@ import { dataCommands } from "../table.ts";
 /** Arguments: the keys behind their number, the id of a command that waits, its arguments. */
 export const readyInCommand: DataCommand = internalCommand("generic", {
   name: "kvorum.ready-in",
+  since: "0.3.0",
   arity: -4,
   flags: ["readonly"],
   keys: { ...NO_KEYS, countAt: 1 },

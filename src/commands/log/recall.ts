@@ -22,6 +22,7 @@ export type Recalled =
 /** Argument 1: session and sequence (f64) of the write, slot of its first key (u16). */
 export const recallCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.recall",
+  since: "0.2.0",
   arity: 2,
   flags: ["readonly"],
   summary: "Internal: the reply to a write that may have run.",

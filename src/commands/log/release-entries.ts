@@ -18,6 +18,7 @@ const delayed = new DelayedEntries(stream);
  */
 export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
   name: "kvorum.release-entries",
+  since: "0.3.0",
   arity: 4,
   flags: ["write"],
   keys: { first: 1, last: 1, step: 1 },

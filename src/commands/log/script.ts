@@ -21,6 +21,7 @@ export const ScriptFlag = {
  */
 export const scriptCommand: DataCommand = internalCommand("scripting", {
   name: "kvorum.script",
+  since: "0.2.0",
   arity: -5,
   flags: ["write"],
   summary: "Internal: runs a script.",
@@ -39,6 +40,7 @@ export const SCRIPT_KEYS: KeySpecification = { first: 0, last: 0, step: 0, count
  */
 export const scriptPipelineCommand: DataCommand = internalCommand("scripting", {
   name: "kvorum.script-pipeline",
+  since: "0.2.0",
   arity: -2,
   flags: ["write"],
   summary: "Internal: runs scripts, one behind the other.",
@@ -59,8 +61,8 @@ export function unscripted(commandId: number): number {
 }
 
 /** The record of a command under its scripted number. */
-export function scripted(command: DataCommand, name: string): DataCommand {
-  const record = internalCommand("scripting", { ...command, name, group: "scripting" });
+export function scripted(command: DataCommand, name: string, since = "0.2.0"): DataCommand {
+  const record = internalCommand("scripting", { ...command, name, group: "scripting", since });
   invariant(unscripted(record.id) === command.id, "a scripted number stands for its command");
   return { ...record, apply: byRecorder(record.id) };
 }

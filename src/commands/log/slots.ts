@@ -86,6 +86,7 @@ function applying(step: (context: CommandContext, args: Args) => boolean): DataC
 export const lockSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.lock-slots",
+  since: "0.2.0",
   arity: 3,
   summary: "Internal: holds slots that are to move to another shard.",
   apply: applying(({ keyspace, nowMs }, args) => {
@@ -117,6 +118,7 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
 export const takeSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.take-slots",
+  since: "0.2.0",
   arity: 6,
   summary: "Internal: takes slots over from another shard.",
   apply(context, args, reply) {
@@ -201,6 +203,7 @@ export function takePlaces(args: Args): StepPlaces {
 export const leaveSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.leave-slots",
+  since: "0.2.0",
   arity: 2,
   summary: "Internal: lets go of slots that another shard has taken.",
   apply: applying(({ keyspace: { ownership, slotMoves } }, args) => {
@@ -217,6 +220,7 @@ export const leaveSlotsCommand: DataCommand = internalCommand("server", {
 export const declineSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.decline-slots",
+  since: "0.2.0",
   arity: 3,
   summary: "Internal: makes sure that slots stay with the shard that has them.",
   apply: applying(({ keyspace }, args) => {
@@ -233,6 +237,7 @@ export const declineSlotsCommand: DataCommand = internalCommand("server", {
 export const unlockSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.unlock-slots",
+  since: "0.2.0",
   arity: 2,
   summary: "Internal: lets slots go on that another shard has declined.",
   apply: applying(({ keyspace: { ownership, slotMoves } }, args) => {

@@ -39,6 +39,7 @@ const nothing = new NullReply();
  */
 export const effectsCommand: DataCommand = internalCommand("scripting", {
   name: "kvorum.effects",
+  since: "0.2.0",
   arity: -3,
   flags: ["write"],
   summary: "Internal: does what a script has done.",

@@ -11,6 +11,7 @@ export interface LogPlace {
 /** Replies with index and order time of its entry, as one text. */
 export const tellOrderCommand: DataCommand = internalCommand("server", {
   name: "kvorum.tell-order",
+  since: "0.3.0",
   arity: 1,
   flags: ["write"],
   summary: "Internal: tells the place of its entry in the log.",

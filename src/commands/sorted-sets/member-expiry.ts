@@ -28,8 +28,7 @@ export const TIMED_SORTED_SETS: TimedFamily<SortedSetValue> = {
   setter: { name: "zaddex", words: MEMBER_WORDS, sets: true, parts: 2 },
   nameAt: 1,
   row: {
-    // That of SEXPIRE: by it, replicas of Redis are known not to have them.
-    since: "8.12.0",
+    since: "0.3.0",
     semantics: Semantics.workDoneOnce,
     complexity: "O(log N) per member, N members in the set",
   },

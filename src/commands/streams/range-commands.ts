@@ -50,7 +50,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
     flags: ["readonly"],
     summary: "How many entries of a stream wait for their time; or those between two ids.",
     syntax: "key [start end [COUNT count:integer]]",
-    since: "0.1.0",
+    since: "0.3.0",
     semantics: Semantics.workDoneOnce,
     complexity: "O(log N + M) for N entries, M of them in the reply",
     costsByValue: true,

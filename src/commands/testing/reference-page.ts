@@ -1,7 +1,7 @@
 // The reference page of a set of commands, made from their descriptions: the page never lags
 // behind.
 import { categoriesOf } from "../description/categories.ts";
-import type { CommandDescription } from "../command.ts";
+import { type CommandDescription, introducedBy } from "../command.ts";
 import { displaySyntax } from "../description/syntax.ts";
 
 const ACCESS_WORDS = new Map<string, string>([
@@ -45,7 +45,7 @@ function entry(command: CommandDescription, note: string | undefined): string {
   const line = `${title(name)} ${displaySyntax(syntax ?? "")}`.trimEnd();
   const categories = categoriesOf(command).map((category) => `@${category}`);
   const facts = [
-    `Since ${/^(kv|cl)\./.test(name) ? "Kvorum" : "Redis"} ${since}`,
+    `Since ${introducedBy(command)} ${since}`,
     complexity,
     ...(flags.length > 0 ? [`flags ${flags.join(", ")}`] : []),
     categories.join(" "),

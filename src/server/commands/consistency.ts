@@ -39,7 +39,7 @@ export const consistencyCommands: readonly SessionCommand[] = family("connection
       "Sets how fresh the connection's reads are: the latest, confirmed by a majority each time, " +
       "or as they are at this node, at most so old.",
     syntax: "[linearizable | quorum | stale [max-age-ms]]",
-    since: "8.6.0",
+    since: "0.2.0",
     run: consistency,
   },
 ]);

@@ -1,6 +1,7 @@
 // What every family of server commands shares: rows without keys, containers with HELP, plain
 // arguments.
 import { viewOf } from "../../base/bytes.ts";
+import { introducedBy } from "../../commands/command.ts";
 import { NO_KEYS } from "../../commands/arguments.ts";
 import { derivedFrom, type RowOf } from "../../commands/define.ts";
 import { unknownSubcommand } from "../../commands/errors.ts";
@@ -42,7 +43,7 @@ export function container(about: Container, rows: readonly Row[]): SessionComman
     name: "help",
     flags: ["loading", "stale"],
     summary: "Prints this help.",
-    since: "5.0.0",
+    since: introducedBy(about) === "Kvorum" ? about.since : "5.0.0",
     run: ({ server }, _args, reply) => writeHelp(about.name, topicsOf(server, about.name), reply),
   };
   const parent: SessionCommand = {

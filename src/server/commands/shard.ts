@@ -153,9 +153,9 @@ function readRange(text: string): SlotRange | null {
   return range[0] <= range[1] && range[1] < SLOT_COUNT ? range : null;
 }
 
-const ACT = { flags: ["admin", "noscript", "stale", "no_multi"], since: "8.6.0" } as const;
+const ACT = { flags: ["admin", "noscript", "stale", "no_multi"], since: "0.2.0" } as const;
 /** Whoever may ask how the cluster is may see its shards, as over HTTP. */
-const LOOK = { flags: ["noscript", "stale", "no_multi"], since: "8.6.0" } as const;
+const LOOK = { flags: ["noscript", "stale", "no_multi"], since: "0.2.0" } as const;
 
 /** KV.SHARD and its subcommands. */
 export const shardCommands: readonly SessionCommand[] = container(
@@ -163,7 +163,7 @@ export const shardCommands: readonly SessionCommand[] = container(
     name: "kv.shard",
     group: "cluster",
     summary: "A container for commands on the shards of the cluster.",
-    since: "8.6.0",
+    since: "0.2.0",
   },
   [
     {
@@ -176,6 +176,7 @@ export const shardCommands: readonly SessionCommand[] = container(
     {
       ...ACT,
       name: "copies",
+      since: "0.3.0",
       summary: "Says on how many machines each key is (1, 3, 5 or ALL), and shares the data out.",
       syntax: "copies [DRYRUN]",
       complexity: "O(N) in the slots",

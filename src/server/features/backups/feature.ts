@@ -149,14 +149,14 @@ function reading(
   };
 }
 
-const COMMON = { flags: ["admin", "noscript", "no_multi"], since: "8.6.0" } as const;
+const COMMON = { flags: ["admin", "noscript", "no_multi"], since: "0.3.0" } as const;
 
 const commands = container(
   {
     name: "kv.backup",
     group: "server",
     summary: "A container for what `kvorum backup` asks of nodes.",
-    since: "8.6.0",
+    since: "0.3.0",
   },
   [
     {

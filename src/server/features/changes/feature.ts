@@ -83,7 +83,7 @@ const commands = family("generic", [
       "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] " +
       "[COUNT count:integer] [BLOCK milliseconds:integer]",
     complexity: "O(N) in the changes that are passed",
-    since: "8.6.0",
+    since: "0.3.0",
     run: changes,
   },
 ]);

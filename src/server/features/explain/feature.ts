@@ -200,7 +200,7 @@ const commands = family("server", [
     summary: "Runs a command; tells its reply, the way it went, and how long each stage took.",
     syntax: "command [arg ...]",
     complexity: "That of the command",
-    since: "8.6.0",
+    since: "0.1.0",
     run: explain,
   },
 ]);

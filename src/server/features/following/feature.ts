@@ -58,14 +58,14 @@ function end(session: Session, args: Args, reply: Reply): void {
   });
 }
 
-const ACT = { flags: ["admin", "noscript", "no_multi"], since: "8.6.0", barrier: true } as const;
+const ACT = { flags: ["admin", "noscript", "no_multi"], since: "0.3.0", barrier: true } as const;
 
 const commands = container(
   {
     name: "kv.follow",
     group: "server",
     summary: "A container for what lets a cluster follow another one.",
-    since: "8.6.0",
+    since: "0.3.0",
   },
   [
     {
@@ -87,7 +87,7 @@ const commands = container(
       name: "source",
       flags: ["noscript"],
       categories: ["read"],
-      since: "8.6.0",
+      since: "0.3.0",
       summary: "What a follower must know of this cluster and of its user's rights.",
       run: (session, _args, reply) =>
         writeTexts(factsFor(session, session.server.get(Follower).limited.has(session)), reply),

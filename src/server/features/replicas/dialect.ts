@@ -3,6 +3,7 @@
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { introducedBy } from "../../../commands/command.ts";
 import { RDB_TYPE_DELAYING } from "../../../commands/introspection/delayed-payload.ts";
 import { writeDumped } from "../../../commands/introspection/dump.ts";
 import { isJsonPayload } from "../../../commands/introspection/json-payload.ts";
@@ -54,8 +55,10 @@ export const NO_GREETING: Readonly<Greeting> = {
 const VALKEY_WITH_TIMED_FIELDS = 9;
 const TIMES_OF_FIELDS = new Set(["hpexpireat", "hpersist"]);
 const OF_PRODUCERS = new Set(["xcfgset", "xidmprecord"]);
-/** Writes that came later than Redis 7.0. */
-const RECENT = new CommandTable(dataCommands.filter(({ since }) => Number.parseFloat(since) > 7));
+/** Commands that Redis 7.0 lacks: later ones, and Kvorum's own. */
+const RECENT = new CommandTable(
+  dataCommands.filter((row) => introducedBy(row) === "Kvorum" || Number.parseFloat(row.since) > 7),
+);
 const RESTORE = Buffer.from("RESTORE");
 const XADD = Buffer.from("XADD");
 const AT = Buffer.from("AT");

@@ -192,7 +192,7 @@ const script = container(
       flags: ["noscript"],
       summary: "The source of a known script.",
       syntax: "sha1",
-      since: "0.1.0",
+      since: "0.2.0",
       run: show,
     },
   ],

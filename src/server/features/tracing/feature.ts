@@ -32,7 +32,7 @@ const commands = family("connection", [
     flags: ["noscript", "loading", "stale", "fast", "no_auth", "no_multi"],
     summary: "Makes the connection's next command part of a trace, where the node sends traces.",
     syntax: "traceparent",
-    since: "8.6.0",
+    since: "0.1.0",
     run: trace,
   },
 ]);

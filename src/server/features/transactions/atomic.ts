@@ -56,7 +56,7 @@ export const atomicCommands: SessionCommand[] = subcommands("client", "connectio
     flags: ["noscript", "loading", "stale", "no_multi"],
     summary: "Has transactions and scripts of this connection undone when they fail.",
     syntax: "ON|OFF",
-    since: "0.1.0",
+    since: "0.3.0",
     run: clientAtomic,
   },
 ]);
