@@ -1,5 +1,5 @@
-// One run: three machines of the last release go over to this one, one by one, under load, moves of
-// slots and faults. See docs/internals/simulation.md.
+// One run: three machines of an earlier release are upgraded one by one, under load, slot
+// migrations and faults. See docs/internals/simulation.md.
 import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { earlierMoveOf } from "../../src/cluster/sharding/earlier-moves.ts";
 import { givenLoans, keptLoans } from "../../src/commands/log/loan-book.ts";
@@ -9,6 +9,7 @@ import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { loadScripts } from "../../src/scripts/loaded-engine.ts";
 import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { releaseOf } from "../../test/support/releases.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import type { Ending, Machine } from "../cluster/machine.ts";
 import { CLIENT_PORT, PRESENT_CODE, type ServerCode, type ServerKnobs } from "../cluster/server.ts";
@@ -71,6 +72,8 @@ const KNOBS: ServerKnobs = {
 
 /** What is played. */
 export interface UpgradePlan {
+  /** The version or commit of the release that the machines start with. */
+  readonly from: string;
   readonly seed: number;
   /** Simulated time from when the first machine goes over until the last one does. */
   readonly minutes: number;
@@ -315,7 +318,9 @@ export class GoingOver {
         if (allDone(asked)) this.#report.answered++;
       },
     };
-    return new DoubtingClient(setting, () => this.#hasOldNodes());
+    // Only 0.2.0 replies with an error to some commands that it has executed.
+    const hasFalseErrors = releaseOf(this.#plan.from).version === "0.2.0";
+    return new DoubtingClient(setting, () => hasFalseErrors && this.#hasOldNodes());
   }
 
   #onEnding(machine: Machine, { error }: Ending): void {

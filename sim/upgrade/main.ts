@@ -1,11 +1,14 @@
 // `npm run sim:upgrade`: a simulated cluster of mixed releases, judged.
 import { parseArgs } from "node:util";
+import { missingHistory, releaseOf } from "../../test/support/releases.ts";
 import { NoTranscript, PrintedTranscript } from "../run/transcript.ts";
-import { EARLIER, loadEarlierCode } from "./earlier-code.ts";
+import { EARLIER_RELEASES, loadEarlierCode } from "./earlier-code.ts";
 import { GoingOver } from "./going-over.ts";
 
-const HELP = `Three simulated machines go over from ${EARLIER} to this release, one by one.
+const VERSIONS = EARLIER_RELEASES.map((commit) => releaseOf(commit).version);
+const HELP = `Upgrades three simulated machines from an earlier release to this one, one by one.
 
+  --from X     the release to start from: ${VERSIONS.join(" or ")} (each in turn)
   --minutes N  simulated minutes from the first one until the last (5)
   --seed N     decides all that happens (1)
   --calm N     seconds of thin load between two storms of load, moves and faults (30)
@@ -27,6 +30,7 @@ function numberOf(name: string, text: string): number {
 
 const { values } = parseArgs({
   options: {
+    from: { type: "string" },
     minutes: { type: "string", default: "5" },
     seed: { type: "string", default: "1" },
     calm: { type: "string", default: "30" },
@@ -34,20 +38,27 @@ const { values } = parseArgs({
     help: { type: "boolean", short: "h", default: false },
   },
 });
-if (values.help) print(HELP);
-else {
+
+async function upgradeFrom(from: string): Promise<void> {
+  if (!VERSIONS.includes(from)) refuse(`--from takes ${VERSIONS.join(" or ")}, not "${from}"`);
   const plan = {
+    from,
     seed: numberOf("seed", values.seed),
     minutes: numberOf("minutes", values.minutes),
     calmSeconds: numberOf("calm", values.calm),
   };
-  const earlier = (await loadEarlierCode()) ?? refuse(`this clone has no commit ${EARLIER}`);
+  const earlier = (await loadEarlierCode(from)) ?? refuse(missingHistory(from));
   const transcript = values.trace ? new PrintedTranscript(print) : new NoTranscript();
   const report = await new GoingOver(plan, earlier, transcript).play();
   const { findings, answered, faults, moves, inherited } = report;
   for (const finding of findings) print(finding);
+  print(`upgrade from ${from}`);
   print(`seed ${plan.seed}, ${plan.minutes} minutes mixed: ${answered} answers, ${faults} faults`);
   print(`${moves} moves asked of old nodes; new leaders found ${inherited.size} half done`);
   print(`${findings.length} findings`);
-  process.exitCode = findings.length === 0 ? 0 : 1;
+  if (findings.length > 0) process.exitCode = 1;
 }
+
+if (values.help) print(HELP);
+else
+  for (const from of values.from === undefined ? VERSIONS : [values.from]) await upgradeFrom(from);

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type KvorumOptions, kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { inherited } from "../support/program.ts";
-import { commandOf, FIRST_RELEASES } from "../support/releases.ts";
+import { commandOf, FIRST_RELEASES, missingHistory } from "../support/releases.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 
 /** More than the 8 MiB of entries that a leader keeps for followers: new copies get a snapshot. */
@@ -197,9 +197,9 @@ describe("refused with a word on what to do", () => {
 });
 
 describe.each(FIRST_RELEASES)("release %s, which has one engine,", (release) => {
-  const command = commandOf(release);
-  // A clone without history has no earlier release.
-  test.skipIf(command === null)("refuses data of the other, and leaves it as it is", async () => {
+  test("refuses data of the other, and leaves it as it is", async ({ skip }) => {
+    const command = commandOf(release);
+    skip(command === null, missingHistory(release));
     const server = await KvorumServer.start(lab, { ...ALONE, flags: ON_DISK });
     await server.stop();
     const old = await KvorumServer.prepare(lab, { command: command!, data: server.data });

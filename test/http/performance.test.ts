@@ -9,7 +9,7 @@ import { ProcessCluster } from "../cluster/trio.ts";
 import { shardsWanted } from "../support/divided.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
-import { commandOf, RELEASES } from "../support/releases.ts";
+import { commandOf, missingHistory, RELEASES } from "../support/releases.ts";
 
 const PATHS = ["writes", "commands", "hotkeys", "slowlog", "clients"];
 const PATIENCE = { timeout: 30_000 };
@@ -134,8 +134,7 @@ describe("nodes that differ", () => {
   test.for(RELEASES)("one of %s is counted", async (release, { skip }) => {
     lab = new Lab();
     const old = commandOf(release);
-    // A clone without history has no earlier release.
-    if (old === null) return skip();
+    if (old === null) return skip(missingHistory(release));
     const cluster = await ProcessCluster.start(lab, 3, [], true, old);
     cluster.command = kvorumPath;
     await cluster.kill(0);
@@ -148,7 +147,9 @@ describe("nodes that differ", () => {
       await expect.poll(nodes, PATIENCE).toHaveLength(3);
     }
     expect(await callsOf(url, "echo")).toBe(3);
-    expect((await ask(url, "commands")).withoutHistograms).toHaveLength(2);
+    // The first two releases report no histograms.
+    const withoutHistograms = RELEASES.indexOf(release) < 2 ? 2 : 0;
+    expect((await ask(url, "commands")).withoutHistograms).toHaveLength(withoutHistograms);
     // The first release checks tokens in another way.
     const refusal = { why: "refused", status: 401 };
     const missing = release === RELEASES[0] ? [refusal, refusal] : [];

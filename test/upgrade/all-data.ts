@@ -56,6 +56,7 @@ const READS: Readonly<Record<string, (key: Uint8Array) => (readonly Argument[])[
   ],
   set: (key) => [["SMEMBERS", key]],
   zset: (key) => [["ZRANGE", key, 0, -1, "WITHSCORES"]],
+  "ReJSON-RL": (key) => [["JSON.GET", key]],
   stream: (key) => [
     ["XRANGE", key, "-", "+"],
     ["XPENDING", key, "readers"],

@@ -1,49 +1,89 @@
-// Makes the data folder of a release, packed, and what clients saw in it:
+// Creates the upgrade archives of a release for both storage engines; see RELEASING.md.
 //
-//   npx tsx test/upgrade/make-data.ts 5e2c590 [disk]
+//   npx tsx test/upgrade/make-data.ts VERSION COMMAND
 //
-// With `disk` its values are in the value log.
+// COMMAND is the path of bin/kvorum in a checkout of that release, built with `npm ci`.
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { resolve } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { commandOf } from "../support/releases.ts";
+import { FIRST_RELEASES, releaseOf } from "../support/releases.ts";
+import type { RespConnection } from "../support/resp-connection.ts";
 import { describeAll, fill } from "./all-data.ts";
+import { archivePath } from "./archives.ts";
+import {
+  describeChanges,
+  describeFeatures,
+  type FeatureRecord,
+  FEATURES_LEVEL,
+  fillFeatures,
+  startFeed,
+} from "./features.ts";
 
-const [release = "", engine = ""] = process.argv.slice(2);
-const isOnDisk = engine === "disk";
-const name = isOnDisk ? `${release}-disk` : release;
-const command = commandOf(release);
-if (command === null) throw new Error(`the history here has no ${release}`);
+const [version, path] = process.argv.slice(2);
+if (version === undefined || path === undefined) {
+  throw new Error("Usage: npx tsx test/upgrade/make-data.ts VERSION COMMAND");
+}
+const { commit, level } = releaseOf(version);
+const command = resolve(path);
+const hasFeatures = level >= FEATURES_LEVEL;
 const lab = new Lab();
-try {
-  const flags = isOnDisk ? ["--engine", "disk", "--maxmemory", "1mb"] : [];
+
+function record(name: string, replies: unknown): void {
+  writeFileSync(archivePath(`${name}.json`), `${JSON.stringify(replies, null, 2)}\n`);
+}
+
+function pack(name: string, directory: string): void {
+  // The disk engine's `reserve` file is large and incompressible, and a server recreates it.
+  const options = ["--sparse", "--exclude=./LOCK", "--exclude=./reserve", "--owner=0", "--group=0"];
+  execFileSync("tar", ["-czf", archivePath(`${name}.tar.gz`), ...options, "-C", directory, "."]);
+}
+
+/** Writes more than fits into memory, so that the earlier values are offloaded to the value log. */
+async function fillValueLog(connection: RespConnection): Promise<void> {
+  for (let length = 10; length < 20_000; length = Math.ceil(length * 1.3)) {
+    await connection.call("SET", `value of ${length}`, `${length}`.padEnd(length, "-"));
+  }
+  for (let at = 0; at < 40; at++) {
+    await connection.call("SET", `filler ${at}`, `${at}`.padEnd(60_000, "-"));
+  }
+  await pause(2_000);
+}
+
+async function makeArchives(engine: "memory" | "disk"): Promise<void> {
+  const name = engine === "disk" ? `${commit}-disk` : commit;
+  const flags = engine === "disk" ? ["--engine", "disk", "--maxmemory", "1mb"] : [];
   const server = await KvorumServer.start(lab, { command, flags });
-  const seen = await server.with(async (connection) => {
-    await fill(connection);
-    if (isOnDisk) {
-      for (let length = 10; length < 20_000; length = Math.ceil(length * 1.3)) {
-        await connection.call("SET", `value of ${length}`, `${length}`.padEnd(length, "-"));
-      }
-      // More than there is memory for: the first ones leave it.
-      for (let at = 0; at < 40; at++) {
-        await connection.call("SET", `filler ${at}`, `${at}`.padEnd(60_000, "-"));
-      }
-      await pause(2_000);
-    }
-    // One part lies in a snapshot, one in the log alone.
-    await connection.call("SAVE");
-    await connection.call("SET", "behind the snapshot", "1");
-    await connection.call("DEL", "empty");
-    return describeAll(connection);
-  });
+  const connection = await server.connect();
+  await fill(connection);
+  if (engine === "disk") await fillValueLog(connection);
+  if (hasFeatures) await startFeed(connection);
+  const snapshot = hasFeatures ? await fillFeatures(connection, "snapshot") : 0;
+  // Everything after this is only in the log.
+  const saved = await connection.call("SAVE");
+  if (saved.kind === "error") throw new Error(saved.text);
+  await connection.call("SET", "behind the snapshot", "1");
+  await connection.call("DEL", "empty");
+  if (hasFeatures) {
+    const tokens = { snapshot, log: await fillFeatures(connection, "log") };
+    const state = await describeFeatures(connection);
+    const changes = await describeChanges(connection);
+    record(`features-${name}`, { state, changes, tokens } satisfies FeatureRecord);
+    const backup = lab.freshFolder("backup");
+    execFileSync(command, ["backup", backup, "-p", `${server.port}`], { stdio: "inherit" });
+    pack(`backup-${name}`, backup);
+  }
+  record(`data-${name}`, await describeAll(connection));
+  connection.close();
   await server.kill();
-  const folder = import.meta.dirname;
-  writeFileSync(join(folder, `data-${name}.json`), `${JSON.stringify(seen, null, 2)}\n`);
-  const archive = join(folder, `data-${name}.tar.gz`);
-  execFileSync("tar", ["-czf", archive, "--sparse", "--exclude=./LOCK", "-C", server.data, "."]);
+  pack(`data-${name}`, server.data);
+}
+
+try {
+  await makeArchives("memory");
+  if (!FIRST_RELEASES.includes(commit)) await makeArchives("disk");
 } finally {
   await lab.close();
 }

@@ -6,7 +6,13 @@ import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
 import { ProcessCluster } from "../cluster/trio.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { commandOf, RELEASES } from "../support/releases.ts";
+import {
+  commandOf,
+  missingHistory,
+  releaseOf,
+  RELEASES,
+  SHARDING_LEVEL,
+} from "../support/releases.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { type Division, shardTool, spread } from "../support/shards.ts";
 
@@ -15,10 +21,8 @@ const FIELDS = 60;
 /** At SIGUSR2 a node's clock is a quarter of an hour on, and more: slots may move then. */
 const JUMP = `const now = Date.now; let ms = 0; Date.now = () => now() + ms;
   process.on("SIGUSR2", () => { ms = 16 * 60_000; });`;
-/** The highest level that each release knows. */
-const LEVELS = { "5e2c590": 1, "87d41bd": 6 } as const;
-/** From this level on a cluster can be divided. */
-const DIVIDES = 5;
+/** Clusters created at this feature level or later have a replication factor of 3. */
+const REPLICATION_FACTOR_LEVEL = 10;
 const lab = new Lab();
 afterAll(() => lab.close());
 
@@ -136,42 +140,45 @@ async function goOver(cluster: ProcessCluster, place: number, command: string): 
 }
 
 describe.each(RELEASES)("from %s", (release) => {
-  const old = commandOf(release);
-  // A clone without history has no earlier release to start from.
-  test.skipIf(old === null)(
-    "one by one under load, with a way back until the last one",
-    async () => {
-      const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
-      cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(JUMP)}`];
-      // What shards tell each other goes over, too.
-      if (LEVELS[release] >= DIVIDES) await spread(cluster.nodes[0]!.port, 3);
-      const load = new Load(cluster);
-      await goOver(cluster, 0, kvorumPath);
-      await goOver(cluster, 1, kvorumPath);
-      expect(await cluster.info(0, "level")).toBe(`${LEVELS[release]}`);
-      await goOver(cluster, 1, old!);
-      await goOver(cluster, 1, kvorumPath);
-      await goOver(cluster, 2, kvorumPath);
-      for (const place of [0, 1, 2]) {
-        while ((await cluster.info(place, "level")) !== `${PROTOCOL_VERSION}`) await pause(20);
-      }
-      await load.more(100);
-      await load.stop();
-      await verify(cluster, load);
-      // Nobody has agreed to fewer.
-      expect(await cluster.ask(1, "CONFIG", "GET", "copies")).toContain('"all"');
-      // From here on an old node is kept out, and harms nobody.
-      await cluster.nodes[2]!.program.terminate();
-      cluster.command = old!;
-      const late = cluster.launch(2);
-      await Promise.race([late.ended, pause(2_000)]);
-      expect(await cluster.ask(0, "INCR", "after")).toBe(":1");
-      await late.kill();
-      cluster.command = kvorumPath;
-      await cluster.restart(2);
+  const { level } = releaseOf(release);
+  test("one by one under load, with a way back until the last one", async ({ skip }) => {
+    const old = commandOf(release);
+    skip(old === null, missingHistory(release));
+    const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
+    cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(JUMP)}`];
+    // What shards tell each other goes over, too.
+    if (level >= SHARDING_LEVEL) await spread(cluster.nodes[0]!.port, 3);
+    const load = new Load(cluster);
+    await goOver(cluster, 0, kvorumPath);
+    await goOver(cluster, 1, kvorumPath);
+    expect(await cluster.info(0, "level")).toBe(`${level}`);
+    await goOver(cluster, 1, old!);
+    await goOver(cluster, 1, kvorumPath);
+    await goOver(cluster, 2, kvorumPath);
+    for (const place of [0, 1, 2]) {
+      while ((await cluster.info(place, "level")) !== `${PROTOCOL_VERSION}`) await pause(20);
+    }
+    await load.more(100);
+    await load.stop();
+    await verify(cluster, load);
+    // The upgrade keeps the replication factor that the cluster had.
+    const copies = level < REPLICATION_FACTOR_LEVEL ? '"all"' : '"3"';
+    expect(await cluster.ask(1, "CONFIG", "GET", "copies")).toContain(copies);
+    // An old node does no harm: it is kept out if the feature level has risen, or else rejoins.
+    await cluster.nodes[2]!.program.terminate();
+    cluster.command = old!;
+    const late = cluster.launch(2);
+    if (level === PROTOCOL_VERSION) {
+      await late.seen(/\bready\b/);
       await cluster.untilCaughtUp(2);
-      expect(await cluster.ask(2, "GET", "after")).toBe('"1"');
-      if (LEVELS[release] < DIVIDES) await divideUnderLoad(cluster, load);
-    },
-  );
+    } else await Promise.race([late.ended, pause(2_000)]);
+    expect(await cluster.ask(0, "INCR", "after")).toBe(":1");
+    await late.kill();
+    cluster.command = kvorumPath;
+    await cluster.restart(2);
+    await cluster.untilCaughtUp(2);
+    expect(await cluster.ask(2, "GET", "after")).toBe('"1"');
+    if (level < SHARDING_LEVEL) await divideUnderLoad(cluster, load);
+    await Promise.all(cluster.nodes.map(({ program }) => program.kill()));
+  });
 });

@@ -7,12 +7,12 @@ import { ProcessCluster } from "../cluster/trio.ts";
 import { type ListedShard, shardsIn } from "../support/divided.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { commandOf } from "../support/releases.ts";
+import { commandOf, missingHistory } from "../support/releases.ts";
 import type { Reply } from "../support/reply.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 import { spread } from "../support/shards.ts";
 
-const RELEASE = "87d41bd";
+const RELEASE = "0.2.0";
 const CLIENTS = 4;
 const ACCOUNTS = Array.from({ length: 12 }, (_, at) => `account:${at}`);
 /** Keys that make a move take several steps. */
@@ -141,7 +141,7 @@ test("nodes go over in good order and by kill -9, and all that was begun ends", 
   skip,
 }) => {
   const old = commandOf(RELEASE);
-  skip(old === null, `the history of this clone does not reach back to ${RELEASE}`);
+  skip(old === null, missingHistory(RELEASE));
   const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
   await spread(cluster.nodes[0]!.port, 3);
   const ballast = BALLAST.flatMap((key) => [key, key.padEnd(BALLAST_BYTES)]);
