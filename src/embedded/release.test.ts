@@ -16,7 +16,7 @@ test("the release is that of the package", () => {
 test("every file that contains the version is up to date", () => {
   const args = [pathOf("tools/version.mjs"), "--check"];
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
-  expect(status, stderr).toBe(0);
+  expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
 });
 
 test("the changelog has a heading for this version and for each release, newest first", () => {

@@ -57,6 +57,7 @@ function loadedWith(entry: string): string[] {
     format: "esm",
     platform: "node",
     packages: "external",
+    logLevel: "error",
   }).metafile;
   const files = new Set<string>();
   const visit = (name: string): void => {
@@ -75,6 +76,14 @@ test("an import loads neither the server nor its commands", () => {
   const loaded = loadedWith("src/index.ts");
   expect(loaded).toContain("src/client/connect.ts");
   expect(loaded.filter((file) => /^src\/(cluster|commands|raft|wal)\//.test(file))).toEqual([]);
+});
+
+test("the chunks that the built library imports contain no part of the server", () => {
+  const chunks = loadedWith("dist/index.js").map((file) => readFileSync(join(repository, file)));
+  // esbuild starts each module with a comment that gives its path.
+  const modules = chunks.join("\n").match(/(?<=^\/\/ \.build\/compiled\/).*/gm) ?? [];
+  expect(modules).toContain("client/connect.js");
+  expect(modules.filter((file) => /^(cluster|commands|raft|wal)\//.test(file))).toEqual([]);
 });
 
 test("the bundle for `require` loads others as Jest can, and names whose work it has", () => {
