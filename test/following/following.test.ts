@@ -6,16 +6,13 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { itemsOf, ReplyReader, textOf } from "../../src/resp/reply-reader.ts";
 import { contentsOf, run, say, succeed } from "../backup/tools.ts";
-import { type Scrape, scrape, tryRules } from "../observe/rule-trial.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
-import { isInstalled } from "../support/redis-server.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 
 const lab = new Lab();
 const SECRET = "sesame-4711";
 const SOON = { timeout: 30_000, interval: 25 };
-const scrapes: Scrape[] = [];
 let source: KvorumServer;
 let follower: KvorumServer;
 let there: RespConnection;
@@ -46,10 +43,6 @@ async function arrived(): Promise<void> {
 
 function http(path: string, init?: RequestInit): Promise<Response> {
   return fetch(`http://127.0.0.1:${follower.port + 2_000}${path}`, init);
-}
-
-async function scrapeFollower(): Promise<void> {
-  scrapes.push(await scrape([`http://127.0.0.1:${follower.port + 2_000}`]));
 }
 
 test("what cannot be followed is refused by name", async () => {
@@ -149,19 +142,11 @@ test("a value that is too long for the feed is read by itself", async () => {
 });
 
 test("who was away for too long copies anew", async () => {
-  await scrapeFollower();
   await say(there, "CONFIG SET log-keep no", "DEL jobs", "SET missed 1");
   await expect.poll(() => ask("INFO report"), SOON).toContain("keeps no changes");
-  await scrapeFollower();
   await say(there, "CONFIG SET log-keep 1gb");
   await arrived();
   expect(await contentsOf(here)).toEqual(await contentsOf(there));
-});
-
-test.skipIf(!isInstalled("promtool"))("the alert fires while it is held up", async () => {
-  const phases = scrapes.map((each) => ({ scrape: each, minutes: 3 }));
-  const expected = { 170: [], 350: ["KvorumSecondRegionBehind"] };
-  expect(await tryRules(lab.freshFolder("rules"), phases, expected)).toContain("SUCCESS");
 });
 
 test("it is promoted while the source is dead, and never shows the password", async () => {

@@ -1,5 +1,5 @@
-// Runs the alert rules of deploy/ over what real nodes have told, with Prometheus's own tool: each
-// scrape stands for as long as a test says, so that nobody has to wait an hour.
+// Evaluates the alert rules of deploy/ with promtool, over the metrics of real or simulated nodes.
+// Each scrape is repeated for as long as a test specifies, so no test has to wait for an hour.
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,8 +10,8 @@ const FOLDER = join(repository, "deploy", "prometheus");
 export const RULES: string = join(FOLDER, "kvorum-alerts.yml");
 export const CONFIG: string = join(FOLDER, "prometheus.yml");
 const SCRAPE_MS_MAX = 5_000;
-/** Of shards and backups. All else, such as stalls, depends on the machine under a test. */
-const IS_TRIED = /^kvorum_(raft|shards|copies|balance|backup|following)_/;
+/** Other metrics of a real node, such as stalls and free disk space, depend on the test machine. */
+const MACHINE_INDEPENDENT = /^(up\{|kvorum_(raft|shards|copies|balance|backup|following)_)/;
 
 /** Values by series, of all nodes at one time. */
 export type Scrape = ReadonlyMap<string, string>;
@@ -22,22 +22,30 @@ export interface Phase {
   readonly minutes: number;
 }
 
-/** Asks nodes for their metrics, as Prometheus would: who does not answer is not `up`. */
-export async function scrape(urls: readonly string[]): Promise<Scrape> {
+/**
+ * Labels the metrics texts of nodes as Prometheus would, and keeps the series that a rule reads.
+ *
+ * @param texts One per node. Null stands for a node that did not respond, which is not `up`.
+ */
+export function parseScrape(texts: readonly (string | null)[]): Scrape {
+  const read = new Set(readFileSync(RULES, "utf8").match(/\w+/g));
   const series = new Map<string, string>();
-  await Promise.all(
-    urls.map(async (url, at) => {
-      const target = `instance="node${at + 1}:8379",job="kvorum"`;
-      const text = await metricsOf(url);
-      series.set(`up{${target}}`, text === null ? "0" : "1");
-      for (const line of (text ?? "").split("\n")) {
-        const [, name, labels = "", value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
-        if (name === undefined || !IS_TRIED.test(name)) continue;
-        series.set(`${name}{${labels}${labels === "" ? "" : ","}${target}}`, value!);
-      }
-    }),
-  );
+  for (const [at, text] of texts.entries()) {
+    const target = `instance="node${at + 1}:8379",job="kvorum"`;
+    series.set(`up{${target}}`, text === null ? "0" : "1");
+    for (const line of (text ?? "").split("\n")) {
+      const [, name, labels = "", value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
+      if (name === undefined || !read.has(name)) continue;
+      series.set(`${name}{${labels}${labels === "" ? "" : ","}${target}}`, value!);
+    }
+  }
   return series;
+}
+
+/** Scrapes real nodes over HTTP, leaving out the metrics that depend on the test machine. */
+export async function scrape(urls: readonly string[]): Promise<Scrape> {
+  const series = parseScrape(await Promise.all(urls.map(metricsOf)));
+  return new Map([...series].filter(([name]) => MACHINE_INDEPENDENT.test(name)));
 }
 
 async function metricsOf(url: string): Promise<string | null> {
