@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { HELP, parseOptions, type SimOptions } from "./options.ts";
+import { searchPlanted } from "./planted-search.ts";
 import { minimise } from "./run/minimise.ts";
-import { PLANTED_BUGS, plant } from "./run/planting.ts";
 import { playSeed, type SeedReport, type Without } from "./run/play.ts";
 import { type Answer, Pool, type Task } from "./run/pool.ts";
 import { printFailure, Summary } from "./run/summary.ts";
@@ -19,12 +19,12 @@ function print(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-function* tasksOf(options: SimOptions, planted: string): Generator<Task> {
+function* tasksOf(options: SimOptions): Generator<Task> {
   const endMs = options.minutes === 0 ? Infinity : performance.now() + options.minutes * 60_000;
   const { from, seeds, commands, fault, onDisk, load, trial, limits } = options;
   for (let seed = from; seed < from + seeds; seed++) {
     if (performance.now() >= endMs) return;
-    yield { seed, commands, fault, onDisk, load, trial, limits, without: [], planted };
+    yield { seed, commands, fault, onDisk, load, trial, limits, without: [], planted: "" };
   }
 }
 
@@ -64,7 +64,7 @@ async function playSeeds(options: SimOptions): Promise<number> {
     }
     return true;
   };
-  await new Pool(options.jobs).play(tasksOf(options, ""), onAnswer);
+  await new Pool(options.jobs).play(tasksOf(options), onAnswer);
   for (const report of failures.slice(0, TOLD_MAX)) await tell(report, options);
   for (const report of failures.slice(TOLD_MAX)) {
     print(`seed ${report.seed} FAILED: ${report.findings[0]!.rule}`);
@@ -72,33 +72,6 @@ async function playSeeds(options: SimOptions): Promise<number> {
   print(summary.print(performance.now() - startedMs, options.jobs));
   if (options.json !== "") writeFileSync(options.json, JSON.stringify({ summary, failures }));
   return failures.length + broken + summary.undecided;
-}
-
-/** Plays seeds with a bug planted until one fails; returns how many bugs were not found. */
-async function playPlanted(options: SimOptions): Promise<number> {
-  const names = options.planted === "all" ? PLANTED_BUGS : [options.planted];
-  for (const name of names) plant(name);
-  let missed = 0;
-  for (const name of names) {
-    let found: SeedReport | null = null;
-    let played = 0;
-    const startedMs = performance.now();
-    await new Pool(options.jobs).play(tasksOf(options, name), (answer) => {
-      played++;
-      if (answer.kind === "error") throw new Error(answer.text);
-      if (answer.report.findings.length > 0) found ??= answer.report;
-      return found === null;
-    });
-    const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
-    if (found === null) missed++;
-    print(`${name.padEnd(28)} ${describeFound(found, played)}, ${seconds} s`);
-  }
-  return missed;
-}
-
-function describeFound(found: SeedReport | null, played: number): string {
-  if (found === null) return `NOT FOUND in ${played} seeds`;
-  return `seed ${found.seed} of ${played} played: ${found.findings[0]!.rule}`;
 }
 
 async function playOne(options: SimOptions): Promise<number> {
@@ -119,8 +92,8 @@ async function main(): Promise<number> {
     print(HELP);
     return 0;
   }
-  if (options.trace) return playOne(options);
-  return options.planted === "" ? playSeeds(options) : playPlanted(options);
+  if (options.planted !== "") return searchPlanted(options, print);
+  return options.trace ? playOne(options) : playSeeds(options);
 }
 
 main().then(

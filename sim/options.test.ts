@@ -12,6 +12,7 @@ describe("parseOptions", () => {
     { argv: ["--planted"], expected: { planted: "all", seeds: 5_000 } },
     { argv: ["--planted", "--jobs", "1"], expected: { planted: "all", jobs: 1 } },
     { argv: ["--planted", "voteInsideLease"], expected: { planted: "voteInsideLease" } },
+    { argv: ["--planted", "--survey"], expected: { planted: "all", survey: true, seeds: 10 } },
     { argv: ["--fault", "old tail"], expected: { fault: "old tail", seeds: 200 } },
     { argv: ["--fault", "zone"], expected: { fault: "zone" } },
     { argv: ["--load", "long reply"], expected: { load: "long reply" } },
@@ -24,6 +25,12 @@ describe("parseOptions", () => {
     expect(parseOptions(argv)).toMatchObject(expected);
   });
 
+  test("only the options that are given override the scenario of an injected bug", () => {
+    expect(parseOptions(["--planted"]).overrides).toEqual({});
+    const { overrides } = parseOptions(["--planted", "--commands", "0", "--load", ""]);
+    expect(overrides).toEqual({ commands: 0, load: "" });
+  });
+
   test.each([
     { argv: ["--seeds", "many"], message: '--seeds takes a number from 0 on, not "many"' },
     { argv: ["--minutes", "-1"], message: "--minutes" },
@@ -32,6 +39,7 @@ describe("parseOptions", () => {
     { argv: ["--load", "rain"], message: 'there is no load "rain", only string, ' },
     { argv: ["--limit", "rain=1"], message: 'there is no limit "rain", only ' },
     { argv: ["--limit", "snapshotsMax"], message: "--limit snapshotsMax= takes a number" },
+    { argv: ["--survey"], message: "--survey requires --planted" },
     { argv: ["--sed", "1"], message: "--sed" },
   ])("refuses $argv", ({ argv, message }) => {
     expect(() => parseOptions(argv)).toThrow(message);

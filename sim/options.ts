@@ -7,14 +7,24 @@ import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
 import { LOADS } from "./load/workloads.ts";
 import { LIMIT_NAMES, type LimitValues } from "./run/limits.ts";
+import type { Play } from "./run/play.ts";
 import { TRIALS } from "./trials/trials.ts";
 import { BEYOND_MEMORY } from "./trials/beyond-memory.ts";
 
 /** Seeds of a run of seeds when nothing else is said. */
 const SEEDS = 200;
 const COMMANDS = 1_000;
+const USUAL_SCENARIO = {
+  commands: COMMANDS,
+  fault: "",
+  onDisk: false,
+  load: "",
+  trial: "",
+  limits: {},
+};
 /** Seeds within which each planted bug must be found. */
 const PLANTED_SEEDS = 5_000;
+const SURVEY_SEEDS = 10;
 
 /** What to do. */
 export interface SimOptions {
@@ -39,6 +49,10 @@ export interface SimOptions {
   readonly trace: boolean;
   /** Planted bugs to look for: names, or `all`; empty: none. */
   readonly planted: string;
+  /** The parts of a scenario that the command line specifies. They override an injected bug's own. */
+  readonly overrides: Partial<Play>;
+  /** Plays all seeds with an injected bug, and reports how many of them find it. */
+  readonly survey: boolean;
   /** Leaves out parts of the faults of a seed that failed while it still fails. */
   readonly minimise: boolean;
   /** File for the report as JSON; empty: none. */
@@ -61,7 +75,10 @@ export const HELP: string = `npm run sim -- [OPTIONS]: whole clusters in simulat
   --trial NAME     ends each run with this trial, as "hot key"
   --limit N=VALUE  gives a limit of docs/reference/limits.md a value; may be repeated
   --trace          prints all that happens, for one seed
-  --planted [NAME] looks for planted bugs until it finds them: one, or all
+  --planted [NAME] searches for a seed with which an injected bug (or each one) breaks its expected
+                   rule, and prints its entry for sim/planted-seeds.ts. It uses the bug's own
+                   scenario; --commands, --fault, --load, --trial and --limit override parts of it
+  --survey         with --planted: reports how many of ${SURVEY_SEEDS} seeds (or --seeds) find the bug
   --no-minimise    reports a failure as it is
   --json FILE      writes the report there
 
@@ -86,27 +103,36 @@ export function parseOptions(argv: readonly string[]): SimOptions {
       limit: { type: "string", multiple: true },
       planted: { type: "string" },
       json: { type: "string" },
+      survey: { type: "boolean" },
       trace: { type: "boolean" },
       "no-minimise": { type: "boolean" },
       help: { type: "boolean", short: "h" },
     },
   });
-  const { seed, planted = "", trace = false } = values;
+  const { seed, planted = "", trace = false, survey = false } = values;
   if (trace && seed === undefined) throw new Error("--trace prints one seed: say which, --seed N");
+  if (survey && planted === "") throw new Error("--survey requires --planted");
   const minutes = numberOf("--minutes", values.minutes, 0);
-  const unlimited = minutes > 0 ? Number.MAX_SAFE_INTEGER : planted === "" ? SEEDS : PLANTED_SEEDS;
+  const usual = planted === "" ? SEEDS : survey ? SURVEY_SEEDS : PLANTED_SEEDS;
+  const unlimited = minutes > 0 ? Number.MAX_SAFE_INTEGER : usual;
   const seeds = seed === undefined ? numberOf("--seeds", values.seeds, unlimited) : 1;
+  const overrides: Partial<Play> = {
+    ...(values.commands !== undefined && { commands: numberOf("--commands", values.commands, 0) }),
+    ...(values.fault !== undefined && { fault: faultOf(values.fault) }),
+    ...(values["on-disk"] === true && { onDisk: true }),
+    ...(values.load !== undefined && { load: loadOf(values.load) }),
+    ...(values.trial !== undefined && { trial: trialOf(values.trial) }),
+    ...(values.limit !== undefined && { limits: limitsOf(values.limit) }),
+  };
   return {
     from: numberOf("--seed", seed ?? values.from, 1),
     seeds,
     minutes,
     jobs: Math.min(seeds, numberOf("--jobs", values.jobs, availableParallelism())),
-    commands: numberOf("--commands", values.commands, COMMANDS),
-    fault: faultOf(values.fault),
-    onDisk: values["on-disk"] === true,
-    load: loadOf(values.load),
-    trial: trialOf(values.trial),
-    limits: limitsOf(values.limit),
+    ...USUAL_SCENARIO,
+    ...overrides,
+    overrides,
+    survey,
     trace,
     planted,
     minimise: values["no-minimise"] !== true,
@@ -115,7 +141,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
   };
 }
 
-function faultOf(name = ""): string {
+function faultOf(name: string): string {
   const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT]
     .map((fault) => fault.name)
     .concat(BESIDE_DEAD);
@@ -123,18 +149,18 @@ function faultOf(name = ""): string {
   throw new Error(`there is no fault "${name}", only ${names.join(", ")}`);
 }
 
-function loadOf(name = ""): string {
+function loadOf(name: string): string {
   if (name === "" || LOADS.includes(name)) return name;
   throw new Error(`there is no load "${name}", only ${LOADS.join(", ")}`);
 }
 
-function trialOf(name = ""): string {
+function trialOf(name: string): string {
   const names = TRIALS.map((trial) => trial.name).concat(BEYOND_MEMORY);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`there is no trial "${name}", only ${names.join(", ")}`);
 }
 
-function limitsOf(texts: readonly string[] = []): LimitValues {
+function limitsOf(texts: readonly string[]): LimitValues {
   const pairs = texts.map((text) => {
     const [name, value] = text.split("=");
     if (!LIMIT_NAMES.some((one) => one === name)) {

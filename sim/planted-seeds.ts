@@ -1,93 +1,211 @@
-// Seeds that find the planted bugs. When the plan of a seed changes, these do too: look for them
-// anew with `npm run sim -- --planted`, and with `--fault` or `--trial` for rare schedules.
+// For each injected bug: the scenario and seed that find it, and the rule that it must break.
+// `npm run sim -- --planted NAME` searches for a new seed and prints the entry for this table.
 import type { LOG_BUGS, ScriptedBug, SHARD_BUGS } from "../src/base/testing/planted-groups.ts";
 import type { PlantedBug } from "../src/base/planted-bugs.ts";
-import type { InvariantName } from "./invariants/names.ts";
-import type { Play } from "./run/play.ts";
+import type { Expected } from "./run/expected.ts";
+import type { Play, Tuning } from "./run/play.ts";
 
-/** Where a bug shows. */
-export interface FoundBy extends Play {
-  readonly rule: InvariantName;
+/** Another finding that also shows the bug, and why it does. */
+type Equivalent = Expected & { readonly reason: string };
+
+/** A scenario, a seed, and the finding that the bug must cause. */
+export type FoundBy = Play & Expected & { readonly equivalents?: readonly Equivalent[] };
+
+/** The run of an entry. It stops at the first finding that counts for the bug. */
+export function playOf(
+  entry: FoundBy,
+  seed: number = entry.seed,
+): Play & { readonly stopAt: readonly Expected[] } {
+  return { ...entry, seed, stopAt: [entry, ...(entry.equivalents ?? [])] };
 }
 
-const ENDS: InvariantName = "a server ends for a reason";
-const STATES: InvariantName = "equal logs make equal states";
-const LEASE: InvariantName = "one lease at a time";
-const SERVING: InvariantName = "an accepted act leaves all shards serving";
-const TORN: InvariantName = "transactions are strictly serializable";
-const ONCE: InvariantName = "counters count exactly once";
-const ORDER: InvariantName = "a connection's commands keep their order";
-const KEPT: InvariantName = "what is on disk is neither refused nor gone";
+const ENDS = "a server ends for a reason";
+const STATES = "equal logs make equal states";
+const LEASE = "one lease at a time";
+const COMPLETE = "a leader has all that is committed";
+const SERVING = "an accepted act leaves all shards serving";
+const TORN = "transactions are strictly serializable";
+const ONCE = "counters count exactly once";
+const ORDER = "a connection's commands keep their order";
+const KEPT = "what is on disk is neither refused nor gone";
+
+/** Faults follow each other closely, under a steady load. */
+const BUSY: Tuning = { clients: 4, thinkMs: 100, faultEveryMs: [100, 600] };
+const SLOW_LINKS: Tuning = { delayMs: { min: 2, max: 10 } };
+const UNEVEN_LINKS: Tuning = { delayMs: { min: 0.05, max: 10 } };
+
+/** One kind of fault under the cheapest load. */
+function byFault(fault: string, seed: number, tuning: Tuning = {}): Play {
+  return { seed, commands: 400, load: "counter", fault, tuning: { ...BUSY, ...tuning } };
+}
 
 /** A trial, with no load before it. */
-function byTrial(trial: string, seed: number, rule: InvariantName): FoundBy {
+function byTrial(
+  trial: string,
+  seed: number,
+  rule: Exclude<Expected["rule"], typeof ENDS>,
+): FoundBy {
   return { seed, commands: 0, load: "counter", trial, rule };
 }
 
-/** Others are found by plays of a part, or by tests of their own. */
+/** The other bugs are found by simulations of one component, or by dedicated tests. */
 type SimulatedBug = Exclude<
   PlantedBug,
   (typeof SHARD_BUGS | typeof LOG_BUGS)[number] | ScriptedBug
 >;
 
-/** By bug the seed that found it first. */
+/** The entries, by bug. */
 export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
-  voteNotPersisted: { seed: 13, commands: 600, rule: "one leader in a term" },
-  oldTermCommittedByCount: {
-    seed: 11,
-    commands: 600,
-    fault: "old tail",
-    rule: "a leader has all that is committed",
-  },
+  voteNotPersisted: { ...byFault("forgotten vote", 2), rule: "one leader in a term" },
+  oldTermCommittedByCount: { seed: 11, commands: 600, fault: "old tail", rule: COMPLETE },
   acknowledgedBeforeSync: {
-    seed: 14,
-    commands: 600,
+    ...byFault("power cut", 2, { nodes: 1 }),
+    commands: 200,
+    knobs: { sync: "always" },
     rule: ENDS,
+    cause: "WAL_CORRUPT",
+    equivalents: [
+      {
+        rule: ENDS,
+        cause: "LOG_LOST",
+        reason: "The power cut drops the end of the unsynced log instead of a part in the middle.",
+      },
+    ],
   },
   staleCompletionCounted: {
-    seed: 20,
-    commands: 600,
+    ...byFault("slow quorum", 4, { clients: 8, thinkMs: 20 }),
+    knobs: { sync: "always" },
     rule: "what is committed is on the disks of a quorum",
   },
-  leaseFromAcknowledgement: { seed: 6, commands: 600, rule: LEASE },
-  leaseKeptAfterTransfer: { seed: 2, commands: 600, rule: LEASE },
-  voteInsideLease: { seed: 13, commands: 600, fault: "forgotten lease", rule: LEASE },
-  snapshotWithoutTerm: { seed: 3, commands: 600, rule: ENDS },
-  jointChangeSkipped: { seed: 2, commands: 600, fault: "split growth", rule: LEASE },
+  leaseFromAcknowledgement: {
+    ...byFault("isolate", 1, { thinkMs: 400, faultEveryMs: [500, 2_000] }),
+    rule: LEASE,
+  },
+  leaseKeptAfterTransfer: { ...byFault("unheard successor", 1), rule: LEASE },
+  voteInsideLease: {
+    ...byFault("forgotten lease", 1, {
+      clients: 2,
+      thinkMs: 1_200,
+      faultEveryMs: [375, 3_000],
+      delayMs: { min: 0.05, max: 1 },
+      diskMs: { min: 0.05, max: 0.1 },
+    }),
+    commands: 200,
+    knobs: { turnMs: 0 },
+    rule: LEASE,
+  },
+  snapshotWithoutTerm: {
+    ...byFault("kill", 1, {
+      nodes: 1,
+      thinkMs: 50,
+      faultNames: ["snapshot", "kill"],
+      diskMs: { min: 2, max: 10 },
+    }),
+    commands: 300,
+    rule: ENDS,
+    cause: "RAFT_STATE_DAMAGED",
+  },
+  jointChangeSkipped: { ...byFault("split growth", 2), rule: LEASE },
   undoneWritesLogged: { seed: 1, commands: 200, load: "undone", rule: "what fails is undone" },
-  retriesLostInSnapshot: { seed: 15, commands: 600, load: "counter", rule: STATES },
+  retriesLostInSnapshot: {
+    ...byFault("lost answers", 2, {
+      ...SLOW_LINKS,
+      clients: 6,
+      thinkMs: 30,
+      replyTimeoutMs: 15_000,
+      faultEveryMs: [30, 200],
+      faultNames: ["lost answers", "snapshot"],
+    }),
+    commands: 600,
+    rule: STATES,
+  },
   readBeforeNoop: {
-    seed: 112,
-    commands: 600,
-    fault: "slow succession",
-    rule: "expiring strings are linearizable",
+    ...byFault("slow succession", 1, {
+      ...SLOW_LINKS,
+      clients: 8,
+      replyTimeoutMs: 5_000,
+      faultEveryMs: [375, 1_500],
+    }),
+    commands: 1_000,
+    // The counter checker also rejects a read that misses an acknowledged increment.
+    rule: ONCE,
   },
-  commitBeyondMatched: { seed: 10, commands: 600, rule: ENDS },
-  forwardedTwice: { seed: 5, commands: 600, rule: "transactions are strictly serializable" },
-  snapshotMissesTail: { seed: 43, commands: 600, rule: ENDS },
-  snapshotIndexTooLow: { seed: 12, commands: 600, rule: STATES },
+  commitBeyondMatched: {
+    ...byFault("old tail", 1, { clients: 7, replyTimeoutMs: 300, faultEveryMs: [375, 3_000] }),
+    commands: 600,
+    knobs: { entryBytesPerMessageMax: 1, inflightMessagesMax: 1 },
+    rule: ENDS,
+    cause: "what is committed here is in the leader's log",
+  },
+  forwardedTwice: {
+    ...byFault("resets", 2, { ...SLOW_LINKS, thinkMs: 10 }),
+    commands: 300,
+    rule: ONCE,
+  },
+  snapshotMissesTail: {
+    ...byFault("kill", 3, {
+      nodes: 1,
+      thinkMs: 50,
+      faultEveryMs: [50, 400],
+      faultNames: ["snapshot", "all gone"],
+      diskMs: { min: 2, max: 30 },
+    }),
+    commands: 1_200,
+    load: "scan",
+    knobs: { segmentBytes: 16_384 },
+    rule: ENDS,
+    cause: "RAFT_STATE_DAMAGED",
+  },
+  snapshotIndexTooLow: {
+    ...byFault("kill", 3),
+    knobs: { snapshotLogBytes: 1_024, segmentBytes: 16_384 },
+    rule: STATES,
+  },
   uncertainAsRetry: {
-    seed: 21,
-    commands: 600,
-    fault: "long tail",
-    rule: "transactions are strictly serializable",
+    ...byFault("long tail", 3, { clients: 8, thinkMs: 50, replyTimeoutMs: 15_000 }),
+    commands: 200,
+    load: "list",
+    rule: TORN,
   },
-  localReadOutOfOrder: { seed: 2, commands: 600, rule: ORDER },
+  localReadOutOfOrder: { seed: 2, commands: 200, load: "session", rule: ORDER },
   fenceByTimeAlone: { seed: 1, commands: 200, load: "lock", rule: "locks and limits hold" },
-  listenerToldEarly: { seed: 3, commands: 600, rule: "messages reach who listens" },
-  changeToldEarly: { seed: 11, commands: 600, rule: "copies that are void are dropped" },
+  listenerToldEarly: {
+    seed: 2,
+    commands: 200,
+    load: "channel",
+    tuning: { ...UNEVEN_LINKS, nodes: 3 },
+    rule: "messages reach who listens",
+  },
+  changeToldEarly: {
+    seed: 4,
+    commands: 200,
+    load: "copy",
+    tuning: { ...UNEVEN_LINKS, nodes: 3, clients: 8, thinkMs: 0 },
+    rule: "copies that are void are dropped",
+  },
   releaseTakesAll: { seed: 1, commands: 200, load: "job", rule: "jobs are done, once and in time" },
   coldReadPassed: byTrial("beyond memory", 2, KEPT),
   staleImageKept: byTrial("beyond memory", 1, KEPT),
   fullCacheAdmits: byTrial("beyond memory", 3, "a cache keeps its limit"),
   lostAnswerAwaited: {
-    seed: 26,
-    commands: 600,
-    fault: "resets",
+    ...byFault("resets", 3, {
+      clients: 3,
+      thinkMs: 0,
+      replyTimeoutMs: 15_000,
+      faultEveryMs: [1_000, 4_000],
+      delayMs: { min: 10, max: 25 },
+    }),
+    commands: 1_000,
     rule: "a lost connection delays nobody",
   },
-  deadVotersCounted: { seed: 2, commands: 600, fault: "beside the dead", rule: SERVING },
-  leaverCounted: { seed: 1, commands: 600, fault: "beside the dead", rule: SERVING },
+  deadVotersCounted: {
+    seed: 2,
+    commands: 0,
+    load: "counter",
+    fault: "beside the dead",
+    rule: SERVING,
+  },
+  leaverCounted: { seed: 1, commands: 0, load: "counter", fault: "beside the dead", rule: SERVING },
   expiryBySlowClock: byTrial("clock behind", 2, "expiring strings are linearizable"),
   runningIsOver: byTrial("slow decision", 3, TORN),
   anyLeaderDecides: byTrial("late decision", 3, TORN),

@@ -1,31 +1,54 @@
-// The control: with a bug planted, the seeds that found it find it again, or others do. A simulator
-// that finds nothing any more would be quiet too.
+// Each injected bug breaks the rule that it is meant to break. Without this check, a simulator that
+// can no longer find anything would look like one that has nothing to find.
 import { afterEach, describe, expect, test } from "vitest";
+import { FOUND_BY, type FoundBy, playOf } from "./planted-seeds.ts";
+import { isExpected, printRule } from "./run/expected.ts";
 import { plant } from "./run/planting.ts";
 import { playSeed } from "./run/play.ts";
-import { FOUND_BY, type FoundBy } from "./planted-seeds.ts";
 
-/** A change of the product may change what happens in a seed: then so many others are tried. */
-const OTHERS_MAX = 30;
+/** A change to the product can change what a seed does. These seeds are tried after a stale one. */
+const FALLBACK_SEEDS = [1, 2, 3, 4, 5, 6];
 
-/** The first seed that finds the bug: its own by its rule, others by any. Null: none does. */
-async function finder({ rule, ...play }: FoundBy): Promise<number | null> {
-  const others = Array.from({ length: OTHERS_MAX }, (_, at) => at + 1);
-  for (const seed of new Set([play.seed, ...others])) {
-    const { findings } = await playSeed({ ...play, seed });
-    if (findings.some((finding) => seed !== play.seed || finding.rule === rule)) return seed;
+interface Outcome {
+  /** The first seed that broke an expected rule, or null. */
+  readonly seed: number | null;
+  /** The rules that the seeds before it broke. */
+  readonly others: readonly string[];
+}
+
+async function findBug(entry: FoundBy, fallbacks: readonly number[]): Promise<Outcome> {
+  const others = new Set<string>();
+  for (const seed of new Set([entry.seed, ...fallbacks])) {
+    const play = playOf(entry, seed);
+    const { findings } = await playSeed(play);
+    if (findings.some((each) => isExpected(each, play.stopAt)))
+      return { seed, others: [...others] };
+    for (const finding of findings) others.add(printRule(finding));
   }
-  return null;
+  return { seed: null, others: [...others] };
 }
 
 afterEach(() => plant(""));
 
 describe("planted bugs", () => {
-  test.each(Object.entries(FOUND_BY))("%s is found", async (bug, found) => {
+  test.each(Object.entries(FOUND_BY))("%s is found", async (bug, entry) => {
     plant(bug);
-    const seed = await finder(found);
-    expect(seed).not.toBeNull();
-    if (seed !== found.seed) console.warn(`${bug}: write seed ${seed} into planted-seeds.ts`);
+    const { seed, others } = await findBug(entry, FALLBACK_SEEDS);
+    const advice = `Run "npm run sim -- --planted ${bug}" and update sim/planted-seeds.ts.`;
+    const instead = `Other findings: ${others.join("; ") || "none"}.`;
+    expect(seed, `No seed broke "${printRule(entry)}". ${instead} ${advice}`).not.toBeNull();
+    if (seed !== entry.seed) console.warn(`Seed ${entry.seed} of ${bug} is stale. ${advice}`);
+  });
+
+  test("a server exit with another cause does not count", async () => {
+    plant("acknowledgedBeforeSync");
+    const entry = FOUND_BY.acknowledgedBeforeSync;
+    const { seed } = await findBug(entry, FALLBACK_SEEDS);
+    const rule = "a server ends for a reason";
+    const unrelated = { ...entry, rule, cause: "TypeError", equivalents: [] } as const;
+    const outcome = await findBug({ ...unrelated, seed: seed! }, []);
+    expect(outcome.seed).toBeNull();
+    expect(outcome.others).not.toEqual([]);
   });
 
   test("an unknown name is refused", () => {

@@ -28,6 +28,7 @@ function replayOf(count: number, needed: readonly number[]) {
       faults: [],
       simulatedMs: 0,
       wallMs: 0,
+      cpuMs: 0,
       commands: 0,
       events: 0,
       digest: "",

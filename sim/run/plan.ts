@@ -14,6 +14,7 @@ import type { EvictionPolicy } from "../../src/replica/removals/eviction-policy.
 import { FAULT_CLASSES, type FaultClass } from "../faults/stage.ts";
 import { BEYOND_LOADS, type BeyondLoad } from "../load/workloads.ts";
 import { TRIALS } from "../trials/trials.ts";
+import type { Expected } from "./expected.ts";
 import { drawLimits, type LimitValues } from "./limits.ts";
 import { COMPRESSIONS } from "../../src/base/compression.ts";
 import { BEYOND_MEMORY, CACHE_BYTES } from "../trials/beyond-memory.ts";
@@ -69,6 +70,8 @@ export interface Plan {
   /** What a link carries, bytes; null: as much as there is. */
   readonly bytesPerMs: number | null;
   readonly diskMs: { readonly min: number; readonly max: number };
+  /** The run stops at the first of these findings. */
+  readonly stopAt: readonly Expected[];
 }
 
 /**
@@ -358,5 +361,6 @@ function drawUsualPlan(seed: number, commands: number): Plan {
     delayMs: { min: 0.05, max: pick(0.2, 1, 10) },
     bytesPerMs: drawBytesPerMs(seed),
     diskMs: { min: 0.05, max: pick(0.1, 0.5, 4) },
+    stopAt: [],
   };
 }

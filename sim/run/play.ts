@@ -1,9 +1,11 @@
 // Plays seeds one after the other, in this process.
 import { performance } from "node:perf_hooks";
 import type { Failpoint } from "../../src/base/failpoints.ts";
+import type { ServerKnobs } from "../cluster/server.ts";
 import type { FaultClass } from "../faults/stage.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { BEYOND_LOADS } from "../load/workloads.ts";
+import type { Expected } from "./expected.ts";
 import type { LimitValues } from "./limits.ts";
 import {
   drawFocusedPlan,
@@ -40,6 +42,8 @@ export interface SeedReport {
   readonly faults: readonly { readonly name: string; readonly kind: FaultClass }[];
   readonly simulatedMs: number;
   readonly wallMs: number;
+  /** CPU time of the whole process during the run. */
+  readonly cpuMs: number;
   readonly commands: number;
   readonly events: number;
   readonly digest: string;
@@ -61,7 +65,28 @@ export interface Play {
   readonly trial?: string;
   /** Limits with other values than the seed draws. */
   readonly limits?: LimitValues;
+  /** Server settings that replace those which the seed draws. */
+  readonly knobs?: Partial<ServerKnobs>;
+  /** Parts of the plan that replace those which the seed draws. */
+  readonly tuning?: Tuning;
+  /** The run stops at the first of these findings. */
+  readonly stopAt?: readonly Expected[];
 }
+
+/** The parts of a plan that decide how often the window of a rare bug opens. */
+export type Tuning = Partial<
+  Pick<
+    Plan,
+    | "faultNames"
+    | "nodes"
+    | "clients"
+    | "thinkMs"
+    | "replyTimeoutMs"
+    | "faultEveryMs"
+    | "delayMs"
+    | "diskMs"
+  >
+>;
 
 /** What is left out of a run, to find out what matters: faults by number, limits by name. */
 export type Without = ReadonlySet<number | string>;
@@ -73,14 +98,14 @@ export async function playSeed(
   transcript: Transcript = new NoTranscript(),
 ): Promise<SeedReport> {
   const startedMs = performance.now();
+  const cpuBefore = process.cpuUsage();
   const report = await new Run(planOf(play, without), transcript, without).play();
-  return summarise(report, play, performance.now() - startedMs);
+  const { user, system } = process.cpuUsage(cpuBefore);
+  return summarise(report, play, performance.now() - startedMs, (user + system) / 1000);
 }
 
-function planOf(
-  { seed, commands, fault = "", onDisk = false, load = "", trial = "", limits = {} }: Play,
-  without: Without,
-): Plan {
+function planOf(play: Play, without: Without): Plan {
+  const { seed, commands, fault = "", onDisk = false, load = "", trial = "", limits = {} } = play;
   const drawn = fault === "" ? drawPlan(seed, commands) : drawFocusedPlan(seed, commands, fault);
   const tried = trial === "" ? drawn : withTrial(drawn, trial);
   const isFocused = `${fault}${load}${trial}` !== "";
@@ -91,6 +116,9 @@ function planOf(
   );
   return {
     ...plan,
+    ...play.tuning,
+    knobs: { ...plan.knobs, ...play.knobs },
+    stopAt: play.stopAt ?? [],
     limits: Object.fromEntries(small),
     backsUp: load === "" ? plan.backsUp : load === "backup",
     readsChanges: load === "" ? plan.readsChanges : load === "changes",
@@ -99,7 +127,7 @@ function planOf(
   };
 }
 
-function summarise(report: RunReport, play: Play, wallMs: number): SeedReport {
+function summarise(report: RunReport, play: Play, wallMs: number, cpuMs: number): SeedReport {
   const { plan, findings, undecided, faults, simulatedMs, commands, events, digest } = report;
   return {
     seed: plan.seed,
@@ -121,6 +149,7 @@ function summarise(report: RunReport, play: Play, wallMs: number): SeedReport {
     faults: faults.map(({ name, kind }) => ({ name, kind })),
     simulatedMs,
     wallMs,
+    cpuMs,
     commands,
     events,
     digest,

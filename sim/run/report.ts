@@ -7,6 +7,8 @@ import type { Plan } from "./plan.ts";
 /** Something that must not be. */
 export interface RunFinding {
   readonly rule: InvariantName;
+  /** For a server that exited without justification: the error code or the failed invariant. */
+  readonly cause?: string;
   readonly atMs: number;
   readonly text: string;
 }

@@ -32,6 +32,7 @@ import type { Workload } from "../load/workload.ts";
 import { playTrial } from "../trials/trials.ts";
 import { BackupRun } from "./backups.ts";
 import { ChangeRun } from "./changes.ts";
+import { isExpected } from "./expected.ts";
 import { printLimits } from "./limits.ts";
 import type { Plan } from "./plan.ts";
 import type { Without } from "./play.ts";
@@ -60,6 +61,9 @@ const RESTART_AFTER_MS = 200;
 const STARTS_MAX = 1_000;
 const FINDINGS_MAX = 20;
 
+/** Unwinds a run that has produced the finding it was looking for. */
+class ExpectedFound extends Error {}
+
 /** Plays and judges one plan. */
 export class Run {
   readonly #plan: Plan;
@@ -80,6 +84,7 @@ export class Run {
   #clientNumber = 0;
   #idleClients = 0;
   #loading = false;
+  #hasFoundExpected = false;
   /** In that trial writers are slowed down, and to compare states would fill the caches. */
   #isBeyondMemory = false;
 
@@ -146,6 +151,9 @@ export class Run {
     this.#transcript.fault(`limits: ${printLimits(this.#plan.limits) || "as in a server"}`);
     try {
       return await this.#play();
+    } catch (error) {
+      if (error instanceof ExpectedFound) return this.#report([]);
+      throw error;
     } finally {
       changeLimits({});
       this.#meter.close();
@@ -346,7 +354,7 @@ export class Run {
   #onEnding(machine: Machine, { error, served }: Ending): void {
     this.#transcript.fault(`${machine.name} ended by itself: ${error.message}`);
     const { faultClasses } = this.#plan;
-    judgeEnding(machine, error, faultClasses, (rule, text) => this.#found(rule, text));
+    judgeEnding(machine, error, faultClasses, (...finding) => this.#found(...finding));
     // A relaxed log lets the system write: a disk that fails a sync drops what it had taken.
     if (machine.knobs.sync !== "always" && "code" in error && error.code === "WAL_FAILED")
       this.#watch.damaged(machine);
@@ -372,12 +380,18 @@ export class Run {
     });
   }
 
-  /** Runs the world; looks at all invariants after each event. */
-  #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
-    return this.#world.runUntil(() => {
+  /**
+   * Runs the world; looks at all invariants after each event.
+   *
+   * @throws ExpectedFound as soon as the run has a finding of `Plan.stopAt`.
+   */
+  async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
+    const isInTime = await this.#world.runUntil(() => {
       this.#watch.look();
-      return this.#findings.length >= FINDINGS_MAX || isDone();
+      return this.#hasFoundExpected || this.#findings.length >= FINDINGS_MAX || isDone();
     }, limitMs);
+    if (this.#hasFoundExpected) throw new ExpectedFound();
+    return isInTime;
   }
 
   /** Runs the world until a promise settles, which must be in time. */
@@ -396,10 +410,12 @@ export class Run {
     this.#found("a healed quorum serves", text);
   }
 
-  #found(rule: InvariantName, text: string): void {
+  #found(rule: InvariantName, text: string, cause?: string): void {
     if (this.#findings.length >= FINDINGS_MAX) return;
     this.#transcript.fault(`BROKEN: ${rule}: ${text}`);
-    this.#findings.push({ rule, atMs: this.#world.nowMs, text });
+    const finding = { rule, atMs: this.#world.nowMs, text, ...(cause !== undefined && { cause }) };
+    this.#findings.push(finding);
+    this.#hasFoundExpected ||= isExpected(finding, this.#plan.stopAt);
   }
 
   #report(undecided: readonly string[]): RunReport {

@@ -5,8 +5,10 @@ import { FAULTS } from "../faults/nemesis.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import { INVARIANTS } from "../invariants/names.ts";
+import { printRule } from "./expected.ts";
 import { LIMIT_NAMES, printLimits } from "./limits.ts";
 import type { SeedReport, Without } from "./play.ts";
+import type { RunFinding } from "./report.ts";
 
 const KINDS = [...FAULTS, ...PAIR_FAULTS];
 
@@ -107,6 +109,11 @@ export function printFailure(report: SeedReport, without: Without): string {
     `${nodes} nodes; small limits: ${printLimits(report.limits) || "none"}; faults${left}:`,
     ...schedule.map((line) => `  ${line}`),
     ...(report.trial === "" ? [] : [`  at the end the trial "${report.trial}"`]),
-    ...findings.map(({ rule, atMs, text }) => `at ${atMs.toFixed(0)} ms: ${rule}: ${text}`),
+    ...findings.map(printFinding),
   ].join("\n");
+}
+
+/** One finding, with its simulated time. */
+export function printFinding(finding: RunFinding): string {
+  return `at ${finding.atMs.toFixed(0)} ms: ${printRule(finding)}: ${finding.text}`;
 }

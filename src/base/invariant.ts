@@ -3,6 +3,13 @@
 /** Thrown by {@link invariant}; nobody catches it but the process's own last handler. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
+  /** Identifies the invariant: the rule as it was passed to {@link invariant}. */
+  readonly rule: string;
+
+  constructor(rule: string) {
+    super(rule);
+    this.rule = rule;
+  }
 }
 
 /**

@@ -10,8 +10,18 @@ interface Known {
   readonly previousTerm: Term;
 }
 
+/** One of Raft's safety rules is broken. */
+export class RuleViolation extends Error {
+  readonly rule: string;
+
+  constructor(rule: string, detail: string) {
+    super(`${rule}: ${detail}`);
+    this.rule = rule;
+  }
+}
+
 function fail(rule: string, detail: string): never {
-  throw new Error(`${rule}: ${detail}`);
+  throw new RuleViolation(rule, detail);
 }
 
 export class InvariantChecker {

@@ -3,19 +3,21 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { PlantedBug } from "../../src/base/planted-bugs.ts";
 import { plant } from "../../src/base/testing/plant.ts";
+import { RuleViolation } from "./invariants.ts";
 import { Simulation } from "./simulation.ts";
 import { replay } from "./transcript.ts";
 
 const SEEDS_MAX = 500;
 const STEPS = 8000;
 
-/** What the first simulation that goes wrong says, from a seed on; empty when none does. */
-function firstFault(firstSeed: number): string {
+/** The rule that the first failing simulation breaks; empty if none fails. Other errors escape. */
+function firstBrokenRule(firstSeed: number): string {
   for (let seed = firstSeed; seed < firstSeed + SEEDS_MAX; seed++) {
     try {
       new Simulation(seed).run(STEPS);
     } catch (error) {
-      return String(error);
+      if (error instanceof RuleViolation) return error.rule;
+      throw error;
     }
   }
   return "";
@@ -34,7 +36,7 @@ describe("the simulation finds", () => {
   ];
   test.each(found)("$bug", ({ bug, seed, rule }) => {
     plant(bug);
-    expect(firstFault(seed)).toContain(rule);
+    expect(firstBrokenRule(seed)).toBe(rule);
   });
 });
 

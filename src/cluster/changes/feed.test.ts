@@ -230,9 +230,17 @@ describe("shards that come and go while the order time stands still", () => {
     await expect(play()).resolves.toBeUndefined();
   });
 
-  test.each(["takenInSameMs", "endedShardUnread"] as const)("%s is found", async (bug) => {
+  test.each([
+    ["takenInSameMs", "reordered"],
+    ["endedShardUnread", "incomplete"],
+  ] as const)("%s is found", async (bug, fault) => {
     plantedBugs[bug] = true;
-    await expect(play()).rejects.toThrow(/to deeply equal/);
+    const failure: unknown = await play().catch((error: unknown) => error);
+    expect(failure).toMatchObject({ actual: expect.any(Array), expected: expect.any(Array) });
+    const { actual, expected } = failure as Record<"actual" | "expected", string[]>;
+    expect(expected).toEqual(expect.arrayContaining(actual));
+    const isComplete = expected.every((change) => actual.includes(change));
+    expect(isComplete ? "reordered" : "incomplete").toBe(fault);
   });
 });
 

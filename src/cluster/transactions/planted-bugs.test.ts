@@ -1,5 +1,7 @@
 // Random plays of transactions over shards find each rule that is left out.
 import { beforeAll, expect, test } from "vitest";
+import { DbError } from "../../base/errors.ts";
+import { InvariantError } from "../../base/invariant.ts";
 import type { PlantedBug } from "../../base/planted-bugs.ts";
 import { SHARD_BUGS } from "../../base/testing/planted-groups.ts";
 import { plant } from "../../base/testing/plant.ts";
@@ -12,6 +14,7 @@ import {
 } from "../../commands/log/loans.ts";
 import { OWNER_BYTES, STAMP_BYTES, STAMP_SLOT_BYTES } from "../../commands/log/once.ts";
 import { encodeStep } from "../../commands/testing/command-tester.ts";
+import { Mismatch } from "../../keyspace/testing/same.ts";
 import { ShardTester } from "../../replica/testing/shard-tester.ts";
 import { moveSlots, slot } from "../../replica/testing/slot-play.ts";
 import { loadScripts } from "../../scripts/loaded-engine.ts";
@@ -28,10 +31,28 @@ const FIRST_SEEDS: ReadonlyMap<PlantedBug, number> = new Map([
 /** Rules of the steps below level 8. */
 const EARLIER: ReadonlySet<PlantedBug> = new Set(["loanAfterItsEnd", "declineForgotten"]);
 
+/** Broken by any reply or final state that differs from that of the single reference shard. */
+const AS_ONE_SHARD = "the shards behave like a single shard";
+/** The rules that count for each bug: the one above, an invariant, or an error code. */
+const RULES: Readonly<Record<(typeof SHARD_BUGS)[number], readonly string[]>> = {
+  loanAfterItsEnd: ["every loan ends"],
+  // Both invariants reject a second lock on a slot.
+  locksNotSeen: ["no two loans that are out share a lock", "only slots that are here are locked"],
+  declineForgotten: [AS_ONE_SHARD],
+  borrowedTwice: [AS_ONE_SHARD],
+  outcomesNotKept: [AS_ONE_SHARD],
+  forgottenEarly: [AS_ONE_SHARD],
+  changesDropped: [AS_ONE_SHARD],
+  oldLeaderAnswers: [AS_ONE_SHARD],
+  locksHaveNoNumbers: [AS_ONE_SHARD],
+  // A snapshot skips keys with a version above the shard's own, so it cannot be loaded.
+  versionsStartAnew: ["SNAPSHOT_CORRUPT"],
+};
+
 beforeAll(loadScripts);
 
-/** What is wrong after a play; null: nothing. */
-async function faultOf(seed: number, isEarlier: boolean): Promise<string | null> {
+/** The rule that a play breaks, or null. An error that identifies no rule is thrown. */
+async function brokenRule(seed: number, isEarlier: boolean): Promise<string | null> {
   const play = new LoanPlay(seed, isEarlier);
   play.repeats = 25;
   const mix = new OperationMix(play);
@@ -43,15 +64,24 @@ async function faultOf(seed: number, isEarlier: boolean): Promise<string | null>
     }
     return null;
   } catch (error) {
-    return String(error);
+    if (error instanceof Mismatch) return AS_ONE_SHARD;
+    if (error instanceof InvariantError) return error.rule;
+    if (error instanceof DbError) return error.code;
+    throw error;
   }
 }
 
 test.each(SHARD_BUGS)("%s", async (bug) => {
   plant(bug);
+  const others = new Set<string>();
   let seed = FIRST_SEEDS.get(bug) ?? 1;
-  while (seed <= SEEDS_MAX && (await faultOf(seed, EARLIER.has(bug))) === null) seed++;
-  expect(seed).toBeLessThanOrEqual(SEEDS_MAX);
+  for (; seed <= SEEDS_MAX; seed++) {
+    const rule = await brokenRule(seed, EARLIER.has(bug));
+    if (rule === null) continue;
+    if (RULES[bug].includes(rule)) break;
+    others.add(rule);
+  }
+  expect(seed, `other findings: ${[...others].join("; ")}`).toBeLessThanOrEqual(SEEDS_MAX);
 });
 
 test.each([false, true])("a refused lend lends only by refusedLendsLater: %s", (isPlanted) => {

@@ -1,10 +1,21 @@
 // Comparison of plain values, for tests.
 
+/** Thrown by {@link same} for values that differ. */
+export class Mismatch extends Error {
+  /** Identifies the comparison. */
+  readonly what: string;
+
+  constructor(what: string, actual: string, expected: string) {
+    super(`${what}: got ${actual.slice(0, 500)}, expected ${expected.slice(0, 500)}`);
+    this.what = what;
+  }
+}
+
 /** As a deep `expect().toEqual`, but fast enough for millions of calls. */
 export function same(actual: unknown, expected: unknown, what = "a comparison"): void {
   if (actual === expected) return;
   const left = JSON.stringify(actual) ?? "undefined";
   const right = JSON.stringify(expected) ?? "undefined";
   if (left === right) return;
-  throw new Error(`${what}: got ${left.slice(0, 500)}, expected ${right.slice(0, 500)}`);
+  throw new Mismatch(what, left, right);
 }

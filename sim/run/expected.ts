@@ -1,0 +1,21 @@
+// Describes the finding that a run with an injected bug is expected to produce.
+import type { InvariantName } from "../invariants/names.ts";
+import type { RunFinding } from "./report.ts";
+
+/** The rule that every unjustified server exit breaks, whatever caused the exit. */
+export type ExitRule = "a server ends for a reason";
+
+/** A rule. An exit also needs its cause, so that an unrelated crash does not match. */
+export type Expected =
+  | { readonly rule: Exclude<InvariantName, ExitRule>; readonly cause?: never }
+  | { readonly rule: ExitRule; readonly cause: string };
+
+/** Whether a finding is one of the expected ones. */
+export function isExpected(finding: RunFinding, expected: readonly Expected[]): boolean {
+  return expected.some(({ rule, cause }) => finding.rule === rule && finding.cause === cause);
+}
+
+/** The rule of a finding, with the cause if it has one. */
+export function printRule({ rule, cause }: Expected | RunFinding): string {
+  return cause === undefined ? rule : `${rule} (${cause})`;
+}
