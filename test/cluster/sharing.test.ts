@@ -1,7 +1,7 @@
 // The capacity flag and the replication factor commands, with real processes.
 // sim/cluster/sharing.sim.test.ts checks how the balancer distributes data by capacity.
 import { afterAll, expect, test } from "vitest";
-import type { StateReport } from "../../src/server/report/types.ts";
+import type { StatusReport } from "../../src/server/report/types.ts";
 import { shardsIn, shardsWanted } from "../support/divided.ts";
 import { Lab } from "../support/lab.ts";
 import { shardTool, tool } from "../support/shards.ts";
@@ -16,12 +16,13 @@ test.skipIf(shardsWanted > 1)(
   "nodes report their capacity, and an operator changes the replication factor",
   async () => {
     const flagsOf = (at: number): string[] => ["--capacity", at === 4 ? "4mb" : "8mb"];
-    const cluster = await ProcessCluster.start(lab, 5, flagsOf, true);
+    const cluster = await ProcessCluster.start(lab, 5, flagsOf);
     const { port } = cluster.nodes[0]!;
     const connection = await cluster.connect(0);
     const capacities = async (): Promise<number[]> => {
-      const state = (await (await fetch(`${cluster.url(0)}/v1/state`)).json()) as StateReport;
-      const sizes = state.sharing?.capacities.map(({ bytes }) => bytes / MIB) ?? [];
+      const { text } = await connection.call("INFO", "REPORT");
+      const status = JSON.parse(text.slice(text.indexOf("{"))) as StatusReport;
+      const sizes = status.sharing?.capacities.map(({ bytes }) => bytes / MIB) ?? [];
       return sizes.toSorted((left, right) => left - right);
     };
     await expect.poll(capacities).toEqual([4, 8, 8, 8, 8]);
