@@ -49,7 +49,7 @@ export interface SimOptions {
   readonly trace: boolean;
   /** Planted bugs to look for: names, or `all`; empty: none. */
   readonly planted: string;
-  /** The parts of a scenario that the command line specifies. They override an injected bug's own. */
+  /** The options on the command line that override the scenario of an injected bug. */
   readonly overrides: Partial<Play>;
   /** Plays all seeds with an injected bug, and reports how many of them find it. */
   readonly survey: boolean;
@@ -75,9 +75,9 @@ export const HELP: string = `npm run sim -- [OPTIONS]: whole clusters in simulat
   --trial NAME     ends each run with this trial, as "hot key"
   --limit N=VALUE  gives a limit of docs/reference/limits.md a value; may be repeated
   --trace          prints all that happens, for one seed
-  --planted [NAME] searches for a seed with which an injected bug (or each one) breaks its expected
-                   rule, and prints its entry for sim/planted-seeds.ts. It uses the bug's own
-                   scenario; --commands, --fault, --load, --trial and --limit override parts of it
+  --planted [NAME] searches for a seed with which an injected bug (or each one) breaks its
+                   expected rule, and prints its entry for sim/planted-seeds.ts. It uses the bug's
+                   own scenario, which --commands, --fault, --load, --trial and --limit override
   --survey         with --planted: reports how many of ${SURVEY_SEEDS} seeds (or --seeds) find the bug
   --no-minimise    reports a failure as it is
   --json FILE      writes the report there

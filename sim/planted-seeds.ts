@@ -210,7 +210,7 @@ export const FOUND_BY: Readonly<Record<SimulatedBug, FoundBy>> = {
   runningIsOver: byTrial("slow decision", 3, TORN),
   anyLeaderDecides: byTrial("late decision", 3, TORN),
   proposedGivenUp: byTrial("unknown decision", 7, TORN),
-  lastFailureCounts: byTrial("unknown decision", 1, TORN),
+  lastFailureCounts: byTrial("unknown decision", 3, ONCE),
   unknownPipelineGoesAgain: byTrial("unknown decision", 3, ONCE),
   forgottenGoesAgain: {
     ...byTrial("unheard decisions", 1, ONCE),
