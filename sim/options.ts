@@ -78,7 +78,7 @@ export const HELP: string = `npm run sim -- [OPTIONS]: whole clusters in simulat
   --planted [NAME] searches for a seed with which an injected bug (or each one) breaks its
                    expected rule, and prints its entry for sim/planted-seeds.ts. It uses the bug's
                    own scenario, which --commands, --fault, --load, --trial and --limit override
-  --survey         with --planted: reports how many of ${SURVEY_SEEDS} seeds (or --seeds) find the bug
+  --survey         with --planted: counts the seeds that find the bug (of ${SURVEY_SEEDS})
   --no-minimise    reports a failure as it is
   --json FILE      writes the report there
 
