@@ -53,7 +53,7 @@ export async function runServer(given: ServerConfig, sources: SettingPlaces): Pr
   const report = reportTo(logger);
   for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
   const networks = openNetworks(given, report, onFatal);
-  const machine = machineOf(report);
+  const machine = { ...machineOf(report), nodeOptions: { segmentBytes: given.segmentBytes } };
   const progress = new StartProgress(given.data);
   let isEnding = false;
   const state = (): string => (isEnding ? "stopping" : progress.toString());

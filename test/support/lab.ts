@@ -14,10 +14,12 @@ const IN_MEMORY = "/dev/shm";
 /** Enough for the files of tests that run side by side. */
 const FREE_BYTES_MIN = 8 * 2 ** 30;
 
-/**
- * Whether folders can lie in memory. Each node that starts writes and syncs 130 MB of empty log:
- * on a disk that is a third of what it costs, and holds up the syncs of all others.
- */
+/** The command of this checkout. Earlier releases reject the setting below. */
+const OWN_COMMAND = join(repository, "bin", "kvorum");
+/** With the default size of 64 MiB, each node writes and syncs 130 MB of empty log at startup. */
+const SMALL_SEGMENTS = { KVORUM_DEBUG_SEGMENT_SIZE: "4mb" };
+
+/** Whether folders can be in memory, where the syncs of one test do not delay those of others. */
 function hasRoomInMemory(): boolean {
   if (process.env["TMPDIR"] !== undefined || !existsSync("/proc/mounts")) return false;
   const mounts = readFileSync("/proc/mounts", "utf8").split("\n");
@@ -34,10 +36,15 @@ export class Lab {
   readonly folder: string;
   readonly #programs = new Set<Program>();
   readonly #reaper: ChildProcess;
+  readonly #hasSmallSegments: boolean;
   #folders = 0;
 
-  /** @param place "disk" where it matters that a sync takes time, or that files take no memory. */
+  /**
+   * @param place "disk" gives servers a real disk and log segments of the default size, as tests of
+   *   durability, faults and times need.
+   */
   constructor(place: "disk" | "anywhere" = "anywhere") {
+    this.#hasSmallSegments = place === "anywhere";
     const parent = place === "anywhere" && hasRoomInMemory() ? IN_MEMORY : tmpdir();
     this.folder = mkdtempSync(join(parent, "kvorum-test-"));
     // Ends the processes and removes the folder when this one is killed before it can.
@@ -58,7 +65,8 @@ export class Lab {
 
   /** Starts a process in a process group of its own. */
   start(command: string, args: readonly string[], environment?: NodeJS.ProcessEnv): Program {
-    const program = new Program(command, args, environment);
+    const isSmall = this.#hasSmallSegments && [command, ...args].includes(OWN_COMMAND);
+    const program = new Program(command, args, { ...(isSmall && SMALL_SEGMENTS), ...environment });
     this.#programs.add(program);
     this.#tell("group", program.pid);
     void this.#forget(program);

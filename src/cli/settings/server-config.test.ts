@@ -4,6 +4,7 @@ import { complete, help } from "../console/completion.ts";
 import { neighbourPort } from "../../embedded/node-config.ts";
 import type { SettingValue } from "./setting.ts";
 import { parseAddress, resolveServerConfig } from "./server-config.ts";
+import { serverSettings } from "./settings.ts";
 
 function resolve(values: Record<string, SettingValue>): ReturnType<typeof resolveServerConfig> {
   return resolveServerConfig(new Map(Object.entries(values)));
@@ -118,4 +119,11 @@ test("threads for sockets are as many as Node.js can have, and not for workers",
   expect(resolve({ "io-threads": 1 }).ioThreads).toBe(1);
   expect(resolve({ workers: 2 }).ioThreads).toBe(0);
   expect(() => resolve({ "io-threads": 1, workers: 2 })).toThrow("give one of them");
+});
+
+test("log segments have 64 MiB unless a test asks for a valid smaller size", () => {
+  const { parse } = serverSettings.find(({ name }) => name === "debug-segment-size")!;
+  expect(resolve({}).segmentBytes).toBe(64 * 2 ** 20);
+  expect(resolve({ "debug-segment-size": parse("4mb") }).segmentBytes).toBe(4 * 2 ** 20);
+  for (const size of ["0", "512kb", "4m", "65mb"]) expect(() => parse(size)).toThrow("1mb to 64mb");
 });

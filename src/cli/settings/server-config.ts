@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { resolve } from "node:path";
 import { DbError } from "../../base/errors.ts";
-import type { Engine } from "../../cluster/node-environment.ts";
+import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.ts";
 import { usualCacheBytes } from "../../embedded/process-meter.ts";
 import type { EvictionPolicy } from "../../replica/removals/eviction-policy.ts";
 import { isLoopback } from "../../server/loopback.ts";
@@ -41,6 +41,8 @@ export interface ServerConfig extends NodeConfig {
   readonly traceEndpoint: string;
   /** Share of requests that are traced. */
   readonly traceSample: number;
+  /** Size of a write-ahead log segment. Only tests change it. */
+  readonly segmentBytes: number;
   /** Texts for parameters of CONFIG, by name; set before clients are served. */
   readonly parameters: ReadonlyMap<string, string>;
 }
@@ -109,6 +111,7 @@ export function resolveServerConfig(values: Values, configFile = ""): ServerConf
     traceEndpoint: textOf(values, "trace-endpoint"),
     traceSample: numberOf(values, "trace-sample"),
     debugCommands: textOf(values, "debug-commands") === "yes",
+    segmentBytes: numberOf(values, "debug-segment-size", defaultNodeOptions.segmentBytes),
     configFile,
     parameters: parametersOf(values),
   });

@@ -17,6 +17,7 @@ import {
 
 /** Beyond it their ports would run into each other's. */
 const WORKERS_MAX = 64;
+const MIB = 1024 * 1024;
 
 const PORT = { value: "port", group: "Network", parse: parsePort } as const;
 const SECURITY_FILE = { value: "file", group: "Security", parse: parseText } as const;
@@ -337,6 +338,14 @@ export const serverSettings: readonly Setting[] = [
     ...yesOrNo("no"),
     hidden: true,
   },
+  {
+    name: "debug-segment-size",
+    value: "bytes",
+    text: "size of a write-ahead log segment, for tests (default: 64mb)",
+    group: "Limits and logs",
+    parse: parseSegmentSize,
+    hidden: true,
+  },
   ...parameters.flatMap(({ name, summary, atStart }) => {
     if (atStart === undefined) return [];
     const { value, standard, check } = atStart;
@@ -353,6 +362,12 @@ function yesOrNo(standard: "yes" | "no"): Pick<Setting, "value" | "standard" | "
 function parseIoThreads(text: string): number {
   if (/^\d{1,2}$/.test(text) && Number(text) <= IO_THREADS_MAX) return Number(text);
   throw new InvalidArgumentError(`It is a number from 0 to ${IO_THREADS_MAX}.`);
+}
+
+function parseSegmentSize(text: string): number {
+  const bytes = parseBytes(text);
+  if (bytes >= MIB && bytes <= 64 * MIB && bytes % MIB === 0) return bytes;
+  throw new InvalidArgumentError("It is a whole number of megabytes from 1mb to 64mb.");
 }
 
 function parseWorkers(text: string): number {
