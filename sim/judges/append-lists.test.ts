@@ -9,6 +9,7 @@ import {
   parseTransactions,
   randomTransactions,
 } from "./testing/list-histories.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 interface Case {
   readonly name: string;
@@ -225,7 +226,7 @@ test("finds something exactly when no order explains a small history", () => {
       seen[`${expected}`]++;
       expect(judgeAppendLists(history).findings.length === 0).toBe(expected);
     }),
-    { numRuns: 8_000 },
+    propertyRuns(8_000),
   );
   expect(Math.min(seen.true, seen.false)).toBeGreaterThan(1_000);
 });

@@ -3,6 +3,7 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { viewOf } from "./bytes.ts";
 import { slotOf } from "./slot.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 function slot(key: string | Uint8Array): number {
   const bytes = Buffer.from(key as string);
@@ -47,7 +48,7 @@ describe("slotOf", () => {
         const memory = Buffer.concat([Buffer.alloc(offset, 0x7b), key, Buffer.from("{x}")]);
         expect(slotOf(viewOf(memory), offset, key.length)).toBe(plainSlot(key));
       }),
-      { numRuns: 2_000 },
+      propertyRuns(2_000),
     );
   });
 });

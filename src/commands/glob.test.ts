@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { globMatches, isMatchAll } from "./glob.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 function matches(pattern: string, text: string): boolean {
   const patternBytes = Buffer.from(`*${pattern}*`, "latin1");
@@ -121,7 +122,7 @@ describe("globMatches", () => {
       fc.property(strings, texts, (pattern, text) => {
         expect(matches(pattern, text)).toBe(reference(pattern, text));
       }),
-      { numRuns: 20_000 },
+      propertyRuns(20_000),
     );
   });
 

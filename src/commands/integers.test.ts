@@ -10,6 +10,7 @@ import {
   parseSafeInteger,
   writeInteger,
 } from "./integers.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 /** The text with a byte before and behind it, to see that only the range is read. */
 function inside(text: string): [Uint8Array, number, number] {
@@ -98,7 +99,7 @@ describe("parsing integers", () => {
         const fits = canonical && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
         expect(parseInt64(...inside(text)) !== undefined).toBe(fits);
       }),
-      { numRuns: 2000 },
+      propertyRuns(2000),
     );
   });
 });

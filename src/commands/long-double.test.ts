@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 /** What INCRBYFLOAT would store, or the word for why not. */
 function add(left: string, right: string): string {
@@ -87,7 +88,7 @@ describe("long doubles", () => {
       fc.property(fc.string({ unit, maxLength: 40 }), (text) => {
         expect(typeof add("1", text)).toBe("string");
       }),
-      { numRuns: 3000 },
+      propertyRuns(3000),
     );
   });
 });

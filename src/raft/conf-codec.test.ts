@@ -7,6 +7,7 @@ import { damaged } from "../base/testing/damaged.ts";
 import { EMPTY_CONF } from "./conf-change.ts";
 import { decodeConf, encodeConf } from "./conf-codec.ts";
 import type { ConfState } from "./types.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 const JOINT: ConfState = {
   voters: [3, 200],
@@ -80,7 +81,7 @@ describe("configuration entries", () => {
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         expect(["none", "RAFT_CONF_DAMAGED"]).toContain(codeOf(() => decodeConf(bytes)));
       }),
-      { numRuns: 2000 },
+      propertyRuns(2000),
     );
   });
 
@@ -106,7 +107,7 @@ describe("configuration entries", () => {
         expect(Buffer.compare(encodeConf(conf, context), bytes)).toBe(0);
         taken++;
       }),
-      { numRuns: 5_000, seed: 24 },
+      propertyRuns(5_000, 24),
     );
     expect(taken).toBeGreaterThan(100);
   });

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { entryBytes, RaftLog } from "./log.ts";
 import { EntryType } from "./types.ts";
 import type { Entry } from "./types.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 function entry(index: number, term: number, bytes = 1): Entry {
   return { index, term, type: EntryType.normal, data: new Uint8Array(bytes) };
@@ -115,7 +116,7 @@ describe("RaftLog", () => {
         }
         for (const each of model) expect(log.at(each.index)).toBe(each);
       }),
-      { numRuns: 60 },
+      propertyRuns(60),
     );
   });
 });

@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { splitWords } from "./inline.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 /** Words of a line as text, one character per byte; null when quotes do not balance. */
 function split(line: string): string[] | null {
@@ -63,7 +64,7 @@ describe("inline commands", () => {
       fc.property(fc.string({ unit: likely, maxLength: 30 }), (line) => {
         expect(split(line)?.join("").length ?? 0).toBeLessThanOrEqual(line.length);
       }),
-      { numRuns: 5_000 },
+      propertyRuns(5_000),
     );
   });
 });

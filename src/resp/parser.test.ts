@@ -14,6 +14,7 @@ import {
   type RequestLimits,
   unauthenticatedLimits,
 } from "./parser.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 /** Room around the input, filled with what must never be read. */
 const MARGIN = 7;
@@ -287,7 +288,7 @@ describe("any input", () => {
         const ordered = cuts.filter((cut) => cut < input.length).sort((a, b) => a - b);
         expect(parseInPieces(input, ordered)).toEqual(parseAll(input));
       }),
-      { numRuns: 2_000, seed: 2 },
+      propertyRuns(2_000, 2),
     );
   });
 
@@ -297,7 +298,7 @@ describe("any input", () => {
         const cuts = Array.from({ length: input.length }, (_, index) => index);
         expect(parseInPieces(input, cuts)).toEqual(parseAll(input));
       }),
-      { numRuns: 500, seed: 3 },
+      propertyRuns(500, 3),
     );
   });
 
@@ -317,7 +318,7 @@ describe("any input", () => {
         const cuts = Array.from({ length: input.length }, (_, index) => index);
         expect(parseInPieces(input, cuts, limits)).toEqual(parseAll(input, limits));
       }),
-      { numRuns: 3_000, seed },
+      propertyRuns(3_000, seed),
     );
   });
 
@@ -340,7 +341,7 @@ describe("any input", () => {
           expect(String(end)).toMatch(/^(Protocol error: \S.*|\d+)$/s);
         },
       ),
-      { numRuns: 20_000, seed: 4 },
+      propertyRuns(20_000, 4),
     );
   });
 

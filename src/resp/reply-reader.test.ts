@@ -5,6 +5,7 @@ import { DbError } from "../base/errors.ts";
 import { damaged } from "../base/testing/damaged.ts";
 import { formatReply } from "../cli/console/reply-format.ts";
 import { ReplyReader, type ReplyValue } from "./reply-reader.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 function readAll(text: string | Buffer): ReplyValue[] {
   const reader = new ReplyReader();
@@ -152,7 +153,7 @@ test("replies with any damage are read the same byte by byte, or refused", () =>
         if (whole.at(-1) === "refused") refused++;
       },
     ),
-    { numRuns: 1_200, seed: 30 },
+    propertyRuns(1_200, 30),
   );
   expect(refused).toBeGreaterThan(100);
   expect(read).toBeGreaterThan(3 * refused);

@@ -9,6 +9,7 @@ import {
   FrameWriter,
   sealFrameBefore,
 } from "./frame.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 const BODY_BYTES_MAX = 2_000;
 
@@ -83,7 +84,7 @@ describe("frames", () => {
         expect(read).toEqual(given);
         expect(reader.heldBytes).toBe(0);
       }),
-      { numRuns: 300 },
+      propertyRuns(300),
     );
   });
 
@@ -155,7 +156,7 @@ describe("frames", () => {
           expect(reader.heldBytes).toBeLessThanOrEqual(FRAME_HEADER_BYTES + BODY_BYTES_MAX);
         },
       ),
-      { numRuns: 10_000 },
+      propertyRuns(10_000),
     );
     expect(inputs).toBe(10_000);
   });

@@ -12,6 +12,7 @@ import {
   type Hello,
 } from "./handshake-format.ts";
 import { converse, identity, SECRET, Side } from "./testing/handshakes.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 const HELLO: Hello = {
   version: 1,
@@ -283,7 +284,7 @@ describe("handshake", () => {
         far.hear(Buffer.concat([start.subarray(0, kept), noise]));
         expect(far.handshake.state).not.toBe("done");
       }),
-      { numRuns: 5_000 },
+      propertyRuns(5_000),
     );
   });
 });

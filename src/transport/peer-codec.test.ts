@@ -14,6 +14,7 @@ import {
 import type { PeerMessage } from "./peer-message.ts";
 import { ProtoReader, ProtoWriter } from "./proto.ts";
 import { messagesByKind } from "./testing/arbitraries.ts";
+import { propertyRuns } from "../../test/support/scale.ts";
 
 const kinds = Object.keys(messagesByKind) as PeerMessage["kind"][];
 
@@ -40,7 +41,7 @@ describe("peer message codec", () => {
         expect(decode(frameTypeOf(kind), bytes)).toEqual(message);
         expect(bytes.length).toBeLessThanOrEqual(peerMessageBytesMax(message, new ProtoWriter()));
       }),
-      { numRuns: 50 },
+      propertyRuns(50),
     );
   });
 

@@ -8,10 +8,9 @@ import { ProcessCluster } from "../cluster/trio.ts";
 import { Lab } from "../support/lab.ts";
 import { spread } from "../support/shards.ts";
 import { succeed } from "./tools.ts";
+import { counts } from "../support/scale.ts";
 
-const MINUTES = Number(process.env["KVORUM_BACKUP_MINUTES"] ?? 0);
-const EVERY_MS = MINUTES > 0 ? 20_000 : 0;
-const ROUNDS = MINUTES > 0 ? 3 * MINUTES : 2;
+const ROUNDS = counts.backupsUnderFaults;
 const WRITERS = [0, 1, 2, 3];
 const BALLAST = Array.from({ length: 2_000 }, (_, at) => `ballast:${at}`);
 const lab = new Lab();
@@ -23,7 +22,7 @@ function keysOf(writer: number): string[] {
   return ["a", "b", "c", "d"].map((letter) => `${letter}:${writer}`);
 }
 
-test("each backup is a state that was", { timeout: (MINUTES + 10) * 60_000 }, async () => {
+test("each backup is a state that was", { timeout: (ROUNDS + 8) * 60_000 }, async () => {
   const cluster = await ProcessCluster.start(lab, 3);
   const ports = cluster.nodes.map(({ port }) => port);
   await using db = await connect(`kvorum://${ports.map((port) => `127.0.0.1:${port}`).join()}`);
@@ -42,7 +41,6 @@ test("each backup is a state that was", { timeout: (MINUTES + 10) * 60_000 }, as
   });
   const folder = lab.freshFolder("backup");
   for (let round = 0; round < ROUNDS; round++) {
-    const due = pause(EVERY_MS);
     const [asked, killed] = [round % 3, (round + 1 + (round % 2)) % 3];
     const from = (round * 3571) % 12_000;
     await cluster.ask(asked, "KV.SHARD", "MOVE", `${(round % 3) + 1}`, `${from}-${from + 4000}`);
@@ -58,15 +56,14 @@ test("each backup is a state that was", { timeout: (MINUTES + 10) * 60_000 }, as
     await succeed(lab, "restore", folder, "--to", data);
     const copy = await open(data);
     for (const writer of WRITERS) {
-      const counts = (await copy.mget(keysOf(writer))).map(Number);
-      expect(new Set(counts).size).toBe(1);
-      expect(counts[0]).toBeGreaterThanOrEqual(least[writer]!);
-      expect(counts[0]).toBeLessThanOrEqual(most[writer]!);
+      const values = (await copy.mget(keysOf(writer))).map(Number);
+      expect(new Set(values).size).toBe(1);
+      expect(values[0]).toBeGreaterThanOrEqual(least[writer]!);
+      expect(values[0]).toBeLessThanOrEqual(most[writer]!);
     }
     expect(await copy.mget(BALLAST)).toEqual(BALLAST.map((key) => key.repeat(100)));
     await copy.close();
     rmSync(data, { recursive: true });
-    await due;
   }
   writing.isWanted = false;
   await Promise.all(writers);

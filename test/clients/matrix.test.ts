@@ -17,6 +17,7 @@ import { connect } from "../../src/index.ts";
 import { PATIENT_GLIDE } from "../support/glide.ts";
 import { type KvorumOptions, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { pythonWithRedis } from "../support/redis-server.ts";
 
 /** Several need a newer Node than the oldest one that is supported. */
 const THREADS = Number.parseInt(process.versions.node, 10) > 22 ? "2" : "1";
@@ -26,11 +27,9 @@ const WAYS: Readonly<Record<string, KvorumOptions>> = {
   "two workers": { workers: 2, nodes: 1 },
   "three nodes, three shards": { nodes: 3, shards: 3 },
 };
-/** Another one may have a newer redis-py than the system's. */
-const PYTHON = process.env["PYTHON_WITH_REDIS"] ?? "/usr/bin/python3";
-const hasRedisPy = spawnSync(PYTHON, ["-c", "import redis"]).status === 0;
+const hasRedisPy = spawnSync(pythonWithRedis, ["-c", "import redis"]).status === 0;
 /** Since redis-py 5.1. */
-const keepsCopies = spawnSync(PYTHON, ["-c", "import redis.cache"]).status === 0;
+const keepsCopies = spawnSync(pythonWithRedis, ["-c", "import redis.cache"]).status === 0;
 const isRequired = process.env["REQUIRE_PEERS"] === "1";
 const PYTHON_PROGRAM = `
 import redis, sys
@@ -132,12 +131,12 @@ describe.each(Object.entries(WAYS))("%s", (_, options) => {
   });
 
   test.skipIf(!hasRedisPy && !isRequired)("redis-py: values, messages, a lock", async () => {
-    const { stdout } = await run(PYTHON, ["-c", PYTHON_PROGRAM, `${port}`]);
+    const { stdout } = await run(pythonWithRedis, ["-c", PYTHON_PROGRAM, `${port}`]);
     expect(stdout).toBe("['ann', 1, 2]\nhello\n1\n");
   });
 
   test.skipIf(!keepsCopies)("redis-py: a copy of a value goes when it changes", async () => {
-    const { stdout } = await run(PYTHON, ["-c", PYTHON_COPIES, `${port}`]);
+    const { stdout } = await run(pythonWithRedis, ["-c", PYTHON_COPIES, `${port}`]);
     expect(stdout).toBe("1 1\n2\n");
   });
 

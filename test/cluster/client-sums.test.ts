@@ -9,13 +9,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { shardsIn } from "../support/divided.ts";
 import { PATIENT_GLIDE } from "../support/glide.ts";
 import { Lab } from "../support/lab.ts";
+import { pythonWithRedis } from "../support/redis-server.ts";
 import { ProcessCluster } from "./trio.ts";
 
 const NODES = 3;
 const KEYS = 90;
-/** Another one may have a newer redis-py than the system's. */
-const PYTHON = process.env["PYTHON_WITH_REDIS"] ?? "/usr/bin/python3";
-const hasRedisPy = spawnSync(PYTHON, ["-c", "import redis.cluster"]).status === 0;
+const hasRedisPy = spawnSync(pythonWithRedis, ["-c", "import redis.cluster"]).status === 0;
 const isRequired = process.env["REQUIRE_PEERS"] === "1";
 
 const lab = new Lab();
@@ -49,7 +48,7 @@ async function movedCount(): Promise<number> {
 }
 
 async function python(program: string): Promise<string> {
-  const started = lab.start(PYTHON, ["-c", program]);
+  const started = lab.start(pythonWithRedis, ["-c", program]);
   await started.end(60_000);
   return started.output;
 }

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { freePort } from "../../bench/servers/ports.ts";
 import { divide } from "../support/divided.ts";
-import { kvorumPath } from "../support/kvorum-server.ts";
+import { environmentFor, kvorumPath } from "../support/kvorum-server.ts";
 import type { Lab } from "../support/lab.ts";
 import type { Ending, Program } from "../support/program.ts";
 import { RespConnection } from "../support/resp-connection.ts";
@@ -30,10 +30,13 @@ export class ProcessCluster {
   /** Options for node itself, of nodes that are started again. */
   nodeOptions: readonly string[] = [];
   readonly #lab: Lab;
+  readonly #environment: NodeJS.ProcessEnv;
 
   private constructor(lab: Lab, command: string) {
     this.#lab = lab;
     this.command = command;
+    // A cluster that an earlier release created keeps its engine.
+    this.#environment = command === kvorumPath ? environmentFor() : {};
   }
 
   /**
@@ -73,7 +76,7 @@ export class ProcessCluster {
         "--bootstrap-expect",
         `${count}`,
       );
-      const program = lab.start(process.execPath, [command, ...args]);
+      const program = lab.start(process.execPath, [command, ...args], cluster.#environment);
       cluster.nodes.push({ port, clusterPort, data, args, program });
     }
     await Promise.all(cluster.nodes.map(({ program }) => program.seen(READY)));
@@ -86,7 +89,7 @@ export class ProcessCluster {
   launch(place: number): Program {
     const node = this.nodes[place]!;
     const args = [...this.nodeOptions, this.command, ...node.args];
-    node.program = this.#lab.start(process.execPath, args);
+    node.program = this.#lab.start(process.execPath, args, this.#environment);
     return node.program;
   }
 

@@ -6,8 +6,9 @@ import { ErrorText, type Recorded } from "../../src/commands/testing/reply-recor
 import { Lab } from "../support/lab.ts";
 import { newerPeer, RedisServer } from "../support/redis-server.ts";
 import type { Reply } from "../support/reply.ts";
+import { counts } from "../support/scale.ts";
 
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 1_000);
+const COMMANDS = counts.differentialMemberExpiryCommands;
 const peer = newerPeer("redis-server");
 const lab = new Lab();
 afterAll(() => lab.close());

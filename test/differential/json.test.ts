@@ -15,8 +15,9 @@ import { CommandTester } from "../../src/commands/testing/command-tester.ts";
 import { ErrorText, SimpleText } from "../../src/commands/testing/reply-recorder.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { newerPeer } from "../support/redis-server.ts";
+import { counts } from "../support/scale.ts";
 
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 1_500);
+const COMMANDS = counts.differentialJsonCommands;
 const program = newerPeer("kvrocks");
 const BATCH = 250;
 const NAMES = ["a", "b", "c", "d"];

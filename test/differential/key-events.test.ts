@@ -8,6 +8,7 @@ import { Lab } from "../support/lab.ts";
 import { isInstalled, newerPeer, RedisServer } from "../support/redis-server.ts";
 import { show } from "../support/reply.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
+import { counts } from "../support/scale.ts";
 
 /** Written by the client behind each command: what came before belongs to the command. */
 const END = "__keyevent@end";
@@ -380,7 +381,7 @@ const FIELD_LINES = [
   "HSETEX h ||FNX|FXX |KEEPTTL|EXAT_4000000001 FIELDS_1_a_1|FIELDS_3_b_1_c_2_b_3",
   "SET string 1",
 ];
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 300);
+const COMMANDS = counts.differentialEventCommands;
 
 /** A server that is asked, and hears of its keys. */
 class Side {

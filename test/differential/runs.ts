@@ -3,11 +3,11 @@ import * as fc from "fast-check";
 import type { RedisServer } from "../support/redis-server.ts";
 import { type Open, play } from "./play.ts";
 import { step } from "./steps.ts";
+import { counts, seedFor } from "../support/scale.ts";
 
 /** Commands of a run of the tests on one node. */
-export const COMMANDS: number = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 40_000);
-/** The same on every run, so that a change fails for what it did alone; others search. */
-const SEED = Number(process.env["KVORUM_DIFF_SEED"] ?? 1);
+export const COMMANDS: number = counts.differentialCommands;
+const SEED = seedFor(1);
 const STEPS_MAX = 250;
 const RUNS_AT_ONCE = 10;
 /** Commands a second that even a slow machine reaches. */

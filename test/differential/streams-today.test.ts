@@ -9,9 +9,10 @@ import { newerPeer, RedisServer } from "../support/redis-server.ts";
 import { type Reply, show } from "../support/reply.ts";
 import type { Argument, RespConnection } from "../support/resp-connection.ts";
 import { timeoutFor } from "./runs.ts";
+import { counts, seedFor } from "../support/scale.ts";
 
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 2_000);
-const SEED = Number(process.env["KVORUM_DIFF_SEED"] ?? 1);
+const COMMANDS = counts.differentialStreamCommands;
+const SEED = seedFor(1);
 /** Of one run: a stream stays within one node of Redis, by which that trims. */
 const STEPS = 125;
 /** Ahead of all clocks: `*` gives the same ids on both sides, and no name's time is ever over. */

@@ -1,6 +1,6 @@
 // kill -9 at random moments under load: what was acknowledged is there after the restart, what was
 // not is there whole or not at all. (kill -9 leaves the page cache alone: power-cut.test.ts does
-// not.) KVORUM_KILL_ROUNDS sets how many.
+// not.)
 import { randomInt } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -9,8 +9,9 @@ import { checkHistory, type ClientHistory } from "../support/history.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { WritingClient } from "./write-load.ts";
+import { counts } from "../support/scale.ts";
 
-const ROUNDS = Number(process.env["KVORUM_KILL_ROUNDS"] ?? 20);
+const ROUNDS = counts.serverKills;
 const CLIENTS = 4;
 const RUN_MS_MAX = 250;
 /** Some rounds are killed while a snapshot is written, some again while they recover. */

@@ -1,15 +1,16 @@
 // Power cuts of a real server: the process ends at a random step of its work with files, these are
 // brought to a state that a disk may be in then, and the next process must have all that was
-// acknowledged. KVORUM_POWER_CUTS sets how many, KVORUM_POWER_CUT_SEED another course.
+// acknowledged.
 import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { type CutOptions, CutServer } from "./power/cut-server.ts";
+import { counts, seedFor } from "../support/scale.ts";
 
-const CUTS = Number(process.env["KVORUM_POWER_CUTS"] ?? 5);
-const SEED = Number(process.env["KVORUM_POWER_CUT_SEED"] ?? 1);
+const CUTS = counts.realPowerCuts;
+const SEED = seedFor(1);
 const CUT_MS_MAX = 60_000;
 const SAY_EVERY = 100;
 /** For a long run one on each core. */

@@ -1,5 +1,5 @@
 // A thousand readers of the feed that do not read: each costs the node a little, however
-// many changes go by. `KVORUM_FEED_MIB=1024` lets a gigabyte go by.
+// many changes go by.
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
@@ -9,8 +9,9 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { encode, type RespConnection } from "../support/resp-connection.ts";
 import { MIB } from "./arena.ts";
+import { counts } from "../support/scale.ts";
 
-const PASSING_MIB = Number(process.env["KVORUM_FEED_MIB"] ?? 64);
+const PASSING_MIB = counts.slowFeedReaderMib;
 const HTTP_PORT_DISTANCE = 2_000;
 const VALUE = Buffer.alloc(4 * 1024, "v");
 const KEYS = Array.from({ length: MIB / VALUE.length }, (_, at) => `key:${at}`);

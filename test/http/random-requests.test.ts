@@ -1,15 +1,15 @@
 // Requests drawn from a seed, many of them wrong: each has an answer that fits the OpenAPI
-// document, and one that is refused has changed nothing. KVORUM_HTTP_SEED draws others; as many as
-// KVORUM_HTTP_REQUESTS says.
+// document, and one that is refused has changed nothing.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { counts, seedFor } from "../support/scale.ts";
 
 const HTTP_PORT_DISTANCE = 2_000;
-const SEED = Number(process.env["KVORUM_HTTP_SEED"] ?? 1);
-const REQUESTS = Number(process.env["KVORUM_HTTP_REQUESTS"] ?? 500);
+const SEED = seedFor(1);
+const REQUESTS = counts.randomHttpRequests;
 const KEY = "/v1/keys/k";
 /** Seconds that a test may take off an expiry. */
 const TTL_TOLERANCE = 600;

@@ -12,10 +12,11 @@ import type { RespClient } from "../../src/client/resp-client.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { PlayedSet, type Pod, SECRET } from "./played-set.ts";
+import { scale } from "../support/scale.ts";
 
 const SOON = { timeout: 180_000, interval: 250 };
 const WRITE_PAUSE_MS = 200;
-const IS_LONG = process.env["KVORUM_TEST_PODS"] === "1";
+const IS_LONG = scale === "release";
 
 let lab: Lab;
 let set: PlayedSet;

@@ -1,4 +1,4 @@
-// The simulator as a command. `npm test` plays many whole seeds with it, these among them.
+// The simulator as a command. The test tiers use it to run whole seeds.
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";

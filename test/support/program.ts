@@ -1,6 +1,7 @@
 // One started process: its output as lines that can be waited for, its end as a promise.
 import { type ChildProcess, spawn } from "node:child_process";
 import { StringDecoder } from "node:string_decoder";
+import { TimeoutError } from "./time-limit.ts";
 
 const OUTPUT_CHARACTERS_MAX = 4 * 1024 * 1024;
 const SHOWN_CHARACTERS = 4000;
@@ -76,7 +77,11 @@ export class Program {
       return await new Promise<RegExpExecArray>((resolve, reject) => {
         this.#waiters.add({ pattern, resolve, reject });
         timer = setTimeout(() => {
-          reject(this.#failure(`did not print ${pattern.source} within ${timeoutMs} ms`));
+          reject(
+            new TimeoutError(
+              this.#describe(`did not print ${pattern.source} within ${timeoutMs} ms`),
+            ),
+          );
         }, timeoutMs);
       });
     } finally {
@@ -106,7 +111,7 @@ export class Program {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
-        reject(this.#failure(`did not end within ${timeoutMs} ms`));
+        reject(new TimeoutError(this.#describe(`did not end within ${timeoutMs} ms`)));
       }, timeoutMs);
     });
     try {
@@ -134,9 +139,13 @@ export class Program {
   }
 
   #failure(what: string): Error {
+    return new Error(this.#describe(what));
+  }
+
+  #describe(what: string): string {
     const command = this.#child.spawnargs.join(" ");
     const end = this.#ending === null ? "" : ` (${JSON.stringify(this.#ending)})`;
-    return new Error(`${command}: ${what}${end}\n${this.output.slice(-SHOWN_CHARACTERS)}`);
+    return `${command}: ${what}${end}\n${this.output.slice(-SHOWN_CHARACTERS)}`;
   }
 }
 

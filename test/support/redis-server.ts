@@ -7,6 +7,8 @@ import { type Lab, repository } from "./lab.ts";
 import type { Program } from "./program.ts";
 import { RespConnection } from "./resp-connection.ts";
 
+const NEWER_PEERS = join(repository, ".build", "peers", "bin");
+
 /**
  * Whether a program these tests drive is on the PATH. Says so loudly when it is not; then the
  * caller skips.
@@ -23,15 +25,20 @@ export function isInstalled(program: string): boolean {
 }
 
 /**
- * The path of a program that Debian lacks: Redis 8.8, Kvrocks, or a Python with Celery. `.ci/run`
- * puts them under `.build/peers`. Null, and said loudly, where it is not there: the caller skips.
+ * The path of a program that Debian lacks and `.ci/install` adds: Redis 8.8, Kvrocks, or a Python
+ * with Celery. If it is missing, this prints a message and returns null, and the caller skips.
  */
 export function newerPeer(program: "redis-server" | "kvrocks" | "python"): string | null {
-  const path = join(repository, ".build", "peers", "bin", program);
+  const path = join(NEWER_PEERS, program);
   if (existsSync(path)) return path;
-  process.stderr.write(`\nSKIPPED: ${path} is missing: see install_newer_peers in .ci/run\n`);
+  process.stderr.write(`\nSKIPPED: ${path} is missing: run .ci/install\n`);
   return null;
 }
+
+/** The Python with the newest redis-py: that of `.ci/install`, or else the system's. */
+export const pythonWithRedis: string = existsSync(join(NEWER_PEERS, "python"))
+  ? join(NEWER_PEERS, "python")
+  : "/usr/bin/python3";
 
 /** Redis without persistence, with Kvorum's limits. */
 export class RedisServer {

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { type Reply, ReplyReader, show } from "./reply.ts";
+import { TimeoutError } from "./time-limit.ts";
 
 const REPLY_MS_MAX = 120_000;
 const READ_MS_DEFAULT = 100_000;
@@ -159,7 +160,7 @@ export async function withDeadline<T>(
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => {
-      reject(new Error(`${what} within ${timeoutMs} ms`));
+      reject(new TimeoutError(`${what} within ${timeoutMs} ms`));
     }, timeoutMs);
   });
   try {

@@ -1,10 +1,18 @@
-// How long something may take that a test measures. Other programs on the machine must not fail a
-// test: only who asks for strict times, on a machine that is quiet, is held to them.
+// Time limits of tests. The documented limits apply as written only with `STRICT_TIMES=1`, which
+// the release tier sets, because they need an idle machine.
 
-/** Beyond this many times its limit nothing is slow, it is broken. */
-const PATIENCE = 4;
+/** Something that takes this many times its limit is broken, even on a busy machine. */
+const TOLERANCE = 4;
 
-/** The limit to compare with, in milliseconds; `STRICT_TIMES=1` takes it as it stands. */
+/** The limit to compare with, in milliseconds. */
 export function timeLimit(limitMs: number): number {
-  return process.env["STRICT_TIMES"] === "1" ? limitMs : limitMs * PATIENCE;
+  return process.env["STRICT_TIMES"] === "1" ? limitMs : limitMs * TOLERANCE;
+}
+
+/**
+ * A test stopped waiting for a process or a reply. The test runner may rerun a file that fails with
+ * nothing else, so never throw this for a wrong result.
+ */
+export class TimeoutError extends Error {
+  override readonly name = "TimeoutError";
 }

@@ -7,6 +7,7 @@ import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { parseConfig, textFrom } from "./config-file.ts";
 import { resolveServerConfig } from "./server-config.ts";
 import { serverSettings } from "./settings.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 const TEXT = 'port = 7000\nname = "grüße"\n';
 
@@ -120,6 +121,6 @@ test.each([
     expect(numbers.filter(([, value]) => !Number.isFinite(value))).toEqual([]);
     counts.taken++;
   };
-  fc.assert(fc.property<[Uint8Array]>(files, check), { numRuns: 4_000, seed });
+  fc.assert(fc.property<[Uint8Array]>(files, check), propertyRuns(4_000, seed));
   expect(Math.min(counts.refused, counts.taken)).toBeGreaterThan(40);
 });

@@ -17,12 +17,6 @@ import { ClusterNode, type ClusterOptions } from "../cluster-node.ts";
 import { defaultNodeOptions, type NodeRequest } from "../node-environment.ts";
 import type { Failure } from "../../replica/outcome.ts";
 
-/** Seeds for tests that run several: from `first` on, `count` of them or KVORUM_SEEDS. */
-export function seedsFrom(first: number, count: number): number[] {
-  const wanted = Number(process.env["KVORUM_SEEDS"] ?? count);
-  return Array.from({ length: wanted }, (_, at) => first + at);
-}
-
 const PEER_PORT = 17_000;
 const CLIENT_PORT = 7_000;
 /** Makes the chance of message faults another one than the world's. */

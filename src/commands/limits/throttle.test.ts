@@ -3,8 +3,9 @@ import { expect, test } from "vitest";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
+import { counts } from "../../../test/support/scale.ts";
 
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 1000);
+const COMMANDS = counts.rateLimitModelCommands;
 
 test("a burst passes, then one for each interval", () => {
   const tester = new CommandTester();

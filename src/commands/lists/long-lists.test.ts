@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { CommandTester, type Word } from "../testing/command-tester.ts";
 import { OK, type Recorded } from "../testing/reply-recorder.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 /** Steps: a number that says what, and three that say where and with what. */
 const steps = fc.array(fc.tuple(fc.nat(9), fc.nat(), fc.nat(), fc.nat(6)), {
@@ -102,7 +103,7 @@ test("every change is the one that an array sees", () => {
       play.expect(play.elements.length, "llen");
       expect(play.mismatches).toEqual([]);
     }),
-    { numRuns: 60 },
+    propertyRuns(60),
   );
 });
 

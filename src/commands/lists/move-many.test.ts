@@ -3,6 +3,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
 import { play } from "../testing/play.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 const SYNTAX = "-ERR syntax error";
 
@@ -36,7 +37,7 @@ test("10,000 random moves leave what arrays would have", () => {
   const [key, end] = [fc.constantFrom("a", "b"), fc.constantFrom("LEFT", "RIGHT")];
   const howMany = [fc.constantFrom("COUNT", "EXACTLY"), fc.integer({ min: 1, max: 40 })] as const;
   const moves = fc.tuple(key, key, end, end, ...howMany, fc.constantFrom("OBO", "BULK"));
-  for (const words of fc.sample(moves, { numRuns: 10_000, seed: 1 })) {
+  for (const words of fc.sample(moves, propertyRuns(10_000, 1))) {
     const [source, target, from, to, selector, count, ordering] = words;
     let moved: string[] | null = null;
     if (lists[source].length >= (selector === "COUNT" ? 1 : count)) {

@@ -6,8 +6,9 @@ import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { argsOf, CommandTester, waitsOf } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
 import { lockCommands } from "./lock-commands.ts";
+import { counts } from "../../../test/support/scale.ts";
 
-const COMMANDS = Number(process.env["KVORUM_DIFF_COMMANDS"] ?? 1000);
+const COMMANDS = counts.lockModelCommands;
 
 function errorOf(reply: unknown): string {
   return reply instanceof ErrorText ? reply.error : "no error";

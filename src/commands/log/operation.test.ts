@@ -19,6 +19,7 @@ import {
   readOrigin,
 } from "./operation.ts";
 import { argsOf, type Word } from "../testing/command-tester.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 const ORIGIN: OperationOrigin = {
   session: 0x1_0000_0002,
@@ -183,7 +184,7 @@ describe("damaged operations", () => {
       fc.property(damaged(right), (bytes) => {
         expect(["taken", "BAD_ENTRY"]).toContain(attempt(bytes));
       }),
-      { numRuns: 5_000, seed: 25 },
+      propertyRuns(5_000, 25),
     );
   });
 

@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseDouble, parseShortDecimal } from "./double.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 function parse(text: string, checksRange: boolean): number {
   const bytes = Buffer.from(`9${text}9`, "latin1");
@@ -74,6 +75,6 @@ test("short decimals are read as exactly as all others", () => {
       const isShort = text.length > sign.length + 1 && whole.length + fraction.length <= 15;
       expect(parseShortDecimal(bytes, 0, bytes.length)).toBe(isShort ? Number(text) : NaN);
     }),
-    { numRuns: 2_000 },
+    propertyRuns(2_000),
   );
 });

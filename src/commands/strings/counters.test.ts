@@ -5,6 +5,7 @@ import { RecordType } from "../../keyspace/keyspace.ts";
 import { INT64_MAX, INT64_MIN } from "../integers.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { failure, type Line, play } from "../testing/play.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const OVERFLOW = "-ERR increment or decrement would overflow";
@@ -112,7 +113,7 @@ describe("INCR and its kin", () => {
         expect(shown).toEqual(fits ? sum : failure(OVERFLOW.slice(1)));
         expect(tester.run("get", "k")).toBe(String(fits ? sum : start));
       }),
-      { numRuns: 1000 },
+      propertyRuns(1000),
     );
   });
 });

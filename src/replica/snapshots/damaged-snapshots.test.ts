@@ -20,6 +20,7 @@ import {
 } from "./snapshot-file.ts";
 import { SnapshotStream } from "./snapshot-stream.ts";
 import { SnapshotInstaller } from "./snapshots.ts";
+import { propertyRuns } from "../../../test/support/scale.ts";
 
 const CHUNK_BYTES = 1_500;
 const META: SnapshotMeta = {
@@ -104,7 +105,7 @@ test("a file is refused with any damage", () => {
       expect(outcome(cuts)).toBe("SNAPSHOT_CORRUPT");
       refused++;
     }),
-    { numRuns: 400, seed: 26 },
+    propertyRuns(400, 26),
   );
   expect(refused).toBeGreaterThan(300);
 });
@@ -129,7 +130,7 @@ test.each([
       expect(result).toMatch(/^(SNAPSHOT_CORRUPT|[0-9a-f]+)$/);
       if (result === "SNAPSHOT_CORRUPT") refused++;
     }),
-    { numRuns: 250, seed },
+    propertyRuns(250, seed),
   );
   expect(refused).toBeGreaterThan(25);
 });
@@ -146,6 +147,6 @@ test("what a snapshot says of itself is refused when it makes no sense", () => {
     check(Buffer.from(text));
   }
   expect(refused).toBe(7);
-  fc.assert(fc.property(damaged(fc.constant(right)), check), { numRuns: 300, seed: 29 });
+  fc.assert(fc.property(damaged(fc.constant(right)), check), propertyRuns(300, 29));
   expect(refused).toBeGreaterThan(200);
 });

@@ -1,0 +1,205 @@
+// Thousands of damages to the files of a node whose values are on disk. `kvorum check` finds each,
+// or it does no harm; and no damage to a value makes a node answer with a wrong one.
+import { beforeAll, beforeEach, expect, test } from "vitest";
+import { ColdNode, valueOf } from "../testing/cold-node.ts";
+import { SimRandom } from "../../platform/simulated/sim-random.ts";
+import { counts } from "../../../test/support/scale.ts";
+
+const KEYS = 40;
+/** Bytes of an entry of the value log: the keys have one digit or two. */
+const ENTRY_BYTES_MAX = 214;
+const CUTS = 40;
+
+interface Damage {
+  readonly path: string;
+  /** A byte of which a bit is flipped, or from which on the file is gone. */
+  readonly at: number;
+}
+
+const random = new SimRandom(33);
+const node = new ColdNode();
+/** Of all data, by shard. */
+let sound: string[] = [];
+
+beforeAll(async () => {
+  await node.start();
+  await node.fill(KEYS);
+  await node.divide();
+  await node.save();
+  await node.run("set", "late", "in the log alone");
+  sound = digests();
+  await node.kill();
+});
+
+beforeEach(() => node.repair());
+
+const isLog = (path: string): boolean => path.includes("/log/");
+const isValues = (path: string): boolean => path.endsWith(".values");
+/** The reserve only takes room: nothing reads it. */
+const isOther = (path: string): boolean =>
+  !isLog(path) && !isValues(path) && path !== "/data/reserve";
+
+function filesWhere(isWanted: (path: string) => boolean): string[] {
+  return [...node.files.keys()].filter(isWanted);
+}
+
+function sizeOf(path: string): number {
+  return node.files.get(path)!.length;
+}
+
+function digests(): string[] {
+  return [...node.node.shards.values()].map(({ replica }) => replica.applier.keyspace.digest());
+}
+
+function flip({ path, at }: Damage): void {
+  node.storage.flipBit(path, at, random.between(0, 7));
+}
+
+function cut({ path, at }: Damage): void {
+  node.storage.place(path, node.files.get(path)!.subarray(0, at));
+}
+
+/** Does some damage at once. Returns that of which `check` says nothing. */
+async function unnoticed(damages: readonly Damage[], damage: typeof flip): Promise<Damage[]> {
+  for (const each of damages) damage(each);
+  const { findings, log } = await node.check();
+  node.repair();
+  const texts = findings.map(({ message }) => message);
+  // An unfinished end is told, too.
+  if (log.cut !== null) texts.push(log.cut.file);
+  return damages.filter(({ path, at }) => {
+    // It is damaged alone: when nothing is left of the log, no file of it is named.
+    if (isLog(path)) return texts.length === 0;
+    const about = texts.filter((text) => text.includes(path));
+    return !about.some((text) => !isValues(path) || damage === cut || isEntryAt(text, at));
+  });
+}
+
+/** Whether a text names the entry with this byte. */
+function isEntryAt(text: string, at: number): boolean {
+  const offset = Number(/at offset (\d+)/.exec(text)?.[1]);
+  return offset <= at && at < offset + ENTRY_BYTES_MAX;
+}
+
+/** What a node has that starts with all this damage at once. */
+async function digestsWith(damages: Iterable<Damage>, damage: typeof flip): Promise<string[]> {
+  for (const each of damages) damage(each);
+  await node.start();
+  return digests();
+}
+
+test("a flipped bit in each byte of the small files, and all over the snapshots", async () => {
+  const rounds = sizeOf("/data/kvorum.json");
+  const harmless: Damage[] = [];
+  for (let round = 0; round < rounds; round++) {
+    const damages = filesWhere(isOther).map((path) => {
+      const step = Math.max(1, sizeOf(path) / rounds);
+      return { path, at: Math.floor(round * step) };
+    });
+    const there = damages.filter(({ path, at }) => at < sizeOf(path));
+    harmless.push(...(await unnoticed(there, flip)));
+  }
+  // It is made again when it is damaged.
+  expect(new Set(harmless.map(({ path }) => path))).toEqual(new Set(["/data/addresses.json"]));
+  expect(await digestsWith(harmless, flip)).toEqual(sound);
+});
+
+test(`a flipped bit in every ${counts.valueBitFlipStride}th byte of the values`, async () => {
+  const harmless: Damage[] = [];
+  let done = 0;
+  const longest = Math.max(...filesWhere(isValues).map(sizeOf));
+  // One for each file: a damaged key hides what is wrong with its value.
+  for (let at = 0; at < longest; at += counts.valueBitFlipStride) {
+    const damages = filesWhere(isValues).map((path) => ({ path, at }));
+    const there = damages.filter(({ path }) => at < sizeOf(path));
+    harmless.push(...(await unnoticed(there, flip)));
+    done += there.length;
+  }
+  // There may be values of keys that are in the other shard now.
+  expect(harmless.length).toBeLessThan(done / 2);
+  expect(await digestsWith(harmless, flip)).toEqual(sound);
+});
+
+test("flipped bits all over the log", async () => {
+  const harmless: Damage[] = [];
+  for (const path of filesWhere(isLog)) {
+    const end = node.files.get(path)!.findLastIndex((byte) => byte !== 0);
+    for (let at = 0; at <= end; at += counts.walBitFlipStride) {
+      harmless.push(...(await unnoticed([{ path, at }], flip)));
+    }
+  }
+  expect(await digestsWith(harmless, flip)).toEqual(sound);
+});
+
+test.each([
+  { what: "values", isWanted: isValues },
+  { what: "small files and snapshots", isWanted: isOther },
+  { what: "the log", isWanted: isLog },
+])("the ends of files are missing: $what", async ({ isWanted }) => {
+  const harmless = new Map<string, Damage>();
+  for (let round = CUTS; round >= 0; round--) {
+    const damages = filesWhere(isWanted).map((path) => {
+      return { path, at: Math.floor((round * (sizeOf(path) - 1)) / CUTS) };
+    });
+    // What is said of one file of the log is no proof for another.
+    const groups = isWanted === isLog ? damages.map((damage) => [damage]) : [damages];
+    for (const group of groups) {
+      for (const damage of await unnoticed(group, cut)) harmless.set(damage.path, damage);
+    }
+  }
+  expect(await digestsWith(harmless.values(), cut)).toEqual(sound);
+});
+
+const REFUSAL = /a value in \/data\/values\/shard-[12]\/\d+\.values is damaged/;
+
+const MISSING = /\/data\/values\/shard-[12]\/\d+\.values is missing, which has values/;
+
+/** The value of a key, or the error in its place. */
+function answerOf(key: string): string {
+  try {
+    return node.read(key);
+  } catch (error) {
+    return String(error);
+  }
+}
+
+test("a node with damaged values answers with the right ones, or names the file", async () => {
+  for (let byte = 0; byte < ENTRY_BYTES_MAX; byte += 5) {
+    // Every other entry, more or less.
+    for (const path of filesWhere(isValues)) {
+      for (let at = byte; at < sizeOf(path); at += 2 * ENTRY_BYTES_MAX) flip({ path, at });
+    }
+    await node.start();
+    const answers = Array.from({ length: KEYS }, (_, key) => answerOf(`key:${key}`));
+    const others = answers.filter((answer, key) => answer !== valueOf(key));
+    expect(others.length).toBeGreaterThan(KEYS / 4);
+    expect(others.filter((answer) => !REFUSAL.test(answer))).toEqual([]);
+    node.repair();
+  }
+});
+
+test("a client's read of a damaged value is refused, and the node goes on", async () => {
+  const path = filesWhere(isValues).find((each) => each.includes("shard-2"))!;
+  for (let at = 0; at < sizeOf(path); at += ENTRY_BYTES_MAX / 2) flip({ path, at });
+  await node.start();
+  const replies: string[] = [];
+  for (let key = 0; key < KEYS; key++) replies.push(await node.run("get", `key:${key}`));
+  const refused = replies.filter((reply) => reply.startsWith("-ERR the value of a key is damaged"));
+  const right = replies.filter((reply, key) => reply.includes(valueOf(key)));
+  expect(refused.length).toBeGreaterThan(KEYS / 4);
+  expect(refused.length + right.length).toBe(KEYS);
+  expect(await node.run("set", "another", "1")).toBe("+OK\r\n");
+});
+
+test("nobody gets the values of another key when the newest files are gone", async () => {
+  for (const path of filesWhere(isValues)) node.storage.names.remove(path);
+  await node.start();
+  // As long as those that are gone, and so at the same places.
+  for (let key = 0; key < KEYS; key++) await node.run("set", `new:${key}`, valueOf(key));
+  await node.save();
+  const answers = Array.from({ length: KEYS }, (_, key) => answerOf(`key:${key}`));
+  expect(answers.filter((answer, key) => answer !== valueOf(key) && !MISSING.test(answer))).toEqual(
+    [],
+  );
+  expect(answers.filter((answer) => MISSING.test(answer)).length).toBeGreaterThan(KEYS / 4);
+});

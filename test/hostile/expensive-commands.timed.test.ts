@@ -1,0 +1,134 @@
+// The most expensive input of commands, at the leader of three: how long others wait, and whether
+// it keeps its post. Waits count in processor time of the loop: other programs add little to it.
+import { readFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { ProcessCluster } from "../cluster/trio.ts";
+import { Lab } from "../support/lab.ts";
+import { timeLimit } from "../support/time-limit.ts";
+import { briefInputs, type ExpensiveInput, holdingInputs, type Line } from "./expensive-inputs.ts";
+
+const HELD_MS_MAX = 100;
+const PLACES = [0, 1, 2];
+const END = "the-end\r\n";
+const SHOWN_BYTES = 200;
+/** A write that all nodes apply, and a read of the leader alone. */
+const HOLDING_ALWAYS = new Set(["ZADD", "SUNION"]);
+const MEASURES = process.env["KVORUM_TEST_HOLDING"] === "1";
+
+let lab: Lab;
+let cluster: ProcessCluster;
+
+/** As they are sent, with a PING behind them whose reply tells that all is over. */
+function bytesOf(lines: readonly Line[]): Buffer {
+  const texts = lines.map(
+    (words) => `*${words.length}\r\n${words.map((one) => `$${one.length}\r\n${one}\r\n`).join("")}`,
+  );
+  return Buffer.from(`${texts.join("")}PING ${END}`, "latin1");
+}
+
+/** Returns how the replies begin; to parse them would keep this process from its PINGs. */
+async function send(place: number, bytes: Buffer): Promise<string> {
+  const { socket } = await cluster.connect(place);
+  socket.removeAllListeners("data");
+  let [head, tail] = ["", ""];
+  await new Promise<void>((resolve, reject) => {
+    socket.on("close", () => reject(new Error(`closed after ${head}`)));
+    socket.on("data", (more: Buffer) => {
+      head ||= more.toString("latin1", 0, SHOWN_BYTES);
+      tail = (tail + more.subarray(-END.length).toString("latin1")).slice(-END.length);
+      if (tail === END) resolve();
+    });
+    socket.write(bytes);
+  });
+  socket.destroy();
+  return head;
+}
+
+async function settle(): Promise<void> {
+  for (const place of PLACES) await cluster.untilCaughtUp(place);
+}
+
+/** The most that a node's loop has worked while one PING waited, in milliseconds. */
+async function longestHold(place: number, state: { readonly isOver: boolean }): Promise<number> {
+  const path = `/proc/${cluster.nodes[place]!.program.pid}/schedstat`;
+  const workedMs = (): number => Number.parseInt(readFileSync(path, "latin1"), 10) / 1e6;
+  const connection = await cluster.connect(place);
+  let longestMs = 0;
+  while (!state.isOver) {
+    const beforeMs = workedMs();
+    await connection.call("PING");
+    longestMs = Math.max(longestMs, workedMs() - beforeMs);
+    await pause(5);
+  }
+  connection.close();
+  return Math.round(longestMs);
+}
+
+interface Outcome {
+  readonly reply: string;
+  readonly heldMs: number;
+  readonly keptPost: boolean;
+}
+
+async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
+  const before = [["FLUSHALL"], ["FUNCTION", "FLUSH"], ...(given?.() ?? [])];
+  expect(await send(await cluster.leader(), bytesOf(before))).not.toMatch(/^-/m);
+  const bytes = bytesOf(lines());
+  await settle();
+  const leader = await cluster.leader();
+  const term = await cluster.info(leader, "term");
+  expect(term).not.toBe("");
+  const state = { isOver: false };
+  const holds = Promise.all(PLACES.map((place) => longestHold(place, state)));
+  let reply: string;
+  try {
+    reply = await send(leader, bytes);
+    // A leader that was deposed knows it when it has tried to write.
+    await cluster.ask(leader, "SET", "after", "1");
+    await settle();
+  } finally {
+    state.isOver = true;
+  }
+  const heldMs = Math.max(...(await holds));
+  const keptPost = term === (await cluster.info(leader, "term"));
+  if (MEASURES) process.stdout.write(`${what}: ${heldMs} ms${keptPost ? "" : ", an election"}\n`);
+  return { reply, heldMs, keptPost };
+}
+
+describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
+  beforeAll(async () => {
+    lab = new Lab("disk");
+    cluster = await ProcessCluster.start(lab, PLACES.length, ["--fsync", "no"]);
+  });
+
+  afterAll(() => lab.close());
+
+  test.each(briefInputs)("$what holds up nobody, and costs no post", async (input) => {
+    const { reply, heldMs, keptPost } = await run(input);
+    expect(reply).not.toMatch(/^-/);
+    expect(heldMs).toBeLessThan(timeLimit(HELD_MS_MAX));
+    expect(keptPost).toBe(true);
+  });
+
+  test("a script that writes without end is ended, and costs no post", async () => {
+    const source = `local words = {}
+      for round = 1, math.huge do
+        for at = 1, 4000 do words[at] = round .. ':' .. at end
+        redis.call('MSET', unpack(words))
+      end`;
+    const { reply, keptPost } = await run({ what: "EVAL", lines: () => [["EVAL", source, "0"]] });
+    expect(reply).toContain("it writes so much that its leader would be silent for too long");
+    expect(keptPost).toBe(true);
+    for (const place of PLACES) expect(await cluster.ask(place, "EXISTS", "1:1")).toBe(":0");
+  });
+
+  // All of them take minutes: for who measures.
+  const holding = holdingInputs.filter(({ what }) => MEASURES || HOLDING_ALWAYS.has(what));
+  test.each(holding)("$what is done, and costs no post", async (input) => {
+    const { reply, keptPost } = await run(input);
+    expect(reply).not.toMatch(/^-/);
+    expect(keptPost).toBe(true);
+    for (const place of PLACES) expect(await cluster.ask(place, "GET", "after")).toBe('"1"');
+  });
+});

@@ -1,0 +1,120 @@
+// How much work the randomized and repeated tests do. `KVORUM_TEST_SCALE` selects a column of the
+// table below, and `KVORUM_TEST_COUNTS=name=value,...` overrides single rows.
+
+const SCALES = ["quick", "full", "release"] as const;
+
+/** The amount of work that matches a test tier. */
+export type Scale = (typeof SCALES)[number];
+
+/** A row without `quick` belongs to a test that the quick tier does not run, or runs in full. */
+interface Row {
+  readonly quick?: number;
+  readonly full: number;
+  readonly release: number;
+}
+
+const TABLE = {
+  // Simulated time.
+  simulatorSeeds: { quick: 3, full: 20, release: 200 },
+  raftSchedules: { quick: 30, full: 550, release: 5_000 },
+  raftScheduleSteps: { full: 8_000, release: 8_000 },
+  /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */
+  clusterSeedFactor: { full: 1, release: 5 },
+  simulatedPowerCuts: { full: 100, release: 400 },
+  walCrashSeeds: { full: 150, release: 300 },
+  lockWaiters: { full: 200, release: 1_000 },
+  /** Runs of `npm run sim:upgrade`, each with five simulated minutes of mixed versions. */
+  mixedVersionSeeds: { full: 1, release: 3 },
+
+  // Random input, in process.
+  /** Multiplies the number of runs of every property test. */
+  propertyRunFactor: { full: 1, release: 10 },
+  snapshotFormatRounds: { quick: 400, full: 4_000, release: 20_000 },
+  /** The distance in bytes between flipped bits, so a smaller number means more work. */
+  valueBitFlipStride: { full: 17, release: 5 },
+  walBitFlipStride: { full: 631, release: 211 },
+  lockModelCommands: { full: 1_000, release: 10_000 },
+  rateLimitModelCommands: { full: 1_000, release: 10_000 },
+  memberExpiryModelCommands: { full: 600, release: 10_000 },
+  changeFeedEntries: { full: 6_000, release: 9_000 },
+
+  // Comparisons with Redis and Kvrocks.
+  differentialCommands: { full: 40_000, release: 80_000 },
+  differentialStreamCommands: { full: 2_000, release: 10_000 },
+  differentialJsonCommands: { full: 1_500, release: 10_000 },
+  differentialMemberExpiryCommands: { full: 1_000, release: 10_000 },
+  differentialEventCommands: { full: 300, release: 3_000 },
+
+  // Real processes.
+  serverKills: { full: 20, release: 50 },
+  leaderKills: { full: 10, release: 20 },
+  leaseRounds: { full: 3, release: 6 },
+  realPowerCuts: { full: 5, release: 50 },
+  backupsUnderFaults: { full: 2, release: 6 },
+  slowFeedReaderMib: { full: 64, release: 256 },
+  randomHttpRequests: { full: 500, release: 5_000 },
+  largeReplyRounds: { full: 2, release: 4 },
+  /** 0 runs each fault class of the nemesis once. */
+  nemesisMinutes: { full: 0, release: 0 },
+} as const;
+
+/** The name of a row of the table. */
+export type CountName = keyof typeof TABLE;
+
+/** The variables of a process, such as `process.env`. */
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** The scale that an environment selects. The default is "full". */
+export function scaleOf(environment: Environment): Scale {
+  const name = environment["KVORUM_TEST_SCALE"] ?? "full";
+  const scale = SCALES.find((each) => each === name);
+  if (scale !== undefined) return scale;
+  throw new Error(`KVORUM_TEST_SCALE must be one of ${SCALES.join(", ")}, not "${name}"`);
+}
+
+/** All counts for an environment. */
+export function countsOf(environment: Environment): Readonly<Record<CountName, number>> {
+  const scale = scaleOf(environment);
+  const rows = Object.entries<Row>(TABLE);
+  const values = new Map(rows.map(([name, row]) => [name, row[scale] ?? row.full]));
+  for (const pair of (environment["KVORUM_TEST_COUNTS"] ?? "").split(",").filter(Boolean)) {
+    const [, name = "", value] = /^(\w+)=(\d+)$/.exec(pair) ?? [];
+    if (!values.has(name)) {
+      const names = [...values.keys()].join(", ");
+      throw new Error(`KVORUM_TEST_COUNTS takes NAME=NUMBER, not "${pair}". Names: ${names}`);
+    }
+    values.set(name, Number(value));
+  }
+  return Object.fromEntries(values) as Record<CountName, number>;
+}
+
+/** The number that `KVORUM_TEST_SEED` adds to every seed. The default is 0. */
+export function seedOffsetOf(environment: Environment): number {
+  const text = environment["KVORUM_TEST_SEED"] ?? "0";
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  throw new Error(`KVORUM_TEST_SEED must be a number with at most nine digits, not "${text}"`);
+}
+
+/** The scale of this process. */
+export const scale: Scale = scaleOf(process.env);
+
+/** The counts of this process. */
+export const counts: Readonly<Record<CountName, number>> = countsOf(process.env);
+
+/**
+ * The seed to use in place of a test's own. It is the same in every run of the quick and full
+ * tiers, so that a change fails only for its own faults. The release tier sets a random offset.
+ */
+export function seedFor(own: number): number {
+  return own + seedOffsetOf(process.env);
+}
+
+/** Consecutive seeds for a test that runs once for each. */
+export function seedsFrom(first: number, count: number): number[] {
+  return Array.from({ length: count * counts.clusterSeedFactor }, (_, at) => seedFor(first + at));
+}
+
+/** The parameters of a fast-check property that has `runs` runs in the full tier. */
+export function propertyRuns(runs: number, seed: number = 1): { numRuns: number; seed: number } {
+  return { numRuns: runs * counts.propertyRunFactor, seed: seedFor(seed) };
+}

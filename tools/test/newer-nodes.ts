@@ -1,0 +1,39 @@
+// The newer supported versions of Node.js, on which CI repeats some tests. All tests run on the
+// oldest supported version.
+import { join } from "node:path";
+import { installBeside } from "../beside.mjs";
+
+/** A version, and the path filters of the tests that run on it. */
+export interface NewerNode {
+  readonly version: string;
+  readonly paths: readonly string[];
+}
+
+/** The versions, oldest first. */
+export const NEWER_NODES: readonly NewerNode[] = [
+  { version: "24.24.0", paths: ["test/clients/matrix"] },
+  {
+    version: "26.10.0",
+    // These depend most on the runtime: files, sockets, buffers and whole processes.
+    paths: [
+      "src/keyspace/memory/records",
+      "src/keyspace/memory/snapshots",
+      "src/platform",
+      "src/resp",
+      "src/server",
+      "src/transport",
+      "src/wal",
+      "test/clients/ioredis",
+      "test/clients/matrix",
+      "test/durability/restart",
+      "test/library/embedded",
+      "test/upgrade/data-folder",
+    ],
+  },
+];
+
+/** Installs a version under .build/ if needed. Returns its executable, or null on failure. */
+export function installNode(version: string): string | null {
+  const modules = installBeside(`node-${version}`, { node: version });
+  return modules === null ? null : join(modules, "node", "bin", "node");
+}

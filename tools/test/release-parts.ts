@@ -1,0 +1,115 @@
+// The parts of the release tier. Each part is independent, so they can run in separate sittings.
+import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
+import type { Variables } from "./programs.ts";
+import type { Steps } from "./steps.ts";
+import {
+  checkSources,
+  checkUnused,
+  fromSource,
+  simulate,
+  testNewerNodes,
+  testProcesses,
+} from "./tiers.ts";
+
+/** A named part of the release tier. */
+export interface ReleasePart {
+  readonly name: string;
+  readonly summary: string;
+  readonly run: (steps: Steps) => Promise<unknown>;
+}
+
+/**
+ * The variants change what every test server looks like. They use the counts and time limits of the
+ * full tier, because the documented limits are those of the default configuration.
+ */
+function variant(steps: Steps, variables: Variables): Steps {
+  return steps.with({ KVORUM_TEST_SCALE: "full", STRICT_TIMES: "0", ...variables });
+}
+
+/** The suites that use Kvorum as a client would, and must not notice its configuration. */
+const CLIENT_SUITES = ["backup", "clients", "differential", "http", "import", "library", "scripts"];
+
+function suites(...more: string[]): string[] {
+  return [...CLIENT_SUITES, ...more].map((name) => `test/${name}/`);
+}
+
+async function runFull(steps: Steps): Promise<void> {
+  await checkSources(steps);
+  await checkUnused(steps);
+  await steps.test("unit tests", { projects: ["unit", "scaled", "slow"] });
+  await steps.test("smoke tests", { projects: ["smoke"] });
+  await testProcesses(steps);
+  await testNewerNodes(steps);
+}
+
+async function runDiskEngine(steps: Steps): Promise<void> {
+  const onDisk = variant(steps, { KVORUM_TEST_ENGINE: "disk" });
+  await onDisk.test("command tests", { args: ["src/commands/"] });
+  await testProcesses(onDisk, suites("durability", "faults"));
+}
+
+async function runNemesis(steps: Steps): Promise<void> {
+  const minutes = countsOf(steps.environment).nemesisMinutes;
+  const options = ["--minutes", `${minutes}`, "--seed", `${seedOffsetOf(steps.environment)}`];
+  for (const shards of ["1", "4"]) {
+    const command = fromSource("sim/nemesis/main.ts", ...options, "--shards", shards);
+    await steps.check(`nemesis, --shards ${shards}`, command);
+  }
+}
+
+async function runUpgrade(steps: Steps): Promise<void> {
+  const first = 1 + seedOffsetOf(steps.environment);
+  for (let seed = first; seed < first + countsOf(steps.environment).mixedVersionSeeds; seed++) {
+    const command = fromSource("sim/upgrade/main.ts", "--seed", `${seed}`);
+    await steps.check(`mixed versions, seed ${seed}`, command);
+  }
+  await steps.test("upgrade tests", { args: ["test/upgrade/"] });
+}
+
+async function runRedisSuite(steps: Steps): Promise<void> {
+  const source = steps.environment["REDIS_SOURCE"] ?? "";
+  if (source === "") {
+    console.log("SKIPPED: set REDIS_SOURCE to a directory with the built sources of Redis 7.0");
+    steps.tally.skip();
+    return;
+  }
+  const command = [process.execPath, "test/redis-suite/run.mjs", "--source", source];
+  await steps.check("Redis suite", command);
+  await steps.check("Redis suite, four shards", [...command, "--shards", "4"]);
+  await steps.with({ KVORUM_TEST_ENGINE: "disk" }).check("Redis suite, disk engine", command);
+}
+
+/** All parts, in the order in which they run. */
+export const RELEASE_PARTS: readonly ReleasePart[] = [
+  {
+    name: "full",
+    summary: "all checks and tests, with strict times and high counts",
+    run: runFull,
+  },
+  { name: "simulator", summary: "whole clusters under simulated faults", run: (s) => simulate(s) },
+  {
+    name: "disk-engine",
+    summary: "the suites on the disk engine, with no cache",
+    run: runDiskEngine,
+  },
+  {
+    name: "four-shards",
+    summary: "the suites with four shards",
+    run: (steps) =>
+      testProcesses(variant(steps, { KVORUM_TEST_SHARDS: "4" }), suites("durability", "faults")),
+  },
+  {
+    name: "five-nodes",
+    summary: "the client suites with five nodes and four shards",
+    run: (steps) =>
+      testProcesses(variant(steps, { KVORUM_TEST_NODES: "5", KVORUM_TEST_SHARDS: "4" }), suites()),
+  },
+  { name: "nemesis", summary: "real processes under faults, with checkers", run: runNemesis },
+  { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },
+  { name: "redis-suite", summary: "Redis's own tests; needs REDIS_SOURCE", run: runRedisSuite },
+  {
+    name: "package",
+    summary: "builds, installs and uses the npm archive",
+    run: (steps) => steps.check("npm archive", [process.execPath, "tools/package.mjs"]),
+  },
+];

@@ -1,0 +1,78 @@
+// A vitest reporter that writes the results as JSON for the test runner. Unlike vitest's own JSON
+// reporter, it records the whole duration of each file and whether a failure was a timeout.
+import { writeFileSync } from "node:fs";
+import type { SerializedError, TestCase, TestModule } from "vitest/node";
+
+/** One failure of a test, of a hook, or of loading a file. */
+export interface Failure {
+  /** Empty for a failure outside of a test. */
+  readonly test: string;
+  readonly message: string;
+  /** The test stopped waiting. Anything else may be a wrong result. */
+  readonly isTimeout: boolean;
+}
+
+/** The results of one test file. */
+export interface FileResult {
+  /** Relative to the root of the repository. */
+  readonly path: string;
+  readonly project: string;
+  /** Includes imports and hooks. */
+  readonly durationMs: number;
+  readonly passed: readonly string[];
+  readonly skipped: readonly string[];
+  readonly failures: readonly Failure[];
+}
+
+/** The results of one run of vitest. */
+export interface VitestReport {
+  readonly files: readonly FileResult[];
+  /** Errors that belong to no file, such as unhandled rejections. */
+  readonly errors: readonly string[];
+}
+
+/** The variable that names the file to write. */
+export const REPORT_VARIABLE = "TEST_REPORT_FILE";
+
+/** Loaded by `vitest --reporter`, which requires a default export. */
+export default class ResultReporter {
+  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
+    const report: VitestReport = { files: modules.map(resultOf), errors: unhandled.map(textOf) };
+    writeFileSync(process.env[REPORT_VARIABLE]!, JSON.stringify(report));
+  }
+}
+
+function resultOf(module: TestModule): FileResult {
+  const names = (state: "passed" | "skipped"): string[] =>
+    [...module.children.allTests(state)].map(({ fullName }) => fullName);
+  const outside = [module, ...module.children.allSuites()].flatMap((suite) => suite.errors());
+  const { collectDuration, duration } = module.diagnostic();
+  return {
+    path: module.relativeModuleId,
+    project: module.project.name,
+    durationMs: Math.round(collectDuration + duration),
+    passed: names("passed"),
+    skipped: names("skipped"),
+    failures: [
+      ...outside.map((error) => failureOf("", error)),
+      ...[...module.children.allTests("failed")].flatMap(failuresOf),
+    ],
+  };
+}
+
+function failuresOf(test: TestCase): Failure[] {
+  const limitMs = test.options.timeout ?? Infinity;
+  const isOverdue = (test.diagnostic()?.duration ?? 0) >= limitMs;
+  const errors = test.result().errors ?? [];
+  return errors.map((error) => failureOf(test.fullName, error, isOverdue));
+}
+
+/** Vitest ends an overdue test with a plain `Error`; an assertion fails with its own class. */
+function failureOf(test: string, error: SerializedError, isOverdue: boolean = false): Failure {
+  const isTimeout = error.name === "TimeoutError" || (isOverdue && error.name === "Error");
+  return { test, message: textOf(error), isTimeout };
+}
+
+function textOf({ message, stack = "" }: SerializedError): string {
+  return stack.includes(message) ? stack : `${message}\n${stack}`;
+}

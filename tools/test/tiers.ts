@@ -1,0 +1,83 @@
+// The steps of the quick and the full test tier. vitest.config.ts assigns test files to projects.
+import { availableParallelism } from "node:os";
+import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
+import { installNode, NEWER_NODES } from "./newer-nodes.ts";
+import type { Steps } from "./steps.ts";
+
+/** The command that runs a TypeScript program of this repository from its source. */
+export function fromSource(...args: string[]): string[] {
+  return [process.execPath, "--import", "./tools/strip-types.mjs", ...args];
+}
+
+function script(name: string): string[] {
+  return ["npm", "run", "--silent", name];
+}
+
+/** Builds dist/ if it is stale. */
+export function build(steps: Steps): Promise<boolean> {
+  return steps.check("build", [process.execPath, "tools/setup.mjs"]);
+}
+
+/** Format, types, lint and the conventions of this repository. */
+export async function checkSources(steps: Steps): Promise<void> {
+  await steps.check("format", script("format:check"));
+  await steps.check("types", script("check"));
+  await steps.check("lint", script("lint"));
+  await steps.check("tidy", script("tidy"));
+}
+
+/** Unused files, exports and dependencies. */
+export async function checkUnused(steps: Steps): Promise<void> {
+  await steps.check("knip", script("knip"));
+}
+
+/** Runs as many seeds of the simulator as the scale asks for. */
+export async function simulate(steps: Steps, jobs: number = availableParallelism()): Promise<void> {
+  const seeds = countsOf(steps.environment).simulatorSeeds;
+  const first = 1 + seedOffsetOf(steps.environment);
+  const options = ["--from", `${first}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
+  const command = fromSource("sim/main.ts", ...options, "--no-minimise");
+  await steps.check(`simulator, ${seeds} seeds from ${first}`, command);
+}
+
+/** Tests of real processes. Those that assert on time have the machine to themselves. */
+export async function testProcesses(steps: Steps, args: readonly string[] = []): Promise<void> {
+  await steps.test("process tests", { projects: ["process"], args });
+  await steps.test("timed tests", { projects: ["timed"], args });
+}
+
+/** Repeats some tests on newer versions of Node.js if `NEWER_NODES=1`, as it is in CI. */
+export async function testNewerNodes(steps: Steps): Promise<void> {
+  if (steps.environment["NEWER_NODES"] !== "1") return;
+  for (const { version, paths } of NEWER_NODES) {
+    const node = installNode(version);
+    if (node === null) steps.tally.fail(`installation of Node ${version}`);
+    else await steps.test(`Node ${version}`, { node, args: paths });
+  }
+}
+
+/** `npm test`. */
+export async function quickTier(steps: Steps): Promise<void> {
+  await Promise.all([
+    steps.test("unit tests", { projects: ["unit", "scaled"] }),
+    checkSources(steps).then(() => simulate(steps, 1)),
+  ]);
+  await steps.test("smoke tests", { projects: ["smoke"] });
+  if (steps.tally.totals.skipped > 0 && process.platform === "linux") {
+    const skipped = steps.tally.files.filter((file) => file.skipped.length > 0);
+    steps.tally.fail(
+      "the quick tier must skip nothing",
+      skipped.map(({ path }) => path).join("\n"),
+    );
+  }
+}
+
+/** `npm run test:full`. */
+export async function fullTier(steps: Steps): Promise<void> {
+  await Promise.all([
+    steps.test("slow tests", { projects: ["scaled", "slow"] }),
+    checkUnused(steps).then(() => simulate(steps, 1)),
+  ]);
+  await testProcesses(steps);
+  await testNewerNodes(steps);
+}
