@@ -18,15 +18,18 @@ jobs:
   full:
     name: .ci/run
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    # .ci/install needs Debian: Ubuntu ships Chromium only as a snap.
+    container:
+      image: node:20-bookworm
+      options: --init
+    timeout-minutes: 90
     steps:
       # The upgrade tests build earlier releases from the git history.
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
+      - run: git config --global --add safe.directory "$PWD"
+      # With micromamba, .ci/install also gets Redis 8.8, Kvrocks and Celery.
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run

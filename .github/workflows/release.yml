@@ -15,6 +15,10 @@ jobs:
   part:
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
+    # .ci/install needs Debian: Ubuntu ships Chromium only as a snap.
+    container:
+      image: node:20-bookworm
+      options: --init
     timeout-minutes: 360
     strategy:
       fail-fast: false
@@ -36,10 +40,9 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
+      - run: git config --global --add safe.directory "$PWD"
+      # With micromamba, .ci/install also gets Redis 8.8, Kvrocks and Celery.
+      - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
       - run: .ci/install
       - name: Get the sources of Redis
@@ -53,8 +56,8 @@ jobs:
       - name: Prepare Redis's test suite
         if: matrix.part == 'redis-suite'
         run: |
-          sudo apt-get update -qq
-          sudo apt-get install -y -qq --no-install-recommends tcl
+          apt-get install -y -qq --no-install-recommends tcl
+          ln -s /usr/bin/redis-cli /usr/bin/redis-benchmark .build/redis-source/src/
           echo "REDIS_SOURCE=$PWD/.build/redis-source" >> "$GITHUB_ENV"
       - run: npm run test:release -- ${{ matrix.part }}
       - name: Keep the results
