@@ -188,3 +188,33 @@ test("a peer's limit is the one that it tells, however much data has gone here s
   heartbeats.onHeartbeat(2, { ...FULL, memoryPressurePermille: 900, maxMemoryBytes: 5_000_000 });
   expect(heartbeats.limitBytes()).toBe(5_000_000);
 });
+
+describe.each(["before", "after"])(
+  "heartbeats that are read %s the tick after a stall",
+  (order) => {
+  /** Stalls for four seconds, just after both peers sent a heartbeat with a clock so far ahead. */
+    function stall(aheadMs: number) {
+      const { owner, heartbeats } = setUp([0, 0]);
+      heartbeats.tick();
+      const lags = [{ nodeId: owner.nodeId, bytes: 0, ms: 0 }];
+      const facts = { ...FULL, lags, wallMs: owner.nowMs + aheadMs };
+      owner.nowMs += 4_000;
+      if (order === "after") heartbeats.tick();
+      for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, facts);
+      const offsetMs = heartbeats.clockOffsetMs();
+      const ageMs = heartbeats.ageMs(2);
+      // A second later, the leader judges its clock.
+      for (let tick = 0; tick <= 20; tick++, owner.nowMs += 50) heartbeats.tick();
+      return { offsetMs, ageMs, aside: owner.aside };
+    }
+
+    test("do not make a leader distrust its clock, but count as old for stale reads", () => {
+      expect(stall(0)).toEqual({ offsetMs: 0, ageMs: 4_000, aside: [] });
+    });
+
+    test("still show a clock offset that the stall cannot explain", () => {
+      expect(stall(-6_000)).toMatchObject({ offsetMs: -6_000, aside: [-6_000] });
+      expect(stall(6_000)).toMatchObject({ offsetMs: 2_000, aside: [2_000] });
+    });
+  },
+);

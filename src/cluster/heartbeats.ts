@@ -5,6 +5,7 @@ import { limits } from "../base/limits/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { NodeCapacity, NodeUsage } from "../transport/generated/messages.ts";
 import { type MemberLag, LagWatch } from "./membership/member-lags.ts";
+import { StallWatch } from "./stall-watch.ts";
 
 /** Pause between heartbeats, milliseconds. */
 export const HEARTBEAT_MS = 1_000;
@@ -90,8 +91,10 @@ export interface FullMemory {
 
 interface Heard extends Omit<HeartbeatFacts, "wallMs" | "isBusy" | "isOnDisk"> {
   readonly atMs: number;
-  /** The peer's clock less ours. */
+  /** The estimate of the peer's clock less ours. */
   readonly offsetMs: number;
+  /** How old it was on arrival by both clocks. A clock that is behind looks like a delay. */
+  readonly delayMs: number;
   /** Bytes used here at which the peer, which has the same data, is at its limit. */
   readonly limitBytes: number;
   /** What was here then of each shard, where the peer has other data. */
@@ -119,6 +122,7 @@ export class Heartbeats {
   /** Peers whose last heartbeat did, with when it came. */
   readonly #busySinceMs = new Map<number, number>();
   readonly #lagWatch = new LagWatch();
+  readonly #stalls = new StallWatch();
 
   constructor(owner: HeartbeatsOwner) {
     this.#owner = owner;
@@ -138,9 +142,11 @@ export class Heartbeats {
     const wasBusy = this.#busySinceMs.delete(from);
     if (wasBusy && this.#heard.has(from) && this.silentMs(from) < HEARTBEAT_MS) return;
     const parts = memoryPressurePermille > 0 ? this.#owner.parts() : null;
+    const apparentMs = wallMs - clock.wallMs();
     const heard = {
       atMs: clock.monotonicMs(),
-      offsetMs: wallMs - clock.wallMs(),
+      offsetMs: this.#estimateOffsetMs(from, apparentMs),
+      delayMs: Math.max(0, -apparentMs),
       memoryPressurePermille,
       maxMemoryBytes,
       isLogFull,
@@ -156,6 +162,16 @@ export class Heartbeats {
     this.#heard.set(from, heard);
     if (memoryPressurePermille > 0) this.#pressed.set(from, heard);
     else this.#pressed.delete(from);
+  }
+
+  /**
+   * A heartbeat that waited while this node stalled makes the peer's clock look behind by up to the
+   * length of the stall. Within that range, the previous estimate is the best one.
+   */
+  #estimateOffsetMs(from: number, apparentMs: number): number {
+    const waitedMsMax = this.#stalls.waitedMsMax(this.#owner.clock.monotonicMs());
+    const previousMs = this.#heard.get(from)?.offsetMs ?? 0;
+    return Math.min(Math.max(previousMs, apparentMs), apparentMs + waitedMsMax);
   }
 
   #limitBytesOf({ memoryPressurePermille, maxMemoryBytes }: HeartbeatFacts): number {
@@ -205,9 +221,7 @@ export class Heartbeats {
     const heard = this.#heard.get(leader);
     const lag = heard?.lags.find(({ nodeId }) => nodeId === this.#owner.nodeId);
     if (heard === undefined || lag === undefined) return Infinity;
-    // What was on its way for long looks like a clock that is behind.
-    const delayMs = Math.max(0, -heard.offsetMs);
-    return lag.ms + delayMs + this.#owner.clock.monotonicMs() - heard.atMs;
+    return lag.ms + heard.delayMs + this.#owner.clock.monotonicMs() - heard.atMs;
   }
 
   /** Milliseconds since a node was last heard from; -1 for never. */
@@ -315,6 +329,7 @@ export class Heartbeats {
   tick(): void {
     const owner = this.#owner;
     const nowMs = owner.clock.monotonicMs();
+    this.#stalls.tick(nowMs);
     if (nowMs - this.#sentMs < HEARTBEAT_MS && !this.#isBusy) return;
     this.#isBusy = false;
     this.#sentMs = nowMs;

@@ -1,0 +1,29 @@
+// Notices when this node's event loop has stalled, because messages wait unread during a stall.
+
+/** A longer gap between two ticks of the node is a stall. */
+const STALL_MS = 500;
+
+/** Tracks the ticks of one node. All times are monotonic. */
+export class StallWatch {
+  #tickedMs = Number.POSITIVE_INFINITY;
+  #stalledMs = 0;
+  #resumedMs = Number.NEGATIVE_INFINITY;
+
+  /** Called with each tick of the node. */
+  tick(nowMs: number): void {
+    if (nowMs - this.#tickedMs > STALL_MS) {
+      this.#stalledMs = this.#tickedMs;
+      this.#resumedMs = nowMs;
+    }
+    this.#tickedMs = nowMs;
+  }
+
+  /**
+   * How long a message that is read now may have waited because of a stall. After a stall, the
+   * node may read its sockets before or shortly after its next tick.
+   */
+  waitedMsMax(nowMs: number): number {
+    if (nowMs - this.#tickedMs > STALL_MS) return nowMs - this.#tickedMs;
+    return nowMs - this.#resumedMs <= STALL_MS ? nowMs - this.#stalledMs : 0;
+  }
+}
