@@ -179,8 +179,8 @@ const ESCAPES: ReadonlyMap<number, string> = new Map([
   [0x22, '\\"'],
   [0x5c, "\\\\"],
 ]);
-const FIRST_PRINTED = 0x20;
-const LAST_PRINTED = 0x7e;
+/** Everything except printable ASCII, and also the quotation mark and the backslash. */
+const NEEDS_ESCAPE = /[^ -~]|["\\]/g;
 
 /**
  * The line on a command: `+1339518083.107412 [0 127.0.0.1:60866] "keys" "*"`.
@@ -201,14 +201,11 @@ function monitorLine(nowMs: number, from: string, args: Args, shownCount: number
 }
 
 function escaped(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes.subarray(0, ARGUMENT_BYTES_MAX)) {
-    const isPrinted = byte >= FIRST_PRINTED && byte <= LAST_PRINTED;
-    const plain = isPrinted
-      ? String.fromCharCode(byte)
-      : `\\x${byte.toString(16).padStart(2, "0")}`;
-    text += ESCAPES.get(byte) ?? plain;
-  }
+  const shown = Buffer.from(bytes.subarray(0, ARGUMENT_BYTES_MAX)).toString("latin1");
+  const text = shown.replace(NEEDS_ESCAPE, (character) => {
+    const byte = character.charCodeAt(0);
+    return ESCAPES.get(byte) ?? `\\x${byte.toString(16).padStart(2, "0")}`;
+  });
   const more = bytes.length - ARGUMENT_BYTES_MAX;
   return more > 0 ? `${text}... (${more} more bytes)` : text;
 }
