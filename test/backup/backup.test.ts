@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { save } from "../support/save.ts";
 import { allTypes, backUp, contentsOf, launch, run, say, succeed } from "./tools.ts";
 
 const SOON = { timeout: 120_000, interval: 100 };
@@ -14,7 +15,8 @@ afterAll(() => lab.close());
 test("three nodes are restored with users and all types, beside their original", async () => {
   const old = await KvorumServer.start(lab, { shards: 3, engine: "disk" });
   const connection = await old.connect();
-  await say(connection, ...allTypes("k:"), "ACL SETUSER ann on >secret ~* +@all", "SAVE");
+  await say(connection, ...allTypes("k:"), "ACL SETUSER ann on >secret ~* +@all");
+  await save(connection);
   await say(connection, "SET behind the-snapshot");
   const [folder, to] = [lab.freshFolder("backup"), lab.freshFolder("restored")];
   await backUp(lab, old, folder);

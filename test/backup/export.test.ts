@@ -12,7 +12,8 @@ import { Lab } from "../support/lab.ts";
 import { inherited } from "../support/program.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
-import { allTypes, backUp, contentsOf, launch, run, save, say, succeed } from "./tools.ts";
+import { save } from "../support/save.ts";
+import { allTypes, backUp, contentsOf, launch, run, say, succeed } from "./tools.ts";
 
 const LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 7 end)";
 const DATABASES = [0, 15];

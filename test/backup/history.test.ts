@@ -6,7 +6,8 @@ import { afterAll, expect, it } from "vitest";
 import { divide } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { allTypes, backUp, run, save, say, succeed } from "./tools.ts";
+import { save } from "../support/save.ts";
+import { allTypes, backUp, run, say, succeed } from "./tools.ts";
 
 const NOTHING = "(as it was then)  ->  no key";
 

@@ -1,5 +1,4 @@
 // What the tests of the tools around backups share: running one, and data of all types.
-import { setTimeout as pause } from "node:timers/promises";
 import { kvorumPath, type KvorumServer } from "../support/kvorum-server.ts";
 import type { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
@@ -44,11 +43,6 @@ export async function say(connection: RespConnection, ...lines: readonly string[
   const replies = await connection.pipeline(lines.map((line) => line.split(" ")));
   const error = replies.find(({ kind }) => kind === "error");
   if (error !== undefined) throw new Error(error.text);
-}
-
-/** Saves a snapshot of the present, behind one that may be under way. */
-export async function save(connection: RespConnection): Promise<void> {
-  while ((await connection.call("SAVE")).kind === "error") await pause(50);
 }
 
 /** A key of each type, some with expiries. */

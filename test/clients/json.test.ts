@@ -3,13 +3,14 @@
 import { join } from "node:path";
 import { createClient } from "redis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { save, succeed } from "../backup/tools.ts";
+import { succeed } from "../backup/tools.ts";
 import { divide } from "../support/divided.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { newerPeer } from "../support/redis-server.ts";
 import { show } from "../support/reply.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
+import { save } from "../support/save.ts";
 
 const PYTHON = `
 import sys, redis

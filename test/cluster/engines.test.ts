@@ -10,6 +10,7 @@ import { Lab } from "../support/lab.ts";
 import { inherited } from "../support/program.ts";
 import { commandOf, FIRST_RELEASES, missingHistory } from "../support/releases.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
+import { save } from "../support/save.ts";
 
 /** More than the 8 MiB of entries that a leader keeps for followers: new copies get a snapshot. */
 const KEYS = 12_000;
@@ -119,7 +120,7 @@ test("a conversion ends at damage, and goes past it with --repair", async () => 
   await server.with(async (connection) => {
     await connection.call("SET", "marked", mark);
     await fill(connection);
-    await connection.call("SAVE");
+    await save(connection);
   });
   const keys = Number(await server.with(async (each) => (await each.call("DBSIZE")).text));
   await server.stop();

@@ -46,7 +46,9 @@ test("clone, first SET, three nodes with a dashboard", async () => {
   cloneInto(folder);
   const port = await freePort([0, 2_000, 10_000]);
   const inClone = (line: string): string[] => ["-c", `cd ${folder} && ${line}`];
-  const server = lab.start("sh", inClone(start), { KVORUM_PORT: `${port}` });
+  // npm may need the extra certificates to reach its registry.
+  const { NODE_EXTRA_CA_CERTS } = process.env;
+  const server = lab.start("sh", inClone(start), { KVORUM_PORT: `${port}`, NODE_EXTRA_CA_CERTS });
   await server.seen(/\bready on\b/, timeLimit(FIRST_SET_MS_MAX));
   const typed = commands!.replaceAll("kvorum cli", `kvorum cli -p ${port}`);
   const options = { encoding: "utf8", env: inherited } as const;

@@ -3,6 +3,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
+import { save } from "../support/save.ts";
 import { ProcessCluster } from "./trio.ts";
 
 describe("what nodes share", () => {
@@ -53,7 +54,9 @@ describe("what nodes share", () => {
 
   test("known after a restart, from a snapshot and from the log", async () => {
     const place = ((await cluster.leader()) + 1) % 3;
-    expect(await cluster.ask(place, "SAVE")).toBe("+OK");
+    const connection = await cluster.connect(place);
+    await save(connection);
+    connection.close();
     await cluster.kill(place);
     await cluster.restart(place);
     await cluster.untilCaughtUp(place);

@@ -6,6 +6,7 @@ import { say, succeed } from "../backup/tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
+import { save } from "../support/save.ts";
 import { chromiumPath, openBrowser, openTab, type Tab } from "./browser.ts";
 
 const HTTP_PORT_DISTANCE = 2_000;
@@ -59,7 +60,8 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the page Backups", (
     await connection.call("CONFIG", "SET", "log-keep", "4gb 24h");
     await say(connection, "KV.CHANGES");
     // Changes are written in blocks, and a snapshot ends one.
-    await say(connection, "SET key value", "SAVE");
+    await say(connection, "SET key value");
+    await save(connection);
     await expect
       .poll(() => cells(tab, "Feed of changes"), PATIENCE)
       .toEqual([like(/^[1-9][\d.]* k?B$/), "4gb 24h", "1"]);

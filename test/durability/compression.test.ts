@@ -2,9 +2,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { backUp, run, save, succeed } from "../backup/tools.ts";
+import { backUp, run, succeed } from "../backup/tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { save } from "../support/save.ts";
 
 const KEYS = 4_000;
 const ALONE = { fsync: "no", shards: 1, nodes: 1, engine: "memory" } as const;

@@ -8,6 +8,7 @@ import { limits } from "../../src/base/limits/limits.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { encode, type RespConnection } from "../support/resp-connection.ts";
+import { save } from "../support/save.ts";
 import { MIB } from "./arena.ts";
 import { counts } from "../support/scale.ts";
 
@@ -93,7 +94,7 @@ test("what a node holds for 1,000 readers that do not read does not grow", async
   const heldBytes = async (): Promise<number> => {
     await untilRest(connection);
     // No snapshot is under way behind it, and no change waits for the disk.
-    expect(await connection.ask("SAVE")).toContain("OK");
+    await save(connection);
     server.program.signal("SIGUSR2");
     return Number((await server.program.seen(new RegExp(`held ${++asked}: (\\d+) bytes`)))[1]);
   };

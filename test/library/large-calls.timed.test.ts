@@ -1,4 +1,5 @@
-// Calls of the library with more than most have: words, bytes, others at the same time.
+// Library calls with many arguments, many bytes or many concurrent callers. They depend on time,
+// because `connect()` closes the connection to a server that is unresponsive for seconds.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { kvorumDriver } from "../../src/adapters/unstorage.ts";
 import { connect, type Database, open } from "../../src/index.ts";

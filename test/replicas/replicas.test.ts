@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { save, say } from "../backup/tools.ts";
+import { say } from "../backup/tools.ts";
 import { change, fill } from "../import/all-types.ts";
 import { contentsOf } from "../import/contents.ts";
 import { Importer } from "../import/importer.ts";
@@ -18,6 +18,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import { RespConnection } from "../support/resp-connection.ts";
+import { save } from "../support/save.ts";
 import { Transfers, transfersIn } from "./transfers.ts";
 
 const KEEPS = ["--log-keep", "1gb"];

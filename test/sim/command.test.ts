@@ -24,7 +24,7 @@ test("plays seeds and sums up", async () => {
 
 test("fails when a seed does", async () => {
   const { status, text } = await simulate("--planted", "voteInsideLease", "--seeds", "0");
-  expect(text).toContain("voteInsideLease              NOT FOUND in 0 seeds");
+  expect(text).toContain("voteInsideLease: found by 0 of 0 seeds");
   expect(status).toBe(1);
 });
 

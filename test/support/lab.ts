@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync } 
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Program } from "./program.ts";
+import { inherited, Program } from "./program.ts";
 
 /** The repository's folder. */
 export const repository: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -50,6 +50,7 @@ export class Lab {
     // Ends the processes and removes the folder when this one is killed before it can.
     this.#reaper = spawn(process.execPath, [REAPER], {
       detached: true,
+      env: inherited,
       stdio: ["pipe", "ignore", "inherit"],
     });
     this.#reaper.unref();

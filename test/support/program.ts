@@ -20,9 +20,15 @@ interface LineWaiter {
   readonly reject: (error: Error) => void;
 }
 
-/** The environment without what steers this run of the tests: a node would refuse it. */
+/**
+ * The environment for programs that tests start. A server would reject the `KVORUM_` variables of
+ * the tests. The machine's extra CA certificates are not needed on loopback, and parsing them
+ * quadruples the CPU time with which Node.js 20 starts.
+ */
 export const inherited: NodeJS.ProcessEnv = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !name.startsWith("KVORUM_")),
+  Object.entries(process.env).filter(
+    ([name]) => !name.startsWith("KVORUM_") && name !== "NODE_EXTRA_CA_CERTS",
+  ),
 );
 
 /** A running or ended process. */

@@ -4,6 +4,7 @@ import { succeed } from "../backup/tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { FIRST_RELEASES, RELEASES } from "../support/releases.ts";
+import { save } from "../support/save.ts";
 import { describeAll } from "./all-data.ts";
 import { recorded, unpack } from "./archives.ts";
 
@@ -31,7 +32,7 @@ test.each(CASES)(
     const server = await KvorumServer.start(lab, { data, flags });
     expect(await server.with(describeAll)).toEqual(expected);
     // What the present release has made of them opens, too.
-    await server.with((connection) => connection.call("SAVE"));
+    await server.with(save);
     await server.kill();
     await server.restart();
     expect(await server.with(describeAll)).toEqual(expected);

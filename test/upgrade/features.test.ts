@@ -6,6 +6,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RELEASE_TABLE } from "../support/releases.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
+import { save } from "../support/save.ts";
 import { describeAll } from "./all-data.ts";
 import { recorded, unpack } from "./archives.ts";
 import {
@@ -46,7 +47,7 @@ describe.each(ARCHIVES)("release %s with the %s engine", (_version, _engine, nam
     expect(await server.with(describeFeatures)).toEqual(features.state);
     expect(await server.with(describeChanges)).toEqual(features.changes);
     // The state also survives a snapshot written by this build.
-    expect(await server.with((connection) => connection.ask("SAVE"))).toBe("+OK");
+    await server.with(save);
     await server.kill();
     await server.restart();
     await server.with(async (connection) => {
