@@ -19,6 +19,11 @@ const SHIPPED_FILE =
 /** It runs long enough to be moved to a script thread. */
 const LONG_SCRIPT = "local n = 0; for i = 1, 2e7 do n = n + 1 end; return n";
 
+// The release tier sets these, and a server rejects settings that it does not know.
+for (const key of Object.keys(process.env)) {
+  if (key.startsWith("KVORUM_TEST_")) delete process.env[key];
+}
+
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const { name, version } = manifest;
 const entries = Object.entries(manifest.exports)

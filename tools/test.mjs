@@ -7,5 +7,12 @@ if (!isNodeNewEnough() || !(await ensureInstalled())) {
   process.exit(1);
 }
 await import("./strip-types.mjs");
+try {
+  // This rejects invalid settings once, before every test file would.
+  await import("../test/support/scale.ts");
+} catch (error) {
+  console.error(error.message);
+  process.exit(2);
+}
 const { main } = await import("./test/main.ts");
 process.exit(await main(process.argv.slice(2)));

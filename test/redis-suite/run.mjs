@@ -86,7 +86,7 @@ function play(folder, unit, skipped, { fsync, port, shards, slow }) {
   const env = { ...process.env, TERM: "dumb", ...settings };
   if (isOnDisk) env.NODE_OPTIONS = `--import=${allCold}`;
   // A node refuses settings that it does not know.
-  delete env.KVORUM_TEST_ENGINE;
+  for (const name of Object.keys(env)) if (name.startsWith("KVORUM_TEST_")) delete env[name];
   const options = { cwd: folder, env, timeout: UNIT_MS_MAX };
   const child = spawn("tclsh", ["tests/test_helper.tcl", ...flags, ...ports, ...tags], options);
   let output = "";

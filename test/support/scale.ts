@@ -101,12 +101,14 @@ export const scale: Scale = scaleOf(process.env);
 /** The counts of this process. */
 export const counts: Readonly<Record<CountName, number>> = countsOf(process.env);
 
+const seedOffset = seedOffsetOf(process.env);
+
 /**
  * The seed to use in place of a test's own. It is the same in every run of the quick and full
  * tiers, so that a change fails only for its own faults. The release tier sets a random offset.
  */
 export function seedFor(own: number): number {
-  return own + seedOffsetOf(process.env);
+  return own + seedOffset;
 }
 
 /** Consecutive seeds for a test that runs once for each. */

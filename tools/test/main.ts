@@ -1,24 +1,27 @@
-// The command line of the test runner: `TIER [ARGUMENT ...]`. All steps of a tier run even if one
-// fails, and the last line of the output is "N passed, N failed".
-import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
+// The command line of the test runner: `TIER [ARGUMENT ...]`. After the build, all steps of a tier run
+// even if one fails. The last line of the output is "N passed, N failed".
 import { stopProgramsOnExit } from "./programs.ts";
 import { releaseTier } from "./release.ts";
 import { Steps } from "./steps.ts";
 import { Tally } from "./tally.ts";
 import { build, fullTier, quickTier } from "./tiers.ts";
 
+const HELP = `npm test                  the quick tier
+npm run test:full         the full tier
+npm run test:release      the release tier; "-- --list" lists its parts
+npm test -- PATH ...      the test files of any tier whose path contains PATH
+
+Other arguments go to vitest, such as -t TITLE. See CONTRIBUTING.md.`;
+
 /** Runs a tier and returns the exit code. */
 export async function main([tier, ...args]: readonly string[]): Promise<number> {
-  try {
-    if (tier !== "quick" && tier !== "full" && tier !== "release") {
-      throw new Error("The first argument must be quick, full or release.");
-    }
-    // Reject bad settings here, and not once in every test file.
-    countsOf(process.env);
-    seedOffsetOf(process.env);
-  } catch (error) {
-    console.error((error as Error).message);
+  if (tier !== "quick" && tier !== "full" && tier !== "release") {
+    console.error("The first argument must be quick, full or release.");
     return 2;
+  }
+  if (tier !== "release" && args.includes("--help")) {
+    console.log(HELP);
+    return 0;
   }
   stopProgramsOnExit();
   if (tier === "release") return releaseTier(args);

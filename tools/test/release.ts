@@ -29,7 +29,7 @@ export async function releaseTier(args: readonly string[]): Promise<number> {
     console.log(HELP);
     return 0;
   }
-  if (args.length === 1 && args[0] === "--report") return printTable() ? 0 : 1;
+  if (args.includes("--report")) return printTable() ? 0 : 1;
   const unknown = args.find((arg) => !RELEASE_PARTS.some(({ name }) => name === arg));
   if (unknown !== undefined) {
     console.error(`The release tier has no part "${unknown}".\n\n${HELP}`);
@@ -75,12 +75,12 @@ async function runPart({ name, run }: ReleasePart): Promise<PartResult> {
   return result;
 }
 
-/** Returns whether every part has passed on this commit, or was skipped. */
+/** Returns whether every part has passed on this commit. */
 function printTable(): boolean {
   const commit = currentCommit();
   const results = new Map(RELEASE_PARTS.map(({ name }) => [name, storedResult(name)]));
   console.log(releaseTable(results, commit));
-  return [...results.values()].every((one) => ["passed", "skipped"].includes(stateOf(one, commit)));
+  return [...results.values()].every((one) => stateOf(one, commit) === "passed");
 }
 
 function storedResult(name: string): PartResult | null {

@@ -8,7 +8,7 @@ export interface Failure {
   /** Empty for a failure outside of a test. */
   readonly test: string;
   readonly message: string;
-  /** The test stopped waiting. Anything else may be a wrong result. */
+  /** A process, a reply or a page did not arrive in time. Anything else may be a wrong result. */
   readonly isTimeout: boolean;
 }
 
@@ -61,16 +61,12 @@ function resultOf(module: TestModule): FileResult {
 }
 
 function failuresOf(test: TestCase): Failure[] {
-  const limitMs = test.options.timeout ?? Infinity;
-  const isOverdue = (test.diagnostic()?.duration ?? 0) >= limitMs;
-  const errors = test.result().errors ?? [];
-  return errors.map((error) => failureOf(test.fullName, error, isOverdue));
+  return (test.result().errors ?? []).map((error) => failureOf(test.fullName, error));
 }
 
-/** Vitest ends an overdue test with a plain `Error`; an assertion fails with its own class. */
-function failureOf(test: string, error: SerializedError, isOverdue: boolean = false): Failure {
-  const isTimeout = error.name === "TimeoutError" || (isOverdue && error.name === "Error");
-  return { test, message: textOf(error), isTimeout };
+/** Vitest's own time limit does not count: it can end a test that is polling a wrong result. */
+function failureOf(test: string, error: SerializedError): Failure {
+  return { test, message: textOf(error), isTimeout: error.name === "TimeoutError" };
 }
 
 function textOf({ message, stack = "" }: SerializedError): string {
