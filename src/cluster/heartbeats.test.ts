@@ -192,7 +192,7 @@ test("a peer's limit is the one that it tells, however much data has gone here s
 describe.each(["before", "after"])(
   "heartbeats that are read %s the tick after a stall",
   (order) => {
-    /** Stalls for four seconds, just after both peers sent a heartbeat with a clock so far ahead. */
+    /** Stalls for four seconds after both peers sent a heartbeat with a clock so far ahead. */
     function stall(aheadMs: number) {
       const { owner, heartbeats } = setUp([0, 0]);
       heartbeats.tick();

@@ -1,5 +1,5 @@
-// The command line of the test runner: `TIER [ARGUMENT ...]`. After the build, all steps of a tier run
-// even if one fails. The last line of the output is "N passed, N failed".
+// The command line of the test runner: `TIER [ARGUMENT ...]`. After the build, all steps of a tier
+// run even if one fails. The last line of the output is "N passed, N failed".
 import { stopProgramsOnExit } from "./programs.ts";
 import { releaseTier } from "./release.ts";
 import { Steps } from "./steps.ts";
