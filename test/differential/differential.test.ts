@@ -1,6 +1,5 @@
 // Random runs of commands on Kvorum and on a real redis-server: the replies are the same but for
-// what docs/compatibility-notes.md lists. KVORUM_DIFF_COMMANDS sets how many, KVORUM_DIFF_SEED
-// replays; with KVORUM_DIFF_SHRINK=no a difference is shown as it was found.
+// what docs/compatibility-notes.md lists. With KVORUM_DIFF_SHRINK=no, a failure is not shrunk.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
