@@ -3,7 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { MemoryKeyspace } from "../../keyspace/memory/memory-keyspace.ts";
-import { ColdKeyspace } from "../../keyspace/memory/testing/cold-kind.ts";
+import { TaperingColdKeyspace } from "../../keyspace/memory/testing/cold-kind.ts";
 import { Args } from "../../resp/args.ts";
 import { applyObserved } from "../arguments.ts";
 import { appliedCommands } from "../log/applied-commands.ts";
@@ -24,8 +24,8 @@ export interface WatchedKey extends WatchedVersion {
 }
 
 const START_MS = 1_700_000_000_000;
-/** `KVORUM_TEST_ENGINE=disk`: before each command all values leave memory. */
-const Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? ColdKeyspace : MemoryKeyspace;
+/** `KVORUM_TEST_ENGINE=disk`: all values are evicted from memory again and again. */
+const Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? TaperingColdKeyspace : MemoryKeyspace;
 
 /** One shard's data with a clock and a log index of its own. */
 export class CommandTester {

@@ -109,6 +109,30 @@ export class ColdKeyspace extends MemoryKeyspace {
   }
 }
 
+/** The interval between two evictions is at least this fraction of the writes so far. */
+const INTERVAL_SHARE = 1 / 32;
+
+/**
+ * Evicts less often as the number of writes grows. An eviction writes all values, so a fixed
+ * interval would take quadratic time in a test that builds large data.
+ */
+export class TaperingColdKeyspace extends ColdKeyspace {
+  override coolsItself = false;
+  #nextIndex = COOL_EVERY;
+
+  override set writeIndex(value: number) {
+    if (value >= this.#nextIndex) {
+      this.#nextIndex = value + Math.max(COOL_EVERY, value * INTERVAL_SHARE);
+      this.coolAll();
+    }
+    super.writeIndex = value;
+  }
+
+  override get writeIndex(): number {
+    return super.writeIndex;
+  }
+}
+
 /** Such keyspaces. */
 export function coldKind(compression: Compression = "no"): KeyspaceKind {
   return kindOf((seed) => {
