@@ -13,7 +13,8 @@ const connection = {
 };
 
 const letters = new Queue("letters", { connection });
-const events = new QueueEvents("letters", { connection });
+// By default BullMQ starts at the newest event, and can miss those of a job that finishes quickly.
+const events = new QueueEvents("letters", { connection, lastEventId: "0" });
 await events.waitUntilReady();
 
 // Any number of processes do the work.

@@ -1,9 +1,8 @@
 // What applications do with the clients of today, in each way that a database may run: alone, with
 // threads for sockets, with workers, as three nodes with three shards.
-import { execFile, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { GlideClient, GlideClientConfiguration } from "@valkey/valkey-glide";
 import { RedisStore } from "connect-redis";
 import type { SessionData } from "express-session";
@@ -17,6 +16,7 @@ import { connect } from "../../src/index.ts";
 import { PATIENT_GLIDE } from "../support/glide.ts";
 import { type KvorumOptions, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { outputOf } from "../support/output-of.ts";
 import { pythonWithRedis } from "../support/redis-server.ts";
 
 /** Several need a newer Node than the oldest one that is supported. */
@@ -57,7 +57,6 @@ end = time.monotonic() + 120
 while reader.get("py:price") == b"1" and time.monotonic() < end:
     time.sleep(0.01)
 print(int(reader.get("py:price")))`;
-const run = promisify(execFile);
 
 describe.each(Object.entries(WAYS))("%s", (_, options) => {
   let lab: Lab;
@@ -131,12 +130,12 @@ describe.each(Object.entries(WAYS))("%s", (_, options) => {
   });
 
   test.skipIf(!hasRedisPy && !isRequired)("redis-py: values, messages, a lock", async () => {
-    const { stdout } = await run(pythonWithRedis, ["-c", PYTHON_PROGRAM, `${port}`]);
+    const stdout = await outputOf(pythonWithRedis, ["-c", PYTHON_PROGRAM, `${port}`]);
     expect(stdout).toBe("['ann', 1, 2]\nhello\n1\n");
   });
 
   test.skipIf(!keepsCopies)("redis-py: a copy of a value goes when it changes", async () => {
-    const { stdout } = await run(pythonWithRedis, ["-c", PYTHON_COPIES, `${port}`]);
+    const stdout = await outputOf(pythonWithRedis, ["-c", PYTHON_COPIES, `${port}`]);
     expect(stdout).toBe("1 1\n2\n");
   });
 
@@ -154,12 +153,12 @@ describe.each(Object.entries(WAYS))("%s", (_, options) => {
   });
 
   test("BullMQ: jobs with delays, priorities, new attempts", async () => {
-    const { stdout } = await run(process.execPath, [join(repository, "examples/queue.mjs"), url]);
+    const stdout = await outputOf(process.execPath, [join(repository, "examples/queue.mjs"), url]);
     expect(stdout).toBe("to ann, at attempt 1\nto ben, at attempt 1\nto eve, at attempt 2\n");
   });
 
   test("socket.io: a chat over two servers", async () => {
-    const { stdout } = await run(process.execPath, [join(repository, "examples/chat.mjs"), url]);
+    const stdout = await outputOf(process.execPath, [join(repository, "examples/chat.mjs"), url]);
     expect(stdout).toBe("ann: hello from the other server\n");
   });
 });

@@ -1,14 +1,12 @@
 // The programs in examples/, as a reader would run them.
-import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { outputOf } from "../support/output-of.ts";
 
 const examples = join(repository, "examples");
-const run = promisify(execFile);
 const outputs: Readonly<Record<string, string>> = {
   "cache.mjs": '5 times "the report", computed 1 time(s)\n',
   "changes-cache.mjs": "apples cost 3\napples cost 4\napples cost nothing any more\n",
@@ -41,7 +39,7 @@ afterAll(async () => {
 });
 
 test.each(Object.entries(outputs))("%s", async (file, output) => {
-  const { stdout } = await run(process.execPath, [join(examples, file), url]);
+  const stdout = await outputOf(process.execPath, [join(examples, file), url]);
   expect(stdout).toBe(output);
 });
 
