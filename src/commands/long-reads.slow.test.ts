@@ -46,8 +46,7 @@ function change(tester: CommandTester, round: number): void {
   tester.advance(10);
 }
 
-function filled(): CommandTester {
-  const tester = new CommandTester();
+function filled(tester = new CommandTester()): CommandTester {
   for (let key = 0; key < KEYS; key++) tester.run("set", `k${key}`, `v${key}`);
   for (let key = 0; key < KEYS; key += 50) tester.run("pexpire", `k${key}`, 15);
   tester.run("set", "k7", "x".repeat(3_000_000));
@@ -84,7 +83,7 @@ describe("a long read replies as if it had run at once when it began", () => {
   });
 
   test("one that is given up leaves nothing behind", () => {
-    const tester = filled();
+    const tester = filled(CommandTester.inMemory());
     const before = tester.keyspace.store.arena.liveUnits;
     const read = command("exists").long!.begin(tester.context, argsOf(many));
     read.step(new RespWriter());

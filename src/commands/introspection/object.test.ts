@@ -138,6 +138,7 @@ describe("MEMORY USAGE", () => {
     ["a set", set(many(20_000, String))],
     ["a sorted set, which has two trees", sortedSet(many(20_000, String))],
   ])("of all is what the engine took, of samples about that: %s", (_name, filling) => {
+    tester = CommandTester.inMemory();
     const liveBytes = (): number => {
       // What the last change left is freed by the next one: let that be the same each time.
       fill(tester, "other", string(""));

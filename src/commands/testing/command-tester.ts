@@ -24,6 +24,7 @@ export interface WatchedKey extends WatchedVersion {
 }
 
 const START_MS = 1_700_000_000_000;
+const SEEDS = { seed0: 1, seed1: 2 };
 /** `KVORUM_TEST_ENGINE=disk`: all values are evicted from memory again and again. */
 const Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? TaperingColdKeyspace : MemoryKeyspace;
 
@@ -39,7 +40,12 @@ export class CommandTester {
   readonly #args = new Args();
   #random = 1;
 
-  constructor(keyspace: MemoryKeyspace = new Engine({ seed0: 1, seed1: 2 })) {
+  /** A tester that never uses the disk engine, for tests that count bytes of memory. */
+  static inMemory(): CommandTester {
+    return new CommandTester(new MemoryKeyspace(SEEDS));
+  }
+
+  constructor(keyspace: MemoryKeyspace = new Engine(SEEDS)) {
     this.keyspace = keyspace;
     this.context = {
       keyspace,
