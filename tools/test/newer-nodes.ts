@@ -1,5 +1,4 @@
-// The newer supported versions of Node.js, on which CI repeats some tests. All tests run on the
-// oldest supported version.
+// The newer supported versions of Node.js, on which CI runs some tests.
 import { join } from "node:path";
 import { installBeside } from "../beside.mjs";
 
@@ -9,9 +8,12 @@ export interface NewerNode {
   readonly paths: readonly string[];
 }
 
-/** The versions, oldest first. */
+/** Simulations take a third less CPU time on this version than on Node.js 20, with equal results. */
+export const SIMULATION_NODE = "24.24.0";
+
+/** The versions on which tests are repeated, oldest first. */
 export const NEWER_NODES: readonly NewerNode[] = [
-  { version: "24.24.0", paths: ["test/clients/matrix"] },
+  { version: SIMULATION_NODE, paths: ["test/clients/matrix"] },
   {
     version: "26.10.0",
     // These depend most on the runtime: files, sockets, buffers and whole processes.

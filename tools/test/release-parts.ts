@@ -1,4 +1,5 @@
 // The parts of the release tier. Each part is independent, so they can run in separate sittings.
+import { availableParallelism } from "node:os";
 import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
 import type { Variables } from "./programs.ts";
 import type { Steps } from "./steps.ts";
@@ -7,6 +8,7 @@ import {
   checkUnused,
   fromSource,
   simulate,
+  simulationNode,
   testNewerNodes,
   testProcesses,
 } from "./tiers.ts";
@@ -36,7 +38,8 @@ function suites(...more: string[]): string[] {
 async function runFull(steps: Steps): Promise<void> {
   await checkSources(steps);
   await checkUnused(steps);
-  await steps.test("unit tests", { projects: ["unit", "scaled", "slow"] });
+  await steps.test("unit tests", { projects: ["unit"] });
+  await steps.test("slow tests", { projects: ["scaled", "slow"], node: simulationNode(steps) });
   await steps.test("smoke tests", { projects: ["smoke"] });
   await testProcesses(steps);
   await testNewerNodes(steps);
@@ -86,7 +89,11 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     summary: "all checks and tests, with strict times and high counts",
     run: runFull,
   },
-  { name: "simulator", summary: "whole clusters under simulated faults", run: (s) => simulate(s) },
+  {
+    name: "simulator",
+    summary: "whole clusters under simulated faults",
+    run: (steps) => simulate(steps, simulationNode(steps), availableParallelism()),
+  },
   {
     name: "disk-engine",
     summary: "the suites on the disk engine, with no cache",

@@ -1,7 +1,6 @@
 // The steps of the quick and the full test tier. vitest.config.ts assigns test files to projects.
-import { availableParallelism } from "node:os";
 import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
-import { installNode, NEWER_NODES } from "./newer-nodes.ts";
+import { installNode, NEWER_NODES, SIMULATION_NODE } from "./newer-nodes.ts";
 import type { Steps } from "./steps.ts";
 
 /** The command that runs a TypeScript program of this repository from its source. */
@@ -31,12 +30,20 @@ export async function checkUnused(steps: Steps): Promise<void> {
   await steps.check("knip", script("knip"));
 }
 
+/** The Node.js executable for long tests that only compute: a faster one if `NEWER_NODES=1`. */
+export function simulationNode(steps: Steps): string {
+  if (steps.environment["NEWER_NODES"] !== "1") return process.execPath;
+  const node = installNode(SIMULATION_NODE);
+  if (node === null) steps.tally.fail(`installation of Node ${SIMULATION_NODE}`);
+  return node ?? process.execPath;
+}
+
 /** Runs as many seeds of the simulator as the scale asks for. */
-export async function simulate(steps: Steps, jobs: number = availableParallelism()): Promise<void> {
+export async function simulate(steps: Steps, node: string, jobs: number): Promise<void> {
   const seeds = countsOf(steps.environment).simulatorSeeds;
   const first = 1 + seedOffsetOf(steps.environment);
   const options = ["--from", `${first}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
-  const command = fromSource("sim/main.ts", ...options, "--no-minimise");
+  const command = fromSource("sim/main.ts", ...options, "--no-minimise").with(0, node);
   await steps.check(`simulator, ${seeds} seeds from ${first}`, command);
 }
 
@@ -60,7 +67,7 @@ export async function testNewerNodes(steps: Steps): Promise<void> {
 export async function quickTier(steps: Steps): Promise<void> {
   await Promise.all([
     steps.test("unit tests", { projects: ["unit", "scaled"] }),
-    checkSources(steps).then(() => simulate(steps, 1)),
+    checkSources(steps).then(() => simulate(steps, process.execPath, 1)),
   ]);
   await steps.test("smoke tests", { projects: ["smoke"] });
   if (steps.tally.totals.skipped > 0 && process.platform === "linux") {
@@ -74,9 +81,10 @@ export async function quickTier(steps: Steps): Promise<void> {
 
 /** `npm run test:full`. */
 export async function fullTier(steps: Steps): Promise<void> {
+  const node = simulationNode(steps);
   await Promise.all([
-    steps.test("slow tests", { projects: ["scaled", "slow"] }),
-    checkUnused(steps).then(() => simulate(steps, 1)),
+    steps.test("slow tests", { projects: ["scaled", "slow"], node }),
+    checkUnused(steps).then(() => simulate(steps, node, 1)),
   ]);
   await testProcesses(steps);
   await testNewerNodes(steps);
