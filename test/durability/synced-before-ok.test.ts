@@ -31,6 +31,8 @@ describe.skipIf(!isInstalled("strace"))("the log under strace", () => {
     const options = ["-f", "-ttt", "-T", "-y", "-s", "20000", "-e", `trace=${TRACED}`];
     const server = await KvorumServer.start(lab, {
       ...ALONE,
+      // The disk engine also writes the values to its own files, which it syncs later.
+      engine: "memory",
       under: ["strace", ...options, "-o", file],
     });
     await Promise.all(Array.from({ length: CLIENTS }, (_, client) => writeMarked(server, client)));

@@ -251,7 +251,7 @@ test("a Kvorum that is full is waited for", async () => {
   const folder = join(unpack(lab, "redis-7.4.7"), "mixed");
   await target.pipeline([
     ["SET", "filling", Buffer.alloc(3_000_000)],
-    ["CONFIG", "SET", "maxmemory", 2_000_000],
+    ["CONFIG", "SET", "maxmemory", 1],
   ]);
   const program = importer.launch(join(folder, "dump.rdb"), "--keep");
   await program.seen(/waiting: Kvorum says: OOM/);

@@ -198,7 +198,7 @@ describe("a Redis that fails", () => {
   test("a Kvorum that is full is waited for", async () => {
     const url = await start({ keys: new Map([[0, names]]) });
     await target.call("SET", "filling", Buffer.alloc(3_000_000));
-    await target.call("CONFIG", "SET", "maxmemory", 2_000_000);
+    await target.call("CONFIG", "SET", "maxmemory", 1);
     const program = launch(url, "--keep");
     await program.seen(/waiting: Kvorum says: OOM/);
     await target.call("CONFIG", "SET", "maxmemory", 0);
@@ -208,7 +208,7 @@ describe("a Redis that fails", () => {
   test("Ctrl-C ends it, and it says how to go on", async () => {
     const url = await start({ keys: new Map([[0, names]]) });
     await target.call("SET", "filling", Buffer.alloc(3_000_000));
-    await target.call("CONFIG", "SET", "maxmemory", 2_000_000);
+    await target.call("CONFIG", "SET", "maxmemory", 1);
     const program = launch(url, "--keep");
     await program.seen(/waiting: Kvorum says: OOM/);
     program.signal("SIGINT");
