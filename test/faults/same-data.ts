@@ -1,8 +1,11 @@
 // Whether nodes hold the same data, judged by what is on each one's own disk: their answers to
 // clients would all come from the leader.
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { basename, join } from "node:path";
+import { RESERVE_FILE } from "../../src/cluster/room/reserve-file.ts";
+import { kvorumPath } from "../support/kvorum-server.ts";
+import { outputOf } from "../support/output-of.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import type { FaultCluster, Member, NodeInfo } from "./fault-cluster.ts";
 
@@ -22,11 +25,39 @@ export async function sameData(cluster: FaultCluster): Promise<void> {
   const shards = new Map<string, SavedStates>();
   await cluster.until("all nodes save at one place of each log", async () => {
     await Promise.all(members.map((member) => save(cluster, member)));
-    for (const { data, place } of members) takeSaved(data, place, shards);
+    for (const member of members) {
+      const { data, place } = member;
+      if (!existsSync(join(data, "values"))) takeSaved(data, place, shards);
+      else await withConvertedCopy(cluster, member, (copy) => takeSaved(copy, place, shards));
+    }
     return [...shards.values()].every((states) =>
       [...states.values()].some((state) => state.places.size === places.length),
     );
   });
+}
+
+/**
+ * Snapshots of the disk engine refer to positions in the node's own value log, so they differ
+ * between nodes. After a conversion to the memory engine, they contain the values themselves.
+ */
+async function withConvertedCopy(
+  cluster: FaultCluster,
+  { data, place }: Member,
+  use: (copy: string) => void,
+): Promise<void> {
+  const copy = `${data}-converted`;
+  // The node must not remove a file during the copy.
+  cluster.freeze(place);
+  try {
+    const filter = (path: string): boolean =>
+      basename(path) !== RESERVE_FILE && !statSync(path).isSocket();
+    cpSync(data, copy, { recursive: true, filter });
+  } finally {
+    cluster.thaw(place);
+  }
+  await outputOf(process.execPath, [kvorumPath, "convert", copy, "--engine", "memory"]);
+  use(copy);
+  rmSync(copy, { recursive: true });
 }
 
 /** Lets a node save what it has applied by now. */

@@ -8,7 +8,7 @@ export interface NewerNode {
   readonly paths: readonly string[];
 }
 
-/** Simulations take a third less CPU time on this version than on Node.js 20, with equal results. */
+/** Simulations take a third less CPU time on this version than on Node.js 20. */
 export const SIMULATION_NODE = "24.24.0";
 
 /** The versions on which tests are repeated, oldest first. */
