@@ -158,7 +158,7 @@ describe("frames", () => {
       ),
       propertyRuns(10_000),
     );
-    expect(inputs).toBe(10_000);
+    expect(inputs).toBe(propertyRuns(10_000).numRuns);
   });
 
   test("leave in one write per flush but for full slabs, and written memory stays", () => {
