@@ -53,7 +53,10 @@ function seen(tester: CommandTester, key: string): Recorded[] {
   expect(reads, `a type: ${JSON.stringify(type)}`).toBeDefined();
   const replies = reads!.map(([name, ...rest]) => tester.run(name, key, ...rest));
   if (reads === READS["stream"]) replies.push(tester.run("xinfo", "STREAM", key, "FULL"));
-  return [type, ...replies];
+  // If the changed byte was in the name of the group, XPENDING fails with the name of the key.
+  const withoutKey = (reply: Recorded): Recorded =>
+    reply instanceof ErrorText ? new ErrorText(reply.error.replace(`'${key}'`, "KEY")) : reply;
+  return [type, ...replies.map(withoutKey)];
 }
 
 /** What was taken can be read, dumped, and taken again; the copy is the same. */
