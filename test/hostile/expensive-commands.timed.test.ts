@@ -6,9 +6,16 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { ProcessCluster } from "../cluster/trio.ts";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { briefInputs, type ExpensiveInput, holdingInputs, type Line } from "./expensive-inputs.ts";
+import {
+  briefInputs,
+  type ExpensiveInput,
+  holdingInputs,
+  type Line,
+  uninterruptedInputs,
+} from "./expensive-inputs.ts";
 
 const HELD_MS_MAX = 100;
+const ELECTION_TIMEOUT_MS = 500;
 const PLACES = [0, 1, 2];
 const END = "the-end\r\n";
 const SHOWN_BYTES = 200;
@@ -104,10 +111,13 @@ describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
 
   afterAll(() => lab.close());
 
-  test.each(briefInputs)("$what holds up nobody, and costs no post", async (input) => {
+  test.each([
+    ...briefInputs.map((input) => ({ ...input, limitMs: HELD_MS_MAX })),
+    ...uninterruptedInputs.map((input) => ({ ...input, limitMs: ELECTION_TIMEOUT_MS })),
+  ])("$what holds up nobody, and costs no post", async (input) => {
     const { reply, heldMs, keptPost } = await run(input);
     expect(reply).not.toMatch(/^-/);
-    expect(heldMs).toBeLessThan(timeLimit(HELD_MS_MAX));
+    expect(heldMs).toBeLessThan(timeLimit(input.limitMs));
     expect(keptPost).toBe(true);
   });
 

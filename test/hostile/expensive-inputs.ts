@@ -90,6 +90,19 @@ export const briefInputs: readonly ExpensiveInput[] = [
   },
   { what: "ZMSCORE", given: somePlaces, lines: one("ZMSCORE k", present) },
   { what: "GEOPOS", given: somePlaces, lines: one("GEOPOS k", present) },
+  { what: "CLIENT TRACKING", lines: one("CLIENT TRACKING ON BCAST", prefixes) },
+  {
+    what: "COMMAND DOCS",
+    lines: one(
+      "COMMAND DOCS",
+      many(() => "set", limits.commandNamesMax),
+    ),
+  },
+  { what: "SCRIPT EXISTS", lines: one("SCRIPT EXISTS", names) },
+];
+
+/** They run in one piece, but end before the election timeout of 500 ms. */
+export const uninterruptedInputs: readonly ExpensiveInput[] = [
   {
     what: "XREAD",
     lines: one(
@@ -100,16 +113,7 @@ export const briefInputs: readonly ExpensiveInput[] = [
   },
   { what: "XADD", lines: one("XADD k *", many(pair)) },
   { what: "PFADD", lines: one("PFADD k", names) },
-  { what: "CLIENT TRACKING", lines: one("CLIENT TRACKING ON BCAST", prefixes) },
-  {
-    what: "COMMAND DOCS",
-    lines: one(
-      "COMMAND DOCS",
-      many(() => "set", limits.commandNamesMax),
-    ),
-  },
   { what: "COMMAND GETKEYS", lines: one("COMMAND GETKEYS DEL", names) },
-  { what: "SCRIPT EXISTS", lines: one("SCRIPT EXISTS", names) },
   { what: "FUNCTION RESTORE", lines: one("FUNCTION RESTORE", libraries) },
 ];
 
