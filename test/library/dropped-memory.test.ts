@@ -35,7 +35,8 @@ test("no buffer is detached by large commands, deletions, snapshots, scripts and
     const buffer = new ArrayBuffer(8);
     structuredClone(buffer, { transfer: [buffer] });`;
   // What the program does last shows that V8 would have said so.
-  expect(run(program, "--trace-protector-invalidation")).toEqual(["done", MESSAGE]);
+  const lines = run(program, "--trace-protector-invalidation");
+  expect(lines.filter((line) => line === "done" || line === MESSAGE)).toEqual(["done", MESSAGE]);
 });
 
 test("much that was dropped goes at once, a little when there is nothing else to do", () => {

@@ -42,7 +42,8 @@ async function runFull(steps: Steps): Promise<void> {
   await steps.test("slow tests", { projects: ["scaled", "slow"], node: simulationNode(steps) });
   await steps.test("smoke tests", { projects: ["smoke"] });
   await testProcesses(steps);
-  await testNewerNodes(steps);
+  // These runs look for differences between runtimes, which higher counts do not help to find.
+  await testNewerNodes(steps.with({ KVORUM_TEST_SCALE: "full" }));
 }
 
 async function runDiskEngine(steps: Steps): Promise<void> {
