@@ -1,6 +1,7 @@
 // Three real nodes that are killed, stopped, cut off and started again.
 import { performance } from "node:perf_hooks";
 import { setTimeout as pause } from "node:timers/promises";
+import { shardsIn, shardsWanted } from "../support/divided.ts";
 import { KvorumServer, type OwnPlace } from "../support/kvorum-server.ts";
 import type { Lab } from "../support/lab.ts";
 import type { Reply } from "../support/reply.ts";
@@ -10,6 +11,7 @@ import type { PeerNetwork } from "./peer-network.ts";
 /** Workers of several services need the same one. */
 const SECRET = ["--cluster-secret", "secret"];
 
+const REPLICATION_FACTOR = 3;
 const POLL_MS = 15;
 /** For a cluster to be whole, or to have a leader. Bounds that matter are asserted by the tests. */
 const WAIT_MS_MAX = 30_000;
@@ -94,11 +96,22 @@ export class FaultCluster {
     await cluster.startNode(0);
     await Promise.all(nodes.slice(1).map((_, place) => cluster.startNode(place + 1)));
     await cluster.whole();
+    if (shardsWanted > 1) await cluster.#untilReplicated();
     network?.name(await cluster.nodeIds());
     // From now on whoever loses its data finds the others, the first one too.
     const addresses = nodes.map(({ peerPort }) => `127.0.0.1:${peerPort}`);
     for (const flags of flagsByPlace) flags.push("--join", addresses.join(","));
     return cluster;
+  }
+
+  /** The first node has split its data before the others joined, so each shard starts there. */
+  async #untilReplicated(): Promise<void> {
+    const wanted = Math.min(this.nodes.length, REPLICATION_FACTOR);
+    await this.until(`each shard has ${wanted} voters`, async () => {
+      const list = await this.ask(0, "KV.SHARD", "LIST");
+      const shards = list === null ? [] : shardsIn(list);
+      return shards.length > 0 && shards.every(({ voters }) => voters.length >= wanted);
+    });
   }
 
   get ports(): readonly number[] {
