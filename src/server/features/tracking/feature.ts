@@ -99,7 +99,9 @@ function overlapOf(given: readonly string[], present: ReadonlySet<string>): stri
   const at = all.findIndex((prefix, place) => all[place + 1]?.startsWith(prefix) === true);
   if (at < 0) return null;
   const [short, long] = [all[at]!, all[at + 1]!];
-  const [prefix, other] = given.includes(long) ? [long, short] : [short, long];
+  // Like Redis, name first the prefix that comes first in the command.
+  const isLongFirst = given.find((each) => each === short || each === long) === long;
+  const [prefix, other] = isLongFirst ? [long, short] : [short, long];
   const kind = present.has(other) ? "an existing prefix" : "another provided prefix";
   return (
     `ERR Prefix '${prefix}' overlaps with ${kind} '${other}'. ` +

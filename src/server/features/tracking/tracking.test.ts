@@ -275,6 +275,9 @@ test("errors are Redis's", async () => {
   expect(reader.ask("CLIENT TRACKING ON BCAST PREFIX ab PREFIX a")).toBe(
     `-ERR Prefix 'ab' overlaps with another provided prefix 'a'. ${overlaps}`,
   );
+  expect(reader.ask("CLIENT TRACKING ON BCAST PREFIX a PREFIX ab")).toBe(
+    `-ERR Prefix 'a' overlaps with another provided prefix 'ab'. ${overlaps}`,
+  );
   reader.ask("CLIENT TRACKING ON BCAST PREFIX ab");
   expect(reader.ask("CLIENT TRACKING ON BCAST PREFIX abc")).toBe(
     `-ERR Prefix 'abc' overlaps with an existing prefix 'ab'. ${overlaps}`,
