@@ -111,15 +111,16 @@ describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
 
   afterAll(() => lab.close());
 
-  test.each([
-    ...briefInputs.map((input) => ({ ...input, limitMs: HELD_MS_MAX })),
-    ...uninterruptedInputs.map((input) => ({ ...input, limitMs: ELECTION_TIMEOUT_MS })),
-  ])("$what holds up nobody, and costs no post", async (input) => {
-    const { reply, heldMs, keptPost } = await run(input);
-    expect(reply).not.toMatch(/^-/);
-    expect(heldMs).toBeLessThan(timeLimit(input.limitMs));
-    expect(keptPost).toBe(true);
-  });
+  test.each([...briefInputs, ...uninterruptedInputs])(
+    "$what holds up nobody, and costs no post",
+    async (input) => {
+      const limitMs = briefInputs.includes(input) ? HELD_MS_MAX : ELECTION_TIMEOUT_MS;
+      const { reply, heldMs, keptPost } = await run(input);
+      expect(reply).not.toMatch(/^-/);
+      expect(heldMs).toBeLessThan(timeLimit(limitMs));
+      expect(keptPost).toBe(true);
+    },
+  );
 
   test("a script that writes without end is ended, and costs no post", async () => {
     const source = `local words = {}
