@@ -1,5 +1,5 @@
-// The most expensive input of commands, at the leader of three: how long others wait, and whether
-// it keeps its post. Waits count in processor time of the loop: other programs add little to it.
+// Sends the most expensive input of commands to the leader of three nodes. Checks that it remains
+// the leader, and how long other clients wait, measured in CPU time of the event loop.
 import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -75,7 +75,7 @@ async function longestHold(place: number, state: { readonly isOver: boolean }): 
 interface Outcome {
   readonly reply: string;
   readonly heldMs: number;
-  readonly keptPost: boolean;
+  readonly keptLeadership: boolean;
 }
 
 async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
@@ -98,9 +98,10 @@ async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
     state.isOver = true;
   }
   const heldMs = Math.max(...(await holds));
-  const keptPost = term === (await cluster.info(leader, "term"));
-  if (MEASURES) process.stdout.write(`${what}: ${heldMs} ms${keptPost ? "" : ", an election"}\n`);
-  return { reply, heldMs, keptPost };
+  const keptLeadership = term === (await cluster.info(leader, "term"));
+  if (MEASURES)
+    process.stdout.write(`${what}: ${heldMs} ms${keptLeadership ? "" : ", an election"}\n`);
+  return { reply, heldMs, keptLeadership };
 }
 
 describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
@@ -112,34 +113,37 @@ describe.skipIf(process.platform !== "linux")("at the leader of three", () => {
   afterAll(() => lab.close());
 
   test.each([...briefInputs, ...uninterruptedInputs])(
-    "$what holds up nobody, and costs no post",
+    "$what blocks no node for long and causes no election",
     async (input) => {
       const limitMs = briefInputs.includes(input) ? HELD_MS_MAX : ELECTION_TIMEOUT_MS;
-      const { reply, heldMs, keptPost } = await run(input);
+      const { reply, heldMs, keptLeadership } = await run(input);
       expect(reply).not.toMatch(/^-/);
       expect(heldMs).toBeLessThan(timeLimit(limitMs));
-      expect(keptPost).toBe(true);
+      expect(keptLeadership).toBe(true);
     },
   );
 
-  test("a script that writes without end is ended, and costs no post", async () => {
+  test("a script that writes forever is aborted and causes no election", async () => {
     const source = `local words = {}
       for round = 1, math.huge do
         for at = 1, 4000 do words[at] = round .. ':' .. at end
         redis.call('MSET', unpack(words))
       end`;
-    const { reply, keptPost } = await run({ what: "EVAL", lines: () => [["EVAL", source, "0"]] });
+    const { reply, keptLeadership } = await run({
+      what: "EVAL",
+      lines: () => [["EVAL", source, "0"]],
+    });
     expect(reply).toContain("it writes so much that its leader would be silent for too long");
-    expect(keptPost).toBe(true);
+    expect(keptLeadership).toBe(true);
     for (const place of PLACES) expect(await cluster.ask(place, "EXISTS", "1:1")).toBe(":0");
   });
 
   // All of them take minutes: for who measures.
   const holding = holdingInputs.filter(({ what }) => MEASURES || HOLDING_ALWAYS.has(what));
-  test.each(holding)("$what is done, and costs no post", async (input) => {
-    const { reply, keptPost } = await run(input);
+  test.each(holding)("$what completes and causes no election", async (input) => {
+    const { reply, keptLeadership } = await run(input);
     expect(reply).not.toMatch(/^-/);
-    expect(keptPost).toBe(true);
+    expect(keptLeadership).toBe(true);
     for (const place of PLACES) expect(await cluster.ask(place, "GET", "after")).toBe('"1"');
   });
 });
