@@ -59,6 +59,8 @@ proc kvorum_divide {port settings} {
         after 20
     }
     while {![kvorum_is_divided [dict get [$client kv.shard list] shards]]} {after 20}
+    # The suite expects an empty slow log, and the commands above may have been slow.
+    $client slowlog reset
     $client close
 }
 
