@@ -187,6 +187,7 @@ describe.skipIf(!isThere).each([1, 3])("into %i shards", (shards) => {
 
 describe.skipIf(!isThere)("what goes wrong", () => {
   beforeAll(() => startKvorum(1));
+  afterAll(() => kvorum.kill());
 
   test("a break is bridged, and one that is too long for the backlog is a new copy", async () => {
     await startRedis("--repl-backlog-size", "16kb");
@@ -300,6 +301,7 @@ describe.skipIf(!isThere)("what goes wrong", () => {
 
 describe.skipIf(!isThere)("an import that was superseded", () => {
   beforeAll(() => startKvorum(1));
+  afterAll(() => kvorum.kill());
 
   test("does not empty Kvorum for a new copy", async () => {
     await startRedis("--repl-backlog-size", "16kb");
@@ -362,6 +364,7 @@ describe.skipIf(!isThere)("an import that was superseded", () => {
 
 describe.skipIf(!isThere)("clients are not told to go over", () => {
   beforeAll(() => startKvorum(1));
+  afterAll(() => kvorum.kill());
 
   test("after a break while expiries were set", async () => {
     await startRedis();

@@ -68,6 +68,9 @@ export class KvorumServer {
   readonly #options: KvorumOptions;
   #program: Program | null = null;
   #isDivided = false;
+  /** The command lines of the nodes that joined this one. They stop and restart with it. */
+  readonly #joinedArgs: string[][] = [];
+  #joined: Program[] = [];
 
   private constructor(lab: Lab, options: KvorumOptions, port: number) {
     this.#lab = lab;
@@ -141,7 +144,7 @@ export class KvorumServer {
   /** Starts the process and waits until it is ready. */
   async restart(): Promise<void> {
     const program = this.launch();
-    await program.seen(READY);
+    await Promise.all([program.seen(READY), this.#startJoined()]);
     if (this.#isDivided || this.#options.command !== undefined) return;
     this.#isDivided = true;
     // A test of strangers and passwords needs no cluster, whose nodes would want a secret.
@@ -160,20 +163,34 @@ export class KvorumServer {
       const place = ["--port", String(port), "--data", this.#lab.freshFolder("kvorum")];
       const given = ["--fsync", fsync, "--http", "no", ...flags];
       const group = ["--join", `127.0.0.1:${this.peerPort}`];
-      const args = [kvorumPath, "server", ...place, ...group, ...given];
-      await this.#lab.start(process.execPath, args, this.#environment).seen(READY);
+      this.#joinedArgs.push([kvorumPath, "server", ...place, ...group, ...given]);
     }
+    await this.#startJoined();
     await untilVoters(this.port, count);
+  }
+
+  async #startJoined(): Promise<void> {
+    if (this.#joined.length > 0) return;
+    this.#joined = this.#joinedArgs.map((args) =>
+      this.#lab.start(process.execPath, args, this.#environment),
+    );
+    await Promise.all(this.#joined.map((program) => program.seen(READY)));
+  }
+
+  async #endWithJoined(end: (program: Program) => Promise<Ending>): Promise<Ending> {
+    const ending = await end(this.program);
+    await Promise.all(this.#joined.splice(0).map(end));
+    return ending;
   }
 
   /** SIGTERM, and waits for the end. */
   async stop(): Promise<Ending> {
-    return this.program.terminate();
+    return this.#endWithJoined((program) => program.terminate());
   }
 
   /** SIGKILL, and waits for the end. */
   async kill(): Promise<Ending> {
-    return this.program.kill();
+    return this.#endWithJoined((program) => program.kill());
   }
 
   /** A new connection. */
