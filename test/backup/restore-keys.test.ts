@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
-import { allTypes, backUp, contentsOf, launch, run, say, succeed } from "./tools.ts";
+import { allTypes, backUp, contentsOf, launch, resultOf, run, say, succeed } from "./tools.ts";
 
 const lab = new Lab();
 afterAll(() => lab.close());
@@ -55,7 +55,7 @@ describe.each(["memory", "disk"] as const)("keys of three shards, in %s", (engin
   });
 
   it("brings back all types with their expiries, and leaves other keys", async () => {
-    const told: unknown = JSON.parse(await succeed(lab, ...restoring("u[1]:"), "-y", "--json"));
+    const told = await resultOf(lab, ...restoring("u[1]:"), "-y");
     expect(told).toMatchObject({ restored: 9, stayed: 1, deleted: 0, expired: 1, failed: [] });
     const others = { "0 u1:x": "string -1 new", "0 u[1]:new": "string -1 1" };
     expect(await contentsOf(client, [0, 3])).toEqual({ ...before, ...others });

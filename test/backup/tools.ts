@@ -27,6 +27,15 @@ export async function succeed(lab: Lab, ...args: readonly (string | number)[]): 
   return output;
 }
 
+/** Runs `kvorum` with `--json` and parses its result. Notices go to standard error. */
+export async function resultOf(lab: Lab, ...args: readonly (string | number)[]): Promise<unknown> {
+  const program = launch(lab, ...args, "--json");
+  const { code } = await program.end();
+  if (code !== 0)
+    throw new Error(`kvorum ${args.join(" ")} exited with ${code}: ${program.output}`);
+  return JSON.parse(program.stdout);
+}
+
 /** Takes a backup; returns its time. */
 export async function backUp(
   lab: Lab,
@@ -34,8 +43,8 @@ export async function backUp(
   folder: string,
   ...flags: readonly string[]
 ): Promise<number> {
-  const output = await succeed(lab, "backup", folder, "-p", port, "--json", ...flags);
-  return (JSON.parse(output) as { timeMs: number }).timeMs;
+  const result = await resultOf(lab, "backup", folder, "-p", port, ...flags);
+  return (result as { timeMs: number }).timeMs;
 }
 
 /** Runs commands whose words stand between spaces. @throws Error for an error. */

@@ -36,7 +36,11 @@ describe.skipIf(!isInstalled("redis-cli"))("redis-cli", () => {
     { args: ["NOSUCH"], output: /^ERR unknown command 'NOSUCH', with args beginning with: \n\n$/ },
     { args: ["--no-raw", "MSETNX", "x", "1", "y", "2"], output: /^\(integer\) 1\n$/ },
     { args: ["-n", "3", "DBSIZE"], output: /^0\n$/ },
-    { args: ["INFO", "replication"], output: /role:master/ },
+    // In a cluster, this node may lead no shard.
+    {
+      args: ["INFO", "replication"],
+      output: nodesWanted > 1 ? /role:(master|slave)/ : /role:master/,
+    },
     { args: ["--latency"], output: /^\d+ \d+ [\d.]+ \d+\n$/ },
     { args: ["--intrinsic-latency", "1"], output: /total runs/ },
     { args: ["LATENCY", "DOCTOR"], output: /^Longest stall of the event loop / },

@@ -37,6 +37,8 @@ export class Program {
   readonly ended: Promise<Ending>;
   /** What it wrote to standard output and standard error, in the order it came. */
   output = "";
+  /** What it wrote to standard output alone. */
+  stdout = "";
   readonly #child: ChildProcess;
   readonly #waiters = new Set<LineWaiter>();
   #ending: Ending | null = null;
@@ -52,7 +54,12 @@ export class Program {
     this.pid = child.pid;
     for (const stream of [child.stdout, child.stderr]) {
       const decoder = new StringDecoder("utf8");
-      stream.on("data", (bytes: Buffer) => this.#onOutput(decoder.write(bytes)));
+      stream.on("data", (bytes: Buffer) => {
+        const text = decoder.write(bytes);
+        const isKept = stream === child.stdout && this.stdout.length < OUTPUT_CHARACTERS_MAX;
+        if (isKept) this.stdout += text;
+        this.#onOutput(text);
+      });
     }
     // "close" comes when the output is complete too.
     this.ended = new Promise((resolve) => {
