@@ -86,8 +86,10 @@ test("a value that is too long fails alone", async () => {
 // In a cluster the library opens connections to learn its way, too.
 test.skipIf(nodesWanted > 1)("sessions that were in use a moment ago are used again", async () => {
   const db = await connect(`kvorum://127.0.0.1:${server.port}`);
+  // A plain call through `db` would make it look up the shards and connect to their leader.
+  const observer = await server.connect();
   const received = async (): Promise<number> => {
-    const text = String(await db.command("INFO", "stats"));
+    const { text } = await observer.call("INFO", "stats");
     return Number(/total_connections_received:(\d+)/.exec(text)![1]);
   };
   const together = (): Promise<unknown> =>
@@ -103,5 +105,6 @@ test.skipIf(nodesWanted > 1)("sessions that were in use a moment ago are used ag
   const before = await received();
   for (let round = 0; round < 5; round++) await together();
   expect(await received()).toBe(before);
+  observer.close();
   await db.close();
 });
