@@ -26,11 +26,13 @@ class Owner implements HeartbeatsOwner {
   isOnDisk = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;
+  /** How far the wall clock has jumped. */
+  jumpMs = 0;
   readonly nodeId = 1;
   serving = true;
   readonly sent: HeartbeatData[] = [];
   readonly aside: number[] = [];
-  readonly clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
+  readonly clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs + this.jumpMs };
   send(data: HeartbeatData): void {
     this.sent.push(data);
   }
@@ -190,6 +192,19 @@ test("uses the limit that a peer reports, regardless of the local data size", ()
   expect(heartbeats.limitBytes()).toBe(5_000_000);
 });
 
+test.each([
+  { name: "a few late heartbeats are not", late: 4, aside: [] },
+  { name: "a lasting offset is", late: 5, aside: [-3_000] },
+])("without a local stall, $name taken for a wrong clock", ({ late, aside }) => {
+  const { owner, heartbeats } = setUp([0, 0]);
+  for (let second = 0; second < 8; second++) {
+    const wallMs = owner.nowMs - (second < late ? 3_000 : 0);
+    for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, { ...FULL, wallMs });
+    for (let tick = 0; tick < 20; tick++, owner.nowMs += 50) heartbeats.tick();
+  }
+  expect(owner.aside).toEqual(aside);
+});
+
 describe.each(["before", "after"])(
   "heartbeats that are read %s the tick after a stall",
   (order) => {
@@ -198,7 +213,8 @@ describe.each(["before", "after"])(
       const { owner, heartbeats } = setUp([0, 0]);
       heartbeats.tick();
       const lags = [{ nodeId: owner.nodeId, bytes: 0, ms: 0 }];
-      const data = { ...FULL, lags, wallMs: owner.nowMs + aheadMs };
+      const data = { ...FULL, lags, wallMs: owner.nowMs };
+      owner.jumpMs = -aheadMs;
       owner.nowMs += 4_000;
       if (order === "after") heartbeats.tick();
       for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, data);

@@ -17,6 +17,8 @@ export const HEARTBEAT_MS = 1_000;
 export const CLOCK_OFFSET_MS_MAX = 1_000;
 /** A heartbeat that is older than this no longer counts for clocks, limits and statistics. */
 const FRESH_MS = 5_000;
+/** A peer's clock counts as behind only if this many heartbeats in a row show it. */
+const CLOCK_SAMPLES = 5;
 /** A peer can be a leadership transfer target only if its last heartbeat is at most this old. */
 const TRANSFER_TARGET_SILENCE_MS_MAX = 2 * HEARTBEAT_MS;
 /**
@@ -165,6 +167,8 @@ export class Heartbeats {
   #isBusy = false;
   /** The peers whose last heartbeat announced long-running work, with the time of its arrival. */
   readonly #busySinceMs = new Map<number, number>();
+  /** Each peer's wall clock minus the local monotonic clock, for its last few heartbeats. */
+  readonly #clockSamples = new Map<number, readonly number[]>();
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
@@ -190,7 +194,7 @@ export class Heartbeats {
     const apparentMs = wallMs - clock.wallMs();
     const latest = {
       atMs: clock.monotonicMs(),
-      offsetMs: this.#estimateOffsetMs(from, apparentMs),
+      offsetMs: this.#discountDelay(from, this.#estimateOffsetMs(from, apparentMs)),
       delayMs: Math.max(0, -apparentMs),
       memoryPressurePermille,
       maxMemoryBytes,
@@ -217,6 +221,20 @@ export class Heartbeats {
     const waitedMsMax = this.#stalls.waitedMsMax(this.#owner.clock.monotonicMs());
     const previousMs = this.#latest.get(from)?.offsetMs ?? 0;
     return Math.min(Math.max(previousMs, apparentMs), apparentMs + waitedMsMax);
+  }
+
+  /**
+   * On an overloaded machine, a heartbeat is also delayed in its sender and in queues, which makes
+   * the peer's clock appear to be behind. As in NTP, the least delayed of the recent samples is the
+   * best. They are relative to the monotonic clock, so a jump of the local clock shows immediately.
+   */
+  #discountDelay(from: number, offsetMs: number): number {
+    const { clock } = this.#owner;
+    const originMs = clock.wallMs() - clock.monotonicMs();
+    const earlier = this.#clockSamples.get(from) ?? [];
+    const samples = [...earlier, offsetMs + originMs].slice(-CLOCK_SAMPLES);
+    this.#clockSamples.set(from, samples);
+    return Math.max(offsetMs, Math.min(0, Math.max(...samples) - originMs));
   }
 
   #limitBytesOf({ memoryPressurePermille, maxMemoryBytes }: HeartbeatData): number {
