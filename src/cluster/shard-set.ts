@@ -14,6 +14,7 @@ import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { WalRetention } from "./catch-up/wal-retention.ts";
 import { Capacity } from "./resources/capacity.ts";
+import { TransferPacer } from "./catch-up/transfer-pacer.ts";
 import { DiskSpace } from "./resources/disk-space.ts";
 import type { ReserveFile } from "./resources/reserve-file.ts";
 import { Shard } from "./shard.ts";
@@ -57,6 +58,7 @@ export class ShardSet {
   /** Tracks the free space on the disk that the replicas share. */
   readonly diskSpace: DiskSpace;
   readonly capacity: Capacity;
+  readonly transferPacer: TransferPacer;
   readonly walRetention: WalRetention;
   /** The placement plan as of the last entry that this node has applied in the system shard. */
   plan: ShardPlan = SINGLE_SHARD_PLAN;
@@ -95,6 +97,7 @@ export class ShardSet {
     this.byId = byId;
     this.tokens = new TokenMemoryLimit(byId);
     this.diskSpace = new DiskSpace(node, reserve);
+    this.transferPacer = new TransferPacer(node);
     this.capacity = new Capacity(node);
     this.cache = node.options.engine === "disk" ? new ValueCache(node) : null;
     this.walRetention = new WalRetention(node);
@@ -142,6 +145,7 @@ export class ShardSet {
 
   /** Called on each tick of the node. */
   tick(): void {
+    this.transferPacer.tick();
     this.walRetention.tick();
     this.diskSpace.tick();
     this.capacity.tick();

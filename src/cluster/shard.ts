@@ -274,6 +274,7 @@ export class Shard implements ShardEndpoint {
       clock,
       nodeId: node.identity.nodeId,
       queue: node.transferQueue,
+      pacer: node.shardSet.transferPacer,
       counterBase: node.counterBase,
       stream: () => this.snapshots.stream(),
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,

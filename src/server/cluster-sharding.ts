@@ -187,6 +187,15 @@ export class ClusterSharding {
     this.#cluster.node.shardSet.capacity.configuredBytes = bytes;
   }
 
+  /** The setting `transfer-rate-max`, in bytes per second. 0 means no limit. */
+  get transferRateMax(): number {
+    return this.#cluster.node.shardSet.transferPacer.rateMax;
+  }
+
+  set transferRateMax(bytes: number) {
+    this.#cluster.node.shardSet.transferPacer.rateMax = bytes;
+  }
+
   get balance(): BalanceReport["balance"] {
     return this.#cluster.node.balancer.mode;
   }

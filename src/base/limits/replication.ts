@@ -8,6 +8,8 @@ export type ReplicationLimit =
   | "catchUpPauseMsMax"
   | "transferStallMsMax"
   | "transferSlowBytes"
+  | "transferAddedLatencyMs"
+  | "transferPacedBytesMin"
   | "transferWindowBytes"
   | "snapshotsMax"
   | "snapshotSectionBytesMax"
@@ -66,6 +68,24 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded:
       "A faster transfer runs alone. If all running transfers are slower, the next one starts too.",
     simulatedRange: [64 * KIB, 64 * MIB],
+  },
+  transferAddedLatencyMs: {
+    value: 50,
+    unit: "ms",
+    description:
+      "Latency that snapshot transfers may add to a node's slowest writes, or as much as those " +
+      "take without transfers if that is more.",
+    whenExceeded: "The node slows the transfers that it sends and receives.",
+    simulatedRange: [5, 100],
+  },
+  transferPacedBytesMin: {
+    value: 12 * MIB,
+    unit: "bytes",
+    description:
+      "Bytes per second to which a node slows its snapshot transfers at most, so that they " +
+      "finish under any load.",
+    whenExceeded: "The rate stays at this value, unless `transfer-rate-max` is lower.",
+    simulatedRange: [2 * MIB, 16 * MIB],
   },
   transferWindowBytes: {
     value: 3 * MIB,

@@ -206,6 +206,8 @@ export class SnapshotReceiver {
         receiving.writtenChunks < receiving.receivedChunks,
         "only chunks that have arrived are written",
       );
+      const paced = this.#owner.pacer.onReceived(data.length);
+      if (paced !== null) await paced;
       receiving.writtenChunks++;
       this.#reportProgress(receiving);
       return;

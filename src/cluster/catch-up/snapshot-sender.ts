@@ -75,6 +75,11 @@ export class SnapshotSender {
     return this.#followers.size === 0;
   }
 
+  /** Whether a transfer is reading this replica's state. */
+  get isReading(): boolean {
+    return [...this.#followers.values()].some(({ snapshot }) => snapshot?.isEnded === false);
+  }
+
   /**
    * Whether a transfer to the follower has failed on corrupt data here, and none has succeeded
    * since.
@@ -85,7 +90,7 @@ export class SnapshotSender {
 
   /** Queues a transfer to a follower, unless a sufficient one is already queued or in progress. */
   start({ to, indexMin }: SnapshotRequest): void {
-    const { clock, replica, queue } = this.#owner;
+    const { clock, replica, queue, pacer } = this.#owner;
     const { term } = replica.raft;
     const known = this.#followers.get(to);
     if (known !== undefined && this.#isStillSufficient(known, indexMin)) return;
@@ -105,7 +110,7 @@ export class SnapshotSender {
       kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
       get isSlow(): boolean {
         const { snapshot } = follower;
-        if (snapshot === null) return false;
+        if (snapshot === null || pacer.isLimitingSenders) return false;
         const speed = snapshot.speed.at(clock.monotonicMs(), snapshot.ackedBytes);
         return speed >= 0 && speed < limits.transferSlowBytes;
       },
@@ -311,16 +316,21 @@ export class SnapshotSender {
       // The whole state has been read, so the next transfer may start before this one is
       // acknowledged.
       if (state.isEnded) this.#owner.queue.remove(follower);
-      if (clock.monotonicMs() - startedMs < SEND_SLICE_MS) continue;
-      void this.#pause(follower, state);
+      const paced = this.#owner.pacer.onSent(chunk.data.length);
+      if (paced === null && clock.monotonicMs() - startedMs < SEND_SLICE_MS) continue;
+      void this.#pause(follower, state, paced ?? this.#owner.store.yieldToLoop());
       return;
     }
   }
 
-  /** Yields to other work, and then resumes sending. */
-  async #pause(follower: FollowerTransfer, state: OutgoingSnapshot): Promise<void> {
+  /** Yields to other work, and resumes sending when `until` resolves. */
+  async #pause(
+    follower: FollowerTransfer,
+    state: OutgoingSnapshot,
+    until: Promise<void>,
+  ): Promise<void> {
     state.isPausing = true;
-    await this.#owner.store.yieldToLoop();
+    await until;
     state.isPausing = false;
     if (follower.snapshot === state) this.#pump(follower, state);
   }

@@ -19,6 +19,8 @@ import { SimCluster } from "../testing/sim-cluster.ts";
 beforeEach(() => changeLimits({ transferWindowBytes: 1024 * 1024 }));
 afterEach(() => changeLimits({}));
 
+const UNPACED = { onSent: () => null, onReceived: () => null, isLimitingSenders: false };
+
 /** A fake leader with an endless snapshot to send. */
 class Sender {
   readonly chunks: SnapshotChunk[] = [];
@@ -44,6 +46,7 @@ class Sender {
       nodeId: 1,
       counterBase: 0,
       queue: new TransferQueue(),
+      pacer: UNPACED,
       stream: () => this.#stream(),
       stateBytes: () => 1_000,
       blocksTransfers: () => false,
@@ -174,6 +177,7 @@ class Receiver {
       newApplier: () => this.#newApplier(),
       release: (applier: Applier) => void this.released.push(this.appliers.indexOf(applier)),
       adopt: async () => {},
+      pacer: UNPACED,
       send: () => true,
       scheduleIteration: () => {},
       report: () => {},

@@ -11,6 +11,7 @@ import type { Applier } from "../../replica/apply/applier.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import type { TransferView } from "./transfer-view.ts";
+import type { TransferPacer } from "./transfer-pacer.ts";
 import type { TransferQueue } from "./transfer-queue.ts";
 
 /** What snapshot transfers need from the node and the shard. */
@@ -21,6 +22,8 @@ export interface TransfersOwner {
   readonly nodeId: number;
   /** The queue that limits concurrent transfers. All shards of the node share it. */
   readonly queue: TransferQueue;
+  /** Limits the rate of transfers. All shards of the node share it. */
+  readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
   /** The base of this process's transfer IDs, so that they differ from those before a restart. */
   readonly counterBase: number;
   /** Returns the current state as a snapshot stream, which later writes do not affect. */

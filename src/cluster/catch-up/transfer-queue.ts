@@ -13,7 +13,9 @@ const RANKS = { voter: 0, learner: 1, client: 2 } as const;
 /** A transfer that can be queued. */
 export interface QueuedTransfer {
   readonly kind: keyof typeof RANKS;
-  /** Whether the transfer is running, but uses little of this node's capacity. */
+  /** The receiving node. Absent if the receiver is a client. */
+  readonly to?: number;
+  /** Whether the transfer is running and not paced, but uses little of this node's capacity. */
   readonly isSlow: boolean;
   begin(): void;
 }
@@ -40,9 +42,12 @@ export class TransferQueue {
   /** Starts the next transfer if that is allowed. Called on every tick of the node. */
   tick(): void {
     if (this.#waiting.size === 0 || !this.#mayStartNext) return;
-    const next = [...this.#waiting].toSorted(
-      (one, other) => RANKS[one.kind] - RANKS[other.kind],
-    )[0]!;
+    // A receiver that is slow, or that paces its transfers, would not take two any faster.
+    const receivers = new Set([...this.#running].map(({ to }) => to));
+    const [next] = [...this.#waiting]
+      .filter(({ to }) => to === undefined || !receivers.has(to))
+      .toSorted((one, other) => RANKS[one.kind] - RANKS[other.kind]);
+    if (next === undefined) return;
     this.#waiting.delete(next);
     invariant(!this.#running.has(next), "a transfer starts only once");
     this.#running.add(next);

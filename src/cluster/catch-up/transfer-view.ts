@@ -3,7 +3,7 @@
 /** The minimum observation time before a speed is reported. */
 const OBSERVED_MS_MIN = 1_000;
 /** The length of the window over which the speed is measured. */
-const WINDOW_MS = 10_000;
+export const SPEED_WINDOW_MS = 10_000;
 
 /**
  * The phase of a transfer: it is queued, its bytes are being sent, the receiver is loading it, or
@@ -46,7 +46,7 @@ export class TransferSpeed {
     const last = this.#samples.at(-1);
     if (last !== undefined && atMs - last.atMs < OBSERVED_MS_MIN / 2) return;
     this.#samples.push({ atMs, bytes });
-    while (this.#samples.length > 2 && atMs - this.#samples[1]!.atMs >= WINDOW_MS)
+    while (this.#samples.length > 2 && atMs - this.#samples[1]!.atMs >= SPEED_WINDOW_MS)
       this.#samples.shift();
   }
 

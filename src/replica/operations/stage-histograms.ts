@@ -31,6 +31,14 @@ export class StageHistograms {
   /** By family, then by stage. Null until the first operation of the family. */
   readonly families: (readonly LatencyHistogram[] | null)[] = FAMILIES.map(() => null);
   readonly #stageMs = new Float64Array(STAGES.length);
+  #longestMs = 0;
+
+  /** Returns the highest total latency of a batch since the previous call. */
+  takeLongestMs(): number {
+    const longestMs = this.#longestMs;
+    this.#longestMs = 0;
+    return longestMs;
+  }
 
   /** Records a batch that this node proposed and has just applied. */
   applied(batch: Batch, nowMs: number): void {
@@ -43,6 +51,7 @@ export class StageHistograms {
     stageMs[2] = committedMs - proposedMs;
     stageMs[3] = nowMs - committedMs;
     stageMs[4] = nowMs - sinceMs;
+    this.#longestMs = Math.max(this.#longestMs, nowMs - sinceMs);
     for (let family = 0; family < families.length; family++) {
       if (families[family] !== 0) this.#record(family, families[family]!);
     }

@@ -398,6 +398,28 @@ const capacity = hostWide(
   }),
 );
 
+const transferRateMax = shared(
+  tunable({
+    name: "transfer-rate-max",
+    value: "bytes",
+    defaultValue: "0",
+    summary:
+      "Maximum bytes per second at which each node sends, and receives, snapshots for new or " +
+      "lagging replicas; at least 1mb, or 0 for no limit. Transfers also slow down " +
+      "automatically when they delay clients.",
+    get: ({ node }) => String(node.sharding.transferRateMax),
+    read: (text) => {
+      const rate = readMemory(text, 0, UNBOUNDED);
+      // At a much lower rate, the pause between two chunks would count as a stalled transfer.
+      if ("error" in rate || rate.value === 0 || rate.value >= MIB) return rate;
+      return { error: "the rate must be at least 1mb, or 0 for no limit" };
+    },
+    set: ({ node }, value) => {
+      node.sharding.transferRateMax = value;
+    },
+  }),
+);
+
 const logLevel = hostWide(
   live({
     name: "loglevel",
@@ -419,6 +441,7 @@ export const baseParameters: readonly Parameter[] = [
   balance,
   ...replicationFactorNames,
   capacity,
+  transferRateMax,
   connectionOrder,
   logLevel,
   ...singleValueParameters,

@@ -47,6 +47,7 @@ export class FakeSharding implements ShardingView {
   readonly requests: (ShardingRequest & { readonly isTrial: boolean })[] = [];
   replicationFactor = 3;
   capacityBytes = 0;
+  transferRateMax = 0;
 
   legacyReplicationFactor(): number | null {
     return null;

@@ -1,0 +1,138 @@
+// Paces the snapshot transfers of a node by the latency that its clients see. The rate drops while
+// that latency is well above its level without transfers, and rises again otherwise.
+import { limits } from "../../base/limits/limits.ts";
+import { type Clock, type Scheduler, sleep } from "../../platform/clock.ts";
+import { TICK_MS } from "../node-environment.ts";
+import { SPEED_WINDOW_MS } from "./transfer-view.ts";
+
+/** The interval at which the rate is adjusted, based on the highest latency in that interval. */
+const INTERVAL_MS = 500;
+/** The factors by which one interval lowers or raises the rate. */
+const DECREASE = 0.7;
+const INCREASE = 1.15;
+/** The weight of one interval in the moving average of the latency without transfers. */
+const BASELINE_WEIGHT = 0.1;
+/** Fewer commands than this do not count as client load, because monitoring sends some too. */
+const COMMANDS_PER_SECOND_MIN = 10;
+/** How much unused time a transfer may make up for, so that late timers do not lower its rate. */
+const BURST_MS = 50;
+
+/** What the pacer needs from the node. */
+export interface TransferPacerOwner {
+  readonly environment: { readonly clock: Clock; readonly scheduler: Scheduler };
+  readonly shards: ReadonlyMap<number, PacedShard>;
+  readonly heartbeats: { usage(): { readonly commandsPerSecond: number } | undefined };
+}
+
+/** What the pacer needs from a shard. */
+export interface PacedShard {
+  readonly transfers: { readonly isIdle: boolean };
+  readonly replica: {
+    readonly applier: { readonly appliedIndex: number };
+    readonly operations: { readonly times: { takeLongestMs(): number } };
+  };
+}
+
+/** The transfers in one direction, which share the rate. */
+interface Flow {
+  /** The bytes in the current interval. */
+  bytes: number;
+  /** The time at which the rate allows the next chunk. */
+  nextMs: number;
+  /** When a transfer last had to wait. */
+  delayedMs: number;
+}
+
+export class TransferPacer {
+  /** The setting `transfer-rate-max`, in bytes per second for each direction. 0 means no limit. */
+  rateMax = 0;
+  readonly #node: TransferPacerOwner;
+  readonly #outgoing = newFlow();
+  readonly #incoming = newFlow();
+  /** The bytes per second that the latency allows. */
+  #rate = Infinity;
+  /** The usual highest latency of an interval without transfers. */
+  #baselineMs = 0;
+  #intervalStartMs: number | null = null;
+  #tickedMs = Infinity;
+  #loopDelayMs = 0;
+  /** The sum of the shards' applied indexes at the start of the interval. */
+  #applied = 0;
+
+  constructor(node: TransferPacerOwner) {
+    this.#node = node;
+  }
+
+  /** Whether pacing has lowered the measured speed of the outgoing transfers. */
+  get isLimitingSenders(): boolean {
+    return this.#node.environment.clock.monotonicMs() - this.#outgoing.delayedMs < SPEED_WINDOW_MS;
+  }
+
+  /** Counts a sent chunk. Returns null if the next may follow now, or else resolves when it may. */
+  onSent(bytes: number): Promise<void> | null {
+    return this.#charge(this.#outgoing, bytes);
+  }
+
+  /** Like {@link onSent}, for a received chunk, whose acknowledgment is delayed. */
+  onReceived(bytes: number): Promise<void> | null {
+    return this.#charge(this.#incoming, bytes);
+  }
+
+  #charge(flow: Flow, bytes: number): Promise<void> | null {
+    const { clock, scheduler } = this.#node.environment;
+    const nowMs = clock.monotonicMs();
+    const rate = Math.min(this.#rate, this.rateMax || Infinity);
+    flow.bytes += bytes;
+    flow.nextMs = Math.max(flow.nextMs, nowMs - BURST_MS) + (bytes * 1000) / rate;
+    if (flow.nextMs <= nowMs) return null;
+    flow.delayedMs = nowMs;
+    return sleep(scheduler, flow.nextMs - nowMs);
+  }
+
+  /** Called on every tick of the node. A late tick measures the delay of the event loop. */
+  tick(): void {
+    const nowMs = this.#node.environment.clock.monotonicMs();
+    this.#loopDelayMs = Math.max(this.#loopDelayMs, nowMs - this.#tickedMs - TICK_MS);
+    this.#tickedMs = nowMs;
+    this.#intervalStartMs ??= nowMs;
+    if (nowMs - this.#intervalStartMs < INTERVAL_MS) return;
+    this.#adjust(nowMs - this.#intervalStartMs);
+    this.#intervalStartMs = nowMs;
+    this.#loopDelayMs = this.#outgoing.bytes = this.#incoming.bytes = 0;
+  }
+
+  #adjust(elapsedMs: number): void {
+    const bytes = Math.max(this.#outgoing.bytes, this.#incoming.bytes);
+    // Reads, forwarded commands and a follower's acknowledgments all wait for the event loop.
+    let latencyMs = this.#loopDelayMs;
+    let isTransferring = bytes > 0;
+    let applied = 0;
+    for (const { replica, transfers } of this.#node.shards.values()) {
+      latencyMs = Math.max(latencyMs, replica.operations.times.takeLongestMs());
+      isTransferring ||= !transfers.isIdle;
+      applied += replica.applier.appliedIndex;
+    }
+    const hasWrites = applied !== this.#applied;
+    this.#applied = applied;
+    const allowedMs = this.#baselineMs + Math.max(this.#baselineMs, limits.transferAddedLatencyMs);
+    if (!isTransferring) {
+      // The cap keeps a single pause, such as an election, from raising the baseline much.
+      this.#baselineMs += (Math.min(latencyMs, allowedMs) - this.#baselineMs) * BASELINE_WEIGHT;
+      this.#rate *= INCREASE;
+    } else if (!hasWrites && !this.#hasCommands) this.#rate = Infinity;
+    else if (latencyMs <= allowedMs) this.#rate *= INCREASE;
+    else if (bytes > 0) {
+      // The allowed rate may be far above the one that caused the latency.
+      const usedRate = Math.min(this.#rate, (bytes * 1000) / elapsedMs);
+      this.#rate = Math.max(limits.transferPacedBytesMin, usedRate * DECREASE);
+    }
+  }
+
+  get #hasCommands(): boolean {
+    return (this.#node.heartbeats.usage()?.commandsPerSecond ?? 0) >= COMMANDS_PER_SECOND_MIN;
+  }
+}
+
+function newFlow(): Flow {
+  return { bytes: 0, nextMs: Number.NEGATIVE_INFINITY, delayedMs: Number.NEGATIVE_INFINITY };
+}
