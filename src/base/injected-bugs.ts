@@ -133,6 +133,18 @@ export const injectedBugs = {
   migrationUnderStalePlan: false,
   /** A removed shard accepts slots. */
   removedShardAcceptsSlots: false,
+  /** The target of a split treats a slot that it has not adopted yet as empty. */
+  splitSlotUsedBeforeAdoption: false,
+  /** The target of a split does not get the idempotency tokens of its slots. */
+  splitOmitsTokens: false,
+  /** The target of a split does not get the stored replies that deduplicate retried writes. */
+  splitOmitsStoredReplies: false,
+  /** The source of a split saves or replaces its state before the targets have saved theirs. */
+  splitSourceNotProtected: false,
+  /** A split takes slots under an older placement plan than the one that brought them. */
+  splitUnderStalePlan: false,
+  /** The leader of a split's source keeps serving reads after it has proposed the split. */
+  splitSourceKeepsServing: false,
   /** Data may use the reserved disk space. */
   dataUsesDiskReserve: false,
   /** Writes are never throttled, however much garbage they leave on disk. */

@@ -88,6 +88,7 @@ export const LOG_MESSAGES = [
   "retained changes dropped",
 
   // Shards
+  "shard split off",
   "shard replica removed",
   "shard abandoned",
   "recovering a shard from its surviving replica",

@@ -52,6 +52,9 @@ export const LEVEL_QUEUES_AND_JSON = 10;
 /** From this level on, a lost shard can be abandoned, and JSON behaves like RedisJSON 8. */
 export const LEVEL_RECOVERY_AND_JSON_8 = 11;
 
+/** From this level on, a shard can be split in place. */
+export const LEVEL_SHARD_SPLITS = 12;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
@@ -73,7 +76,8 @@ export type ClusterFeature =
   | "hybridTimestamps"
   | "successors"
   | "readPipelines"
-  | "replicationFactor";
+  | "replicationFactor"
+  | "shardSplits";
 
 /**
  * The lowest level at which each feature may be used. Features that only the server layer uses are
@@ -96,6 +100,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   readPipelines: LEVEL_HYBRID_TIMESTAMPS,
   /** The replication factor applies, and nodes are weighted by their capacity. */
   replicationFactor: LEVEL_REPLICATION_FACTOR,
+  /** A shard can be split in place. */
+  shardSplits: LEVEL_SHARD_SPLITS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

@@ -2,6 +2,7 @@
 // here, so that `KvorumNode` can then be constructed synchronously.
 import { type ClockReading, readClock } from "../platform/clock.ts";
 import type { DiskLock } from "../platform/disk.ts";
+import { SPLIT_TERM } from "../replica/apply/split-state.ts";
 import { HybridClock } from "../replica/hybrid-clock.ts";
 import { KeySignals } from "../storage/key-signals.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
@@ -22,7 +23,7 @@ import {
 } from "./data-dir/load-shard.ts";
 import { openLog } from "./data-dir/log-opening.ts";
 import { WalRecovery } from "./data-dir/wal-recovery.ts";
-import { originOf, loadShards } from "./data-dir/shard-list.ts";
+import { originOf, loadShards, type ShardOrigin } from "./data-dir/shard-list.ts";
 import { lockDirectory } from "./data-dir/lock-directory.ts";
 import { readLastRun, LogTrust } from "./data-dir/log-trust.ts";
 import { FeatureLevel } from "./feature-level.ts";
@@ -153,13 +154,25 @@ async function recoverLog(
 async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promise<LoadedShard[]> {
   const { environment, identity, options } = owner;
   const first = { id: SYSTEM_SHARD, voters: identity.firstVoters };
-  const loaded = [await loadShard(owner, first, recovery.shards.get(SYSTEM_SHARD))];
-  const others = [...recovery.shards.keys()].filter((id) => id !== SYSTEM_SHARD);
-  if (others.length === 0) return loaded;
-  const descriptors = await loadShards(environment.disk, options.directory);
-  for (const id of others) {
-    const shard = originOf(id, descriptors, options.directory);
-    loaded.push(await loadShard(owner, shard, recovery.shards.get(id)));
+  const ids = [...recovery.shards.keys()].filter((id) => id !== SYSTEM_SHARD);
+  const listed = ids.length === 0 ? [] : await loadShards(environment.disk, options.directory);
+  const others = ids.map((id) => originOf(id, listed, options.directory));
+  for (const origin of others) commitSplitOf(origin, recovery);
+  const loaded: LoadedShard[] = [];
+  for (const origin of [first, ...others]) {
+    loaded.push(await loadShard(owner, origin, recovery.shards.get(origin.id)));
   }
   return loaded;
+}
+
+/**
+ * If a replica's log starts at a split, marks that split as committed in the source's log, which may
+ * not have recorded this. The source then replays the split even if it has no leader.
+ */
+function commitSplitOf({ id, splitFrom }: ShardOrigin, { shards }: WalRecovery): void {
+  const { snapshotIndex: index, snapshotTerm } = shards.get(id)!;
+  const source = splitFrom === undefined ? undefined : shards.get(splitFrom);
+  if (snapshotTerm !== SPLIT_TERM || !source?.entries.some((entry) => entry.index === index))
+    return;
+  source.hardState = { ...source.hardState, commit: Math.max(source.hardState.commit, index) };
 }

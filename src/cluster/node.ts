@@ -40,6 +40,7 @@ import { ShardStatusSender } from "./routing/shard-status.ts";
 import { Router } from "./routing/router.ts";
 import type { Shard } from "./shard.ts";
 import { Sharding } from "./rebalance/migration/sharding.ts";
+import { LocalSplits } from "./rebalance/split/local-splits.ts";
 import { SessionEnds } from "./routing/session-ends.ts";
 import { ShardSet } from "./shard-set.ts";
 import { TransferQueue } from "./catch-up/transfer-queue.ts";
@@ -74,6 +75,8 @@ export class KvorumNode {
   readonly router: Router;
   readonly transactions: Transactions;
   readonly sharding: Sharding;
+  /** The shard splits that are in progress on this node. */
+  readonly splits: LocalSplits = new LocalSplits(this);
   readonly balancer: Balancer;
   readonly wal: Wal;
   /**
@@ -215,6 +218,7 @@ export class KvorumNode {
     this.statusSender.tick();
     this.keyRelay.tick();
     this.shardSet.tick();
+    this.splits.tick();
     this.retainedChanges.tick();
     this.corruption.scrub?.tick();
     this.transactions.tick();
@@ -402,6 +406,7 @@ export class KvorumNode {
   async close(): Promise<void> {
     this.replicas.stop();
     this.changeFeed.close();
+    this.splits.close();
     await this.shardSet.close();
     await this.retainedChanges.close();
     try {
@@ -418,6 +423,7 @@ export class KvorumNode {
     if (this.shards.get(replica.options.shard)?.replica !== replica) return;
     const shard = this.#shardOf(replica);
     shard.afterApply();
+    this.splits.onApplied(shard);
     if (this.router.onApplied(shard)) this.statusSender.update(shard);
     if (replica === this.system.replica) this.shardSet.refreshPlan();
     this.applyWaiters.onApplied();

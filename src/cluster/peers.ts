@@ -171,16 +171,18 @@ export class Peers {
 
   onRaft(shard: number, message: RaftMessage): void {
     // A message for a shard without a local replica can be dropped, because Raft resends it.
-    const replica = this.#node.shards.get(shard)?.replica;
-    if (replica === undefined) return;
+    const local = this.#node.shards.get(shard);
+    if (local === undefined) return;
     // The entries are views into the read buffer. They must be copied because the Raft log retains
     // them.
     const entries = message.entries.map((entry) => ({
       ...entry,
       data: bufferPool.copyOf(entry.data),
     }));
-    replica.onMessage(entries.length === 0 ? message : { ...message, entries });
-    this.#node.scheduleIteration(replica);
+    const retained = entries.length === 0 ? message : { ...message, entries };
+    if (this.#node.splits.waiting.tryHold(local, retained)) return;
+    local.replica.onMessage(retained);
+    this.#node.scheduleIteration(local.replica);
   }
 
   onMessage(from: number, message: MemberMessage): void {

@@ -18,10 +18,17 @@ import { TransferPacer } from "./catch-up/transfer-pacer.ts";
 import { DiskSpace } from "./resources/disk-space.ts";
 import type { ReserveFile } from "./resources/reserve-file.ts";
 import { Shard } from "./shard.ts";
-import { markDropped, type ShardOrigin, loadShards, saveShards } from "./data-dir/shard-list.ts";
+import {
+  markDropped,
+  type ShardOrigin,
+  loadShards,
+  saveShards,
+  withoutDrop,
+} from "./data-dir/shard-list.ts";
 import {
   decodePlan,
   isPlannedAt,
+  pendingSplitsOf,
   PLAN_NAME,
   type PlannedShard,
   type ShardPlan,
@@ -69,6 +76,10 @@ export class ShardSet {
   /** The shards of `plan` that should have a replica on this node. */
   #plannedHere: readonly PlannedShard[] = SINGLE_SHARD_PLAN.shards;
   #planText: string | undefined;
+  /** The targets of splits that this node is waiting to apply, by ID. */
+  readonly #splitTargets = new Map<number, ShardOrigin>();
+  /** The targets of splits that need no replica, because this node has already deleted one. */
+  readonly #droppedTargets = new Set<number>();
   readonly #node: KvorumNode;
   /**
    * The replicas that were re-created after being dropped, and have not caught up since. Their logs
@@ -157,22 +168,25 @@ export class ShardSet {
    * runs at a time.
    */
   reconcile(): void {
-    if (!this.isSharded || this.#pendingChange !== null || this.#isClosed) return;
-    const { remoteShards, identity, environment } = this.#node;
-    const created = this.#isPlanCurrent
-      ? this.#plannedHere.filter(({ id }) => !this.byId.has(id))
-      : [];
+    if (!this.isSharded && this.#splitTargets.size === 0) return;
+    if (this.#pendingChange !== null || this.#isClosed) return;
+    const { remoteShards, identity, environment, splits } = this.#node;
+    const created = this.#missingReplicas();
     // After a restart, the log replays old plans first. A shard with an ID above `lastId` belongs
     // to a later plan, so it must not be treated as removed.
     const removed = [...this.byId.keys()].filter(
-      (id) => id <= this.plan.lastId && !this.planned.has(id),
+      (id) =>
+        id <= this.plan.lastId &&
+        !this.planned.has(id) &&
+        splits.mayDiscardState(this.byId.get(id)!),
     );
     const movedAway = [...this.byId.values()].filter((local) => {
       const shard = this.planned.get(local.id);
       return (
         shard !== undefined &&
         !isPlannedAt(shard, identity.nodeId) &&
-        remoteShards.isRemovedFrom(local)
+        remoteShards.isRemovedFrom(local) &&
+        splits.mayDiscardState(local)
       );
     });
     const caughtUp = [...this.#possiblyIncomplete].filter((id) => {
@@ -194,6 +208,32 @@ export class ShardSet {
       movedAway,
       caughtUp,
     }).catch(environment.onFatal);
+  }
+
+  /** Returns the replicas to create, including those that a split of a local replica will fill. */
+  #missingReplicas(): ShardOrigin[] {
+    const { nodeId } = this.#node.identity;
+    const splitHere = pendingSplitsOf(this.plan).filter(
+      ({ id, splitFrom }) =>
+        !this.#droppedTargets.has(id) &&
+        this.byId.get(splitFrom!)?.replica.raft.conf.voters.includes(nodeId) === true,
+    );
+    const planned = this.#isPlanCurrent ? [...splitHere, ...this.#plannedHere] : [];
+    const missing = [...this.#splitTargets.values(), ...planned].filter(
+      ({ id }) => !this.byId.has(id),
+    );
+    return [...new Map(missing.map((origin) => [origin.id, origin])).values()];
+  }
+
+  /**
+   * Returns whether the empty replicas for the targets of a split exist, so that the split can be
+   * applied. If not, it creates them, whatever the plan says.
+   */
+  prepareSplitTargets(origins: readonly ShardOrigin[]): boolean {
+    const missing = origins.filter(({ id }) => !this.byId.has(id) && !this.#droppedTargets.has(id));
+    for (const origin of missing) this.#splitTargets.set(origin.id, origin);
+    this.reconcile();
+    return missing.length === 0;
   }
 
   /** The replica from which an abandoned shard's slots are recovered; null if there is none. */
@@ -318,27 +358,38 @@ export class ShardSet {
     this.#isClosed = true;
     await this.#pendingChange;
     await this.diskSpace.close();
-    for (const shard of [...this.byId.values(), ...this.#retired.values()]) await shard.close();
+    const shards = [...this.byId.values(), ...this.#retired.values()];
+    // The target of a split may be reading the files of its source, which has a lower ID.
+    for (const shard of shards.toSorted((left, right) => right.id - left.id)) await shard.close();
   }
 
   async #applyChanges(changes: ReplicaChanges): Promise<void> {
-    const { created, removed, movedAway, caughtUp } = changes;
+    const { removed, movedAway, caughtUp } = changes;
     const { environment, options } = this.#node;
     const stored = await loadShards(environment.disk, options.directory);
     const records = new Map(stored.map((shard) => [shard.id, shard]));
-    for (const { id, voters } of created) {
-      records.set(id, { ...records.get(id), id, voters });
+    const created = changes.created.filter(({ id }) => {
+      const isPlanned = this.#isPlanCurrent && this.#plannedHere.some((shard) => shard.id === id);
+      if (isPlanned || records.get(id)?.splitFrom === undefined) return true;
+      // A split that is replayed after a restart must not bring back a replica that was deleted.
+      if (records.get(id)!.wasDropped !== true) return true;
+      this.#droppedTargets.add(id);
+      this.#splitTargets.delete(id);
+      return false;
+    });
+    for (const { id, voters, splitFrom } of created) {
+      records.set(id, { ...records.get(id), id, voters, splitFrom });
     }
     // Record the drop on disk before any data is deleted. If the node crashes in between, the worst
     // outcome is that a complete log is treated as possibly incomplete.
     for (const { id, replica } of movedAway)
       records.set(id, markDropped(records.get(id)!, replica.raft.lastIndex));
-    for (const id of caughtUp) records.set(id, { id, voters: records.get(id)!.voters });
+    for (const id of caughtUp) records.set(id, withoutDrop(records.get(id)!));
     // The record of a removed shard is kept permanently. After a restart, an old plan in the log
     // may briefly re-create the shard, and recovery needs a record for every shard that it finds in
     // the WAL.
     for (const id of removed)
-      records.set(id, { id, voters: records.get(id)!.voters, wasDropped: true });
+      records.set(id, { ...withoutDrop(records.get(id)!), wasDropped: true });
     const saving = saveShards(environment.disk, options.directory, [...records.values()]);
     if (await this.#completesWithSpace(saving)) {
       await this.#dropReplicas(changes);
@@ -346,6 +397,7 @@ export class ShardSet {
       if (await this.#completesWithSpace(adding)) this.#noSpaceMs = null;
     }
     this.#pendingChange = null;
+    this.#node.splits.resumePaused();
     // The plan may have changed in the meantime.
     this.refreshPlan();
   }
@@ -370,9 +422,11 @@ export class ShardSet {
   }
 
   async #dropReplicas({ removed, recovered, movedAway, caughtUp }: ReplicaChanges): Promise<void> {
-    const { remoteShards } = this.#node;
+    const { remoteShards, splits } = this.#node;
     for (const id of removed) {
       const shard = this.byId.get(id)!;
+      // A split may have been applied while the shard list was being saved.
+      if (!splits.mayDiscardState(shard)) continue;
       await this.#stop(shard);
       if (this.#isRecoverySourceOf(id)) this.#retired.set(id, shard);
       else await this.#erase(shard);
@@ -386,7 +440,7 @@ export class ShardSet {
     }
     for (const id of [...caughtUp, ...removed]) this.#possiblyIncomplete.delete(id);
     for (const shard of movedAway) {
-      if (remoteShards.isRemovedFrom(shard)) {
+      if (remoteShards.isRemovedFrom(shard) && splits.mayDiscardState(shard)) {
         this.#possiblyIncomplete.delete(shard.id);
         await this.#stop(shard);
         await this.#erase(shard);
@@ -423,6 +477,7 @@ export class ShardSet {
     failpoints.reached?.("shard.dropped");
     await snapshotStoreOf(environment, options, id).remove();
     await shard.clearValues();
+    this.#node.splits.onRemoved(id);
     environment.report("info", "shard replica removed", { shard: id });
   }
 
@@ -434,6 +489,8 @@ export class ShardSet {
       this.#node.router.observeAll();
       const { raft } = shard.replica;
       const { voters } = raft.conf;
+      const isInPlan = this.#isPlanCurrent && this.planned.has(each.id);
+      if (this.#splitTargets.delete(each.id) && !isInPlan) this.#node.sharding.fence(shard.replica);
       // One voter campaigns immediately, so that the shard does not wait for an election timeout.
       // Each shard picks a different voter, which spreads the leaders across the nodes.
       const campaignerId = voters[this.#campaignerIndexOf(each.id, voters) % voters.length];

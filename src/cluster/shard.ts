@@ -21,6 +21,7 @@ import { MemberLags } from "./membership/member-lags.ts";
 import { MemoryLimit } from "./resources/memory-limit.ts";
 import { TICK_MS } from "./node-environment.ts";
 import { bytesOf, cacheBytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts";
+import type { ShardOrigin } from "./data-dir/shard-list.ts";
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { SnapshotTransfers } from "./catch-up/snapshot-transfers.ts";
 import { ShardMaintenance } from "./maintenance/shard-maintenance.ts";
@@ -31,6 +32,7 @@ import type { KvorumNode } from "./node.ts";
 
 export class Shard implements ShardEndpoint {
   readonly id: number;
+  readonly origin: ShardOrigin;
   readonly replica: Replica;
   /**
    * Sends operations to the shard's leader on another node. `receiver` handles the other direction.
@@ -69,6 +71,7 @@ export class Shard implements ShardEndpoint {
     this.values = values;
     this.#node = node;
     this.id = id;
+    this.origin = origin;
     const { environment, replicas, options } = node;
     const { clock, scheduler } = environment;
     this.forwarder = node.remoteShards.forwarderOf(id);
@@ -82,7 +85,8 @@ export class Shard implements ShardEndpoint {
       (bytes, target, request) => this.longReads.trySubmitEncoded(bytes, target, request),
     );
     this.replica = this.#newReplica(loaded);
-    this.replica.mayApply = (entry) => node.corruption.mayApply(this, entry);
+    this.replica.mayApply = (entry) =>
+      node.splits.mayApply(this, entry) && node.corruption.mayApply(this, entry);
     this.expirer = new Expirer(
       this.replica,
       scheduler,
@@ -109,6 +113,7 @@ export class Shard implements ShardEndpoint {
       values,
       valuesBytesMin,
     );
+    this.snapshots.beforeSave = () => node.splits.beforeSave(this);
     this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
     this.valueMaintenance = values === null ? null : new ValueLogMaintenance(values, this, node);
@@ -169,6 +174,7 @@ export class Shard implements ShardEndpoint {
     this.#releaser.run();
     this.maintenance.tick();
     this.valueMaintenance?.tick();
+    this.transfers.requestLostState();
     this.lags.tick();
   }
 
@@ -191,6 +197,8 @@ export class Shard implements ShardEndpoint {
 
   /** Replaces the replica's state with that of a received snapshot, which Raft has accepted. */
   install(metadata: SnapshotMetadata): Applier {
+    // A split has put its state into the replica's own state machine.
+    if (this.#node.splits.takeFirstState(this, metadata.index)) return this.replica.applier;
     const applier = this.transfers.receiver.install(metadata);
     invariant(applier !== null, "Raft installs only a snapshot that has been loaded");
     const before = this.replica.applier;
@@ -232,10 +240,10 @@ export class Shard implements ShardEndpoint {
 
   // ---- construction
 
-  #newReplica({ applier, raft, initial, loadedAt }: LoadedShard): Replica {
+  #newReplica({ applier, raft, initial, loadedAt, isFirstReplica }: LoadedShard): Replica {
     const { identity, options, replicas } = this.#node;
     const { electionTicks, sync } = options;
-    this.#announceLongWorkOf(applier);
+    this.#connect(applier);
     const replicaOptions = {
       shard: this.id,
       nodeId: identity.nodeId,
@@ -245,13 +253,15 @@ export class Shard implements ShardEndpoint {
       relaxedSync: sync === "no",
       cachedLogBytes: options.cachedLogBytes,
       loadedAt,
+      isFirstReplica,
     };
     return new Replica(replicaOptions, raft, applier, replicas, this.forwarder, initial.hardState);
   }
 
-  #announceLongWorkOf(applier: Applier): Applier {
-    const { heartbeats } = this.#node;
+  #connect(applier: Applier): Applier {
+    const { heartbeats, splits } = this.#node;
     applier.setLongWorkHandler(() => heartbeats.announceLongWork());
+    applier.splitTargets = splits.targetsFor(this);
     return applier;
   }
 
@@ -278,9 +288,11 @@ export class Shard implements ShardEndpoint {
       counterBase: node.counterBase,
       stream: () => this.snapshots.stream(),
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,
+      mayInstall: () => node.splits.mayDiscardState(this),
+      expectsSplit: () => node.splits.waiting.expectsSplit(this),
       stateBytes: () => this.memory.dataBytes,
       versionOf: (id) => node.versionOf(id),
-      newApplier: () => this.#announceLongWorkOf(newApplier(node, this.id, this.values)),
+      newApplier: () => this.#connect(newApplier(node, this.id, this.values)),
       release: (applier) => this.#release(applier),
       cacheBytes: cacheBytesOf(node),
       send: (to, message) => node.send(to, message),

@@ -95,6 +95,18 @@ export interface NonKeyspaceState {
    */
   readonly hlcMs: number;
   readonly sessions: StoredReplies;
+  /** Gives slots to new shards. The caller has checked that the split is possible. */
+  split(split: ShardSplit): void;
+}
+
+/** A split of one shard, the source, as its Raft log entry describes it. */
+export interface ShardSplit {
+  /** The new ownership version of the slots. See `slotVersionOf`. */
+  readonly version: number;
+  /** The voters of the source, which become the initial voters of each target. */
+  readonly voters: readonly number[];
+  /** The new shards, each with its slots in ascending order. */
+  readonly targets: readonly { readonly shard: number; readonly slots: readonly number[] }[];
 }
 
 /** The stored replies of operations that may be retried, by session ID and sequence number. */

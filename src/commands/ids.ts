@@ -379,4 +379,6 @@ export const CommandId = {
   readyIn: 240,
   /** Ends all slot migrations with lost shards. See `end-shard.ts`. */
   abandonShards: 241,
+  /** Splits slots off a shard. See `split-shard.ts`. */
+  splitShard: 242,
 } as const;

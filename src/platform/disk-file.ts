@@ -44,6 +44,47 @@ export function syncFile(file: DiskFile): Promise<void> {
   });
 }
 
+/** The size of the pieces in which a file is copied. */
+const COPY_BYTES = 1024 * 1024;
+
+/**
+ * Makes the contents of an open file available at `path`, by a hard link or, if that fails, by a
+ * copy. It replaces a file at that path. The caller must sync the result and its directory.
+ *
+ * @returns The file at `path`, opened for writing.
+ */
+export async function linkOrCopy(disk: Disk, source: DiskFile, path: string): Promise<DiskFile> {
+  // The old file may itself be a link, so it must not be overwritten.
+  await disk.remove(path).catch((error: unknown) => {
+    if (codeOf(error) !== "ENOENT") throw error;
+  });
+  try {
+    await disk.link(source.path, path);
+  } catch (error) {
+    // File systems report in many ways that they have no links. Any other cause stops the copy too.
+    if (codeOf(error) === null) throw error;
+    return copyFile(disk, source, path);
+  }
+  return disk.open(path, { mode: "write" });
+}
+
+async function copyFile(disk: Disk, source: DiskFile, path: string): Promise<DiskFile> {
+  const copy = await disk.open(path, { mode: "exclusive" });
+  try {
+    const size = await source.size();
+    const buffer = Buffer.allocUnsafeSlow(Math.min(size, COPY_BYTES));
+    for (let position = 0; position < size; position += buffer.length) {
+      const length = await source.read(buffer, 0, buffer.length, position);
+      await writeAll(copy, buffer.subarray(0, length), position);
+    }
+    return copy;
+  } catch (error) {
+    await copy.close();
+    await disk.remove(path);
+    throw error;
+  }
+}
+
 function writeSome(
   file: DiskFile,
   bytes: Uint8Array,

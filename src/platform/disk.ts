@@ -74,6 +74,11 @@ export interface Disk {
    */
   list(path: string): Promise<string[]>;
   rename(from: string, to: string): Promise<void>;
+  /**
+   * Gives a file a second name (a hard link), which is durable once its directory is synced. Fails
+   * if that name exists, or if the file system cannot link the file.
+   */
+  link(existing: string, path: string): Promise<void>;
   remove(path: string): Promise<void>;
   /** Removes a directory. Fails with `ENOTEMPTY` if it is not empty. */
   removeDirectory(path: string): Promise<void>;

@@ -164,6 +164,23 @@ export function onSnapshot(raft: RaftState, message: Message): void {
   acknowledge(raft, message.from, raft.commit, message.round);
 }
 
+/** Returns whether {@link initialize} is possible for a first state at this index. */
+export function canInitialize(raft: RaftState, index: Index): boolean {
+  if (raft.installing !== 0) return false;
+  return raft.log.lastIndex === 0 || (raft.isStateLost && raft.applied === index);
+}
+
+/**
+ * Installs the state with which a group starts if that state is not empty. The member either has no
+ * log yet, or has a log that starts after that state and has lost its state machine.
+ */
+export function initialize(raft: RaftState, first: SnapshotMetadata): void {
+  invariant(canInitialize(raft, first.index), "a member is initialized before it applies entries");
+  raft.term = Math.max(raft.term, first.term);
+  if (raft.log.lastIndex === 0) restore(raft, first);
+  else replaceState(raft, first);
+}
+
 function restore(raft: RaftState, snapshot: SnapshotMetadata): void {
   invariant(!raft.isLeader, "a leader never replaces its log with a snapshot");
   invariant(

@@ -3,6 +3,7 @@
 import { failpoints } from "../base/failpoints.ts";
 import { invariant } from "../base/invariant.ts";
 import { maybeCampaign, resumeDeferredCampaign, campaignWhenPossible } from "./election.ts";
+import { canInitialize, initialize } from "./follower.ts";
 import {
   onSendQueueFull,
   onSnapshotReport,
@@ -44,6 +45,7 @@ import {
   type Ready,
   type ProposalRejection,
   Role,
+  type SnapshotMetadata,
   type Term,
 } from "./types.ts";
 
@@ -419,6 +421,19 @@ export class Raft {
    */
   loseState(): void {
     loseState(this.#state);
+  }
+
+  /** Returns whether `initialize` may be called for a first state at this index. */
+  canInitialize(index: Index): boolean {
+    return canInitialize(this.#state, index);
+  }
+
+  /**
+   * Installs the first state of a group that does not start empty, like a snapshot from a leader. The
+   * member keeps its term and its vote.
+   */
+  initialize(first: SnapshotMetadata): void {
+    initialize(this.#state, first);
   }
 
   /** Pauses applying, and takes back the committed entries that were returned but not applied. */

@@ -12,6 +12,8 @@ import type { ReplyTarget } from "./reply-target.ts";
 
 /** Settings of a replica. */
 export interface ReplicaOptions {
+  /** This node has never had a replica of the shard, so it cannot have acknowledged a lease. */
+  readonly isFirstReplica?: boolean;
   readonly shard: number;
   readonly nodeId: number;
   /**

@@ -33,6 +33,7 @@ import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
+import { SplitGate } from "./operations/split-gate.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import { waitTimeoutMs, type WaitReason } from "./outcome.ts";
 
@@ -65,6 +66,7 @@ export class Replica {
   readonly #forwarder: Forwarder;
   readonly operations: OperationQueue;
   readonly slotGate: SlotGate;
+  readonly splitGate: SplitGate;
   readonly #reads: QueuedReads;
   readonly persister: Persister;
   readonly proposer: Proposer;
@@ -72,10 +74,10 @@ export class Replica {
   /** This node is the leader and has applied the no-op of its term, so it may serve. */
   #serving = false;
   /**
-   * The no-op is applied, but serving waits for an entry that advances the shard clock (the
-   * replicated time by which keys expire).
+   * The no-op is applied, but serving waits for the next entry of this leader: a split, or one that
+   * advances the shard clock (the replicated time by which keys expire).
    */
-  #awaitsTime = false;
+  #awaitsEntry = false;
   #ready: Ready | null = null;
   /** The open batch could not be proposed. It is not retried eagerly until an entry is applied. */
   #isBlocked = false;
@@ -108,11 +110,12 @@ export class Replica {
     this.clock = new ShardClock(host.clock, () => this.applier, options.loadedAt);
     this.proposer = new Proposer(raft, this.clock, host);
     this.slotGate = new SlotGate(this);
+    this.splitGate = new SplitGate(this, host.clock);
     this.#reads = new QueuedReads(this, host.incarnation * 2 ** 20);
     this.#leaseGuard = new LeaseGuard(
       host.clock,
       options.electionTimeoutMs,
-      host.restarted,
+      host.restarted && options.isFirstReplica !== true,
       options.loadedAt.monotonicMs,
     );
   }
@@ -228,6 +231,7 @@ export class Replica {
 
   /** First half of an iteration: closes the open batch and appends to the open WAL frame. */
   collect(): void {
+    if (this.splitGate.isActive) this.#advanceSplit();
     if (this.#mayCloseBatch()) {
       const hasLeader = this.#serving || this.#canForward();
       if (this.operations.dropAbandoned(hasLeader)) this.#host.onApplied(this);
@@ -251,7 +255,7 @@ export class Replica {
 
   /** Whether another iteration could make progress without waiting for the disk. */
   get hasWork(): boolean {
-    if (this.raft.hasReady() || this.operations.hasReads) return true;
+    if (this.raft.hasReady() || this.operations.hasReads || this.splitGate.isDrained) return true;
     if (!this.#mayCloseBatch() || this.operations.open.count === 0 || this.#isBlocked) return false;
     if (this.proposer.shouldDelay(this.operations)) return false;
     return this.#serving || this.#canForward();
@@ -294,7 +298,7 @@ export class Replica {
       this.#takeReady();
     }
     this.lease.acknowledged(this.raft.quorumRound());
-    const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsTime);
+    const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsEntry);
     if (needsClockEntry && this.proposer.proposeClockEntry()) this.#host.scheduleIteration(this);
   }
 
@@ -312,7 +316,7 @@ export class Replica {
     if (this.#failTimedOut(nowMs)) this.#host.onApplied(this);
     this.raft.tick();
     this.proposer.scripts.spare.stopIfIdle(nowMs);
-    if (this.#awaitsTime || this.clock.needsClockEntry) this.#host.scheduleIteration(this);
+    if (this.#awaitsEntry || this.clock.needsClockEntry) this.#host.scheduleIteration(this);
   }
 
   /** Fails operations that have timed out. Returns true if replies were written. */
@@ -382,11 +386,19 @@ export class Replica {
     }
   }
 
+  /** Once a split is proposed, another node may serve its slots, so this one serves nothing. */
+  #advanceSplit(): void {
+    this.#isBlocked = false;
+    if (!this.splitGate.advance() || injectedBugs.splitSourceKeepsServing) return;
+    this.#serving = false;
+    this.#awaitsEntry = true;
+  }
+
   #propose(): void {
     // A running long script has already been admitted, and no slot is locked or unlocked while it
     // runs.
     const isRunning = this.operations.open === this.proposer.longScript?.batch;
-    if (!isRunning && !this.slotGate.admitOpen()) {
+    if (!isRunning && (this.splitGate.isDraining || !this.slotGate.admitOpen())) {
       // If the batch waits for earlier reads, it is not blocked, because they run in this
       // iteration.
       this.#isBlocked = this.operations.open.count > 0 && !this.operations.hasReads;
@@ -500,7 +512,7 @@ export class Replica {
     if (!isOurs) {
       if (this.operations.retryIfOverwritten(entry)) this.#host.scheduleIteration(this);
       this.applier.apply(entry.index, entry.term, entry.data, null);
-      if (this.#awaitsTime && entry.term === this.raft.term) this.#startServing();
+      if (this.#awaitsEntry && entry.term === this.raft.term) this.#startServing();
       return;
     }
     operations.takeProposed();
@@ -524,15 +536,15 @@ export class Replica {
    */
   #onOwnNoop(): void {
     this.clock.becomeLeader();
-    this.#awaitsTime = this.clock.lags();
-    if (!this.#awaitsTime) this.#startServing();
+    this.#awaitsEntry = this.clock.lags();
+    if (!this.#awaitsEntry) this.#startServing();
   }
 
   #startServing(): void {
     if (!this.isLeader || this.#serving) return;
     this.#serving = true;
     this.#limitApplying();
-    this.#awaitsTime = false;
+    this.#awaitsEntry = false;
     this.operations.putFirst(this.#forwarder.takeUnanswered());
     this.#host.scheduleIteration(this);
     this.#host.onLeadership(this);
@@ -554,10 +566,11 @@ export class Replica {
     this.#countRole();
     this.lease.reset();
     this.proposer.abortLongScript();
+    this.splitGate.cancel();
     this.slotGate.onRoleChanged();
     this.#serving = false;
     this.#limitApplying();
-    this.#awaitsTime = false;
+    this.#awaitsEntry = false;
     const { leader, term } = this.raft;
     if (!this.isLeader && leader !== 0) this.#forwarder.resendAll(leader, term);
     this.#reads.onRoleChanged();

@@ -21,6 +21,7 @@ import { bytesOfKey, footprintOf, statsOf } from "./memory-usage.ts";
 import { spliceValue } from "./collections/splice.ts";
 import { transferValue } from "./collections/transfer-value.ts";
 import { digestOf } from "./snapshots/digest.ts";
+import { visitExpired, visitSoonest } from "./expiry/due-keys.ts";
 import { relinkFields } from "./expiry/expiry-links.ts";
 import { type MemoryKeyspaceOptions, KeyspaceStore } from "./store.ts";
 import { PinnedDatabase } from "./snapshots/pinned-database.ts";
@@ -119,7 +120,8 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   }
 
   get hasColdValues(): boolean {
-    const { arena, tableGrowth } = this.store;
+    const { adoption, arena, residency, tableGrowth } = this.store;
+    if (adoption !== null) return residency !== null;
     return arena.logUsage.coldRecords > 0 || tableGrowth.coldLeaves > 0;
   }
 
@@ -135,6 +137,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     store.hashKey(view, offset, length);
     const db = store.databases[database]!;
     const { residency } = store;
+    if (store.rootOf(db, store.slot) === 0) return null;
     if (!withValue) return residency.fetchKey(db, view, offset, length);
     const pending = residency.fetch(db, view, offset, length);
     if (pending !== null || !residency.reader.hasCorruption) return pending;
@@ -162,6 +165,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     const { store } = this;
     store.hashKey(view, offset, length);
     const db = store.databases[database]!;
+    if (store.rootOf(db, store.slot) === 0) return 0;
     return store.residency?.coldBytesOf(db, view, offset, length, withValue) ?? 0;
   }
 
@@ -234,20 +238,22 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   }
 
   sizeOfSlot(database: number, slot: number): number {
-    return countEntries(this.store.arena.words, this.store.databases[database]!.roots[slot]!);
+    const { store } = this;
+    return countEntries(store.arena.words, store.rootOf(store.databases[database]!, slot));
   }
 
   sizeWithExpiry(database: number): number {
-    return this.store.databases[database]!.keysWithExpiry;
+    // A split counts these keys in the source until it has moved their tables.
+    const { keys, keysWithExpiry } = this.store.databases[database]!;
+    return Math.min(keys, keysWithExpiry);
   }
 
   get hasExpiries(): boolean {
-    const { databases } = this.store;
+    const { adoption, databases } = this.store;
     for (let number = 0; number < databases.length; number++) {
-      const { keysWithExpiry, expiringHashes, expiringSets } = databases[number]!;
-      if (keysWithExpiry > 0 || expiringHashes > 0 || expiringSets > 0) return true;
+      if (databases[number]!.hasExpiries) return true;
     }
-    return false;
+    return adoption?.mayHaveExpiries === true;
   }
 
   find(database: number, view: DataView, offset: number, length: number): Ref {
@@ -470,10 +476,11 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   walk(database: number, from: ScanPosition, visit: KeyVisitor, skipsLost = false): void {
     const { databases, skippingCursor } = this.store;
     const cursor = skipsLost ? skippingCursor : this.store.cursor;
-    const { roots } = databases[database]!;
+    const db = databases[database]!;
     let { slot, hash } = from;
     for (; slot < SLOT_COUNT; slot++, hash = 0) {
-      let ref = roots[slot] === 0 ? 0 : cursor.seek(roots[slot]!, hash);
+      const root = this.store.rootOf(db, slot);
+      let ref = root === 0 ? 0 : cursor.seek(root, hash);
       let continues = true;
       while (ref !== 0 && continues) {
         const group = cursor.hash;
@@ -505,20 +512,11 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   }
 
   soonest(limit: number, visit: (database: number, ref: Ref) => void): void {
-    const { databases, expiry } = this.store;
-    expiry.soonest(limit, (database, ref) => {
-      const number = databases.indexOf(database);
-      if (number < DATABASE_COUNT) visit(number, ref);
-    });
+    visitSoonest(this.store, limit, visit);
   }
 
   expired(limit: number, visit: (database: number, ref: Ref) => void): boolean {
-    const { databases, expiry, nowMs, residency } = this.store;
-    const hasMore = expiry.expired(nowMs, limit, (database, ref) => {
-      visit(databases.indexOf(database), ref);
-    });
-    // Load expired cold keys only when those in memory are done, so that memory does not grow.
-    return hasMore || residency?.coldExpiry.step(nowMs) === true;
+    return visitExpired(this.store, limit, visit);
   }
 
   bytesOfKey(ref: Ref, samples: number): number {

@@ -78,6 +78,6 @@ export function statsOf(store: KeyspaceStore): KeyspaceStats {
     deadBytes: reservedBytes - liveBytes,
     heldBytes: arena.beforeImageUnits * UNIT_BYTES + nodes.heldBytes,
     tokenBytes: databases[SYSTEM_DATABASE]!.tokenBytes,
-    freesSoon: dropped.length > 0 || nodes.hasTreesToFree,
+    freesSoon: dropped.length > 0 || store.detached !== null || nodes.hasTreesToFree,
   };
 }

@@ -52,6 +52,8 @@ import { TableGrowth } from "./tables/table-growth.ts";
 import { UndoKind, UndoLog } from "./tentative-writes.ts";
 import { LOGGED_BYTES_MIN } from "./disk/value-log-usage.ts";
 import { Residency } from "./disk/residency.ts";
+import type { DetachedSlots } from "./slots/detached-slots.ts";
+import type { SlotAdoption } from "./slots/slot-adoption.ts";
 import type { ValueLog } from "./disk/value-log.ts";
 
 /** The options for creating a `MemoryKeyspace`. */
@@ -109,7 +111,7 @@ export class KeyspaceStore {
   /** Reads and changes the expiration times of hash fields and members. */
   readonly elementExpiries: ElementExpiries = new ElementExpiries(this.arena, this.nodes);
   readonly expiry: ExpiryIndex = new ExpiryIndex(this.arena, this.byId, (ref) => dueAt(this, ref));
-  readonly pins: Pins = new Pins(this.arena, this.nodes);
+  readonly pins: Pins = new Pins(this);
   readonly prefetcher: KeyPrefetcher = new KeyPrefetcher(this);
   /** The version of the last removal in each slot. */
   readonly removals: Float64Array = new Float64Array(SLOT_COUNT);
@@ -127,6 +129,9 @@ export class KeyspaceStore {
   /** Whether writes are recorded so that they can be rolled back. */
   isTentative = false;
   ownership: Ownership;
+  /** After a split, the slots that the source has yet to free, and the target to adopt. */
+  detached: DetachedSlots | null = null;
+  adoption: SlotAdoption | null = null;
   /** The slot and the hash of the located key. */
   slot = 0;
   keyHash = 0;
@@ -190,6 +195,15 @@ export class KeyspaceStore {
     return this.#hash(view, offset, length, this.#seed0, this.#seed1);
   }
 
+  /**
+   * Returns the root of a slot's table for a command, or 0 if the slot has no keys. Only background
+   * work may read `db.roots` directly, because it is wrong for slots that a split is moving.
+   */
+  rootOf(db: StoredDatabase, slot: number): number {
+    if (this.adoption !== null) this.adoption.adoptForUse(slot);
+    return this.detached !== null && this.detached.hides(db, slot) ? 0 : db.roots[slot]!;
+  }
+
   /** Sets `slot` and `keyHash` for a key. Returns whether the key was announced for prefetching. */
   hashKey(view: DataView, offset: number, length: number): boolean {
     const { prefetcher } = this;
@@ -220,7 +234,7 @@ export class KeyspaceStore {
     length: number,
   ): Ref {
     this.hashKey(view, offset, length);
-    const root = db.roots[this.slot]!;
+    const root = this.rootOf(db, this.slot);
     return this.table.locate(root, this.keyHash, bytes, view, offset, length);
   }
 

@@ -20,6 +20,10 @@ export type ReplicationLimit =
   | "slotGroupSlotsMax"
   | "slotGroupsOutMax"
   | "movePauseMs"
+  | "splitAttemptMs"
+  | "splitLockWaitMsMax"
+  | "splitSourceStallMsMax"
+  | "splitStepBytes"
   | "deliveryBytesMax";
 
 /** The value and documentation of each replication and migration limit. */
@@ -167,6 +171,36 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "interrupted.",
     whenExceeded: "Migration resumes unless the node that runs the command requests another pause.",
     simulatedRange: [100, 400],
+  },
+  splitAttemptMs: {
+    value: 300,
+    unit: "ms",
+    description: "Time before each attempt of a leader to propose a planned split.",
+    whenExceeded: "The leader tries again until the split has taken effect.",
+    simulatedRange: [1, 400],
+  },
+  splitLockWaitMsMax: {
+    value: 100,
+    unit: "ms",
+    description:
+      "Time that a split waits for locks on its slots. New cross-shard transactions wait meanwhile.",
+    whenExceeded: "The transactions continue, and the split is attempted again.",
+    simulatedRange: [20, 200],
+  },
+  splitSourceStallMsMax: {
+    value: 5_000,
+    unit: "ms",
+    description:
+      "Time that the replica of a new shard waits for a local split whose source applies no entries.",
+    whenExceeded: "The replica receives a snapshot from the new shard's leader instead.",
+    simulatedRange: [100, 5_000],
+  },
+  splitStepBytes: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "Data that a new shard copies from the memory of its source in one step.",
+    whenExceeded: "Other work runs before the next step. A single slot is always copied whole.",
+    simulatedRange: [1_024, 65_536],
   },
   deliveryBytesMax: {
     // The operation also has headers, and six bytes for each slot.

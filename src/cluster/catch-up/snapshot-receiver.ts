@@ -252,7 +252,7 @@ export class SnapshotReceiver {
     const { file, applier, receiving } = loaded;
     const isSendersTerm = receiving.term >= raft.term;
     const leader = isSendersTerm ? receiving.from : raft.leader;
-    if (leader === 0) return;
+    if (leader === 0 || !this.#owner.mayInstall()) return;
     this.#ready = null;
     const before = this.#accepted;
     this.#accepted = loaded;

@@ -14,6 +14,9 @@ import type { TransferView } from "./transfer-view.ts";
 import type { TransferPacer } from "./transfer-pacer.ts";
 import type { TransferQueue } from "./transfer-queue.ts";
 
+/** The interval between snapshot requests to the leader, while no transfer is in progress. */
+const REQUEST_INTERVAL_MS = 5_000;
+
 /** What snapshot transfers need from the node and the shard. */
 export interface TransfersOwner {
   readonly replica: Replica;
@@ -35,6 +38,10 @@ export interface TransfersOwner {
    * discarded. No transfer may start until that change is durable.
    */
   readonly blocksTransfers: () => boolean;
+  /** Whether a snapshot may replace the state now. A split may still depend on that state. */
+  readonly mayInstall: () => boolean;
+  /** Whether a local split is about to give the replica its state. */
+  readonly expectsSplit: () => boolean;
   /** Returns the protocol version of a peer, or 0 if it is not connected. */
   readonly versionOf: (id: number) => number;
   readonly newApplier: () => Applier;
@@ -56,6 +63,7 @@ export class SnapshotTransfers {
   readonly #owner: TransfersOwner;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
+  #requestedMs = Number.NEGATIVE_INFINITY;
 
   constructor(owner: TransfersOwner) {
     this.#owner = owner;
@@ -92,6 +100,17 @@ export class SnapshotTransfers {
   tick(): void {
     this.sender.tick();
     this.receiver.tick();
+  }
+
+  /** Requests a snapshot while the replica has a log but no state. Called on every tick. */
+  requestLostState(): void {
+    const { replica, clock, expectsSplit } = this.#owner;
+    const { isStateLost, leader, id } = replica.raft;
+    if (!isStateLost || leader === 0 || leader === id || this.isReceiving || expectsSplit()) return;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#requestedMs < REQUEST_INTERVAL_MS) return;
+    this.#requestedMs = nowMs;
+    this.receiver.requestSnapshot(leader);
   }
 
   /** Lists all transfers, for status reports. */

@@ -8,6 +8,7 @@ import { resolveRaftConfig } from "../../raft/raft-config.ts";
 import { Raft } from "../../raft/raft-core.ts";
 import type { ConfState, Entry, InitialState } from "../../raft/types.ts";
 import { Applier } from "../../replica/apply/applier.ts";
+import { SPLIT_TERM } from "../../replica/apply/split-state.ts";
 import { type SnapshotFile, SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
 import { preloadLeaves } from "../../storage/disk/read-ahead.ts";
@@ -45,6 +46,8 @@ export interface LoadedShard {
   readonly file: SnapshotFile | null;
   readonly values: ValueFiles | null;
   readonly loadedAt: ClockReading;
+  /** Whether this node has had no replica of the shard before. */
+  readonly isFirstReplica: boolean;
 }
 
 /**
@@ -64,11 +67,12 @@ export async function loadShard(
   // Delete the snapshots of a removed replica, which remain if the node stopped during the removal.
   if (wasDropped === true && found === undefined) await store.clear();
   const recovered = found ?? new RecoveredShard();
-  const values = await openValues(node, id);
+  const index = recovered.snapshotIndex;
+  const isUnsaved = await isUnsavedSplit(origin, recovered, store);
+  const file = index === 0 || isUnsaved ? null : await store.find(index);
+  const values = await openValues(node, id, file === null ? origin.splitFrom : undefined);
   const applier = newApplier(node, id, values);
   let conf: ConfState = { ...EMPTY_CONF, voters };
-  const index = recovered.snapshotIndex;
-  const file = index === 0 ? null : await store.find(index);
   if (file !== null) {
     const installer = new SnapshotInstaller(applier, cacheBytesOf(node));
     conf = (await store.read(file, installer)).conf;
@@ -78,8 +82,10 @@ export async function loadShard(
     await preloadLeaves(applier.keyspace.store, bytesOf(entries), cacheBytesOf(node) / 2);
   }
   await node.retainedChanges.onReplicaCreated(id, applier);
+  const { hardState } = recovered;
   const initial = {
-    hardState: recovered.hardState,
+    // A crash may have kept the record of the first state, but not that of its term.
+    hardState: { ...hardState, term: Math.max(hardState.term, isUnsaved ? SPLIT_TERM : 0) },
     conf,
     entries,
     snapshotIndex: index,
@@ -87,8 +93,23 @@ export async function loadShard(
     appliedIndex: index,
   };
   const raft = newRaft(node, origin, initial);
+  if (isUnsaved) raft.loseState();
   const loadedAt = readClock(node.environment.clock);
-  return { origin, applier, raft, initial, store, file, values, loadedAt };
+  const isFirstReplica = origin.splitFrom !== undefined && found === undefined && !wasDropped;
+  return { origin, applier, raft, initial, store, file, values, loadedAt, isFirstReplica };
+}
+
+/**
+ * Returns whether a replica's log starts after the state that a split gave it, and no snapshot has
+ * that state. The source's replica must then replay the split.
+ */
+export async function isUnsavedSplit(
+  { splitFrom }: ShardOrigin,
+  { snapshotIndex, snapshotTerm }: RecoveredShard,
+  store: SnapshotStore,
+): Promise<boolean> {
+  if (splitFrom === undefined || snapshotTerm !== SPLIT_TERM) return false;
+  return (await store.list()).every(({ index }) => index !== snapshotIndex);
 }
 
 /** Returns the store for a shard's snapshot files. */
@@ -121,15 +142,25 @@ function newRaft(
   return raft;
 }
 
-/** Opens the shard's value log. Returns null with the memory engine. */
+/**
+ * Opens the shard's value log. Returns null with the memory engine.
+ *
+ * @param source The shard whose split may give this replica its first state.
+ */
 async function openValues(
   { environment, options, wal }: ShardLoadOwner,
   shard: number,
+  source: number | undefined,
 ): Promise<ValueFiles | null> {
   if (options.engine === "memory") return null;
-  const directory = `${options.directory}/values/shard-${shard}`;
+  const directoryOf = (id: number): string => `${options.directory}/values/shard-${id}`;
   // Use the size of the WAL's segments, which is already adapted to the size of the disk.
-  const files = await ValueFiles.open(environment, directory, wal.options.segmentBytes);
+  const files = await ValueFiles.open(
+    environment,
+    directoryOf(shard),
+    wal.options.segmentBytes,
+    source === undefined ? null : directoryOf(source),
+  );
   files.compression = options.compression;
   return files;
 }

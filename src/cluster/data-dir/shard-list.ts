@@ -15,6 +15,8 @@ const FORMAT = 1;
 export interface ShardOrigin {
   readonly id: number;
   readonly voters: readonly number[];
+  /** The shard from which this one is split off. It then has no initial voters. */
+  readonly splitFrom?: number | undefined;
   /**
    * Whether this node has removed an earlier replica of the shard, and with it entries that it had
    * acknowledged. The flag stays set until a new replica, if there is one, has caught up.
@@ -22,6 +24,11 @@ export interface ShardOrigin {
   readonly wasDropped?: boolean;
   /** The last index in the log of the removed replica. Absent if it is unknown. */
   readonly droppedIndex?: number | undefined;
+}
+
+/** Returns a shard's record without the fields about a removed replica. */
+export function withoutDrop({ id, voters, splitFrom }: ShardOrigin): ShardOrigin {
+  return { id, voters, splitFrom };
 }
 
 /**
@@ -48,8 +55,8 @@ function indexChecksumOf(shards: readonly ShardOrigin[]): number | undefined {
 /** Returns the canonical text from which the main checksum is computed. */
 function encodeShards(shards: readonly ShardOrigin[]): string {
   return JSON.stringify(
-    shards.map(({ id, voters, wasDropped }) =>
-      wasDropped === true ? { id, voters, wasDropped } : { id, voters },
+    shards.map(({ id, voters, splitFrom, wasDropped }) =>
+      wasDropped === true ? { id, voters, splitFrom, wasDropped } : { id, voters, splitFrom },
     ),
   );
 }
@@ -105,8 +112,9 @@ export async function saveShards(
   shards: readonly ShardOrigin[],
 ): Promise<void> {
   const checksum = crc32OfText(encodeShards(shards));
-  const records = shards.map(({ id, voters, wasDropped, droppedIndex }) => {
-    return wasDropped === true ? { id, voters, wasDropped, droppedIndex } : { id, voters };
+  const records = shards.map(({ id, voters, splitFrom, wasDropped, droppedIndex }) => {
+    const origin = { id, voters, splitFrom };
+    return wasDropped === true ? { ...origin, wasDropped, droppedIndex } : origin;
   });
   const file = {
     format: FORMAT,

@@ -38,7 +38,7 @@ export function loadEntryKeys(
   const load = (database: number, offset: number, length: number, withValue: boolean): true => {
     const db = store.databases[database]!;
     store.hashKey(view, offset, length);
-    const ref = store.table.find(db.roots[store.slot]!, store.keyHash, view, offset, length);
+    const ref = store.table.find(store.rootOf(db, store.slot), store.keyHash, view, offset, length);
     if (ref === 0) return true;
     onRecord?.(database, ref);
     if (withValue && store.arena.isCold(ref)) store.withValue(db, ref);

@@ -5,12 +5,8 @@ import type { DbError } from "../../base/errors.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import { membersOf, isSoleVoter } from "../../raft/conf-change.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-
-/** The interval between snapshot requests to the leader, while no transfer is in progress. */
-const RETRY_MS = 5_000;
 
 /** What the repair by a full resync needs from the node. */
 export interface ResyncRepairOwner {
@@ -23,7 +19,6 @@ export interface ResyncRepairOwner {
 export interface ResyncRepairShard {
   readonly id: number;
   readonly replica: Replica;
-  readonly transfers: SnapshotTransfers;
 }
 
 export class ResyncRepair {
@@ -31,7 +26,6 @@ export class ResyncRepair {
   isTorn = false;
   readonly #shard: ResyncRepairShard;
   readonly #node: ResyncRepairOwner;
-  #requestedMs = Number.NEGATIVE_INFINITY;
 
   constructor(node: ResyncRepairOwner, shard: ResyncRepairShard) {
     this.#shard = shard;
@@ -90,16 +84,5 @@ export class ResyncRepair {
     const text = "corrupt data: resyncing from another replica";
     this.#node.environment.report("error", text, { shard, why: message, ...facts });
     replica.raft.loseState();
-  }
-
-  /** Requests a snapshot while the state is lost. Called on every tick. */
-  tick(): void {
-    const { replica, transfers } = this.#shard;
-    const { isStateLost, leader, id } = replica.raft;
-    if (!isStateLost || leader === 0 || leader === id || transfers.isReceiving) return;
-    const nowMs = this.#node.environment.clock.monotonicMs();
-    if (nowMs - this.#requestedMs < RETRY_MS) return;
-    this.#requestedMs = nowMs;
-    transfers.receiver.requestSnapshot(leader);
   }
 }

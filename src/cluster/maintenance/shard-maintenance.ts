@@ -293,7 +293,9 @@ export class ShardMaintenance {
     if (this.#snapshots.saving || this.#shard.transfers.isReceiving) return;
     if (!this.#node.hasSpaceForSnapshots) return;
     // A node that is starting should first apply its entries and serve clients.
-    const { raft } = this.#replica;
+    const { raft, appliedIndex } = this.#replica;
+    // The target of a split has no state after a restart, until the split is replayed.
+    if (appliedIndex < raft.appliedIndex) return;
     this.#waitsForCatchUp =
       raft.commitIndex - raft.appliedIndex > CATCHING_UP_ENTRIES || raft.leader === 0;
     if (this.#waitsForCatchUp) return;

@@ -93,7 +93,6 @@ export class ValueLogMaintenance {
   tick(): void {
     this.#gc.tick();
     this.#entries.tick();
-    this.#resync.tick();
   }
 
   /** Stops all maintenance and closes the value log. */

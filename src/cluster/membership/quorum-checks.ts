@@ -239,8 +239,10 @@ export function newShardRejection(
   const { shards } = node.level.supports("replicaPlacement")
     ? placeReplicas(plan, node.members(), present.lastId, node.failureDomainOf)
     : plan;
-  for (const { id, voters } of shards) {
-    const unavailable = id > present.lastId ? quorumGapIn(voters, liveness) : null;
+  for (const { id, voters, splitFrom } of shards) {
+    // A shard that is split off gets the voters of its source.
+    const startsEmpty = id > present.lastId && splitFrom === undefined;
+    const unavailable = startsEmpty ? quorumGapIn(voters, liveness) : null;
     if (unavailable === null) continue;
     return (
       `a new shard would have no quorum while ${describeUnreachable(unavailable)}: ` +

@@ -14,7 +14,10 @@ export const SHARDS_MAX = 1_024;
 /** The desired state of one shard. */
 export interface PlannedShard {
   readonly id: number;
-  /** The voters of the shard's initial Raft configuration. Unused for the system shard. */
+  /**
+   * The voters of the shard's initial Raft configuration. Empty for the system shard, and for a shard
+   * that a split creates.
+   */
   readonly voters: readonly number[];
   /** The shard's hash slots, as ascending ranges. */
   readonly slots: readonly SlotRange[];
@@ -22,6 +25,10 @@ export interface PlannedShard {
   readonly leaves?: boolean;
   /** The nodes that should have replicas. If absent, all members do, as for the system shard. */
   readonly nodes?: readonly number[];
+  /** The shard from which this one is split off. It requires feature level 12. */
+  readonly splitFrom?: number;
+  /** True until the shard that is split off is known to have had a leader. */
+  readonly isPending?: boolean;
 }
 
 /** A range of consecutive hash slots, including both ends. */
@@ -114,8 +121,14 @@ export function encodePlan(plan: ShardPlan): string {
     drained: drained.length === 0 ? undefined : drained,
     lost: lost.length === 0 ? undefined : lost,
     recovery: recovery.length === 0 ? undefined : recovery,
-    shards: shards.map(({ id, voters, slots, leaves, nodes }) => {
-      return { id, voters, slots, leaves: leaves || undefined, nodes };
+    shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending }) => {
+      const flags = {
+        leaves: leaves || undefined,
+        nodes,
+        splitFrom,
+        isPending: isPending || undefined,
+      };
+      return { id, voters, slots, ...flags };
     }),
   });
 }
@@ -210,6 +223,42 @@ export function withNewShards(
     slots: [],
   }));
   return { ...plan, lastId: lastId + count, shards: [...shards, ...added] };
+}
+
+/**
+ * Returns the plan with one new shard for each of `parts`, which is split off the shard `source`.
+ *
+ * @param parts The slots of each new shard. The plan must assign all of them to `source`.
+ */
+export function withSplit(
+  plan: ShardPlan,
+  source: number,
+  parts: readonly (readonly SlotRange[])[],
+): ShardPlan {
+  const { lastId, shards } = plan;
+  invariant(
+    shards.some(({ id, leaves }) => id === source && leaves !== true),
+    "a shard that is marked for removal is not split",
+  );
+  const owners = plannedOwners(plan);
+  const added = parts.map((ranges, at): PlannedShard => {
+    const id = lastId + 1 + at;
+    for (const [first, last] of ranges) {
+      const isOwned = owners.subarray(first, last + 1).every((owner) => owner === source);
+      invariant(isOwned, "a split takes only slots of its source, and each of them once");
+      owners.fill(id, first, last + 1);
+    }
+    return { id, voters: [], slots: [], splitFrom: source, isPending: true };
+  });
+  return withOwners(
+    { ...plan, lastId: lastId + parts.length, shards: [...shards, ...added] },
+    owners,
+  );
+}
+
+/** Returns the shards that a split may have yet to create. */
+export function pendingSplitsOf({ shards }: ShardPlan): PlannedShard[] {
+  return shards.filter(({ isPending }) => isPending === true);
 }
 
 /**

@@ -13,6 +13,7 @@ import { onceCommand, stampedOnceCommand } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./migration-steps.ts";
+import { splitShardCommand } from "./split-shard.ts";
 import { lookUpReplyCommand } from "./reply-lookup.ts";
 import { releaseEntriesCommand } from "./release-entries.ts";
 import { readKeysCommand } from "./read-keys.ts";
@@ -74,6 +75,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   endSessionsCommand,
   endShardCommand,
   abandonShardsCommand,
+  splitShardCommand,
   entryPositionCommand,
   replicateCommand,
   ...leaderRequests,

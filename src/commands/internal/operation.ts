@@ -264,6 +264,11 @@ export function operationCommandId(view: DataView, at: number): number {
   return view.getUint16(at + ID_AT, true);
 }
 
+/** Returns whether the operation at `at` has a command ID. It is false past the end of `bytes`. */
+export function hasCommandId(bytes: Uint8Array, at: number, id: number): boolean {
+  return bytes[at + ID_AT] === (id & 0xff) && bytes[at + ID_AT + 1] === id >>> 8;
+}
+
 /**
  * Returns the command ID, database and flags of the operation at `at` as one number, or -1 past the
  * end.

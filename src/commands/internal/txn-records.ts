@@ -275,3 +275,16 @@ export function recordAbandoned(keyspace: Keyspace, shard: number): void {
 export function isAbandoned(keyspace: Keyspace, shard: number): boolean {
   return abandoned.find(keyspace, { owner: shard, number: 0 }) !== 0;
 }
+
+/** One record with an empty value for each shard that was split off this one. */
+const splitOff: RecordSet = new RecordSet("{shards-split-off}");
+
+/** Records that a split has created a shard, so that no later split creates it again. */
+export function recordSplitOff(keyspace: Keyspace, shard: number): void {
+  splitOff.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0), VIEW);
+}
+
+/** Whether {@link recordSplitOff} was applied here for a shard. */
+export function isSplitOff(keyspace: Keyspace, shard: number): boolean {
+  return splitOff.find(keyspace, { owner: shard, number: 0 }) !== 0;
+}

@@ -155,6 +155,20 @@ function describeDirectories(make: () => Promise<DiskUnderTest>): void {
     await settle(file.close());
   });
 
+  test("a hard link shares the contents, and outlives the first name", async () => {
+    const { disk, directory, settle } = await make();
+    const file = await settle(disk.open(`${directory}/a`, { mode: "create" }));
+    await settle(disk.link(`${directory}/a`, `${directory}/b`));
+    await settle(write(file, Buffer.from("abc"), 0, 3, 0));
+    await settle(file.close());
+    const again = settle(disk.link(`${directory}/a`, `${directory}/b`));
+    await expect(again).rejects.toMatchObject({ code: "EEXIST" });
+    await settle(disk.remove(`${directory}/a`));
+    const linked = await settle(disk.open(`${directory}/b`, { mode: "read" }));
+    expect(await settle(linked.size())).toBe(3);
+    await settle(linked.close());
+  });
+
   test("fails with ENOENT when removing or renaming a missing file", async () => {
     const { disk, directory, settle } = await make();
     await expect(settle(disk.remove(`${directory}/a`))).rejects.toMatchObject({ code: "ENOENT" });

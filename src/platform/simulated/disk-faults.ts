@@ -12,6 +12,7 @@ export type DiskOperation =
   | "sync"
   | "truncate"
   | "rename"
+  | "link"
   | "remove"
   | "syncDirectory";
 

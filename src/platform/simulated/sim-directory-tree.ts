@@ -91,6 +91,13 @@ export class SimDirectoryTree {
     }
   }
 
+  link(existing: string, path: string): void {
+    const [node, clean] = [this.find(existing), cleanPath(path)];
+    if (this.#directory(parentOf(clean)) === undefined) throw systemError("ENOENT", path);
+    if (this.has(clean)) throw systemError("EEXIST", path);
+    this.#change(parentOf(clean), [{ name: nameOf(clean), node }]);
+  }
+
   remove(path: string): void {
     this.find(path);
     this.#change(parentOf(cleanPath(path)), [{ name: nameOf(cleanPath(path)), node: null }]);

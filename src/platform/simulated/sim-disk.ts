@@ -41,6 +41,13 @@ export class SimDisk implements Disk {
     return this.#run("rename", from, () => this.#storage.names.rename(from, to));
   }
 
+  link(existing: string, path: string): Promise<void> {
+    return this.#run("link", path, () => {
+      if (!this.#storage.hasLinks) throw systemError("ENOTSUP", path);
+      this.#storage.names.link(existing, path);
+    });
+  }
+
   remove(path: string): Promise<void> {
     return this.#run("remove", path, () => this.#storage.names.remove(path));
   }

@@ -29,6 +29,8 @@ export class SimStorage {
   limitBytes: number = Number.POSITIVE_INFINITY;
   /** Whether files support blocking writes (`writeNow`). These normally take no virtual time. */
   hasBlockingWrites: boolean;
+  /** Whether the file system supports hard links. */
+  hasLinks = true;
   /** The total number of bytes returned by asynchronous reads. */
   readBytes = 0;
   readonly #world: SimWorld;

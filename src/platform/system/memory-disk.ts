@@ -65,6 +65,12 @@ export class MemoryDisk implements Disk {
     this.#files.delete(from);
   }
 
+  async link(existing: string, path: string): Promise<void> {
+    this.#requireParent(path);
+    if (this.#files.has(path)) throw systemError("EEXIST", path);
+    this.#files.set(path, this.#find(existing));
+  }
+
   async remove(path: string): Promise<void> {
     this.#find(path);
     this.#files.delete(path);

@@ -68,6 +68,10 @@ export class NodeDisk implements Disk {
     return fs.promises.rename(from, to);
   }
 
+  link(existing: string, file: string): Promise<void> {
+    return fs.promises.link(existing, file);
+  }
+
   remove(file: string): Promise<void> {
     return fs.promises.unlink(file);
   }

@@ -20,6 +20,7 @@ import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header
 import { OperationTimer } from "./operation-timer.ts";
 import { SessionTable } from "./session-table.ts";
 import { expectKey } from "./look-ahead.ts";
+import { splitState, type SplitTargets } from "./split-state.ts";
 import { slotExportOf } from "./slot-export.ts";
 
 /** Counters of key lookups that hit or missed, and of evicted keys. */
@@ -69,6 +70,8 @@ export class Applier {
   /** The member list from the latest configuration entry, in the cluster layer's encoding. */
   members = "";
   changes: ChangeSink | null = null;
+  /** Receives the slots that a split takes from this state. If it is null, they are only deleted. */
+  splitTargets: SplitTargets | null = null;
   /**
    * A requested consistent cut (all entries of all shards up to the hybrid logical timestamp
    * `timeMs`), or null. `reached` is called once, before the first entry with a later timestamp.
@@ -83,6 +86,7 @@ export class Applier {
     this.keyspace = keyspace;
     this.timer = new OperationTimer(commands);
     this.#runner = new OperationRunner(keyspace, this.sessions, commands);
+    this.#runner.split = (split) => splitState(this, split);
     this.context = this.#runner.context;
     this.reading = this.#runner.reading;
     this.#batches = new BatchRunner(this.#runner, this.timer);

@@ -4,7 +4,7 @@ import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved, matchesArity } from "../../commands/arguments.ts";
-import type { NonKeyspaceState, DataCommand } from "../../commands/command.ts";
+import type { NonKeyspaceState, DataCommand, ShardSplit } from "../../commands/command.ts";
 import {
   firstSlotOf,
   isForOtherShard,
@@ -57,6 +57,8 @@ export class OperationRunner implements NonKeyspaceState {
    * stored reply has been discarded.
    */
   isReplyDiscarded = false;
+  /** The applier sets this. No split is ever run tentatively, because its leader waits for it. */
+  split: (split: ShardSplit) => void = () => invariant(false, "only an applier splits a shard");
   readonly #commands: CommandTable<DataCommand>;
 
   constructor(

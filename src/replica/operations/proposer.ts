@@ -1,5 +1,6 @@
 // Turns a leader's batches into Raft log entries and proposes them. It adds the time and the random
 // seeds, runs scripts so that their effects can be logged, and delays small batches.
+import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { hasOneVoter } from "../../raft/conf-change.ts";
@@ -9,7 +10,12 @@ import { scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { Batch } from "./batch.ts";
 import { WriteThrottle } from "./write-throttle.ts";
-import { emptyHeader, ENTRY_HEADER_BYTES, type EntryHeader } from "../apply/entry-header.ts";
+import {
+  emptyHeader,
+  ENTRY_HEADER_BYTES,
+  type EntryHeader,
+  writeEntryHeader,
+} from "../apply/entry-header.ts";
 import type { OperationQueue } from "./operation-queue.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import { LongScript } from "../scripts/long-script.ts";
@@ -280,6 +286,16 @@ export class Proposer {
    */
   propose(batch: Batch): number {
     return this.#proposeData(batch.seal(this.#newHeader()));
+  }
+
+  /** Proposes an entry with one operation that needs no reply. Returns false if that is rejected. */
+  proposeAlone(operation: Uint8Array): boolean {
+    const data = Buffer.alloc(ENTRY_HEADER_BYTES + operation.length);
+    if (this.#raft.proposalRejection(data.length) !== null) return false;
+    writeEntryHeader(viewOf(data), { ...this.#newHeader(), operations: 1 });
+    data.set(operation, ENTRY_HEADER_BYTES);
+    this.#proposeData(data);
+    return true;
   }
 
   #newHeader(): EntryHeader {

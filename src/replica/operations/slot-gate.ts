@@ -77,6 +77,8 @@ export class SlotGate {
    * it.
    */
   #isAllReserved = false;
+  /** A split is waiting until its slots are not locked, so new lock requests wait too. */
+  #holdsLocks = false;
   readonly #replica: GatedReplica;
   readonly #args = new Args();
   /** The ownership's count of released locks when the waiting operations were last retried. */
@@ -260,7 +262,7 @@ export class SlotGate {
       // Do not queue a late lock request. It could wait for the lock of its own migration, whose
       // target shard is waiting for this reply.
       if (isLateLock(this.#ownership, id, this.#args)) return false;
-      const mustWait = this.#isAllReserved && slots.length > 0;
+      const mustWait = (this.#isAllReserved || this.#holdsLocks) && slots.length > 0;
       if (mustWait || slots.some((slot) => this.#isLocked(slot))) {
         if (rejectNoWait(id, this.#args)) return false;
         // Reserve the slots. Otherwise, other operations could keep locking them and starve this
@@ -329,6 +331,12 @@ export class SlotGate {
     if (this.#waiting.length === 0 || (releases === this.#releases && !isDecided)) return;
     this.#releases = releases;
     operations.putFirst(this.#takeWaiting());
+  }
+
+  /** Starts or stops making all lock requests wait. */
+  holdLocks(isOn: boolean): void {
+    this.#holdsLocks = isOn;
+    if (!isOn) this.#replica.operations.putFirst(this.#takeWaiting());
   }
 
   /** Called when the role or term changes. Requeues all operations for the next leader to check. */

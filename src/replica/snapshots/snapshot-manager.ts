@@ -125,6 +125,8 @@ export class SnapshotInstaller implements SectionSink {
 
 /** Saves the snapshots of one replica, and tracks the one after which its WAL starts. */
 export class SnapshotManager {
+  /** Returns what must finish before a save starts, or null. It is called until it returns null. */
+  beforeSave: () => Promise<void> | null = () => null;
   readonly #replica: Replica;
   readonly #store: SnapshotStore;
   /**
@@ -241,6 +243,11 @@ export class SnapshotManager {
     return this.#running;
   }
 
+  /** Records that the Raft log starts after a split's entry, so that older snapshots are ignored. */
+  startAfter(index: number): void {
+    this.#appendedIndex = index;
+  }
+
   /** Lets the running save finish at full speed. */
   expedite(): void {
     if (this.#pace !== null) this.#pace.isUrgent = true;
@@ -266,6 +273,7 @@ export class SnapshotManager {
   async #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
     this.#startedMs = this.#clock.monotonicMs();
     try {
+      for (let work = this.beforeSave(); work !== null; work = this.beforeSave()) await work;
       const values = this.#values;
       const unused = values?.unused() ?? [];
       // A small data set that is rewritten often is better kept in the snapshot than in the value

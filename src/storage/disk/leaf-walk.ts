@@ -65,7 +65,7 @@ export function coldLeavesIn(
   let { hash, keys } = span;
   let isFirst = true;
   for (let { slot } = span; slot < SLOT_COUNT && keys > 0; slot++, hash = 0) {
-    const root = db.roots[slot]!;
+    const root = store.rootOf(db, slot);
     if (root === 0) continue;
     while (hash < 2 ** 32 && keys > 0) {
       const leaf = leafOf(words, root, hash | 0);

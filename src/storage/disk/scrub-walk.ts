@@ -38,7 +38,7 @@ export class ScrubWalk {
   #collectLeaf(cold: OwnedEntry[], others: OwnedEntry[]): boolean {
     const { arena, databases } = this.#store;
     const [db, slot, hash] = [databases[this.#database]!, this.#slot, this.#hash];
-    const root = db.roots[slot]!;
+    const root = this.#store.rootOf(db, slot);
     if (root === 0 || hash >= 2 ** 32) {
       this.#database++;
       this.#hash = 0;

@@ -8,7 +8,7 @@ import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
-import { makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
+import { linkOrCopy, makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
 import { type EntryLocation, isEntryValid, type ValueLog } from "./value-log.ts";
 
@@ -47,6 +47,12 @@ interface ValueFile {
   holders: number;
 }
 
+/**
+ * The own files of a split's target are numbered from this far after the source's last file, so that
+ * the files that the source creates in the meantime have other numbers.
+ */
+const SPLIT_NUMBER_GAP = 2 ** 16;
+
 /** Files that are not deleted before `release`, even if nothing refers to them. */
 export interface HeldValueFiles {
   readonly files: readonly Readonly<Pick<ValueFile, "number" | "file" | "settledBytes">>[];
@@ -78,6 +84,9 @@ export class ValueFiles implements ValueLog {
   readonly #files = new Map<number, ValueFile>();
   /** The keyspaces that refer to entries: the shard's data, and any state that is being loaded. */
   readonly #users = new Set<ValueLogUsage>();
+  /** The files of a split's source that are read through its handles, because they have no link. */
+  readonly #borrowed = new Map<number, ValueFile>();
+  #linking: Promise<void> | null = null;
   #current: ValueFile;
   /** The next file. It is created in advance, because `reserve` is synchronous. */
   #next: ValueFile | null = null;
@@ -108,13 +117,20 @@ export class ValueFiles implements ValueLog {
     this.#current = current;
   }
 
-  /** Opens the existing files, and starts a new one because the last may end in a partial entry. */
+  /**
+   * Opens the existing files, and starts a new one because the last may end in a partial entry.
+   *
+   * @param sourceDirectory For the empty target of a split, the directory of the source's value log.
+   *   The target's existing files are then deleted.
+   */
   static async open(
     { disk, clock, onFatal }: ValueFilesEnvironment,
     directory: string,
     fileBytesMin: number,
+    sourceDirectory: string | null = null,
   ): Promise<ValueFiles> {
     await makeDirectories(disk, directory);
+    if (sourceDirectory !== null) await removeFiles(disk, directory);
     const files: ValueFile[] = [];
     for (const name of await disk.list(directory)) {
       const number = Number(NAME.exec(name)?.[1] ?? 0);
@@ -122,7 +138,12 @@ export class ValueFiles implements ValueLog {
       const file = await disk.open(`${directory}/${name}`, { mode: "write" });
       files.push(logFileOf(number, file, await file.size()));
     }
-    const first = await create(disk, directory, numberAfter(files.at(-1)?.number ?? 0, clock));
+    let number = numberAfter(files.at(-1)?.number ?? 0, clock);
+    if (sourceDirectory !== null) {
+      const last = (await disk.list(sourceDirectory)).findLast((name) => NAME.test(name));
+      number = numberAfter(Number.parseInt(last ?? "0", 10), clock) + SPLIT_NUMBER_GAP;
+    }
+    const first = await create(disk, directory, number);
     const all = [...files, first];
     return new ValueFiles(disk, onFatal, directory, fileBytesMin, all, first);
   }
@@ -317,7 +338,7 @@ export class ValueFiles implements ValueLog {
   }
 
   #fileOf(number: number): ValueFile {
-    const found = this.#files.get(number);
+    const found = this.#files.get(number) ?? this.#borrowed.get(number);
     if (found !== undefined) return found;
     const name = `${this.directory}/${valueFileNameOf(number)}`;
     throw new DbError("VALUE_CORRUPT", `the value log file ${name} is missing`, { file: name });
@@ -333,6 +354,60 @@ export class ValueFiles implements ValueLog {
     } finally {
       this.#inFlight.delete(work);
     }
+  }
+
+  // ---- Sharing files after a split
+
+  /** Returns whether the numbers of the source's files will stay below those of the own files. */
+  canBorrowFrom(source: ValueFiles): boolean {
+    return source.#current.number + SPLIT_NUMBER_GAP / 2 < Math.min(...this.#files.keys());
+  }
+
+  /** Makes the source's files readable, and prevents their deletion until `linkBorrowed` ends. */
+  borrowFrom(source: ValueFiles): void {
+    if (this.#borrowed.has(source.#current.number)) return;
+    for (const [number, file] of source.#files) {
+      if (this.#borrowed.has(number)) continue;
+      file.holders++;
+      this.#borrowed.set(number, file);
+    }
+  }
+
+  get isBorrowing(): boolean {
+    return this.#borrowed.size > 0;
+  }
+
+  /**
+   * Links the borrowed files that are referenced into this directory, and returns all of them to the
+   * source. The next `sync` makes the links durable. Rejects with the disk's error.
+   */
+  linkBorrowed(): Promise<void> {
+    return (this.#linking ??= this.#link().finally(() => (this.#linking = null)));
+  }
+
+  async #link(): Promise<void> {
+    for (const [number, { file, bytes }] of this.#borrowed) {
+      if (this.#files.has(number) || this.usedBytesOf(number) === 0) continue;
+      await this.#track(async () => {
+        const own = await linkOrCopy(
+          this.#disk,
+          file,
+          `${this.directory}/${valueFileNameOf(number)}`,
+        );
+        this.#files.set(number, { ...logFileOf(number, own, bytes), isDirty: true });
+        this.diskBytes += bytes;
+      });
+      failpoints.reached?.("split.file.linked");
+    }
+    await this.#returnBorrowed();
+  }
+
+  async #returnBorrowed(): Promise<void> {
+    const borrowed = [...this.#borrowed.values()];
+    this.#borrowed.clear();
+    // Reads that use the source's handles may still be in flight.
+    await Promise.allSettled(this.#inFlight);
+    for (const file of borrowed) file.holders--;
   }
 
   // ---- Durability and deletion
@@ -418,7 +493,7 @@ export class ValueFiles implements ValueLog {
     if (this.#isClosed) return;
     this.#isClosed = true;
     await this.#opening;
-    await Promise.allSettled(this.#inFlight);
+    await this.#returnBorrowed();
     const files = [...this.#files.values(), ...(this.#next === null ? [] : [this.#next])];
     await Promise.all(files.map(({ file }) => file.close()));
   }
@@ -426,9 +501,13 @@ export class ValueFiles implements ValueLog {
   /** Closes and deletes all files, even if they are referenced. */
   async clear(): Promise<void> {
     await this.close();
-    for (const name of await this.#disk.list(this.directory)) {
-      if (NAME.test(name)) await this.#disk.remove(`${this.directory}/${name}`);
-    }
+    await removeFiles(this.#disk, this.directory);
+  }
+}
+
+async function removeFiles(disk: Disk, directory: string): Promise<void> {
+  for (const name of await disk.list(directory)) {
+    if (NAME.test(name)) await disk.remove(`${directory}/${name}`);
   }
 }
 

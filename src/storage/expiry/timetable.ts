@@ -34,6 +34,10 @@ export class Timetable {
     return this.#heap[0];
   }
 
+  keys(): string[] {
+    return [...this.#byKey.keys()];
+  }
+
   has(key: string): boolean {
     return this.#byKey.has(key);
   }

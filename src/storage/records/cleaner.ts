@@ -30,6 +30,8 @@ const NODES_PER_CHECK = 64;
 /** Compaction starts when this fraction of the record memory is dead, and stops at the second. */
 const DEAD_FRACTION_START = 0.08;
 const DEAD_FRACTION_STOP = 0.06;
+/** The threshold while a split empties the keyspace, because moved records are soon freed too. */
+const SPLIT_FRACTION = 0.3;
 /** Less dead space than this (2 MiB) is not worth compacting. */
 const DEAD_UNITS_MIN = 131_072;
 /** The corresponding thresholds for an idle node. */
@@ -83,9 +85,10 @@ export class Cleaner {
 
   /** Whether `step` would find work. */
   get isNeeded(): boolean {
-    const { arena, dropped, nodes, pages } = this.#store;
+    const { arena, detached, dropped, nodes, pages } = this.#store;
     return (
       arena.victim !== -1 ||
+      detached?.canFree === true ||
       this.#isDirty ||
       nodes.hasTreesToFree ||
       dropped.some((database) => database.holders === 0) ||
@@ -103,6 +106,7 @@ export class Cleaner {
     let hasWorked = true;
     while (this.#budget > 0 && hasWorked) {
       hasWorked =
+        this.#freeDetached() ||
         this.#freeDatabase() ||
         this.#freeNodes() ||
         this.#evacuateSegment() ||
@@ -116,13 +120,22 @@ export class Cleaner {
   get #isDirty(): boolean {
     const { liveUnits, deadUnits } = this.#store.arena;
     const begin = this.#isIdle ? IDLE_FRACTION_START : DEAD_FRACTION_START;
-    const fraction = this.#isBusy ? this.#stopFraction : begin;
+    const usual = this.#isBusy ? this.#stopFraction : begin;
+    const fraction = this.#store.detached === null ? usual : SPLIT_FRACTION;
     const least = this.#isIdle ? IDLE_UNITS_MIN : DEAD_UNITS_MIN;
     return deadUnits > Math.max((liveUnits + deadUnits) * fraction, least, this.#stuckUnits);
   }
 
   get #stopFraction(): number {
     return this.#isIdle ? IDLE_FRACTION_STOP : DEAD_FRACTION_STOP;
+  }
+
+  /** Frees a slot that a split has moved to another shard. Returns false if none can be freed. */
+  #freeDetached(): boolean {
+    const { detached } = this.#store;
+    if (detached?.canFree !== true) return false;
+    this.#budget -= (1 + detached.freeNext()) * COST_FREE;
+    return true;
   }
 
   /**

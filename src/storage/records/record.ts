@@ -66,6 +66,8 @@ export const WORD_VALUE_LENGTH = 1;
 export const WORD_VERSION_LOW = 2;
 /** Bits 0 to 15 are the upper bits of the version's index, and bits 16 to 31 are its position. */
 export const WORD_VERSION_HIGH = 3;
+/** A version position after all operations of a log entry. */
+export const POSITION_MAX = 0xffff;
 /** The word offsets of the time field, which directly follows the header. */
 export const WORD_EXPIRY_LOW = 4;
 export const WORD_EXPIRY_HIGH = 5;

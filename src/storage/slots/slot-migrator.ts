@@ -119,6 +119,7 @@ export class SlotMigrator {
     store.freePending();
     for (const { slot, ownerVersion } of arrivals) {
       invariant(!ownership.has(slot), "an imported slot is not already owned");
+      store.detached?.freeNow(slot);
       pins.markArrived(slot);
       ownership.setOwner(slot, ownership.shard, ownerVersion);
     }
@@ -165,7 +166,9 @@ export class SlotMigrator {
   /** Visits the live keys of one slot in one database, until the visitor returns false. */
   visit(database: number, slot: number, visit: KeyVisitor): void {
     const { cursor, databases } = this.#store;
-    const root = databases[database]!.roots[slot]!;
+    const db = databases[database]!;
+    // The system database takes no part in a split, so its slots need not be adopted.
+    const root = database < DATABASE_COUNT ? this.#store.rootOf(db, slot) : db.roots[slot]!;
     for (let ref = cursor.seek(root, 0); ref !== 0; ref = cursor.next()) {
       if (!this.#store.isExpired(ref) && !visit(ref)) return;
     }
@@ -214,7 +217,7 @@ function eachRecord(
     if (db.keys === 0) continue;
     for (const slot of slots) {
       let untouched = 0;
-      for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
+      for (let ref = cursor.seek(store.rootOf(db, slot), 0); ref !== 0; ref = cursor.next()) {
         if (untouched-- === 0) {
           cursor.prefetch();
           untouched = PREFETCH_ENTRIES - 1;
@@ -235,7 +238,7 @@ function emptySlot(
   count: () => void,
 ): void {
   const { arena, cursor, pins } = store;
-  if (db.roots[slot] === 0) return;
+  if (store.rootOf(db, slot) === 0) return;
   for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
     count();
     db.keys--;

@@ -145,7 +145,7 @@ export class TxnKeys {
     for (let nameIndex = 0; nameIndex < keys; nameIndex++) {
       store.hashKey(view, offsets[nameIndex]!, lengths[nameIndex]!);
       for (let number = 0; number < DATABASE_COUNT; number++) {
-        const root = store.databases[number]!.roots[store.slot]!;
+        const root = store.rootOf(store.databases[number]!, store.slot);
         if (root === 0) continue;
         const ref = store.table.find(
           root,
@@ -227,7 +227,7 @@ export class RecordChunkBuilder {
     version = -1,
   ): boolean {
     const { arena, databases, keyHash, slot, table } = this.#store;
-    const root = databases[number]!.roots[slot]!;
+    const root = this.#store.rootOf(databases[number]!, slot);
     if (root === 0) return false;
     const ref = table.find(root, keyHash, view, offsets[nameIndex]!, lengths[nameIndex]!);
     if (ref === 0) return false;

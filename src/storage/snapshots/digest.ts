@@ -29,7 +29,7 @@ export function digestOf(store: KeyspaceStore, versions: boolean): string {
   const metadata = new DataView(new ArrayBuffer(METADATA_BYTES));
   for (const [number, database] of store.databases.entries()) {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      let ref = store.cursor.seek(database.roots[slot]!, 0);
+      let ref = store.cursor.seek(store.rootOf(database, slot), 0);
       for (; ref !== 0; ref = store.cursor.next()) {
         writeMetadata(store, metadata, number, ref, versions);
         addRecord(store, metadata, ref, sums);

@@ -5,6 +5,7 @@ import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { SYSTEM_DATABASE } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
+import type { KeyspaceStore } from "../store.ts";
 import { HeldNodes, type NodeHolder, type TreeNodes } from "../collections/tree-nodes.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { DATABASE_IDS } from "../records/record.ts";
@@ -12,6 +13,9 @@ import { RefQueue } from "../records/ref-queue.ts";
 
 /** The index in `databases` of a database that is not part of the pinned state. */
 const NOT_PINNED = -1;
+
+/** The parts of a keyspace that pins use. */
+type PinnedStore = Pick<KeyspaceStore, "arena" | "nodes" | "adoption" | "detached">;
 
 /** One pinned state, and the position of the scan over it. */
 export class Pin implements NodeHolder {
@@ -36,21 +40,23 @@ export class Pin implements NodeHolder {
   readonly generation: number;
   readonly nodes: HeldNodes = new HeldNodes();
   /**
-   * Marks the slots that have migrated here since the pin. Their records are not part of the state,
-   * whatever their versions. Null if there are none. The system database does not migrate.
+   * Marks the slots that have migrated here since the pin, or were split off before it. Their
+   * records are not part of the state, whatever their versions. Null if there are none. The system database does not migrate.
    */
   #arrived: Uint8Array | null = null;
   /** The index in `databases` for each internal database ID, or `NOT_PINNED`. */
   readonly #indexes = new Int16Array(DATABASE_IDS).fill(NOT_PINNED);
+  readonly #store: PinnedStore;
 
   constructor(
+    store: PinnedStore,
     index: number,
-    generation: number,
     databases: readonly StoredDatabase[],
     numbers: readonly number[],
   ) {
     this.index = index;
-    this.generation = generation;
+    this.#store = store;
+    this.generation = store.nodes.generation;
     this.databases = databases;
     this.numbers = numbers;
     for (const [position, database] of databases.entries()) {
@@ -78,6 +84,7 @@ export class Pin implements NodeHolder {
 
   /** Returns the root of a slot's table if it may contain pinned records, and otherwise 0. */
   rootOf({ id, roots }: StoredDatabase, slot: number): number {
+    this.#store.adoption?.adoptForUse(slot);
     const root = roots[slot]!;
     return root === 0 || this.hasArrived(id, slot) ? 0 : root;
   }
@@ -113,10 +120,17 @@ export class Pins {
   readonly #snapshots = new Set<Pin>();
   readonly #arena: Arena;
   readonly #nodes: TreeNodes;
+  readonly #store: PinnedStore;
 
-  constructor(arena: Arena, nodes: TreeNodes) {
-    this.#arena = arena;
-    this.#nodes = nodes;
+  constructor(store: PinnedStore) {
+    this.#store = store;
+    this.#arena = store.arena;
+    this.#nodes = store.nodes;
+  }
+
+  /** Returns the current pins. */
+  all(): readonly Pin[] {
+    return [...this.#list];
   }
 
   /** Pins the current state of some databases for a snapshot. */
@@ -138,7 +152,11 @@ export class Pins {
 
   /** Pins the current state of some databases. */
   add(index: number, databases: readonly StoredDatabase[], numbers: readonly number[]): Pin {
-    const pin = new Pin(index, this.#nodes.generation, databases, numbers);
+    const pin = new Pin(this.#store, index, databases, numbers);
+    const { detached } = this.#store;
+    for (let slot = 0; detached !== null && slot < SLOT_COUNT; slot++) {
+      if (detached.has(slot)) pin.markArrived(slot);
+    }
     this.#nodes.hold(pin);
     this.#list.push(pin);
     this.count++;

@@ -31,6 +31,11 @@ export class StoredDatabase {
     this.id = id;
   }
 
+  /** Whether any key or element has an expiration time. */
+  get hasExpiries(): boolean {
+    return this.keysWithExpiry > 0 || this.expiringHashes > 0 || this.expiringSets > 0;
+  }
+
   /** Makes `roots` writable. */
   openRoots(): void {
     if (this.roots === NO_ROOTS) this.roots = new Uint32Array(SLOT_COUNT);

@@ -47,7 +47,7 @@ export function swapDatabases(store: KeyspaceStore, first: number, second: numbe
 function removeAll(store: KeyspaceStore, database: number): void {
   const db = store.databases[database]!;
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    while (db.roots[slot] !== 0) {
+    while (store.rootOf(db, slot) !== 0) {
       const ref = store.cursor.seek(db.roots[slot]!, 0);
       store.locateKeyOf(db, ref);
       store.removeRecord(db, ref);

@@ -6,6 +6,7 @@ import type { Arena } from "../records/arena.ts";
 import type { StoredDatabase } from "./database.ts";
 import type { TableGrowth } from "./table-growth.ts";
 import {
+  addToTotal,
   bucketWord,
   entriesEnd,
   entriesStart,
@@ -155,6 +156,7 @@ export class HashTable {
       this.#growth.createTable(database, slot, hash, ref);
       return;
     }
+    addToTotal(this.#words, database.roots[slot]!, leaf, 1);
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
     const count = words[base + WORD_COUNT]! + 1;
@@ -183,6 +185,7 @@ export class HashTable {
     const leaf = this.leaf;
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
+    addToTotal(this.#words, database.roots[slot]!, leaf, -1);
     let hole = this.position;
     for (;;) {
       const next = hole + 2;

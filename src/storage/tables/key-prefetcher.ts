@@ -95,7 +95,7 @@ export class KeyPrefetcher implements KeyPrefetch {
     const isExpected = store.hashKey(view, offset, length);
     const known = isExpected ? this.#foundBefore(database) : 0;
     if (known !== 0) return known;
-    const root = store.databases[database]!.roots[store.slot]!;
+    const root = store.rootOf(store.databases[database]!, store.slot);
     const ref = store.table.find(root, store.keyHash, view, offset, length);
     if (isExpected) this.#cacheFound(database, ref);
     return ref;

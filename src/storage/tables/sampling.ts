@@ -24,7 +24,7 @@ export function randomKey(
   const { slots } = store.ownership;
   for (let step = 0; step < slots.length; step++) {
     const slot = slots[((random1 >>> 0) + step) % slots.length]!;
-    if (db.roots[slot] === 0) continue;
+    if (store.rootOf(db, slot) === 0) continue;
     const ref = firstLive(store, store.cursor.seek(db.roots[slot]!, random2 >>> 0));
     if (ref !== 0) return ref;
     const first = firstLive(store, store.cursor.seek(db.roots[slot]!, 0));
@@ -63,7 +63,7 @@ export function sampleKeys(
   if (!expiring || missing === 0) return;
   expiry.pick(random1, random2, missing, (database, ref) => {
     const number = databases.indexOf(database);
-    if (number < DATABASE_COUNT) visit(number, ref);
+    if (number < DATABASE_COUNT && !store.detached?.hidesRecord(database, ref)) visit(number, ref);
   });
 }
 

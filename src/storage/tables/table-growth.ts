@@ -20,9 +20,11 @@ import {
   type Pages,
 } from "../records/pages.ts";
 import {
+  addToTotal,
   capacityFor,
   capacityOf,
   CLASS_SHIFT,
+  countEntries,
   DEPTH_MASK,
   DEPTH_SHIFT,
   layOut,
@@ -37,6 +39,7 @@ import {
   WORD_IMAGE_FILE,
   WORD_PREFIX,
   WORD_SLOT,
+  WORD_TOTAL,
 } from "./table-page.ts";
 import type { EntryLocation } from "../disk/value-log.ts";
 
@@ -181,8 +184,10 @@ export class TableGrowth {
 
   #newDirectory(database: StoredDatabase, slot: number, depth: number): number {
     const made = this.#newPage(PAGE_HEADER_WORDS * 4 + (4 << depth), slot);
-    this.#words[made >>> 16]![(made & 0xffff) << 2] =
+    const [words, base] = [this.#words[made >>> 16]!, (made & 0xffff) << 2];
+    words[base] =
       PageKind.directory | (depth << DEPTH_SHIFT) | (database.id << PAGE_DATABASE_SHIFT);
+    words[base + WORD_TOTAL] = countEntries(this.#words, database.roots[slot]!);
     return made;
   }
 
@@ -283,6 +288,7 @@ export class TableGrowth {
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
     const [slot, depth] = [words[base + WORD_SLOT]! & 0xffff, this.#depthOf(leaf)];
+    addToTotal(this.#words, database.roots[slot]!, leaf, info.count - words[base + WORD_COUNT]!);
     const cold = this.#newCold(database, slot, depth, words[base + WORD_PREFIX]!, info);
     this.#linkLeaf(database, slot, cold);
     this.#freePage(leaf);
@@ -317,6 +323,7 @@ export class TableGrowth {
     const words = this.#words[cold >>> 16]!;
     const base = (cold & 0xffff) << 2;
     const slot = words[base + WORD_SLOT]! & 0xffff;
+    addToTotal(this.#words, database.roots[slot]!, cold, count - words[base + WORD_COUNT]!);
     this.#needScratch(count);
     for (let word = 0; word < count * 2; word++) this.#scratch[word] = entries[word]!;
     const leaf = this.#newLeaf(
@@ -439,10 +446,12 @@ export class TableGrowth {
   ): void {
     const depth = this.#depthOf(leaf);
     const prefix = this.#words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_PREFIX]!;
+    const wasRoot = database.roots[slot] === leaf;
     this.#deepen(database, slot, leaf, depth);
     const root = database.roots[slot]!;
     const rootBase = (root & 0xffff) << 2;
     const rootWords = this.#words[root >>> 16]!;
+    if (wasRoot) rootWords[rootBase + WORD_TOTAL] = count;
     const rootDepth = (rootWords[rootBase]! >>> DEPTH_SHIFT) & DEPTH_MASK;
     const low = this.#newLeaf(database, slot, middle, depth + 1, prefix);
     this.#fillLeaf(low, 0, middle);

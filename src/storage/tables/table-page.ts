@@ -15,6 +15,12 @@ export const WORD_SLOT = 1;
 export const WORD_COUNT = 2;
 /** The number of buckets over which a leaf's entries are spread by hash. */
 export const WORD_BUCKETS = 3;
+/**
+ * In a directory, the same word has the number of entries in all its leaves.
+ *
+ * @alias
+ */
+export const WORD_TOTAL: number = WORD_BUCKETS;
 /** The number of entry positions in a leaf. The last one always stays empty. */
 export const WORD_CAPACITY = 4;
 /** The hash bits that all entries of a leaf share, aligned to the top of the word. */
@@ -101,18 +107,22 @@ export function hashEndOf(words: Int32Array, base: number): number {
   return (words[base + WORD_PREFIX]! >>> 0) + 2 ** (32 - depth);
 }
 
-/** Counts the entries of a whole table from the headers of its leaves. */
+/** Returns the number of entries in a whole table, including those of cold leaves. */
 export function countEntries(words: readonly Int32Array[], root: number): number {
-  let count = 0;
-  if (root === 0) return count;
-  for (let hash = 0; hash < 2 ** 32;) {
-    const leaf = leafOf(words, root, hash | 0);
-    const page = words[leaf >>> 16]!;
-    const base = (leaf & 0xffff) << 2;
-    count += page[base + WORD_COUNT]!;
-    hash = hashEndOf(page, base);
-  }
-  return count;
+  if (root === 0) return 0;
+  const page = words[root >>> 16]!;
+  const base = (root & 0xffff) << 2;
+  return page[base + ((page[base]! & 0xff) === PageKind.directory ? WORD_TOTAL : WORD_COUNT)]!;
+}
+
+/** Updates a table's total after the entry count of one of its leaves has changed. */
+export function addToTotal(
+  words: readonly Int32Array[],
+  root: number,
+  leaf: number,
+  change: number,
+): void {
+  if (root !== leaf) words[root >>> 16]![((root & 0xffff) << 2) + WORD_TOTAL]! += change;
 }
 
 /** Returns the word offset at which probing for a hash starts in a leaf. */

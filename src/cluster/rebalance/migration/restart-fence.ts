@@ -25,10 +25,17 @@ export class RestartFence {
     for (const { raft } of this.#fenced) raft.allowElections(false);
   }
 
+  /** Fences a replica that was created for an entry of a Raft log, which may be old. */
+  add(replica: Replica): void {
+    replica.raft.allowElections(false);
+    this.#fenced = [...this.#fenced, replica];
+  }
+
   /** Reads the plan at the system shard's leader, unless that is done or in progress. */
   async check(): Promise<void> {
     if (this.#fenced.length === 0 || this.#isChecking) return;
     this.#isChecking = true;
+    const fenced = this.#fenced;
     const hget = appliedCommands.byId(CommandId.hget)!;
     const args = systemGetArguments(PLAN_NAME);
     const outcome = await this.#logs.run(SYSTEM_SHARD, hget, args, SYSTEM_DATABASE);
@@ -38,12 +45,12 @@ export class RestartFence {
     const planned = new Set(shards.map(({ id }) => id));
     // Replicas of shards that are not in the plan stay fenced until this node applies that plan and
     // deletes them.
-    for (const replica of this.#fenced.filter(({ options }) => planned.has(options.shard))) {
+    for (const replica of fenced.filter(({ options }) => planned.has(options.shard))) {
       const { raft } = replica;
       raft.allowElections(true);
       if (isSoleVoter(raft.conf, raft.id)) raft.campaign();
       this.#wake(replica);
     }
-    this.#fenced = [];
+    this.#fenced = this.#fenced.slice(fenced.length);
   }
 }

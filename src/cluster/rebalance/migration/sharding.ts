@@ -19,6 +19,7 @@ import {
   encodePlan,
   isPlannedAt,
   isSuccessor,
+  pendingSplitsOf,
   PLAN_NAME,
   plannedOwners,
   type PlannedShard,
@@ -26,6 +27,7 @@ import {
   slotVersionOf,
   withoutEndedShard,
 } from "../shard-plan.ts";
+import { SplitProposals, type SplitProposalsOwner } from "../split/split-proposals.ts";
 import { RestartFence } from "./restart-fence.ts";
 import { ShardRecoveries, type ShardRecoveriesOwner } from "./shard-recoveries.ts";
 import { MigrationSource } from "./migration-source.ts";
@@ -51,7 +53,8 @@ interface PlacementInputs {
 }
 
 /** What the execution of the placement plan needs from the node. */
-export interface ShardingOwner extends ShardRecoveriesOwner {
+export interface ShardingOwner
+  extends ShardRecoveriesOwner, Omit<SplitProposalsOwner, "environment"> {
   readonly level: FeatureSupport<"leaderCoordination" | "replicaPlacement" | "replicationFactor">;
   readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly heartbeats: { silentMs(id: number): number };
@@ -108,6 +111,7 @@ export class Sharding {
   readonly #node: ShardingOwner;
   readonly #fence: RestartFence;
   readonly #recoveries: ShardRecoveries;
+  readonly #splitProposals: SplitProposals;
   readonly #migrationRoles = new Map<
     Replica,
     { readonly source: MigrationSource; readonly target: MigrationTarget }
@@ -138,6 +142,12 @@ export class Sharding {
       replicas.scheduleIteration(it),
     );
     this.#recoveries = new ShardRecoveries(node);
+    this.#splitProposals = new SplitProposals(node);
+  }
+
+  /** Keeps a replica from starting elections until its shard is found in the current plan. */
+  fence(replica: Replica): void {
+    this.#fence.add(replica);
   }
 
   /** Lets the replicas that were found on disk start elections, if their shards still exist. */
@@ -208,6 +218,7 @@ export class Sharding {
       this.mayMigrate && this.#node.level.supports("leaderCoordination") ? this.#planned : null;
     if (activePlan !== this.#activePlan) replicas.tickAll();
     this.#activePlan = activePlan;
+    if (activePlan !== null) this.#splitProposals.tick();
     for (const { replica } of shards.values()) {
       if (!replicas.isTicked(replica)) continue;
       const { source, target } = this.#migrationRolesOf(replica);
@@ -218,6 +229,7 @@ export class Sharding {
     if (!system.replica.serving || this.#isChanging) return;
     this.#endEmptyShards();
     this.#replaceUnelectable();
+    this.#confirmSplits();
     this.#updateLostNodes();
     this.#updatePlacement();
   }
@@ -353,7 +365,8 @@ export class Sharding {
       // A shard that replaces an abandoned one is replaced only by an operator, because the
       // recovery record refers to its number.
       const mayLead = coming.length * 2 > voters.length || isSuccessor(shardSet.plan, id);
-      return id !== SYSTEM_SHARD && !mayLead && this.#leaderOf(id) === 0 && this.#neverGotSlots(id);
+      const startsEmpty = id !== SYSTEM_SHARD && shard.splitFrom === undefined;
+      return startsEmpty && !mayLead && this.#leaderOf(id) === 0 && this.#neverGotSlots(id);
     };
     const nowMs = environment.clock.monotonicMs();
     const unelectable = shardSet.plan.shards.filter(isUnelectable).map(({ id }) => id);
@@ -368,6 +381,19 @@ export class Sharding {
       );
       return { ...plan, lastId, shards: shards.toSorted((left, right) => left.id - right.id) };
     });
+  }
+
+  /** Records in the plan that splits have taken effect, as soon as their targets have leaders. */
+  #confirmSplits(): void {
+    const pending = pendingSplitsOf(this.#node.shardSet.plan);
+    const done = new Set(pending.map(({ id }) => id).filter((id) => this.#leaderOf(id) !== 0));
+    if (done.size === 0 || this.#isChanging) return;
+    this.#change((plan) => ({
+      ...plan,
+      shards: plan.shards.map((shard) =>
+        done.has(shard.id) ? { ...shard, isPending: false } : shard,
+      ),
+    }));
   }
 
   /**
@@ -436,7 +462,8 @@ export class Sharding {
 
   #seemsEmpty(id: number): boolean {
     const { shards, remoteShards, shardSet } = this.#node;
-    if (isSuccessor(shardSet.plan, id)) return false;
+    const isSplitting = pendingSplitsOf(shardSet.plan).some(({ splitFrom }) => splitFrom === id);
+    if (isSuccessor(shardSet.plan, id) || isSplitting) return false;
     const remote = remoteShards.byId.get(id);
     if (remote !== undefined) return remote.status?.isEmpty === true;
     const local = shards.get(id)?.replica;

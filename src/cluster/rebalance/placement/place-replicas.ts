@@ -133,8 +133,8 @@ export function placeReplicas(
       chosen.every((id) => nodes.includes(id)),
       "replicas are placed only on eligible nodes",
     );
-    const voters =
-      shard.id > lastCreatedId ? initialVotersOf(plan, shard.id, chosen) : shard.voters;
+    const startsEmpty = shard.id > lastCreatedId && shard.splitFrom === undefined;
+    const voters = startsEmpty ? initialVotersOf(plan, shard.id, chosen) : shard.voters;
     return { ...shard, voters, nodes: [...chosen, ...readReplicas] };
   });
   return { ...plan, shards };

@@ -1,0 +1,177 @@
+import { afterEach, describe, expect, test } from "vitest";
+import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
+import { SLOT_COUNT } from "../../../base/slot.ts";
+import type { NodeOpenOptions } from "../../node-environment.ts";
+import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
+import { pendingSplitsOf, withSplit } from "../shard-plan.ts";
+
+const KEYS = 600;
+const valueOf = (number: number): string => `${number}:`.padEnd(300, "v");
+const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+const THIRDS = [[[0, 5000]], [[5001, 11_000]]] as const;
+
+afterEach(() => {
+  failpoints.reached = null;
+});
+
+class SplitCluster extends ShardedCluster {
+  options: Partial<NodeOpenOptions> = {};
+
+  static async filled(seed: number, engine: "memory" | "disk"): Promise<SplitCluster> {
+    const cluster = new SplitCluster(seed);
+    const disk = { cacheBytes: 300_000, snapshotLogBytes: 64 * 1024 };
+    cluster.options = { engine, ...(engine === "disk" && disk) };
+    await cluster.form(3, 3, cluster.options);
+    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMigrate = true;
+    const client = cluster.client(cluster.leader());
+    const writes = Array.from({ length: KEYS }, (_, at) =>
+      client.run("SET", `k${at}`, valueOf(at)),
+    );
+    await cluster.world.settle(Promise.all(writes));
+    await cluster.untilConverged();
+    return cluster;
+  }
+
+  async restart(number: number): Promise<void> {
+    const machine = this.boot(number, { join: [1], node: this.options });
+    await this.until("the node has started", () => machine.node !== null);
+    this.nodeOf(number).sharding.mayMigrate = true;
+  }
+
+  split(): Promise<void> {
+    return this.changePlan((plan) => withSplit(plan, 1, THIRDS));
+  }
+
+  async untilSplit(machines: readonly number[] = MACHINES): Promise<void> {
+    await this.until(
+      "the split is complete",
+      () =>
+        machines.every((number) => {
+          const { shardSet, splits, shards } = this.nodeOf(number);
+          const isSaved = splits.areAllSaved && (shards.get(3)?.snapshots.index ?? 0) > 0;
+          const hasSlots = this.slotsAt(number, 2) === 5001 && this.slotsAt(number, 3) === 6000;
+          return hasSlots && isSaved && pendingSplitsOf(shardSet.plan).length === 0;
+        }),
+      60_000,
+    );
+  }
+
+  async expectAllKeys(number: number): Promise<void> {
+    const client = this.client(number);
+    const reads = Array.from({ length: KEYS }, (_, at) => client.run("GET", `k${at}`));
+    const expected = Array.from({ length: KEYS }, (_, at) => bulk(valueOf(at)));
+    expect(await this.world.settle(Promise.all(reads), 60_000)).toEqual(expected);
+  }
+
+  async expectEqualReplicas(): Promise<void> {
+    for (const shard of [1, 2, 3]) {
+      const replicas = () => MACHINES.map((number) => this.replicaAt(number, shard));
+      await this.until(
+        "equal logs",
+        () => new Set(replicas().map((each) => each.appliedIndex)).size === 1,
+      );
+      expect(new Set(replicas().map(({ applier }) => applier.keyspace.digest(true))).size).toBe(1);
+    }
+    for (const number of MACHINES) expect(this.machine(number).fatal).toBeNull();
+  }
+
+  get hasSentSnapshot(): boolean {
+    return MACHINES.some((number) =>
+      this.machine(number).lines.some(({ message }) => message === "snapshot sent"),
+    );
+  }
+}
+
+describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine) => {
+  test("sends no data, and delays no write for as long as an election timeout", async () => {
+    const cluster = await SplitCluster.filled(1, engine);
+    const { world } = cluster;
+    let [isWriting, longestMs, count] = [true, 0, 0];
+    const write = async (number: number): Promise<void> => {
+      const client = cluster.client(number);
+      const { clock } = cluster.nodeOf(number).environment;
+      for (let at = number; isWriting; at += 3) {
+        const startedMs = clock.monotonicMs();
+        expect(await client.run("INCR", `counter${at % 30}`)).toMatch(/^:/);
+        longestMs = Math.max(longestMs, clock.monotonicMs() - startedMs);
+        count++;
+      }
+    };
+    const writers = Promise.all(MACHINES.map(write));
+    await cluster.split();
+    await cluster.untilSplit();
+    isWriting = false;
+    await world.settle(writers);
+    expect(longestMs).toBeLessThan(150);
+    expect(cluster.hasSentSnapshot).toBe(false);
+    expect(cluster.slotsAt(1, 1)).toBe(SLOT_COUNT - 11_001);
+    let sum = 0;
+    for (let at = 0; at < 30; at++)
+      sum += Number((await cluster.run(2, "GET", `counter${at}`)).split("\r\n")[1]);
+    expect(sum).toBe(count);
+    await cluster.expectAllKeys(3);
+    await cluster.expectEqualReplicas();
+  });
+
+  test("is applied by a replica that was down, from its own data", async () => {
+    const cluster = await SplitCluster.filled(2, engine);
+    const down = MACHINES.find((number) => number !== cluster.leader())!;
+    cluster.kill(down);
+    await cluster.split();
+    await cluster.untilSplit(MACHINES.filter((number) => number !== down));
+    await cluster.restart(down);
+    await cluster.untilSplit();
+    expect(cluster.hasSentSnapshot).toBe(false);
+    await cluster.expectEqualReplicas();
+  });
+
+  const steps: Failpoint[] = [
+    "split.proposed",
+    "split.target.created",
+    "split.slots.adopted",
+    "split.target.saved",
+  ];
+  if (engine === "disk") steps.push("split.file.linked");
+  test.each(steps)("survives a power failure of all nodes at %s", async (step) => {
+    const cluster = await SplitCluster.filled(3, engine);
+    let isReached = false;
+    failpoints.reached = (name) => (isReached ||= name === step);
+    await cluster.split();
+    await cluster.until("the step", () => isReached);
+    for (const number of MACHINES) cluster.powerCut(number);
+    for (const number of MACHINES) await cluster.restart(number);
+    await cluster.untilSplit();
+    await cluster.expectAllKeys(1);
+    await cluster.expectEqualReplicas();
+  });
+
+  test("keeps acknowledged writes to a target if all nodes fail before its first snapshot", async () => {
+    const cluster = await SplitCluster.filled(4, engine);
+    for (const number of MACHINES)
+      cluster.nodeOf(number).splits.beforeSave = () => new Promise(() => {});
+    await cluster.split();
+    await cluster.until("a target serves", () => cluster.leaderOf(2) !== 0);
+    const key = cluster.keyIn(2, KEYS);
+    expect(await cluster.run(1, "SET", key, "kept")).toBe("+OK\r\n");
+    for (const number of MACHINES)
+      expect(cluster.nodeOf(number).shards.get(2)!.snapshots.index).toBe(0);
+    for (const number of MACHINES) cluster.powerCut(number);
+    for (const number of MACHINES) await cluster.restart(number);
+    await cluster.untilSplit();
+    expect(await cluster.run(2, "GET", key)).toBe(bulk("kept"));
+    expect(cluster.hasSentSnapshot).toBe(false);
+    await cluster.expectAllKeys(1);
+    await cluster.expectEqualReplicas();
+  });
+});
+
+test("a split copies the value log files if the file system has no hard links", async () => {
+  const cluster = await SplitCluster.filled(5, "disk");
+  for (const number of MACHINES) cluster.world.host(`n${number}`).storage.hasLinks = false;
+  await cluster.split();
+  await cluster.untilSplit();
+  for (const number of MACHINES) cluster.powerCut(number);
+  for (const number of MACHINES) await cluster.restart(number);
+  await cluster.expectAllKeys(2);
+  await cluster.expectEqualReplicas();
+});

@@ -1,0 +1,263 @@
+// Carries out shard splits on one node: it gives the local replicas of the targets their first
+// state, lets them adopt their slots, and saves their first snapshots. Until then, they depend on
+// the source's replica, which this file protects. See docs/internals/shard-splits.md.
+import { codeOf, DbError } from "../../../base/errors.ts";
+import { failpoints } from "../../../base/failpoints.ts";
+import { injectedBugs } from "../../../base/injected-bugs.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { ShardSplit } from "../../../commands/command.ts";
+import { isSplitPossible } from "../../../commands/internal/split-shard.ts";
+import { yieldToLoop } from "../../../platform/clock.ts";
+import { EMPTY_CONF, isSoleVoter } from "../../../raft/conf-change.ts";
+import { type Entry, EntryType } from "../../../raft/types.ts";
+import type { Applier } from "../../../replica/apply/applier.ts";
+import { SPLIT_TERM, splitIn, type SplitTargets } from "../../../replica/apply/split-state.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { SnapshotManager } from "../../../replica/snapshots/snapshot-manager.ts";
+import type { ValueFiles } from "../../../storage/disk/value-files.ts";
+import type { ShardOrigin } from "../../data-dir/shard-list.ts";
+import type { NodeEnvironment } from "../../node-environment.ts";
+import { WaitingTargets } from "./waiting-targets.ts";
+
+/** The time for freeing the source's memory after each step of adoption. */
+const CLEANING_MS = 1;
+/** The delay before a target's first snapshot is tried again. */
+const RETRY_MS = 1_000;
+
+/** What splits need from a shard. */
+export interface SplitShard {
+  readonly id: number;
+  readonly origin: ShardOrigin;
+  readonly replica: Replica;
+  readonly values: ValueFiles | null;
+  readonly snapshots: SnapshotManager;
+  readonly maintenance: { save(): Promise<unknown>; saveInBackground(): void };
+}
+
+/** What splits need from the node. */
+export interface LocalSplitsOwner {
+  readonly environment: NodeEnvironment;
+  readonly shards: ReadonlyMap<number, SplitShard>;
+  readonly shardSet: { prepareSplitTargets(origins: readonly ShardOrigin[]): boolean };
+  scheduleIteration(replica?: Replica): void;
+}
+
+/** A replica that a split has created on this node, and that has no durable snapshot yet. */
+interface NewReplica {
+  readonly shard: SplitShard;
+  readonly source: SplitShard;
+  /** The index of the split's entry. */
+  readonly index: number;
+  /** Resolves when all slots have been adopted, or when the node shuts down. */
+  readonly adopted: Promise<void>;
+  /** Whether the Raft core has yet to install the first state. */
+  isInstalling: boolean;
+  /** Whether this node starts the target's first election without waiting for a timeout. */
+  campaigns: boolean;
+}
+
+export class LocalSplits {
+  /** The replicas that are waiting for a split to give them their first state. */
+  readonly waiting: WaitingTargets;
+  readonly #node: LocalSplitsOwner;
+  readonly #created = new Map<number, NewReplica>();
+  /** The sources that cannot apply their next entry yet, because it is a split. */
+  readonly #paused = new Set<Replica>();
+  /** The end of the chain of adoptions. They run one at a time, to keep iterations short. */
+  #adoptions: Promise<void> = Promise.resolve();
+  /** The earliest time for the next first snapshot. `Infinity` while one is being saved. */
+  #savesFromMs = 0;
+  #isClosed = false;
+
+  constructor(node: LocalSplitsOwner) {
+    this.#node = node;
+    this.waiting = new WaitingTargets(node);
+  }
+
+  /** Whether the data directory has a snapshot of every replica that a split has created. */
+  get areAllSaved(): boolean {
+    return this.#created.size === 0;
+  }
+
+  /** Returns whether a shard's replica is neither the source nor a target of an unsaved split. */
+  isSettled(id: number): boolean {
+    return !this.#created.has(id) && this.#targetsOf(id).length === 0;
+  }
+
+  /** Returns whether a shard's replica may be deleted, or its state be replaced by a snapshot. */
+  mayDiscardState({ id, replica }: SplitShard): boolean {
+    if (replica.applier.keyspace.store.adoption !== null) return false;
+    if (injectedBugs.splitSourceNotProtected) return true;
+    return this.#targetsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
+  }
+
+  #targetsOf(id: number): NewReplica[] {
+    return [...this.#created.values()].filter(({ source }) => source.id === id);
+  }
+
+  // ---- applying a split
+
+  /**
+   * Called before each entry is applied. A split must wait until the empty replicas of its targets
+   * exist, and until the previous split no longer depends on the source.
+   */
+  mayApply({ id, replica }: SplitShard, { type, data }: Entry): boolean {
+    const split = type === EntryType.normal ? splitIn(data) : null;
+    if (split === null || !isSplitPossible(replica.applier.keyspace, split)) return true;
+    const needed = split.voters.includes(replica.raft.id) ? split.targets : [];
+    const origins = needed.map(({ shard }) => ({ id: shard, voters: [], splitFrom: id }));
+    if (this.#node.shardSet.prepareSplitTargets(origins) && this.isSettled(id)) return true;
+    failpoints.reached?.("split.paused");
+    this.#paused.add(replica);
+    return false;
+  }
+
+  /** Returns the targets for the state machine of a source. */
+  targetsFor(source: SplitShard): SplitTargets {
+    return {
+      emptyStateOf: (id, index) => this.#emptyStateOf(source, id, index),
+      onCreated: (id, split) => this.#onCreated(source, this.#node.shards.get(id)!, split),
+    };
+  }
+
+  #emptyStateOf(source: SplitShard, id: number, index: number): Applier | null {
+    const target = this.#node.shards.get(id);
+    if (target?.origin.splitFrom !== source.id || target.origin.wasDropped === true) return null;
+    const { applier, raft } = target.replica;
+    if (applier.appliedIndex > 0 || !raft.canInitialize(index)) return null;
+    return target.values?.canBorrowFrom(source.values!) === false ? null : applier;
+  }
+
+  #onCreated(source: SplitShard, shard: SplitShard, { voters }: ShardSplit): void {
+    const { replica, values, snapshots } = shard;
+    const { appliedIndex: index, keyspace } = replica.applier;
+    const { adoption } = keyspace.store;
+    if (adoption !== null) adoption.beforeCopy = () => values?.borrowFrom(source.values!);
+    snapshots.startAfter(index);
+    replica.raft.initialize({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
+    const adopted = this.#adoptions.then(() => this.#adopt(source, shard));
+    this.#adoptions = adopted.catch(this.#node.environment.onFatal);
+    const campaigns = source.replica.isLeader || isSoleVoter(replica.raft.conf, replica.raft.id);
+    this.#created.set(shard.id, { shard, source, index, adopted, isInstalling: true, campaigns });
+    this.#node.scheduleIteration(replica);
+    const fields = { shard: shard.id, from: source.id, slots: keyspace.ownership.count };
+    this.#node.environment.report("info", "shard split off", fields);
+    failpoints.reached?.("split.target.created");
+  }
+
+  /** Returns true, once, if the state that the Raft core installs is the one from a split. */
+  takeFirstState({ id }: SplitShard, index: number): boolean {
+    const created = this.#created.get(id);
+    if (created?.isInstalling !== true) return false;
+    created.isInstalling = false;
+    return created.index === index;
+  }
+
+  /** Called after a replica has applied entries or installed a state. */
+  onApplied(shard: SplitShard): void {
+    const created = this.#created.get(shard.id);
+    if (created === undefined || created.isInstalling) return;
+    this.waiting.deliverHeld(shard);
+    if (!created.campaigns) return;
+    created.campaigns = false;
+    if (shard.replica.raft.leader === 0) shard.replica.raft.campaign();
+    this.#node.scheduleIteration(shard.replica);
+  }
+
+  // ---- adoption and first snapshots
+
+  async #adopt(source: SplitShard, { replica }: SplitShard): Promise<void> {
+    const { keyspace } = source.replica.applier;
+    const { store } = replica.applier.keyspace;
+    while (store.adoption !== null) {
+      await yieldToLoop(this.#node.environment.scheduler);
+      if (this.#isClosed) return;
+      // Copy only as fast as the source releases its memory, or the node would need twice as much.
+      if (keyspace.needsCleaning && keyspace.cleanStep(CLEANING_MS)) continue;
+      store.adoption?.step(limits.splitStepBytes);
+      failpoints.reached?.("split.slots.adopted");
+    }
+  }
+
+  /**
+   * Returns what must finish before a replica's snapshot starts, or null if it may start now. A
+   * source's snapshot lets its log discard the split, so its targets must be saved first.
+   */
+  beforeSave(shard: SplitShard): Promise<void> | null {
+    const { applier, raft } = shard.replica;
+    if (applier.appliedIndex < raft.appliedIndex) return Promise.reject(noStateError(shard));
+    const own = this.#created.get(shard.id);
+    const isShared = applier.keyspace.store.adoption !== null || shard.values?.isBorrowing === true;
+    if (own !== undefined && isShared) return this.#makeIndependent(own);
+    const [target] = injectedBugs.splitSourceNotProtected ? [] : this.#targetsOf(shard.id);
+    return target === undefined ? null : this.#saveFirstSnapshot(target);
+  }
+
+  async #makeIndependent({ shard, adopted }: NewReplica): Promise<void> {
+    await adopted;
+    if (this.#isClosed) throw closedError();
+    await shard.values?.linkBorrowed();
+  }
+
+  async #saveFirstSnapshot(created: NewReplica): Promise<void> {
+    const { shard, source, index } = created;
+    await this.#makeIndependent(created);
+    // A save that began before the split does not count, so a second one can be necessary.
+    for (let saves = 0; this.#created.get(shard.id) === created; saves++) {
+      if (shard.snapshots.index >= index) this.#created.delete(shard.id);
+      else if (this.#node.shards.get(shard.id) !== shard) throw closedError();
+      else if (shard.replica.raft.isStateLost || saves === 2) throw noStateError(shard);
+      else await shard.maintenance.save();
+    }
+    failpoints.reached?.("split.target.saved");
+    // The source's snapshot frees its log and its value log files, and shortens the next start.
+    if (this.isSettled(source.id) && this.#node.shards.get(source.id) === source) {
+      source.maintenance.saveInBackground();
+    }
+  }
+
+  /** Called on every tick of the node. */
+  tick(): void {
+    this.resumePaused();
+    const { clock, report } = this.#node.environment;
+    if (this.#created.size === 0 || clock.monotonicMs() < this.#savesFromMs) return;
+    const created = [...this.#created.values()];
+    // Adoption comes first, because it is what frees memory.
+    if (created.some(({ shard }) => shard.replica.applier.keyspace.store.adoption !== null)) return;
+    this.#savesFromMs = Infinity;
+    const onFailed = (error: unknown): void => {
+      this.#savesFromMs = clock.monotonicMs() + RETRY_MS;
+      if (codeOf(error) !== "CLOSED") report("error", "snapshot failed", { error: String(error) });
+    };
+    const next = created.find(({ shard }) => !shard.replica.raft.isStateLost) ?? created[0]!;
+    this.#saveFirstSnapshot(next).then(() => (this.#savesFromMs = 0), onFailed);
+  }
+
+  /** Lets the sources that are waiting at a split check again whether they may apply it. */
+  resumePaused(): void {
+    for (const replica of this.#paused) {
+      if (this.#node.shards.get(replica.options.shard)?.replica !== replica) continue;
+      replica.raft.resumeApplying();
+      this.#node.scheduleIteration(replica);
+    }
+    this.#paused.clear();
+  }
+
+  /** Called when a replica's removal from this node is durable. */
+  onRemoved(id: number): void {
+    this.#created.delete(id);
+    this.waiting.forget(id);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+}
+
+function noStateError({ id }: SplitShard): DbError {
+  return new DbError("REFUSED", `TRYAGAIN this node's replica of shard ${id} has no data yet`);
+}
+
+function closedError(): DbError {
+  return new DbError("CLOSED", "the replica has been stopped");
+}

@@ -1,0 +1,73 @@
+// Proposes the splits that the placement plan asks of the shards that this node leads. See
+// docs/internals/shard-splits.md.
+import { limits } from "../../../base/limits/limits.ts";
+import { mayMigrate } from "../../../commands/internal/migration-steps.ts";
+import { maySplitOff } from "../../../commands/internal/split-shard.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { SplitRequest } from "../../../replica/operations/split-gate.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { pendingSplitsOf, type ShardPlan, slotVersionOf } from "../shard-plan.ts";
+
+/** What proposing splits needs from the node. */
+export interface SplitProposalsOwner {
+  readonly environment: { readonly clock: Clock };
+  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
+  readonly shardSet: { readonly plan: ShardPlan };
+  readonly splits: { isSettled(shard: number): boolean };
+  scheduleIteration(replica?: Replica): void;
+}
+
+export class SplitProposals {
+  readonly #node: SplitProposalsOwner;
+  /** For each source that is ready to split, the time of its next attempt. */
+  #attemptsMs = new Map<number, number>();
+
+  constructor(node: SplitProposalsOwner) {
+    this.#node = node;
+  }
+
+  /** Called on every tick of the node. */
+  tick(): void {
+    const { environment, shards, shardSet } = this.#node;
+    const pending = pendingSplitsOf(shardSet.plan);
+    if (pending.length + this.#attemptsMs.size === 0) return;
+    const nowMs = environment.clock.monotonicMs();
+    const before = this.#attemptsMs;
+    this.#attemptsMs = new Map();
+    for (const source of new Set(pending.map(({ splitFrom }) => splitFrom!))) {
+      const replica = shards.get(source)?.replica;
+      const request = replica === undefined ? null : this.#requestFor(replica);
+      if (replica === undefined || request === null) continue;
+      // The first attempt waits too, so that the followers have created their empty replicas.
+      const dueMs = before.get(source) ?? nowMs + limits.splitAttemptMs;
+      const isDue = nowMs >= dueMs && !replica.splitGate.isActive;
+      this.#attemptsMs.set(source, isDue ? nowMs + limits.splitAttemptMs : dueMs);
+      if (isDue) replica.splitGate.request(request);
+      // An attempt that waits for a lock must notice when its time is up.
+      if (replica.splitGate.isActive) this.#node.scheduleIteration(replica);
+    }
+  }
+
+  /** Returns the split that a replica should propose, or null if it cannot propose one now. */
+  #requestFor({ serving, applier: { keyspace }, options }: Replica): SplitRequest | null {
+    const { shards, shardSet, splits } = this.#node;
+    if (!serving || !splits.isSettled(options.shard)) return null;
+    const planned = pendingSplitsOf(shardSet.plan).filter(
+      ({ id, splitFrom }) => splitFrom === options.shard && maySplitOff(keyspace, id),
+    );
+    if (planned.length === 0 || !planned.every(({ id }) => shards.has(id))) return null;
+    const { ownership } = keyspace;
+    const version = slotVersionOf(shardSet.plan);
+    // A target gets any of its other slots by migration afterward.
+    const targets = planned.map(({ id, slots: ranges }) => {
+      const slots: number[] = [];
+      for (const [first, last] of ranges) {
+        for (let slot = first; slot <= last; slot++) {
+          if (ownership.has(slot) && mayMigrate(ownership, slot, version)) slots.push(slot);
+        }
+      }
+      return { shard: id, slots };
+    });
+    return { version, targets };
+  }
+}

@@ -1,0 +1,101 @@
+// Decides whether a replica without a state waits for the local split that creates it, or needs a
+// snapshot from its leader. The leader is often elected before a follower has applied the split, and
+// would otherwise send it data that it already has. See docs/internals/shard-splits.md.
+import { limits } from "../../../base/limits/limits.ts";
+import { maySplitOff } from "../../../commands/internal/split-shard.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { Message } from "../../../raft/types.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { ShardOrigin } from "../../data-dir/shard-list.ts";
+
+/** The number of Raft messages that are held for a replica. Raft resends older ones if necessary. */
+const HELD_MESSAGES_MAX = 8;
+
+/** A shard whose replica may be waiting. */
+export interface WaitingShard {
+  readonly id: number;
+  readonly origin: ShardOrigin;
+  readonly replica: Replica;
+}
+
+/** What waiting replicas need from the node. */
+export interface WaitingTargetsOwner {
+  readonly environment: { readonly clock: Clock };
+  readonly shards: ReadonlyMap<number, WaitingShard>;
+  scheduleIteration(replica?: Replica): void;
+}
+
+/** The wait of a replica whose shard has become active on other nodes. */
+interface Wait {
+  /** The source's applied index, and the time since which it has not changed. */
+  sourceIndex: number;
+  sinceMs: number;
+  readonly messages: Message[];
+}
+
+export class WaitingTargets {
+  readonly #node: WaitingTargetsOwner;
+  readonly #waits = new Map<number, Wait>();
+
+  constructor(node: WaitingTargetsOwner) {
+    this.#node = node;
+  }
+
+  /**
+   * Returns whether a replica should keep waiting for its source, which is the case while the source
+   * is making progress toward the split. Call it only once the shard is active on other nodes.
+   */
+  expectsSplit(target: WaitingShard): boolean {
+    const source = this.#sourceOf(target);
+    if (source === null) return false;
+    const nowMs = this.#node.environment.clock.monotonicMs();
+    const wait = this.#waits.get(target.id) ?? { sourceIndex: -1, sinceMs: 0, messages: [] };
+    this.#waits.set(target.id, wait);
+    if (wait.sourceIndex !== source.appliedIndex) {
+      [wait.sourceIndex, wait.sinceMs] = [source.appliedIndex, nowMs];
+    }
+    return nowMs - wait.sinceMs < limits.splitSourceStallMsMax;
+  }
+
+  /** Holds a message for a replica that has no Raft log and expects a split. Returns if it did. */
+  tryHold(target: WaitingShard, message: Message): boolean {
+    if (target.replica.raft.lastIndex > 0 || !this.expectsSplit(target)) return false;
+    const { messages } = this.#waits.get(target.id)!;
+    if (messages.push(message) > HELD_MESSAGES_MAX) messages.shift();
+    return true;
+  }
+
+  /** Passes the held messages to a replica that has its first state. */
+  deliverHeld({ id, replica }: WaitingShard): void {
+    const wait = this.#waits.get(id);
+    if (wait === undefined) return;
+    this.forget(id);
+    for (const message of wait.messages) replica.onMessage(message);
+    this.#node.scheduleIteration(replica);
+  }
+
+  forget(id: number): void {
+    this.#waits.delete(id);
+  }
+
+  /**
+   * Returns whether a replica has lost its first state in a restart, and the given source has yet to
+   * replay the split. The replica may have acknowledged entries that no other replica has, and could
+   * not be elected without its state.
+   */
+  dependOnReplayOf(id: number): boolean {
+    return [...this.#node.shards.values()].some((target) => {
+      const source = target.origin.splitFrom === id ? this.#sourceOf(target) : null;
+      const { isStateLost, appliedIndex } = target.replica.raft;
+      return source !== null && isStateLost && appliedIndex <= source.raft.commitIndex;
+    });
+  }
+
+  /** Returns the local replica that can still give a replica its first state, or null. */
+  #sourceOf({ id, origin: { splitFrom, wasDropped }, replica }: WaitingShard): Replica | null {
+    if (splitFrom === undefined || wasDropped === true || replica.appliedIndex > 0) return null;
+    const source = this.#node.shards.get(splitFrom)?.replica;
+    if (source === undefined || source.raft.isStateLost) return null;
+    return maySplitOff(source.applier.keyspace, id) ? source : null;
+  }
+}

@@ -1,0 +1,29 @@
+// Finds the keys that have expired or will expire next, for their deletion and for eviction. It
+// skips keys that a split has given to another shard.
+import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
+import type { KeyspaceStore } from "../store.ts";
+
+/** Called for a key, with the database number that `SELECT` uses. */
+type DueKeyVisitor = (database: number, ref: Ref) => void;
+
+/** See `Keyspace.soonest`. */
+export function visitSoonest(store: KeyspaceStore, limit: number, visit: DueKeyVisitor): void {
+  const { databases, detached, expiry } = store;
+  expiry.soonest(limit, (database, ref) => {
+    const number = databases.indexOf(database);
+    if (number < DATABASE_COUNT && !detached?.hidesRecord(database, ref)) visit(number, ref);
+  });
+}
+
+/** See `Keyspace.expired`. */
+export function visitExpired(store: KeyspaceStore, limit: number, visit: DueKeyVisitor): boolean {
+  const { databases, detached, expiry, nowMs, residency } = store;
+  const hidden: Ref[] = [];
+  const hasMore = expiry.expired(nowMs, limit, (database, ref) => {
+    if (detached?.hidesRecord(database, ref) === true) hidden.push(ref);
+    else visit(databases.indexOf(database), ref);
+  });
+  for (const ref of hidden) expiry.unlink(ref);
+  // Load expired cold keys only when those in memory are done, so that memory does not grow.
+  return hasMore || residency?.coldExpiry.step(nowMs) === true;
+}
