@@ -238,12 +238,16 @@ export class KeyspaceStore {
     return this.table.locate(root, this.keyHash, bytes, view, offset, length);
   }
 
-  /** Like `locate`, for the key of a record. */
+  /** Like `locate`, for the key of a record. It also finds keys in detached slots. */
   locateKeyOf(db: StoredDatabase, ref: Ref): Ref {
     const number = ref >>> 16;
     const { bytes, views } = this.arena;
     const offset = this.arena.keyOffset(ref);
-    return this.locate(db, bytes[number]!, views[number]!, offset, this.arena.keyLength(ref));
+    const length = this.arena.keyLength(ref);
+    this.hashKey(views[number]!, offset, length);
+    this.adoption?.adoptForUse(this.slot);
+    const root = db.roots[this.slot]!;
+    return this.table.locate(root, this.keyHash, bytes[number]!, views[number]!, offset, length);
   }
 
   /** Returns whether a record has expired, or all of its fields have. */

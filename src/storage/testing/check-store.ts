@@ -18,6 +18,7 @@ import {
 import { SegmentKind, STRIPE_UNITS } from "../records/segments.ts";
 import type { KeyspaceStore } from "../store.ts";
 import {
+  countEntries,
   CLASS_SHIFT,
   DEPTH_MASK,
   DEPTH_SHIFT,
@@ -99,6 +100,7 @@ function checkDatabase(store: KeyspaceStore, database: StoredDatabase, totals: S
     if (root === 0) continue;
     const inSlot = checkRoot(store, database, slot, root, totals);
     invariant(inSlot > 0, "a slot without keys has no pages");
+    invariant(inSlot === countEntries(store.arena.words, root), "a table has its number of keys");
     keys += inSlot;
   }
   invariant(keys === database.keys, "the number of keys in a database matches its counter");
