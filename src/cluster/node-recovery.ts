@@ -166,8 +166,8 @@ async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promi
 }
 
 /**
- * If a replica's log starts at a split, marks that split as committed in the source's log, which may
- * not have recorded this. The source then replays the split even if it has no leader.
+ * If a replica's log starts at a split, marks that split as committed in the source's log, which
+ * may not have recorded this. The source then replays the split even if it has no leader.
  */
 function commitSplitOf({ id, splitFrom }: ShardOrigin, { shards }: WalRecovery): void {
   const { snapshotIndex: index, snapshotTerm } = shards.get(id)!;

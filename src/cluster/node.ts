@@ -40,7 +40,6 @@ import { ShardStatusSender } from "./routing/shard-status.ts";
 import { Router } from "./routing/router.ts";
 import type { Shard } from "./shard.ts";
 import { Sharding } from "./rebalance/migration/sharding.ts";
-import { LocalSplits } from "./rebalance/split/local-splits.ts";
 import { SessionEnds } from "./routing/session-ends.ts";
 import { ShardSet } from "./shard-set.ts";
 import { TransferQueue } from "./catch-up/transfer-queue.ts";
@@ -75,8 +74,6 @@ export class KvorumNode {
   readonly router: Router;
   readonly transactions: Transactions;
   readonly sharding: Sharding;
-  /** The shard splits that are in progress on this node. */
-  readonly splits: LocalSplits = new LocalSplits(this);
   readonly balancer: Balancer;
   readonly wal: Wal;
   /**
@@ -218,7 +215,6 @@ export class KvorumNode {
     this.statusSender.tick();
     this.keyRelay.tick();
     this.shardSet.tick();
-    this.splits.tick();
     this.retainedChanges.tick();
     this.corruption.scrub?.tick();
     this.transactions.tick();
@@ -247,6 +243,11 @@ export class KvorumNode {
 
   #isIdle(shard: Shard): boolean {
     return shard.isIdle && this.sharding.isIdle(shard) && this.transactions.isIdle(shard);
+  }
+
+  /** The shard splits that are in progress on this node. */
+  get splits(): ShardSet["splits"] {
+    return this.shardSet.splits;
   }
 
   get isLogFull(): boolean {
@@ -406,7 +407,6 @@ export class KvorumNode {
   async close(): Promise<void> {
     this.replicas.stop();
     this.changeFeed.close();
-    this.splits.close();
     await this.shardSet.close();
     await this.retainedChanges.close();
     try {

@@ -17,6 +17,7 @@ import { Capacity } from "./resources/capacity.ts";
 import { TransferPacer } from "./catch-up/transfer-pacer.ts";
 import { DiskSpace } from "./resources/disk-space.ts";
 import type { ReserveFile } from "./resources/reserve-file.ts";
+import { LocalSplits } from "./rebalance/split/local-splits.ts";
 import { Shard } from "./shard.ts";
 import {
   markDropped,
@@ -67,6 +68,7 @@ export class ShardSet {
   readonly capacity: Capacity;
   readonly transferPacer: TransferPacer;
   readonly walRetention: WalRetention;
+  readonly splits: LocalSplits;
   /** The placement plan as of the last entry that this node has applied in the system shard. */
   plan: ShardPlan = SINGLE_SHARD_PLAN;
   /** The shards of `plan` by ID. */
@@ -112,6 +114,7 @@ export class ShardSet {
     this.capacity = new Capacity(node);
     this.cache = node.options.engine === "disk" ? new ValueCache(node) : null;
     this.walRetention = new WalRetention(node);
+    this.splits = new LocalSplits(node);
   }
 
   /**
@@ -161,6 +164,7 @@ export class ShardSet {
     this.diskSpace.tick();
     this.capacity.tick();
     this.reconcile();
+    this.splits.tick();
   }
 
   /**
@@ -170,7 +174,7 @@ export class ShardSet {
   reconcile(): void {
     if (!this.isSharded && this.#splitTargets.size === 0) return;
     if (this.#pendingChange !== null || this.#isClosed) return;
-    const { remoteShards, identity, environment, splits } = this.#node;
+    const { remoteShards, identity, environment } = this.#node;
     const created = this.#missingReplicas();
     // After a restart, the log replays old plans first. A shard with an ID above `lastId` belongs
     // to a later plan, so it must not be treated as removed.
@@ -178,7 +182,7 @@ export class ShardSet {
       (id) =>
         id <= this.plan.lastId &&
         !this.planned.has(id) &&
-        splits.mayDiscardState(this.byId.get(id)!),
+        this.splits.mayDiscardState(this.byId.get(id)!),
     );
     const movedAway = [...this.byId.values()].filter((local) => {
       const shard = this.planned.get(local.id);
@@ -186,7 +190,7 @@ export class ShardSet {
         shard !== undefined &&
         !isPlannedAt(shard, identity.nodeId) &&
         remoteShards.isRemovedFrom(local) &&
-        splits.mayDiscardState(local)
+        this.splits.mayDiscardState(local)
       );
     });
     const caughtUp = [...this.#possiblyIncomplete].filter((id) => {
@@ -356,6 +360,7 @@ export class ShardSet {
   /** Prevents further changes, waits for the one in progress, and closes all replicas. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.splits.close();
     await this.#pendingChange;
     await this.diskSpace.close();
     const shards = [...this.byId.values(), ...this.#retired.values()];
@@ -397,7 +402,7 @@ export class ShardSet {
       if (await this.#completesWithSpace(adding)) this.#noSpaceMs = null;
     }
     this.#pendingChange = null;
-    this.#node.splits.resumePaused();
+    this.splits.resumePaused();
     // The plan may have changed in the meantime.
     this.refreshPlan();
   }
@@ -422,11 +427,11 @@ export class ShardSet {
   }
 
   async #dropReplicas({ removed, recovered, movedAway, caughtUp }: ReplicaChanges): Promise<void> {
-    const { remoteShards, splits } = this.#node;
+    const { remoteShards } = this.#node;
     for (const id of removed) {
       const shard = this.byId.get(id)!;
       // A split may have been applied while the shard list was being saved.
-      if (!splits.mayDiscardState(shard)) continue;
+      if (!this.splits.mayDiscardState(shard)) continue;
       await this.#stop(shard);
       if (this.#isRecoverySourceOf(id)) this.#retired.set(id, shard);
       else await this.#erase(shard);
@@ -440,7 +445,7 @@ export class ShardSet {
     }
     for (const id of [...caughtUp, ...removed]) this.#possiblyIncomplete.delete(id);
     for (const shard of movedAway) {
-      if (remoteShards.isRemovedFrom(shard) && splits.mayDiscardState(shard)) {
+      if (remoteShards.isRemovedFrom(shard) && this.splits.mayDiscardState(shard)) {
         this.#possiblyIncomplete.delete(shard.id);
         await this.#stop(shard);
         await this.#erase(shard);
@@ -477,7 +482,7 @@ export class ShardSet {
     failpoints.reached?.("shard.dropped");
     await snapshotStoreOf(environment, options, id).remove();
     await shard.clearValues();
-    this.#node.splits.onRemoved(id);
+    this.splits.onRemoved(id);
     environment.report("info", "shard replica removed", { shard: id });
   }
 

@@ -21,7 +21,6 @@ import { MemberLags } from "./membership/member-lags.ts";
 import { MemoryLimit } from "./resources/memory-limit.ts";
 import { TICK_MS } from "./node-environment.ts";
 import { bytesOf, cacheBytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts";
-import type { ShardOrigin } from "./data-dir/shard-list.ts";
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { SnapshotTransfers } from "./catch-up/snapshot-transfers.ts";
 import { ShardMaintenance } from "./maintenance/shard-maintenance.ts";
@@ -32,7 +31,7 @@ import type { KvorumNode } from "./node.ts";
 
 export class Shard implements ShardEndpoint {
   readonly id: number;
-  readonly origin: ShardOrigin;
+  readonly origin: LoadedShard["origin"];
   readonly replica: Replica;
   /**
    * Sends operations to the shard's leader on another node. `receiver` handles the other direction.

@@ -429,8 +429,8 @@ export class Raft {
   }
 
   /**
-   * Installs the first state of a group that does not start empty, like a snapshot from a leader. The
-   * member keeps its term and its vote.
+   * Installs the first state of a group that does not start empty, like a snapshot from a leader.
+   * The member keeps its term and its vote.
    */
   initialize(first: SnapshotMetadata): void {
     initialize(this.#state, first);

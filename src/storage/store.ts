@@ -51,10 +51,8 @@ import { TableCursor } from "./tables/table-cursor.ts";
 import { TableGrowth } from "./tables/table-growth.ts";
 import { UndoKind, UndoLog } from "./tentative-writes.ts";
 import { LOGGED_BYTES_MIN } from "./disk/value-log-usage.ts";
-import { Residency } from "./disk/residency.ts";
-import type { DetachedSlots } from "./slots/detached-slots.ts";
-import type { SlotAdoption } from "./slots/slot-adoption.ts";
-import type { ValueLog } from "./disk/value-log.ts";
+import { Residency, type ValueLog } from "./disk/residency.ts";
+import type { DetachedSlots, SlotAdoption } from "./slots/split-keyspace.ts";
 
 /** The options for creating a `MemoryKeyspace`. */
 export interface MemoryKeyspaceOptions {

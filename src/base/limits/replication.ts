@@ -182,16 +182,14 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
   splitLockWaitMsMax: {
     value: 100,
     unit: "ms",
-    description:
-      "Time that a split waits for locks on its slots. New cross-shard transactions wait meanwhile.",
+    description: "Time that a split waits for locks on its slots, while new transactions wait too.",
     whenExceeded: "The transactions continue, and the split is attempted again.",
     simulatedRange: [20, 200],
   },
   splitSourceStallMsMax: {
     value: 5_000,
     unit: "ms",
-    description:
-      "Time that the replica of a new shard waits for a local split whose source applies no entries.",
+    description: "Time that a new replica waits for a local split whose source applies no entries.",
     whenExceeded: "The replica receives a snapshot from the new shard's leader instead.",
     simulatedRange: [100, 5_000],
   },

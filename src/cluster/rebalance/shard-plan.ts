@@ -15,8 +15,8 @@ export const SHARDS_MAX = 1_024;
 export interface PlannedShard {
   readonly id: number;
   /**
-   * The voters of the shard's initial Raft configuration. Empty for the system shard, and for a shard
-   * that a split creates.
+   * The voters of the shard's initial Raft configuration. Empty for the system shard, and for a
+   * shard that a split creates.
    */
   readonly voters: readonly number[];
   /** The shard's hash slots, as ascending ranges. */
@@ -122,13 +122,15 @@ export function encodePlan(plan: ShardPlan): string {
     lost: lost.length === 0 ? undefined : lost,
     recovery: recovery.length === 0 ? undefined : recovery,
     shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending }) => {
-      const flags = {
+      return {
+        id,
+        voters,
+        slots,
         leaves: leaves || undefined,
         nodes,
         splitFrom,
         isPending: isPending || undefined,
       };
-      return { id, voters, slots, ...flags };
     }),
   });
 }

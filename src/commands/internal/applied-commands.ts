@@ -3,7 +3,7 @@ import type { DataCommand } from "../command.ts";
 import { recordCommand } from "../keys/keys.ts";
 import { commitTxnCommand } from "./txn-commit.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
-import { abandonShardsCommand, endShardCommand } from "./end-shard.ts";
+import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
 import { expireKeysCommand } from "./expire-keys.ts";
 import { replicateCommand } from "./standby-changes.ts";
@@ -13,7 +13,6 @@ import { onceCommand, stampedOnceCommand } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./migration-steps.ts";
-import { splitShardCommand } from "./split-shard.ts";
 import { lookUpReplyCommand } from "./reply-lookup.ts";
 import { releaseEntriesCommand } from "./release-entries.ts";
 import { readKeysCommand } from "./read-keys.ts";
@@ -73,9 +72,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   lookUpReplyCommand,
   readyInCommand,
   endSessionsCommand,
-  endShardCommand,
-  abandonShardsCommand,
-  splitShardCommand,
+  ...shardCommands,
   entryPositionCommand,
   replicateCommand,
   ...leaderRequests,

@@ -6,6 +6,7 @@ import { argsOf } from "../../resp/args-builder.ts";
 import { integerArgument } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
+import { splitShardCommand } from "./split-shard.ts";
 import { endShard, isAbandoned, recordAbandoned } from "./txn-records.ts";
 
 /**
@@ -62,3 +63,10 @@ export function abandonArguments(shards: readonly number[]): Args {
 export function readKnownOwners(reply: Uint8Array): MigratedSlots {
   return JSON.parse(Buffer.from(reply).toString()) as MigratedSlots;
 }
+
+/** The steps that create and remove shards. */
+export const shardCommands: readonly DataCommand[] = [
+  splitShardCommand,
+  endShardCommand,
+  abandonShardsCommand,
+];

@@ -70,7 +70,9 @@ export class Applier {
   /** The member list from the latest configuration entry, in the cluster layer's encoding. */
   members = "";
   changes: ChangeSink | null = null;
-  /** Receives the slots that a split takes from this state. If it is null, they are only deleted. */
+  /**
+   * Receives the slots that a split takes from this state. If it is null, they are only deleted.
+   */
   splitTargets: SplitTargets | null = null;
   /**
    * A requested consistent cut (all entries of all shards up to the hybrid logical timestamp

@@ -288,7 +288,9 @@ export class Proposer {
     return this.#proposeData(batch.seal(this.#newHeader()));
   }
 
-  /** Proposes an entry with one operation that needs no reply. Returns false if that is rejected. */
+  /**
+   * Proposes an entry with one operation that needs no reply. Returns false if that is rejected.
+   */
   proposeAlone(operation: Uint8Array): boolean {
     const data = Buffer.alloc(ENTRY_HEADER_BYTES + operation.length);
     if (this.#raft.proposalRejection(data.length) !== null) return false;

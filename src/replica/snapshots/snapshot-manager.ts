@@ -243,7 +243,9 @@ export class SnapshotManager {
     return this.#running;
   }
 
-  /** Records that the Raft log starts after a split's entry, so that older snapshots are ignored. */
+  /**
+   * Records that the Raft log starts after a split's entry, so that older snapshots are ignored.
+   */
   startAfter(index: number): void {
     this.#appendedIndex = index;
   }

@@ -38,6 +38,8 @@ import { dueSecondsOf } from "../tables/cold-page.ts";
 import { PageKind } from "../tables/table-page.ts";
 import { LeafWalk, positionOfRecord } from "./leaf-walk.ts";
 
+export type { ValueLog };
+
 export class Residency {
   readonly stats: CacheStats = { hits: 0, fetched: 0, awaited: 0 };
   readonly reader: EntryReader;

@@ -48,8 +48,8 @@ interface ValueFile {
 }
 
 /**
- * The own files of a split's target are numbered from this far after the source's last file, so that
- * the files that the source creates in the meantime have other numbers.
+ * The own files of a split's target are numbered from this far after the source's last file, so
+ * that the files that the source creates in the meantime have other numbers.
  */
 const SPLIT_NUMBER_GAP = 2 ** 16;
 
@@ -120,8 +120,8 @@ export class ValueFiles implements ValueLog {
   /**
    * Opens the existing files, and starts a new one because the last may end in a partial entry.
    *
-   * @param sourceDirectory For the empty target of a split, the directory of the source's value log.
-   *   The target's existing files are then deleted.
+   * @param sourceDirectory For the empty target of a split, the directory of the source's value
+   *   log. The target's existing files are then deleted.
    */
   static async open(
     { disk, clock, onFatal }: ValueFilesEnvironment,
@@ -378,8 +378,8 @@ export class ValueFiles implements ValueLog {
   }
 
   /**
-   * Links the borrowed files that are referenced into this directory, and returns all of them to the
-   * source. The next `sync` makes the links durable. Rejects with the disk's error.
+   * Links the borrowed files that are referenced into this directory, and returns all of them to
+   * the source. The next `sync` makes the links durable. Rejects with the disk's error.
    */
   linkBorrowed(): Promise<void> {
     return (this.#linking ??= this.#link().finally(() => (this.#linking = null)));

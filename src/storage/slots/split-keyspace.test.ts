@@ -1,3 +1,4 @@
+// Tests splitting a keyspace, and that commands and pins cannot see when slots are adopted.
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";

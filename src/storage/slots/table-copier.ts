@@ -33,7 +33,9 @@ import {
   WORD_SLOT,
 } from "../tables/table-page.ts";
 
-/** The work of copying a page or a record apart from its bytes, as an equivalent number of bytes. */
+/**
+ * The work of copying a page or a record apart from its bytes, as an equivalent number of bytes.
+ */
 const ITEM_BYTES = 256;
 
 /** Copies tables between two keyspaces that have the same hash seed and storage engine. */

@@ -41,7 +41,8 @@ export class Pin implements NodeHolder {
   readonly nodes: HeldNodes = new HeldNodes();
   /**
    * Marks the slots that have migrated here since the pin, or were split off before it. Their
-   * records are not part of the state, whatever their versions. Null if there are none. The system database does not migrate.
+   * records are not part of the state, whatever their versions. Null if there are none. The system
+   * database does not migrate.
    */
   #arrived: Uint8Array | null = null;
   /** The index in `databases` for each internal database ID, or `NOT_PINNED`. */
@@ -154,8 +155,8 @@ export class Pins {
   add(index: number, databases: readonly StoredDatabase[], numbers: readonly number[]): Pin {
     const pin = new Pin(this.#store, index, databases, numbers);
     const { detached } = this.#store;
-    for (let slot = 0; detached !== null && slot < SLOT_COUNT; slot++) {
-      if (detached.has(slot)) pin.markArrived(slot);
+    if (detached !== null) {
+      for (let slot = 0; slot < SLOT_COUNT; slot++) if (detached.has(slot)) pin.markArrived(slot);
     }
     this.#nodes.hold(pin);
     this.#list.push(pin);

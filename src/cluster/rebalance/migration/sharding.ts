@@ -4,7 +4,6 @@
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { isEmptyShard } from "../../../commands/internal/txn-records.ts";
-import { endShardArguments, endShardCommand } from "../../../commands/internal/end-shard.ts";
 import { readSystemValue, systemSetCommand } from "../../../commands/internal/system.ts";
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
@@ -12,7 +11,7 @@ import type { ConfState } from "../../../raft/types.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { placeReplicas } from "../placement/place-replicas.ts";
 import { countHosts, type FailureDomainOf } from "../placement/failure-domains.ts";
-import { type LogPort, numberOf } from "../../transactions/log-port.ts";
+import { numberOf } from "../../transactions/log-port.ts";
 import {
   checkPlanChange,
   decodePlan,
@@ -25,16 +24,15 @@ import {
   type PlannedShard,
   type ShardPlan,
   slotVersionOf,
-  withoutEndedShard,
 } from "../shard-plan.ts";
 import { SplitProposals, type SplitProposalsOwner } from "../split/split-proposals.ts";
+import { endShard } from "./end-shard.ts";
 import { RestartFence } from "./restart-fence.ts";
 import { ShardRecoveries, type ShardRecoveriesOwner } from "./shard-recoveries.ts";
 import { MigrationSource } from "./migration-source.ts";
 import { type SlotPlan, MigrationTarget } from "./migration-target.ts";
 import { invariant } from "../../../base/invariant.ts";
 import type { SlotRequest } from "../../../commands/internal/leader-requests.ts";
-import type { HybridClock } from "../../../replica/hybrid-clock.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { RemoteShard } from "../../routing/remote-shard.ts";
 import type { TxnCoordinator } from "../../transactions/txn-coordinator.ts";
@@ -482,34 +480,3 @@ const END_RETRY_MS = 1_000;
  * replies from it, which would otherwise become `UNCERTAIN`.
  */
 const END_AFTER_MS = 2_000;
-
-/**
- * Ends a shard, so that it permanently accepts no slots, and confirms that no other shard still has
- * slots locked for it. Only the ending shard can report the outcome of such a migration to its
- * source, so it must stay until then. Local replicas and status updates can be stale, so each check
- * goes through the Raft log of the queried shard.
- *
- * @returns The change that removes the shard from the plan, or null if it is too early for that.
- */
-async function endShard(
-  logs: LogPort,
-  hlc: HybridClock,
-  id: number,
-  { shards, lastId }: ShardPlan,
-): Promise<((present: ShardPlan) => ShardPlan) | null> {
-  invariant(
-    shards.some((shard) => shard.id === id && shard.leaves === true),
-    "only a shard that is marked for removal is ended",
-  );
-  const confirms = async (shard: number): Promise<boolean> =>
-    numberOf(await logs.run(shard, endShardCommand, endShardArguments(id))) === 1;
-  if (!(await confirms(id))) return null;
-  failpoints.reached?.("shard.empty");
-  const others = shards.filter((shard) => shard.id !== id);
-  if ((await Promise.all(others.map((shard) => confirms(shard.id)))).includes(false)) return null;
-  return (present) => {
-    // Shards that were created since the checks began have not confirmed.
-    if (present.lastId !== lastId) return present;
-    return withoutEndedShard(present, id, hlc.latestMs);
-  };
-}

@@ -1,3 +1,4 @@
+// Tests shard splits on three simulated nodes, with replicas that are down and with power failures.
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
@@ -56,25 +57,6 @@ class SplitCluster extends ShardedCluster {
     );
   }
 
-  async expectAllKeys(number: number): Promise<void> {
-    const client = this.client(number);
-    const reads = Array.from({ length: KEYS }, (_, at) => client.run("GET", `k${at}`));
-    const expected = Array.from({ length: KEYS }, (_, at) => bulk(valueOf(at)));
-    expect(await this.world.settle(Promise.all(reads), 60_000)).toEqual(expected);
-  }
-
-  async expectEqualReplicas(): Promise<void> {
-    for (const shard of [1, 2, 3]) {
-      const replicas = () => MACHINES.map((number) => this.replicaAt(number, shard));
-      await this.until(
-        "equal logs",
-        () => new Set(replicas().map((each) => each.appliedIndex)).size === 1,
-      );
-      expect(new Set(replicas().map(({ applier }) => applier.keyspace.digest(true))).size).toBe(1);
-    }
-    for (const number of MACHINES) expect(this.machine(number).fatal).toBeNull();
-  }
-
   get hasSentSnapshot(): boolean {
     return MACHINES.some((number) =>
       this.machine(number).lines.some(({ message }) => message === "snapshot sent"),
@@ -82,15 +64,33 @@ class SplitCluster extends ShardedCluster {
   }
 }
 
+async function expectAllKeys(cluster: SplitCluster, number: number): Promise<void> {
+  const client = cluster.client(number);
+  const reads = Array.from({ length: KEYS }, (_, at) => client.run("GET", `k${at}`));
+  const expected = Array.from({ length: KEYS }, (_, at) => bulk(valueOf(at)));
+  expect(await cluster.world.settle(Promise.all(reads), 60_000)).toEqual(expected);
+}
+
+async function expectEqualReplicas(cluster: SplitCluster): Promise<void> {
+  for (const shard of [1, 2, 3]) {
+    const replicas = () => MACHINES.map((number) => cluster.replicaAt(number, shard));
+    const indexes = () => new Set(replicas().map(({ appliedIndex }) => appliedIndex));
+    await cluster.until("equal logs", () => indexes().size === 1);
+    expect(new Set(replicas().map(({ applier }) => applier.keyspace.digest(true))).size).toBe(1);
+  }
+  for (const number of MACHINES) expect(cluster.machine(number).fatal).toBeNull();
+}
+
 describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine) => {
   test("sends no data, and delays no write for as long as an election timeout", async () => {
     const cluster = await SplitCluster.filled(1, engine);
     const { world } = cluster;
-    let [isWriting, longestMs, count] = [true, 0, 0];
+    let [longestMs, count] = [0, 0];
+    const load = { isOn: true };
     const write = async (number: number): Promise<void> => {
       const client = cluster.client(number);
       const { clock } = cluster.nodeOf(number).environment;
-      for (let at = number; isWriting; at += 3) {
+      for (let at = number; load.isOn; at += 3) {
         const startedMs = clock.monotonicMs();
         expect(await client.run("INCR", `counter${at % 30}`)).toMatch(/^:/);
         longestMs = Math.max(longestMs, clock.monotonicMs() - startedMs);
@@ -100,7 +100,7 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     const writers = Promise.all(MACHINES.map(write));
     await cluster.split();
     await cluster.untilSplit();
-    isWriting = false;
+    load.isOn = false;
     await world.settle(writers);
     expect(longestMs).toBeLessThan(150);
     expect(cluster.hasSentSnapshot).toBe(false);
@@ -109,8 +109,8 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     for (let at = 0; at < 30; at++)
       sum += Number((await cluster.run(2, "GET", `counter${at}`)).split("\r\n")[1]);
     expect(sum).toBe(count);
-    await cluster.expectAllKeys(3);
-    await cluster.expectEqualReplicas();
+    await expectAllKeys(cluster, 3);
+    await expectEqualReplicas(cluster);
   });
 
   test("is applied by a replica that was down, from its own data", async () => {
@@ -122,7 +122,7 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     await cluster.restart(down);
     await cluster.untilSplit();
     expect(cluster.hasSentSnapshot).toBe(false);
-    await cluster.expectEqualReplicas();
+    await expectEqualReplicas(cluster);
   });
 
   const steps: Failpoint[] = [
@@ -141,11 +141,11 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     for (const number of MACHINES) cluster.powerCut(number);
     for (const number of MACHINES) await cluster.restart(number);
     await cluster.untilSplit();
-    await cluster.expectAllKeys(1);
-    await cluster.expectEqualReplicas();
+    await expectAllKeys(cluster, 1);
+    await expectEqualReplicas(cluster);
   });
 
-  test("keeps acknowledged writes to a target if all nodes fail before its first snapshot", async () => {
+  test("keeps a target's writes if all nodes fail before its first snapshot", async () => {
     const cluster = await SplitCluster.filled(4, engine);
     for (const number of MACHINES)
       cluster.nodeOf(number).splits.beforeSave = () => new Promise(() => {});
@@ -160,8 +160,8 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     await cluster.untilSplit();
     expect(await cluster.run(2, "GET", key)).toBe(bulk("kept"));
     expect(cluster.hasSentSnapshot).toBe(false);
-    await cluster.expectAllKeys(1);
-    await cluster.expectEqualReplicas();
+    await expectAllKeys(cluster, 1);
+    await expectEqualReplicas(cluster);
   });
 });
 
@@ -172,6 +172,6 @@ test("a split copies the value log files if the file system has no hard links", 
   await cluster.untilSplit();
   for (const number of MACHINES) cluster.powerCut(number);
   for (const number of MACHINES) await cluster.restart(number);
-  await cluster.expectAllKeys(2);
-  await cluster.expectEqualReplicas();
+  await expectAllKeys(cluster, 2);
+  await expectEqualReplicas(cluster);
 });

@@ -1,6 +1,6 @@
 // Decides whether a replica without a state waits for the local split that creates it, or needs a
-// snapshot from its leader. The leader is often elected before a follower has applied the split, and
-// would otherwise send it data that it already has. See docs/internals/shard-splits.md.
+// snapshot from its leader. The leader is often elected before a follower has applied the split,
+// and would otherwise send it data that it already has. See docs/internals/shard-splits.md.
 import { limits } from "../../../base/limits/limits.ts";
 import { maySplitOff } from "../../../commands/internal/split-shard.ts";
 import type { Clock } from "../../../platform/clock.ts";
@@ -8,7 +8,9 @@ import type { Message } from "../../../raft/types.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { ShardOrigin } from "../../data-dir/shard-list.ts";
 
-/** The number of Raft messages that are held for a replica. Raft resends older ones if necessary. */
+/**
+ * The number of Raft messages that are held for a replica. Raft resends older ones if necessary.
+ */
 const HELD_MESSAGES_MAX = 8;
 
 /** A shard whose replica may be waiting. */
@@ -42,8 +44,9 @@ export class WaitingTargets {
   }
 
   /**
-   * Returns whether a replica should keep waiting for its source, which is the case while the source
-   * is making progress toward the split. Call it only once the shard is active on other nodes.
+   * Returns whether a replica should keep waiting for its source, which is the case while the
+   * source is making progress toward the split. Call it only once the shard is active on other
+   * nodes.
    */
   expectsSplit(target: WaitingShard): boolean {
     const source = this.#sourceOf(target);
@@ -79,9 +82,9 @@ export class WaitingTargets {
   }
 
   /**
-   * Returns whether a replica has lost its first state in a restart, and the given source has yet to
-   * replay the split. The replica may have acknowledged entries that no other replica has, and could
-   * not be elected without its state.
+   * Returns whether a replica has lost its first state in a restart, and the given source has yet
+   * to replay the split. The replica may have acknowledged entries that no other replica has, and
+   * could not be elected without its state.
    */
   dependOnReplayOf(id: number): boolean {
     return [...this.#node.shards.values()].some((target) => {
