@@ -3,12 +3,12 @@
 // node's CPU time per operation. All nodes share this host, so throughput is not meaningful: the
 // capacity of a real cluster follows from its busiest node.
 // Run `npm run build && npx tsx bench/growth.ts [ROW...] [--rounds N] [--round-ms MS]
-// [--warm-ms MS] [--gb N] [--disk]`.
+// [--warm-ms MS]`.
 import { parseArgs } from "node:util";
 import { Cluster } from "./growth/cluster.ts";
 import { compareCores } from "./growth/cores.ts";
 import { measureFirstSeconds } from "./growth/first-seconds.ts";
-import { measureNearCapacity, measureJoining } from "./growth/joining.ts";
+import { measureNearCapacity } from "./growth/near-capacity.ts";
 import { costOf, type Load } from "./growth/load.ts";
 import { Children } from "./servers/children.ts";
 import { median, pairedRatios } from "./stats.ts";
@@ -16,11 +16,6 @@ import { median, pairedRatios } from "./stats.ts";
 const CLIENTS_PER_LEADER = 60;
 const PLAIN_CLIENTS_PER_NODE = 16;
 const PIPELINE = 16;
-/**
- * The flags for `--disk`, which is for data sets of which six copies do not fit in this host's
- * memory.
- */
-const ON_DISK = ["--engine", "disk", "--maxmemory", "1gb"];
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -28,8 +23,6 @@ const { values, positionals } = parseArgs({
     rounds: { type: "string", default: "5" },
     "round-ms": { type: "string", default: "1000" },
     "warm-ms": { type: "string", default: "3000" },
-    gb: { type: "string", default: "1.8" },
-    disk: { type: "boolean", default: false },
   },
 });
 const rounds = countOf("rounds");
@@ -129,7 +122,6 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   cores: () => print(compareCores(children, { rounds, roundMs, warmMs })),
   first: () => print(measureFirstSeconds(children, rounds)),
   filling: () => print(measureNearCapacity(children)),
-  joining: () => print(measureJoining(children, Number(values.gb), values.disk ? ON_DISK : [])),
 };
 
 try {

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 /** The unit of CPU times in /proc: USER_HZ, which is 100 on every Linux that Node.js supports. */
-const TICKS_PER_SECOND = 100;
+export const TICKS_PER_SECOND = 100;
 const O_DSYNC = 0o10000;
 
 /** The fields of /proc/PID/stat that the benchmarks use. */
@@ -119,7 +119,7 @@ function readProcesses(): ProcessStat[] {
 }
 
 /** Reads a /proc file. Returns null if the process has exited since it was listed. */
-function readIfExists(path: string): string | null {
+export function readIfExists(path: string): string | null {
   return nullIfMissing(() => readFileSync(path, "utf8"));
 }
 

@@ -25,7 +25,7 @@ export interface LargeOptions {
 export const helpText = `Usage: npm run large -- [options]
 
 Three nodes with the data of real use, and all that happens to them: a node that is away, lost and
-replaced, nodes that join, restarts, long replies, many channels. It takes about an hour.
+replaced, restarts, long replies, many channels. It takes about an hour.
 
   --gb N          GB of data in each node (default 10; three nodes need 4 GB of memory for each)
   --keys N        millions of keys (default 2 for each GB)

@@ -1,4 +1,4 @@
-// The scenarios of `npm run large`, such as node loss, joins, restarts and large replies. They run
+// The scenarios of `npm run large`, such as node loss, restarts and large replies. They run
 // one after another on the same cluster, under continuous client load.
 import { execFile } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -95,20 +95,6 @@ async function nodeLoss(context: ScenarioContext): Promise<ScenarioResult[]> {
   probe.add(fresh.port);
   const must = 180 * Math.max(1, options.bytes / (5000 * MB));
   return [{ what: "a new node has all data", value: seconds, unit: "s", must }];
-}
-
-async function joins(context: ScenarioContext): Promise<ScenarioResult[]> {
-  const { cluster } = context;
-  const startedMs = performance.now();
-  const fresh = await Promise.all([cluster.add(), cluster.add(), cluster.add()]);
-  // Only five of the six nodes become voters, so do not wait for that.
-  for (const { port } of fresh) await cluster.untilCaughtUp(port, false);
-  const seconds = (performance.now() - startedMs) / 1000;
-  for (const node of fresh) {
-    await cluster.stop(node);
-    await cluster.removeMember(node);
-  }
-  return [{ what: "three new nodes have all data", value: seconds, unit: "s" }];
 }
 
 async function restarts(context: ScenarioContext): Promise<ScenarioResult[]> {
@@ -297,6 +283,5 @@ export const SCENARIOS: readonly LargeScenario[] = [
   { name: "flush", title: "a database is emptied", run: flushes },
   { name: "channels", title: "300,000 channels, and a node restarts", run: channels },
   { name: "short", title: "a million writes by short connections", run: shortConnections },
-  { name: "joins", title: "three nodes join at once", run: joins },
   { name: "restarts", title: "all nodes restart, one by one", run: restarts },
 ];
