@@ -167,6 +167,12 @@ export class Ownership {
     return this.#locked[slot] === 1;
   }
 
+  /** Returns whether a slot is locked by a migration, as opposed to a transaction. */
+  isMigrating(slot: number): boolean {
+    if (!this.isLocked(slot)) return false;
+    return [...this.locks].some(({ move, slots }) => !isTxnLock(move) && slots.includes(slot));
+  }
+
   /**
    * Returns the ownership version of a slot, which increases with each migration. It is the version
    * of the placement plan that moved the slot. Below feature level 8, it is the number of

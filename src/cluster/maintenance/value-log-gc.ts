@@ -74,6 +74,9 @@ export interface ValueLogGcOwner {
   readonly options: NodeOptions;
   readonly shards: ReadonlyMap<number, ValueLogGcShard>;
   readonly shardSet: { readonly diskSpace: DiskSpace };
+  readonly sharding: {
+    migrationSourceOf(shard: { readonly replica: Replica }): { readonly isBeingEmptied: boolean };
+  };
   readonly wal: Wal;
 }
 
@@ -247,14 +250,21 @@ export class ValueLogGc {
     if (unusedBytes > 0 || candidates.length > 0) this.#diskSpace.wantReserve();
     if (isSaveDue) maintenance.saveInBackground(true);
     const isBackingOff = nowMs < this.#backoffUntilMs;
-    if (candidates.length > 0 && !isBackingOff && this.#mayBegin(unusedBytes))
+    const isPaused = isBackingOff || this.#isPointless;
+    if (candidates.length > 0 && !isPaused && this.#mayBegin(unusedBytes))
       this.#begin(candidates, files);
-    this.#canReclaim = !isBackingOff && lastOk;
+    this.#canReclaim = !isPaused && lastOk;
     this.#isReclaiming = this.#isRunning || isSaveDue || snapshots.saving;
     this.#updateThrottle();
     const isDone = !this.#isReclaiming && candidates.length === 0;
     if (isDone) this.#leastBytes = Infinity;
     this.isIdle = isDone && this.#stuckBytes === 0 && !replica.proposer.throttle.isOn;
+  }
+
+  /** Whether a round would copy data that is about to migrate, although there is enough space. */
+  get #isPointless(): boolean {
+    if (this.#diskSpace.isLow) return false;
+    return this.#node.sharding.migrationSourceOf(this.#shard).isBeingEmptied;
   }
 
   #isSaveDue(unusedBytes: number): boolean {

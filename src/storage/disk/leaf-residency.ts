@@ -18,8 +18,9 @@ import {
   PageKind,
   WORD_COUNT,
   WORD_IMAGE_VERSION,
+  WORD_SLOT,
 } from "../tables/table-page.ts";
-import type { EntryReader } from "./entry-reader.ts";
+import type { EntryReader, OwnedEntry } from "./entry-reader.ts";
 import { imageIn, isImageOf, readImage, summaryOfLeaf } from "./leaf-image.ts";
 import { coldLeavesIn, type TablePosition, positionOfLeaf } from "./leaf-walk.ts";
 import { byLocation, type EntryLocation, isValueCorruption } from "./value-log.ts";
@@ -166,6 +167,14 @@ export class LeafResidency {
     return bytes;
   }
 
+  /** Installs an image from `EntryReader.readAll`, if it is the one that its leaf refers to. */
+  onBatchRead({ db, slot, hash, location }: OwnedEntry, entry: Uint8Array): void {
+    const cold = this.#store.contains(db) ? this.find(db, slot, hash | 0) : 0;
+    const { words } = this.#store.arena;
+    if (cold !== 0 && isImageOf(words[cold >>> 16]!, (cold & 0xffff) << 2, entry))
+      this.#onImageRead(db, slot, hash | 0, location, entry);
+  }
+
   /** Installs an image that was read, unless its leaf has been loaded or offloaded again since. */
   #onImageRead(
     db: StoredDatabase,
@@ -192,7 +201,9 @@ export class LeafResidency {
     if (this.#entries.length < count * 2) this.#entries = new Int32Array(count * 2);
     const image = imageIn(entry);
     readImage(arena, image, db.id, this.#entries);
-    for (let at = 1; at < count * 2; at += 2) {
+    // The keys of a migrating slot enter the expiration index only if the migration is aborted.
+    const mayExpire = !this.#store.ownership.isMigrating(words[base + WORD_SLOT]! & 0xffff);
+    for (let at = 1; mayExpire && at < count * 2; at += 2) {
       const ref = this.#entries[at]! >>> 0;
       const expireAt = arena.expireAt(ref);
       if (expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);

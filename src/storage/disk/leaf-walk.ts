@@ -54,6 +54,23 @@ export function positionOfRecord(store: KeyspaceStore, ref: Ref): TablePosition 
   return { db, slot: slotOf(view, at, length), hash: store.hashOf(view, at, length) };
 }
 
+/** Visits the leaves of a slot's table, cold or not. The visitor must not change the table. */
+export function eachLeafOfSlot(
+  store: KeyspaceStore,
+  db: StoredDatabase,
+  slot: number,
+  visit: (leaf: number, hash: number) => void,
+): void {
+  const root = store.rootOf(db, slot);
+  if (root === 0) return;
+  const { words } = store.arena;
+  for (let hash = 0; hash < 2 ** 32;) {
+    const leaf = leafOf(words, root, hash | 0);
+    visit(leaf, hash);
+    hash = hashEndOf(words[leaf >>> 16]!, (leaf & 0xffff) << 2);
+  }
+}
+
 /** Returns the cold leaves that a scan over a span of keys will reach. */
 export function coldLeavesIn(
   store: KeyspaceStore,

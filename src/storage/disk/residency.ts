@@ -176,7 +176,7 @@ export class Residency {
     return this.reader.fetch(
       { db, slot, hash, location },
       (entry) => isEntryWith(key, entry, 0),
-      (entry) => this.#onValueRead(db, slot, hash, location, entry),
+      (entry) => this.onValueRead(db, slot, hash, location, entry),
       location.plainLength,
     );
   }
@@ -221,7 +221,7 @@ export class Residency {
   }
 
   /** Installs a value that was read, unless its key has since been changed or removed. */
-  #onValueRead(
+  onValueRead(
     db: StoredDatabase,
     slot: number,
     keyHash: number,

@@ -26,7 +26,9 @@ import {
   type ShardItem,
 } from "../snapshots/format.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { PREFETCH_ENTRIES } from "../tables/table-cursor.ts";
+import { PREFETCH_ENTRIES, TableCursor } from "../tables/table-cursor.ts";
+import { isColdLeaf } from "../tables/table-page.ts";
+import { eachLeafOfSlot } from "../disk/leaf-walk.ts";
 import { setUint53 } from "../../base/bytes.ts";
 
 /** Called for a record that is in its table. It must not change any table. */
@@ -56,7 +58,7 @@ export class SlotMigrator {
     const { arena, expiry, ownership } = store;
     ownership.unlock(lock);
     const count = this.#counter();
-    eachRecord(store, lock.slots, (ref) => {
+    eachRecordInMemory(store, lock.slots, (ref) => {
       count();
       const expires =
         arena.hasTimeField(ref) && (arena.expireAt(ref) !== 0 || arena.hasExpiringElements(ref));
@@ -200,18 +202,28 @@ export function restoreOwnership(
 
 /** Removes locked keys from the expiration index, so that they are neither expired nor evicted. */
 function unlinkLocked(store: KeyspaceStore, { slots }: SlotLock, count?: () => void): void {
-  eachRecord(store, slots, (ref) => {
+  eachRecordInMemory(store, slots, (ref) => {
     count?.();
     if (store.arena.hasTimeField(ref)) store.expiry.unlink(ref);
   });
+}
+
+/** Skips cold leaves. Their keys are not in the expiration index. */
+function eachRecordInMemory(
+  store: KeyspaceStore,
+  slots: readonly number[],
+  visit: SlotRecordVisitor,
+): void {
+  eachRecord(store, slots, visit, new TableCursor(store.arena, null));
 }
 
 function eachRecord(
   store: KeyspaceStore,
   slots: readonly number[],
   visit: SlotRecordVisitor,
+  cursor: TableCursor = store.cursor,
 ): void {
-  const { cursor, databases } = store;
+  const { databases } = store;
   for (let number = 0; number < DATABASE_COUNT; number++) {
     const db = databases[number]!;
     if (db.keys === 0) continue;
@@ -230,6 +242,7 @@ function eachRecord(
 
 /**
  * Frees a slot's records and table, except for records that a snapshot or long read still needs.
+ * Cold leaves are read only in that case.
  */
 function emptySlot(
   store: KeyspaceStore,
@@ -237,8 +250,9 @@ function emptySlot(
   slot: number,
   count: () => void,
 ): void {
-  const { arena, cursor, pins } = store;
+  const { arena, pins, residency } = store;
   if (store.rootOf(db, slot) === 0) return;
+  const cursor = pins.isSlotAhead(db, slot) ? store.cursor : new TableCursor(arena, null);
   for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
     count();
     db.keys--;
@@ -246,6 +260,12 @@ function emptySlot(
     if (arena.isTree(ref)) store.freeTreesLater(ref);
     if (pins.count === 0 || !pins.retain(db, slot, cursor.hash, ref)) arena.retire(ref);
   }
+  eachLeafOfSlot(store, db, slot, (leaf) => {
+    if (!isColdLeaf(arena.words, leaf)) return;
+    const cold = residency!.leaves.coldInfoOf(leaf);
+    db.keys -= cold.count;
+    db.keysWithExpiry -= cold.expiring;
+  });
   store.tableGrowth.free(db.roots[slot]!);
   db.roots[slot] = 0;
   store.table.changes++;

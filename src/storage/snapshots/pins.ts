@@ -209,6 +209,11 @@ export class Pins {
     return isKept;
   }
 
+  /** Returns whether the scan of any pin has yet to finish a slot of a database. */
+  isSlotAhead({ id }: StoredDatabase, slot: number): boolean {
+    return this.#list.some((pin) => pin.isAhead(id, slot, 0xffffffff) && !pin.hasArrived(id, slot));
+  }
+
   /** Records that a slot has migrated here, so that its records belong to no existing pin. */
   markArrived(slot: number): void {
     for (const pin of this.#list) pin.markArrived(slot);

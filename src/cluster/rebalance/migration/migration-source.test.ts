@@ -33,6 +33,7 @@ const [ONE, NIL] = ["$1\r\n1\r\n", "$-1\r\n"];
 
 let shards: ShardTester[];
 let sources: MigrationSource[];
+let isSendingSnapshot: boolean;
 /** The term of the leaders that propose the steps. */
 let term: number;
 /** Returns a reply in place of the shard's, or null to let the shard apply the step. */
@@ -67,7 +68,13 @@ function ownerOf(at: number): number {
 beforeEach(() => {
   shards = [new ShardTester(1), new ShardTester(2)];
   shards[0]!.run(0, "set", "a", "1");
-  const places = { isResponsive: () => true, ownerOf };
+  isSendingSnapshot = false;
+  const places = {
+    isResponsive: () => true,
+    ownerOf,
+    isSendingSnapshot: () => isSendingSnapshot,
+    isClosed: () => false,
+  };
   sources = shards.map((shard) => new MigrationSource(shard.shard, replicaOf(shard), port, places));
   term = 1;
   intercept = () => null;
@@ -112,6 +119,22 @@ test("only a newer plan can migrate a slot again", async () => {
   expect(await migrate(1, VERSION + 4)).toEqual([2]);
   expect(await migrate(1, VERSION + 6)).toEqual([1]);
   expect(shards[0]!.run(0, "get", "a")).toBe(ONE);
+});
+
+test("no migration starts while the source is sending a snapshot", async () => {
+  isSendingSnapshot = true;
+  expect(await migrate(2, VERSION)).toEqual([1]);
+  isSendingSnapshot = false;
+  expect(await migrate(2, VERSION)).toEqual([2]);
+});
+
+test("a shard is being emptied only if the plan leaves it no slot", () => {
+  const owners = new Uint32Array(SLOT_COUNT).fill(2);
+  const isEmptied = [null, owners, owners.with(7, 1)].map((plan) => {
+    sources[0]!.tick(plan, (error) => expect.fail(error.message));
+    return sources[0]!.isBeingEmptied;
+  });
+  expect(isEmptied).toEqual([false, true, false]);
 });
 
 test("migrationUnderStalePlan: lets an older plan migrate a slot back", async () => {

@@ -14,6 +14,7 @@ import {
   packExport,
 } from "../../../commands/internal/migration-steps.ts";
 import { isTxnLock, type SlotOwnership } from "../../../storage/ownership.ts";
+import { readLeavesAhead, readSlotsAhead } from "../../../storage/slots/slot-read-ahead.ts";
 import type { Applier } from "../../../replica/apply/applier.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import type { LogPort } from "../../transactions/log-port.ts";
@@ -38,6 +39,10 @@ export interface MigrationSourceHost {
   isResponsive(shard: number): boolean;
   /** Returns the owner of a slot according to this node's slot map. */
   ownerOf(slot: number): number;
+  /** Whether a snapshot transfer is reading the state of the source shard. */
+  isSendingSnapshot(): boolean;
+  /** Whether the source shard's files have been closed, so that its data cannot be read. */
+  isClosed(): boolean;
 }
 
 /** The local replica of the source shard. */
@@ -57,6 +62,7 @@ export class MigrationSource {
   /** The planned owner of each slot. Null while no slots may migrate. */
   #owners: Uint32Array | null = null;
   #isFinishingLegacy = false;
+  #isMeasuring = false;
   /** Serializes requests. It settles when all requests received so far have been answered. */
   #lastRequest: Promise<unknown> = Promise.resolve();
   #ticks = 0;
@@ -80,8 +86,8 @@ export class MigrationSource {
     const { serving, applier } = this.#replica;
     if (serving)
       this.oversizedSlots = this.#outgoingSlots().filter((slot) => this.#oversized.has(slot));
-    else if (this.#ticks % REMEASURE_TICKS === 0)
-      this.oversizedSlots = this.#findOversizedRemaining();
+    else if (this.#ticks % REMEASURE_TICKS === 0 && !this.#isMeasuring)
+      this.#measureRemaining().catch(onFailed);
     const lock =
       serving && !this.#isFinishingLegacy ? legacyMigrationOf(applier.keyspace) : undefined;
     if (lock === undefined || !this.#host.isResponsive(lock.to)) return;
@@ -98,6 +104,12 @@ export class MigrationSource {
     const { ownership } = this.#replica.applier.keyspace;
     if (this.#isFinishingLegacy || ownership.hasLocks) return false;
     return this.#owners === null || this.#isKnownIdle(this.#owners);
+  }
+
+  /** Whether the plan assigns no slots to this shard, and it still has some that can migrate. */
+  get isBeingEmptied(): boolean {
+    const { count } = this.#replica.applier.keyspace.ownership;
+    return count > this.oversizedSlots.length && this.#owners?.includes(this.#shard) === false;
   }
 
   /**
@@ -118,22 +130,18 @@ export class MigrationSource {
     if (!this.#replica.serving) return null;
     const { keyspace } = this.#replica.applier;
     if (preparedTxn(keyspace, txn) === null) {
-      const { ownership } = keyspace;
-      const out = [...ownership.locks].filter(({ move }) => !isTxnLock(move));
-      if (out.length >= limits.slotGroupsOutMax) return new Uint8Array(0);
-      // Never wait for another migration: its target may have a request queued behind this one.
-      const leaving = new Set(out.flatMap((lock) => lock.slots));
-      const here = slots.filter((slot) => ownership.has(slot) && !leaving.has(slot));
-      const unlocked = this.#choose(
-        here.filter((slot) => !ownership.isLocked(slot)),
-        version,
-      );
-      // If transactions lock all candidates, wait for only one slot, so that no others are blocked.
-      const chosen = unlocked.length > 0 ? unlocked : this.#choose(here, version).slice(0, 1);
+      const chosen = await this.#prepareGroup(slots, version);
       if (chosen.length === 0) return new Uint8Array(0);
-      const args = lockArguments(ownership.lastMigration + 1, coordinatorOf(txn), chosen, txn);
+      const move = keyspace.ownership.lastMigration + 1;
+      const args = lockArguments(move, coordinatorOf(txn), chosen, txn);
       await this.#logs.run(this.#shard, lockSlotsCommand, args);
     }
+    const source = this.#replica.applier;
+    const lockId = preparedTxn(source.keyspace, txn)?.lock;
+    const locked = lockId === undefined ? [] : source.keyspace.ownership.lockOf(lockId)?.slots;
+    // Some data may have been offloaded again before the lock. From now on, it stays in memory.
+    if (this.#canRead(source)) await readSlotsAhead(source.keyspace.store, locked ?? []);
+    if (this.#host.isClosed()) return null;
     // Read the state again, because a snapshot may have replaced it during the wait.
     const { applier, clock, serving } = this.#replica;
     const prepared = serving ? preparedTxn(applier.keyspace, txn) : null;
@@ -151,14 +159,48 @@ export class MigrationSource {
     return null;
   }
 
-  #choose(wanted: readonly number[], version: number): number[] {
+  /** Chooses the next group of slots, and loads its data so that the lock is short. */
+  async #prepareGroup(slots: readonly number[], version: number): Promise<number[]> {
+    // The snapshot would have to keep every key that leaves, and read it synchronously.
+    if (this.#host.isSendingSnapshot()) return [];
     const { applier } = this.#replica;
-    const { ownership } = applier.keyspace;
+    const { ownership, store } = applier.keyspace;
+    const out = [...ownership.locks].filter(({ move }) => !isTxnLock(move));
+    if (out.length >= limits.slotGroupsOutMax) return [];
+    // Never wait for another migration: its target may have a request queued behind this one.
+    const leaving = new Set(out.flatMap((lock) => lock.slots));
+    const here = slots.filter((slot) => ownership.has(slot) && !leaving.has(slot));
+    const { lastMigration } = ownership;
+    const unlocked = here.filter((slot) => !ownership.isLocked(slot));
+    let chosen = await this.#choose(applier, unlocked, version);
+    // If transactions lock all candidates, wait for only one slot, so that no others are blocked.
+    if (chosen.length === 0) chosen = (await this.#choose(applier, here, version)).slice(0, 1);
+    if (this.#canRead(applier)) await readSlotsAhead(store, chosen);
+    const isCurrent = this.#canRead(applier) && ownership.lastMigration === lastMigration;
+    if (!isCurrent || !this.#replica.serving || this.#host.isSendingSnapshot()) return [];
+    return chosen.filter((slot) => ownership.has(slot));
+  }
+
+  /** Whether a state is still the replica's, and its files are open. This can change in a wait. */
+  #canRead(applier: Applier): boolean {
+    return this.#replica.applier === applier && !this.#host.isClosed();
+  }
+
+  async #choose(applier: Applier, wanted: readonly number[], version: number): Promise<number[]> {
+    const { ownership, store } = applier.keyspace;
+    if (!this.#canRead(applier)) return [];
+    const candidates = wanted.filter(
+      (slot) =>
+        mayMigrate(ownership, slot, version) && (this.#oversized.get(slot) ?? 0) <= this.#ticks,
+    );
     const slots: number[] = [];
     let bytes = 0;
-    for (const slot of wanted) {
-      if (!mayMigrate(ownership, slot, version)) continue;
-      if ((this.#oversized.get(slot) ?? 0) > this.#ticks) continue;
+    for (const [at, slot] of candidates.entries()) {
+      const reading = readLeavesAhead(store, candidates, at);
+      if (reading !== null) {
+        await reading;
+        if (!this.#canRead(applier)) return [];
+      }
       const slotBytes = slotExportBytesOf(applier, slot);
       if (slotBytes > limits.slotBytesMax) {
         this.#oversized.set(slot, this.#ticks + REMEASURE_TICKS);
@@ -191,11 +233,19 @@ export class MigrationSource {
     return due;
   }
 
-  /** Returns a follower's estimate of the slots that the leader finds too large. */
-  #findOversizedRemaining(): readonly number[] {
+  /** Sets `oversizedSlots` to a follower's estimate of the slots that the leader finds too large. */
+  async #measureRemaining(): Promise<void> {
     const { applier } = this.#replica;
-    const left = this.#outgoingSlots();
-    if (left.length > LEFT_SLOTS_MAX) return [];
-    return left.filter((slot) => slotExportBytesOf(applier, slot) > limits.slotBytesMax);
+    const outgoing = this.#outgoingSlots();
+    const left = outgoing.length > LEFT_SLOTS_MAX ? [] : outgoing;
+    const oversized: number[] = [];
+    this.#isMeasuring = true;
+    for (const slot of left) {
+      if (this.#canRead(applier)) await readLeavesAhead(applier.keyspace.store, [slot], 0);
+      if (this.#canRead(applier) && slotExportBytesOf(applier, slot) > limits.slotBytesMax)
+        oversized.push(slot);
+    }
+    this.#isMeasuring = false;
+    if (!this.#replica.serving) this.oversizedSlots = oversized;
   }
 }

@@ -89,6 +89,8 @@ export interface ShardingOwner
 /** What the execution of the placement plan needs from a shard. */
 export interface ShardingShard {
   readonly replica: Replica;
+  readonly transfers: { readonly sender: { readonly isReading: boolean } };
+  readonly values: { readonly isClosed: boolean } | null;
 }
 
 export class Sharding {
@@ -161,7 +163,7 @@ export class Sharding {
   /**
    * Returns the source side of a shard's migrations, which lists the slots too large to migrate.
    */
-  migrationSourceOf({ replica }: ShardingShard): MigrationSource {
+  migrationSourceOf({ replica }: Pick<ShardingShard, "replica">): MigrationSource {
     return this.#migrationRolesOf(replica).source;
   }
 
@@ -179,15 +181,20 @@ export class Sharding {
   } {
     const known = this.#migrationRoles.get(replica);
     if (known !== undefined) return known;
-    const { transactions, shardSet, router } = this.#node;
+    const { transactions, shardSet, shards, router } = this.#node;
+    const { shard } = replica.options;
     const host = {
+      isSendingSnapshot: () => shards.get(shard)?.transfers.sender.isReading === true,
+      isClosed: () => {
+        const local = shards.get(shard);
+        return local?.replica !== replica || local.values?.isClosed === true;
+      },
       isResponsive: (id: number) => this.#leaderOf(id) !== 0 || shardSet.isRemoved(id),
       ownerOf: (slot: number) => router.map.ownerOf(slot),
       plan: () => this.#activePlan,
       coordinator: () =>
         router.writeRejection(false) === null ? transactions.coordinatorOf(replica) : null,
     };
-    const { shard } = replica.options;
     const source = new MigrationSource(shard, replica, transactions.logs, host);
     const made = { source, target: new MigrationTarget(shard, replica, transactions.logs, host) };
     this.#migrationRoles.set(replica, made);
@@ -239,7 +246,7 @@ export class Sharding {
   }
 
   /** Returns whether a shard has no slots to export or import. */
-  isIdle({ replica }: ShardingShard): boolean {
+  isIdle({ replica }: Pick<ShardingShard, "replica">): boolean {
     const { source, target } = this.#migrationRolesOf(replica);
     return source.isIdle && target.isIdle;
   }
