@@ -117,7 +117,7 @@ function nodeAlerts({ cluster }: StateReport): Alert[] {
         : "";
     const why = node.isLogFull
       ? "Its disk is full."
-      : "If this persists, its disk or network is too slow.";
+      : "If this persists and it is not receiving a snapshot, its disk or network is too slow.";
     const advice = `${risk}${why}`;
     alerts.push({
       level: "warning",

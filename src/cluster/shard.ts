@@ -289,7 +289,7 @@ export class Shard implements ShardEndpoint {
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,
       mayInstall: () => node.splits.mayDiscardState(this),
       expectsSplit: () => node.splits.waiting.expectsSplit(this),
-      stateBytes: () => this.memory.dataBytes,
+      stateBytes: () => this.memory.storedBytes,
       versionOf: (id) => node.versionOf(id),
       newApplier: () => this.#connect(newApplier(node, this.id, this.values)),
       release: (applier) => this.#release(applier),

@@ -1,6 +1,11 @@
 // Schemas that describe the reports of `server/report/` in the OpenAPI document.
 import { z } from "zod";
-import { type ClusterReport, type StateReport, SUMMED_STATS } from "../server/report/types.ts";
+import {
+  type ClusterReport,
+  type StateReport,
+  SUMMED_STATS,
+  type TransferReport,
+} from "../server/report/types.ts";
 
 const node = z
   .object({
@@ -59,7 +64,8 @@ const shard = z
   })
   .meta({ id: "Shard" });
 
-const transfer = z
+/** The schema of a {@link TransferReport}. */
+export const transferSchema: z.ZodType<TransferReport> = z
   .object({
     shard: z.number(),
     from: z.number().describe("The sender's node ID; `to` is the receiver's"),
@@ -146,7 +152,9 @@ export const stateSchema: z.ZodType<StateReport> = z
       writtenBytes: z.number(),
       isHealthy: z.boolean(),
     }),
-    transfers: z.array(transfer).describe("Snapshot transfers in progress to or from this node"),
+    transfers: z
+      .array(transferSchema)
+      .describe("Snapshot transfers in progress to or from this node"),
     snapshot: z.object({
       isRunning: z.boolean(),
       lastAtMs: z.number(),

@@ -61,7 +61,7 @@ test.each([
     says: [
       "Node 2 (127.0.0.1:7002) is lagging by 5.3 MiB, 12 s. " +
         "Another node failure would stall writes until it catches up. " +
-        "If this persists, its disk or network is too slow.",
+        "If this persists and it is not receiving a snapshot, its disk or network is too slow.",
     ],
   },
   {
@@ -72,7 +72,7 @@ test.each([
         "The cluster cannot tolerate another node failure. Restart that node, or remove it.",
       "Node 2 (127.0.0.1:7002) is lagging by 5.3 MiB, 12 s. " +
         "Another node failure would stall writes until it catches up. " +
-        "If this persists, its disk or network is too slow.",
+        "If this persists and it is not receiving a snapshot, its disk or network is too slow.",
     ],
   },
   {

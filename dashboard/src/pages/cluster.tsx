@@ -18,6 +18,7 @@ import { ShardsPanel } from "../components/shards-panel.tsx";
 import { NoState } from "../components/no-state.tsx";
 import { Placement } from "../components/placement.tsx";
 import { useLoaded } from "../components/states.tsx";
+import { TransfersPanel } from "../components/transfers-panel.tsx";
 import { runWithToast } from "../components/toast.tsx";
 
 const POLL_MS = 1000;
@@ -104,6 +105,7 @@ export function Cluster() {
         />
         <AddNode />
       </section>
+      <TransfersPanel />
       <Shards cluster={cluster} />
       {chosen !== null && (
         <AdminActionDialog key={chosen.path} chosen={chosen} onClose={() => setChosen(null)} />

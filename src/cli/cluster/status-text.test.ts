@@ -306,7 +306,7 @@ test.each([
         shards: [{ id: 1, slots: 16_384, leader: 1 }],
         transfers: [
           { ...transfer, phase: "loads", leftMs: 3_600_000, attempt: 1 },
-          { ...transfer, to: 5, phase: "waits", totalBytes: 0, bytesPerSecond: -1 },
+          { ...transfer, to: 5, phase: "waits", bytes: 0, bytesPerSecond: -1 },
         ],
       }),
       node(2, "follower"),
@@ -314,8 +314,18 @@ test.each([
     ),
     says: [
       "healthy: 3 voters, tolerates 1 failure",
+      "snapshot transfers: 1 running, 1 queued; 7.0 GiB left, about 60 min",
       "node 4 is loading a snapshot of shard 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 60 min left",
-      "node 5 is waiting for a snapshot of shard 1: node 1 is sending to other nodes first",
+      "node 5 is waiting for a snapshot of shard 1 (4.0 GiB): " +
+        "node 1 is sending other snapshots first",
+    ],
+  },
+  {
+    name: "a new node that does not know the members yet",
+    status: cluster(node(4, "follower", { voters: 0, leaderId: 0, transfers: [transfer] })),
+    says: [
+      "this node is still joining. For the whole cluster, connect to another member",
+      "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s left",
     ],
   },
   {

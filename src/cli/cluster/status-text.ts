@@ -10,7 +10,7 @@ import { type QueriedNode, startupText } from "./cluster-status.ts";
 import { standbyText } from "./standby-text.ts";
 import { corruptionLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
-import { durationText, transferText, uniqueTransfers } from "./transfer-text.ts";
+import { durationText, transferLines } from "./transfer-text.ts";
 import { RUNBOOK } from "../../base/runbook.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
@@ -236,6 +236,12 @@ function adviceOnMembers(nodes: QueriedNodes): string[] {
   const count = nodes.length;
   const unresponsive = nodes.filter(({ report, start }) => report === null && start === null);
   const down = unresponsive.filter(({ isUpIndirectly }) => !isUpIndirectly);
+  const transfers = nodes.flatMap(({ report }) => report?.transfers ?? []);
+  // A new node learns the members from its first snapshot.
+  if (transfers.length > 0 && nodes.every(({ report }) => (report?.voters ?? 0) === 0)) {
+    const advice = "this node is still joining. For the whole cluster, connect to another member";
+    return [advice, ...transferLines(transfers, false)];
+  }
   if (leader === null) {
     const effect = "no leader: reads and writes fail with CLUSTERDOWN";
     return [effect, noLeaderText(nodes), ...downLines(down), ...startingLines(nodes)];
@@ -247,7 +253,6 @@ function adviceOnMembers(nodes: QueriedNodes): string[] {
       ? singleVoterText(count, leader.hosts)
       : failoverText(weakestVoters(nodes, leader, behind), leader.shards.length > 0);
   const first = isHealthy(nodes) ? `healthy: ${failover}` : failover;
-  const transfers = uniqueTransfers(nodes.flatMap(({ report }) => report?.transfers ?? []));
   const waiting = behind.filter(({ nodeId }) => transfers.every(({ to }) => to !== nodeId));
   return [
     ...writeRejectionLines(nodes),
@@ -261,7 +266,7 @@ function adviceOnMembers(nodes: QueriedNodes): string[] {
     ...nodes.flatMap(diskSpaceLines),
     ...certificateLines(nodes),
     ...startingLines(nodes),
-    ...transfers.map((transfer) => transferText(transfer, leader.shards.length > 0)),
+    ...transferLines(transfers, leader.shards.length > 0),
     ...waiting.map((report) => behindText(report, leader)),
   ];
 }

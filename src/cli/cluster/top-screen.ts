@@ -3,7 +3,7 @@ import { quoted } from "../../terminal/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { type Column, textTable, lagText } from "../../terminal/text-table.ts";
 import { type TopCluster, type TopSample, writeLatencyQuantile } from "./top-reader.ts";
-import { transferText, uniqueTransfers } from "./transfer-text.ts";
+import { transferLines } from "./transfer-text.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";
 const SHARDS_MAX = 4;
@@ -58,7 +58,7 @@ export function topScreen(
       latency(sample, history),
     "",
     ...textTable(NODE_COLUMNS, nodeRows(sample)),
-    ...transferLines(sample),
+    ...transfersOf(sample),
     "",
     ...textTable(SHARD_COLUMNS, shardRows(sample)),
     ...(more > 0 ? [`and ${more} more shards`] : []),
@@ -105,10 +105,10 @@ function milliseconds(seconds: number): string {
 }
 
 /** Lists the nodes that are receiving a snapshot. */
-function transferLines({ cluster, stats }: TopSample): string[] {
+function transfersOf({ cluster, stats }: TopSample): string[] {
   const reported = [...stats.values()].flatMap(({ transfers }) => transfers ?? []);
   const isSharded = cluster.shards.length > 1;
-  return uniqueTransfers(reported).map((transfer) => transferText(transfer, isSharded));
+  return transferLines(reported, isSharded);
 }
 
 /** Renders the last `count` values as a sparkline, scaled to the highest one. */

@@ -1,34 +1,40 @@
 // Formats snapshot transfers between nodes for `kvorum status` and `kvorum top`.
 import { bytesText } from "../../base/sizes.ts";
+import { summarizeTransfers, uniqueTransfers } from "../../server/report/transfer-summary.ts";
 import type { TransferReport } from "../../server/report/types.ts";
 
+/** Further queued transfers are only counted. */
+const QUEUED_SHOWN = 8;
+
 /**
- * Returns one report per transfer. The sender and the receiver both report it, and the sender's
- * report is preferred because it has more detail.
+ * Returns a line for each transfer that any node reports, after a summary if there are several.
+ *
+ * @param isSharded Whether there are several shards. If so, the lines name the shard.
  */
-export function uniqueTransfers(reports: readonly TransferReport[]): readonly TransferReport[] {
-  const found = new Map<string, TransferReport>();
-  for (const transfer of reports) {
-    if (transfer.phase === "elsewhere") continue;
-    const key = `${transfer.to} ${transfer.shard}`;
-    if (transfer.attempt >= (found.get(key)?.attempt ?? 0)) found.set(key, transfer);
-  }
-  return [...found.values()].toSorted((a, b) => a.to - b.to || a.shard - b.shard);
+export function transferLines(reports: readonly TransferReport[], isSharded: boolean): string[] {
+  const transfers = uniqueTransfers(reports);
+  const { running, queued, leftBytes, leftMs } = summarizeTransfers(transfers);
+  const lines = transfers
+    .slice(0, running + QUEUED_SHOWN)
+    .map((transfer) => transferText(transfer, isSharded));
+  if (transfers.length <= 1) return lines;
+  const time = leftMs < 0 ? "" : `, about ${durationText(leftMs)}`;
+  const left = `${bytesText(leftBytes)} left${time}`;
+  return [`snapshot transfers: ${running} running, ${queued} queued; ${left}`, ...lines];
 }
 
 /**
  * Returns text such as `node 4 is receiving a snapshot from node 1: 1.2 GiB of 4.0 GiB, 35.0 MiB/s,
  * 80 s left`.
- *
- * @param isSharded Whether there are several shards. If so, the text names the shard.
  */
-export function transferText(transfer: TransferReport, isSharded: boolean): string {
+function transferText(transfer: TransferReport, isSharded: boolean): string {
   const { shard, from, to, phase, bytes, totalBytes, attempt } = transfer;
   const what = isSharded ? `a snapshot of shard ${shard}` : "a snapshot";
   const again = attempt > 1 ? ` (attempt ${attempt})` : "";
   if (phase === "waits") {
-    const reason = `node ${from} is sending to other nodes first`;
-    return `node ${to} is waiting for ${what}: ${reason}${again}`;
+    const size = totalBytes > 0 ? ` (${bytesText(totalBytes)})` : "";
+    const reason = `node ${from} is sending other snapshots first`;
+    return `node ${to} is waiting for ${what}${size}: ${reason}${again}`;
   }
   const amount = totalBytes > 0 ? `${bytesText(bytes)} of ${bytesText(totalBytes)}` : "";
   const parts = [amount, speedText(transfer)].filter((part) => part !== "").join(", ");

@@ -167,6 +167,7 @@ export class SnapshotReceiver {
 
   #begin(from: number, chunk: SnapshotChunk, metadata: SnapshotMetadata): void {
     if (this.#receiving !== null) this.#fail(this.#receiving, "a newer transfer has started");
+    this.#queued.from = 0;
     const nowMs = this.#owner.clock.monotonicMs();
     this.#receiving = {
       from,

@@ -289,7 +289,7 @@ export class SnapshotSender {
     raft.reportSnapshotIndex(to, applier.appliedIndex);
     if (!isResumable || nowMs - follower.notifiedMs < NOTIFY_INTERVAL_MS) return;
     follower.notifiedMs = nowMs;
-    const detail = `node ${nodeId} is sending snapshots to other nodes first`;
+    const detail = `node ${nodeId} is sending other snapshots first`;
     const { waiting: outcome } = SnapshotOutcome;
     send(to, { ...emptyStatus, shard: options.shard, outcome, detail });
   }
@@ -393,7 +393,8 @@ export class SnapshotSender {
     const common = { shard: replica.options.shard, from: nodeId, to, attempt };
     if (snapshot === null) {
       const phase = isElsewhere ? "elsewhere" : "waits";
-      return { ...common, phase, bytes: 0, totalBytes: 0, bytesPerSecond: -1 };
+      const totalBytes = isElsewhere ? 0 : this.#owner.stateBytes();
+      return { ...common, phase, bytes: 0, totalBytes, bytesPerSecond: -1 };
     }
     const isLoading = snapshot.loadedBytes > 0;
     const bytes = isLoading ? snapshot.loadedBytes : snapshot.ackedBytes;

@@ -14,6 +14,7 @@ import { performanceRoutes } from "./performance.ts";
 import { prefixRoute } from "./prefix.ts";
 import { queueRoutes } from "./queues.ts";
 import { shardRoutes } from "./shards.ts";
+import { transferRoutes } from "./transfers.ts";
 import { openApiRoute } from "./openapi.ts";
 
 /** The endpoints that the server registers. Add an endpoint here to serve and document it. */
@@ -27,6 +28,7 @@ export const allRoutes: readonly HttpRoute[] = [
   readChanges,
   ...clusterRoutes,
   ...shardRoutes,
+  ...transferRoutes,
   ...adminRoutes,
   ...performanceRoutes,
   ...loginRoutes,

@@ -103,8 +103,7 @@ const transferMetrics = labeledMetrics(
     ],
     [
       "kvorum_transfer_total_bytes",
-      "Total size of a snapshot transfer as far as it is known, or 0 while the transfer is " +
-        "queued.",
+      "Total size of a running or queued snapshot transfer, as far as it is known.",
       ({ totalBytes }) => totalBytes,
     ],
     [

@@ -115,6 +115,15 @@ export interface TransferReport {
   readonly attempt: number;
 }
 
+/** The totals of the snapshot transfers in a cluster. */
+export interface TransferSummary {
+  readonly running: number;
+  readonly queued: number;
+  readonly leftBytes: number;
+  /** The estimated time until all transfers have finished, or -1 if it is not known yet. */
+  readonly leftMs: number;
+}
+
 /** The state of a backup directory, as the backup process last reported it. */
 export interface BackupReport {
   /** The host and directory. */

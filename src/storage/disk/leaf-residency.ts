@@ -203,10 +203,10 @@ export class LeafResidency {
     readImage(arena, image, db.id, this.#entries);
     // The keys of a migrating slot enter the expiration index only if the migration is aborted.
     const mayExpire = !this.#store.ownership.isMigrating(words[base + WORD_SLOT]! & 0xffff);
-    for (let at = 1; mayExpire && at < count * 2; at += 2) {
+    for (let at = 1; at < count * 2; at += 2) {
       const ref = this.#entries[at]! >>> 0;
       const expireAt = arena.expireAt(ref);
-      if (expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);
+      if (mayExpire && expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);
     }
     const first = this.#entries[1]! >>> 0;
     // Mark a record as used, so that the next offload scan keeps the leaf. A write needs the leaf

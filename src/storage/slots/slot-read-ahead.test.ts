@@ -10,7 +10,7 @@ const KEYS = 600;
 const SLOT = slotOf(viewOf(Buffer.from("a")), 0, 1);
 const LOCK = { move: 1, to: 2, slots: [SLOT] };
 
-/** Returns a keyspace whose keys are all on disk. Half of those in `SLOT` have an expiration time. */
+/** Returns a keyspace that is all on disk. Half of the keys in `SLOT` have an expiration time. */
 function setUp() {
   const keyspace = new ColdKeyspace({ seed0: 5, seed1: 9 });
   keyspace.offloadsAutomatically = false;
@@ -60,7 +60,7 @@ test("locking and dropping cold slots reads nothing, and keeps the counts", () =
   expect(store.tableGrowth.coldLeaves).toBe(1);
 });
 
-test("keys that are loaded while their slot is locked expire only after it is unlocked", async () => {
+test("keys that are loaded into a locked slot expire only after it is unlocked", async () => {
   const { store, slotMigrator } = setUp();
   slotMigrator.lock(LOCK);
   await readSlotsAhead(store, [SLOT]);

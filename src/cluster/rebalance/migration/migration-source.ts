@@ -233,7 +233,7 @@ export class MigrationSource {
     return due;
   }
 
-  /** Sets `oversizedSlots` to a follower's estimate of the slots that the leader finds too large. */
+  /** Sets `oversizedSlots` to a follower's estimate of what the leader finds too large. */
   async #measureRemaining(): Promise<void> {
     const { applier } = this.#replica;
     const outgoing = this.#outgoingSlots();
