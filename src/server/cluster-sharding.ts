@@ -16,8 +16,10 @@ import {
   type AbandonRequest,
   planAbandonment,
 } from "../cluster/rebalance/migration/abandon-request.ts";
+import { type OperatorSplit, planOperatorSplit } from "../cluster/rebalance/split/split-request.ts";
 import type { Shard } from "../cluster/shard.ts";
 import {
+  pendingSplitsOf,
   type PlannedShard,
   plannedOwners,
   rangesOf,
@@ -35,6 +37,7 @@ import {
   LEVEL_REPLICA_PLACEMENT,
   LEVEL_RECOVERY_AND_JSON_8,
   LEVEL_REPLICATION_FACTOR,
+  LEVEL_SHARD_SPLITS,
 } from "../cluster/feature-level.ts";
 import type {
   BalanceReport,
@@ -62,6 +65,7 @@ export type ShardingRequest =
   | { readonly kind: "add"; readonly count: number }
   | { readonly kind: "remove"; readonly id: number }
   | { readonly kind: "move"; readonly id: number; readonly slots: readonly ReportedSlotRange[] }
+  | ({ readonly kind: "split" } & OperatorSplit)
   | { readonly kind: "spread"; readonly count: number; readonly copies?: number }
   /** Sets the replication factor (`Infinity` for all hosts). The cluster then rebalances itself. */
   | { readonly kind: "copies"; readonly copies: number }
@@ -117,6 +121,7 @@ export class ClusterSharding {
         goingSlots: outgoing.get(planned.id) ?? 0,
         largeSlots: loadStats.sizeOf(planned.id).largeSlots,
         leaves: planned.leaves === true,
+        splittingFrom: planned.isPending === true ? planned.splitFrom! : 0,
       });
     });
     return {
@@ -135,7 +140,8 @@ export class ClusterSharding {
    * Counts the planned replicas of a shard that are not voters yet. With an even number of
    * replicas, one never becomes a voter, so it is not counted.
    */
-  #pendingReplicaCount({ id, nodes = [] }: PlannedShard): number {
+  #pendingReplicaCount({ id, nodes = [], isPending }: PlannedShard): number {
+    if (isPending === true) return 0;
     const { shards, remoteShards, failureDomainOf } = this.#cluster.node;
     const wanted = nodes.filter((node) => failureDomainOf(node).isReplica !== true);
     const { voters = [] } =
@@ -225,6 +231,7 @@ export class ClusterSharding {
    * @throws DbError with the text of an error reply.
    */
   async change(request: ShardingRequest, isDryRun: boolean): Promise<string> {
+    if (request.kind === "split") this.#requireLevel(LEVEL_SHARD_SPLITS, "splitting a shard");
     this.#requireLevel("nodeId" in request ? LEVEL_SLOT_MIGRATION : LEVEL_LEADER_COORDINATION);
     if (request.kind === "copies") this.#requireLevel(LEVEL_REPLICATION_FACTOR);
     const { sharding, shardSet } = this.#cluster.node;
@@ -304,7 +311,7 @@ export class ClusterSharding {
    * Throws if the cluster's feature level is below `level`. Older releases support only one shard,
    * or migrate slots with a different protocol.
    */
-  #requireLevel(level: number): void {
+  #requireLevel(level: number, subject: string = "sharding"): void {
     if (this.#level >= level) return;
     const { membership, transport } = this.#cluster;
     const { nameOf } = this.#cluster.node;
@@ -318,7 +325,7 @@ export class ClusterSharding {
       reasons.length === 0
         ? "the upgrade is being finalized, so retry shortly"
         : reasons.join(", ");
-    const text = `sharding requires a feature level that the cluster has not reached yet: ${why}`;
+    const text = `${subject} requires a feature level that the cluster has not reached yet: ${why}`;
     throw new DbError("REFUSED", `TRYAGAIN ${text}`);
   }
 
@@ -332,6 +339,7 @@ export class ClusterSharding {
       const view = balancer.sizeView(sharding.withReplicationFactor(plan, request.copies));
       return hasSpareHosts(view) ? distributedPlan(view) : view.plan;
     }
+    if (request.kind === "split") return planOperatorSplit(plan, request, this.#owners());
     if (request.kind === "add") {
       if (plan.shards.length + request.count <= SHARDS_MAX)
         return withNewShards(plan, request.count, voters);
@@ -405,10 +413,13 @@ export class ClusterSharding {
   #effectOf(before: ShardPlan, after: ShardPlan): string {
     const present = this.#owners();
     const [moving, owned] = [new Map<number, number>(), new Map<number, number>()];
+    const sources = new Map(pendingSplitsOf(after).map(({ id, splitFrom }) => [id, splitFrom]));
+    let splitSlots = 0;
     for (const [slot, owner] of plannedOwners(after).entries()) {
       const from = present[slot]!;
       owned.set(from, (owned.get(from) ?? 0) + 1);
-      if (from !== owner) moving.set(from, (moving.get(from) ?? 0) + 1);
+      if (sources.get(owner) === from) splitSlots++;
+      else if (from !== owner) moving.set(from, (moving.get(from) ?? 0) + 1);
     }
     let [slots, bytes] = [0, 0];
     for (const [id, count] of moving) {
@@ -420,6 +431,7 @@ export class ClusterSharding {
     const parts = [`${pluralize(after.shards.length - leaving, "shard")} in total`];
     if (addedCount > 0) parts.push(`${addedCount} of them new`);
     if (leaving > 0) parts.push(`${leaving} to be removed`);
+    if (splitSlots > 0) parts.push(`${pluralize(splitSlots, "slot")} to split off in place`);
     const mebibytes = Math.ceil(bytes / 1024 ** 2);
     parts.push(slots === 0 ? "no slots to migrate" : `${pluralize(slots, "slot")} to migrate`);
     if (slots > 0) parts.push(`about ${mebibytes} MiB`);

@@ -53,11 +53,13 @@ function migrationLines({
   comingSlots,
   largeSlots,
   comingCopies,
+  splittingShards = [],
   leftMs,
 }: DistributionReport): string[] {
   const slots = comingSlots - largeSlots.length;
   const left = leftMs === null ? "" : `, about ${durationText(leftMs)} left`;
   return [
+    ...(splittingShards.length > 0 ? [`splitting shard ${splittingShards.join(", ")}`] : []),
     ...(slots > 0 ? [`${slots} ${slots === 1 ? "slot" : "slots"} to migrate${left}`] : []),
     ...(comingCopies > 0 ? [`replicas being created: ${comingCopies}`] : []),
   ];

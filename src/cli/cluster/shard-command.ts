@@ -12,7 +12,14 @@ import {
   recommendationText,
   readRecommendation,
 } from "./shard-list.ts";
-import { waitForShards, moveGoal, removeGoal, reshardGoal, type LayoutGoal } from "./shard-wait.ts";
+import {
+  waitForShards,
+  moveGoal,
+  removeGoal,
+  reshardGoal,
+  splitGoal,
+  type LayoutGoal,
+} from "./shard-wait.ts";
 
 const ABOUT = `
 A shard owns a subset of the 16384 hash slots. Each shard is a Raft group with
@@ -24,6 +31,7 @@ Examples:
   kvorum shard reshard 3 --dry-run  preview resharding into three shards
   kvorum shard reshard 3            reshard, and wait until it is complete
   kvorum shard reshard 1            merge back into a single shard
+  kvorum shard split 1              split shard 1 in two, without moving data
   kvorum shard plan                 show the balancer's recommendation
   kvorum shard list                 show leaders and migrations in progress`;
 
@@ -40,6 +48,21 @@ Examples:
   kvorum shard reshard 4
   kvorum shard reshard 8 --replication-factor 3
   kvorum shard reshard 4 --yes --no-wait --json`;
+
+const SPLIT_ABOUT = `
+Each replica of the shard divides its own data, so nothing crosses the network
+and slots of any size can be split off. Clients wait only for the first election
+of the new shards. If there are more hosts than replicas, the replicas of the
+new shards then move in the background. Run kvorum status to see their progress.
+
+Without slots, the shard is split into parts with equal numbers of slots, and
+keeps the first. With slots, those go to one new shard. All nodes must run
+release 0.4.0 or later.
+
+Examples:
+  kvorum shard split 1
+  kvorum shard split 2 --parts 4 --dry-run
+  kvorum shard split 1 7 100-199`;
 
 const PLAN_ABOUT = `
 A cluster shards itself automatically if it has more hosts than the replication
@@ -71,7 +94,9 @@ type ReshardFlags = ShardFlags & { readonly replicationFactor?: number; readonly
 
 /** Adds `kvorum shard` with its subcommands. */
 export function addShardCommand(program: Command): void {
-  const shard = program.command("shard").summary("list shards, reshard and migrate hash slots");
+  const shard = program
+    .command("shard")
+    .summary("list, split and reshard shards, and migrate hash slots");
   shard.addHelpText("after", ABOUT);
   addConnectFlags(shard.command("list"))
     .summary("list shards with their leaders, slots and data size")
@@ -89,6 +114,7 @@ export function addShardCommand(program: Command): void {
       printResult(flags, advice, recommendationText(advice));
     });
   addReshardCommand(shard);
+  addSplitCommand(shard);
   addChangeCommand(shard, "add")
     .summary("add empty shards, as targets for kvorum shard move")
     .argument("[count]", "number of shards to add", readNumber, 1)
@@ -135,6 +161,30 @@ function addReshardCommand(shard: Command): void {
       const copies = replicas === undefined ? [] : ["COPIES", `${replicas}`];
       return confirmAndChange(flags, ["SPREAD", `${count}`, ...copies], reshardGoal(count));
     });
+}
+
+function addSplitCommand(shard: Command): void {
+  const command = addChangeCommand(shard, "split")
+    .summary("split a shard in place, without migrating data")
+    .argument("<id>", "shard ID, as shown by kvorum shard list", readNumber)
+    .argument("[slots...]", "slots or slot ranges to split off, such as 7 100-199")
+    .option("--parts <count>", "number of equal parts (default: 2)", readNumber)
+    .addHelpText("after", SPLIT_ABOUT);
+  command.action(
+    async (
+      id: number,
+      slots: readonly string[],
+      flags: ShardFlags & { readonly parts?: number },
+    ) => {
+      if (slots.length > 0 && flags.parts !== undefined) {
+        command.error("error: specify either slots or --parts, not both");
+      }
+      const { parts = 2 } = flags;
+      const how = slots.length > 0 ? ["SLOTS", ...slots] : ["PARTS", `${parts}`];
+      const goal = splitGoal(await withClient(flags, readShards), parts - 1);
+      await confirmAndChange(flags, ["SPLIT", `${id}`, ...how], goal);
+    },
+  );
 }
 
 function addAbandonCommand(shard: Command): void {

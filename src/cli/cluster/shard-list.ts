@@ -3,6 +3,7 @@ import type { RespClient } from "../../client/resp-client.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { textTable } from "../../terminal/text-table.ts";
+import { changePhrases } from "../../server/report/pending-splits.ts";
 import type { BalanceReport, PlannedShardReport } from "../../server/report/types.ts";
 import { callOrThrow, fieldsOf, numberOf } from "../../client/replies.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
@@ -53,6 +54,8 @@ export async function readShards(client: RespClient): Promise<ShardList> {
       goingSlots: number("going-slots"),
       largeSlots: numbers("large-slots"),
       leaves: number("leaves") === 1,
+      // Earlier releases do not send this field.
+      splittingFrom: number("splitting-from") || 0,
     };
   });
   return { movesFromMs: numberOf(shardList.get("moves-from")), shards };
@@ -68,7 +71,7 @@ export function changeShards(flags: ConnectFlags, ...args: readonly string[]): P
   );
 }
 
-/** Returns the number of slots that still have to migrate. */
+/** Returns the number of slots that have yet to change shards, by migration or split. */
 export function slotsLeft({ shards }: ShardList): number {
   return shards.reduce((sum, { comingSlots }) => sum + comingSlots, 0);
 }
@@ -90,12 +93,12 @@ export function migrationDelayText({ movesFromMs }: ShardList, nowMs: number): s
 export function shardsText(shardList: ShardList, nowMs: number): string {
   const rows = shardList.shards.map((shard) => [
     String(shard.id),
-    shard.leader === null ? "none" : `node ${shard.leader}`,
-    shard.voters.join(" "),
+    leaderText(shard),
+    shard.voters.join(" ") || "-",
     String(shard.slotCount),
     String(shard.keys),
     bytesText(shard.bytes),
-    inProgressText(shard),
+    inProgressText(shard, shardList),
     shortened(shard.slots),
   ]);
   const table = textTable(
@@ -115,10 +118,14 @@ export function shardsText(shardList: ShardList, nowMs: number): string {
   return [...table, ...(wait === null ? [] : ["", wait])].join("\n");
 }
 
-function inProgressText({ comingSlots, goingSlots, largeSlots, leaves }: ListedShard): string {
-  const parts: string[] = [];
-  if (comingSlots > 0) parts.push(`${comingSlots} incoming`);
-  if (goingSlots > 0) parts.push(`${goingSlots} outgoing`);
+function leaderText({ leader, splittingFrom }: ListedShard): string {
+  if (leader !== null) return `node ${leader}`;
+  return splittingFrom === 0 ? "none" : "-";
+}
+
+function inProgressText(shard: ListedShard, { shards }: ShardList): string {
+  const { largeSlots, leaves } = shard;
+  const parts = changePhrases(shard, shards);
   if (largeSlots.length > 0) parts.push(`${largeSlots.length} too large`);
   if (leaves) parts.push("being removed");
   return parts.length === 0 ? "-" : parts.join(", ");

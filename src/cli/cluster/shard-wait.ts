@@ -1,8 +1,9 @@
-// Polls a cluster until its slot migrations are complete, and explains why if they stall.
+// Polls a cluster until its splits and slot migrations are complete, and explains why if they stall.
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { DbError } from "../../base/errors.ts";
 import { RespClient } from "../../client/resp-client.ts";
+import { splittingShardsOf } from "../../server/report/pending-splits.ts";
 import { addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { type ShardList, readShards, slotsLeft, migrationDelayText } from "./shard-list.ts";
@@ -59,7 +60,8 @@ export async function waitForShards(flags: ConnectFlags, goal: LayoutGoal): Prom
       if (why !== null) throw new DbError("NOT_DIVIDED", why);
       if (wait !== null && !hasPrintedDelay) process.stderr.write(`${wait}\n`);
       hasPrintedDelay ||= wait !== null;
-      progress.show(wait ?? `${left} slots to migrate`, wait === null ? 1 - left / most : null);
+      const status = wait ?? splitText(shardList);
+      progress.show(status ?? `${left} slots to migrate`, status === null ? 1 - left / most : null);
       await pause(POLL_MS);
     }
   } finally {
@@ -94,9 +96,14 @@ async function reconnect(
   }
 }
 
+function splitText({ shards }: ShardList): string | null {
+  const splitting = splittingShardsOf(shards);
+  return splitting.length === 0 ? null : `splitting shard ${splitting.join(", ")}`;
+}
+
 function isSettled(shardList: ShardList): boolean {
   const isStable = shardList.shards.every(({ leaves, leader }) => !leaves && leader !== null);
-  return isStable && slotsLeft(shardList) === 0;
+  return isStable && slotsLeft(shardList) === 0 && splitText(shardList) === null;
 }
 
 /** Returns why migration cannot continue, or null if it is progressing or may resume soon. */
@@ -108,19 +115,24 @@ function stallReason(shardList: ShardList, stalledMs: number): string | null {
     return (
       "migration is complete except for slots larger than " +
       `${limitText(limits.slotBytesMax)}: ${slots}. ` +
-      "They will migrate when they shrink. Run kvorum status to see their largest keys"
+      "They will migrate when they shrink. Run kvorum status to see their largest keys, or " +
+      "give them their own shard with kvorum shard split, which has no size limit"
     );
   }
   if (stalledMs < STALL_MS_MAX) return null;
-  const leaderless = shards.filter(({ leader }) => leader === null).map(({ id }) => id);
+  const leaderless = shards
+    .filter(({ leader, splittingFrom }) => leader === null && splittingFrom === 0)
+    .map(({ id }) => id);
   if (leaderless.length > 0) {
     return (
       `no leader for shard ${leaderless.join(", ")}. A quorum of its voters must be up: ` +
       "see kvorum status"
     );
   }
+  const what =
+    splitText(shardList) === null ? "no slot has migrated" : "the split has been pending";
   return (
-    `no slot has migrated for ${STALL_MS_MAX / 1000} s. The nodes keep trying. ` +
+    `${what} for ${STALL_MS_MAX / 1000} s. The nodes keep trying. ` +
     "Check their server logs for the cause"
   );
 }
@@ -152,6 +164,15 @@ export function moveGoal(id: number, slots: readonly string[]): LayoutGoal {
       return !own.some(([from, to]) => from <= first && last <= to);
     });
     return lacking === undefined ? null : `shard ${id} does not own all of ${lacking}`;
+  };
+}
+
+/** Requires `count` shards that own slots and are not in the list `before` the split. */
+export function splitGoal(before: ShardList, count: number): LayoutGoal {
+  const lastId = Math.max(...before.shards.map(({ id }) => id));
+  return ({ shards }) => {
+    const added = shards.filter(({ id, slotCount }) => id > lastId && slotCount > 0).length;
+    return added >= count ? null : `the number of new shards with slots is ${added}, not ${count}`;
   };
 }
 

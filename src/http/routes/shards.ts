@@ -1,5 +1,5 @@
 // Endpoints that list shards and change the placement plan (the desired shards with their slots and
-// nodes): resharding, slot migration, the replication factor and draining.
+// nodes): resharding, splits, slot migration, the replication factor and draining.
 import { z } from "zod";
 import { SHARDS_MAX } from "../../cluster/rebalance/shard-plan.ts";
 import { textOf } from "../json-values.ts";
@@ -31,12 +31,13 @@ const shard = z
     slotCount: z.number(),
     keys: z.number(),
     bytes: z.number(),
-    comingSlots: z.number().describe("The number of slots still to be migrated to this shard"),
-    goingSlots: z
-      .number()
-      .describe("The number of slots still to be migrated away from this shard"),
+    comingSlots: z.number().describe("The number of slots that this shard has yet to get"),
+    goingSlots: z.number().describe("The number of slots that this shard has yet to give up"),
     largeSlots: z.array(z.number()).describe("Slots that should be migrated but are too large"),
     leaves: z.boolean().describe("Whether the shard will be removed once it is empty"),
+    splittingFrom: z
+      .number()
+      .describe("The shard from which this one is being split off, or 0 if there is none"),
   })
   .meta({ id: "ShardState" });
 
@@ -191,6 +192,35 @@ const migrateSlots = route({
   run: (call) => runShardCommand(call, "MOVE", `${call.query.to}`, ...call.query.slots.split(",")),
 });
 
+const split = route({
+  method: "POST",
+  path: "/v1/cluster/shards/split",
+  group: "Cluster",
+  summary: "Split a shard in place",
+  notes:
+    "Responds once the nodes have received the new placement plan. The split is complete when " +
+    "`GET /v1/cluster/shards` shows no shard with a `splittingFrom` other than 0.",
+  query: adminQuery.extend({
+    shard: z.coerce.number().int().default(0).describe("Required. The number of the shard"),
+    parts: count
+      .optional()
+      .describe("The number of equal parts, 2 by default. The shard keeps one"),
+    slots: z
+      .string()
+      .optional()
+      .describe("Instead of `parts`: the slots and slot ranges to split off, such as `7,100-199`"),
+  }),
+  permissionCheck: SHARD_PERMISSION,
+  response: adminResultSchema,
+  example: '-X POST "$URL/v1/cluster/shards/split?shard=1&parts=4&dryRun=true"',
+  run: (call) => {
+    const { shard: id, parts, slots } = call.query;
+    const partArgs = parts === undefined ? [] : ["PARTS", `${parts}`];
+    const slotArgs = slots === undefined ? [] : ["SLOTS", ...slots.split(",")];
+    return runShardCommand(call, "SPLIT", `${id}`, ...partArgs, ...slotArgs);
+  },
+});
+
 const remove = route({
   method: "DELETE",
   path: "/v1/cluster/shards/{id}",
@@ -252,6 +282,7 @@ export const shardRoutes: readonly HttpRoute[] = [
   replicationFactor,
   legacyReplicationFactor,
   migrateSlots,
+  split,
   remove,
   drain,
 ];

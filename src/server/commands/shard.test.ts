@@ -35,15 +35,18 @@ test("LIST reports the contents and pending migrations of each shard", async () 
   sharding.now = { ...sharding.now, movesFromMs: 1_700_000_000_000, copies: 5, shards: [shard] };
   expect(await ask("KV.SHARD LIST")).toBe(
     "*8 $10 moves-from :1700000000000 $6 copies :5 $7 drained *0 $6 shards *1 " +
-      "*22 $2 id :1 $6 leader :1 $6 voters *1 :1 " +
+      "*24 $2 id :1 $6 leader :1 $6 voters *1 :1 " +
       "$5 slots $8 0-99 200 $10 slot-count :101 $4 keys :3 $5 bytes :300 $12 coming-slots :7 " +
-      "$11 going-slots :0 $11 large-slots *2 :5 :6 $6 leaves :0",
+      "$11 going-slots :0 $11 large-slots *2 :5 :6 $6 leaves :0 $14 splitting-from :0",
   );
 });
 
 test.each([
   { line: "ADD", wish: { kind: "add", count: 1 } },
   { line: "ADD 3 DRYRUN", wish: { kind: "add", count: 3, isTrial: true } },
+  { line: "SPLIT 1", wish: { kind: "split", id: 1, parts: 2 } },
+  { line: "SPLIT 2 PARTS 4 DRYRUN", wish: { kind: "split", id: 2, parts: 4, isTrial: true } },
+  { line: "SPLIT 2 SLOTS 0-99", wish: { kind: "split", id: 2, slots: [[0, 99]] } },
   { line: "REMOVE 2", wish: { kind: "remove", id: 2 } },
   {
     line: "SPREAD 4 COPIES 1 DRYRUN",
@@ -76,6 +79,11 @@ test.each([
   { line: "SPREAD 2 3", error: "ERR syntax error" },
   { line: "SPREAD 2 COPIES", error: "ERR syntax error" },
   { line: "SPREAD 2 COPIES 2", error: "ERR the replication factor must be 1, 3 or 5" },
+  { line: "SPLIT 0", error: "ERR invalid shard ID" },
+  { line: "SPLIT 1 3", error: "ERR syntax error" },
+  { line: "SPLIT 1 SLOTS DRYRUN", error: "ERR syntax error" },
+  { line: "SPLIT 1 PARTS 1", error: "ERR the number of parts must be from 2 to 1024" },
+  { line: "SPLIT 1 SLOTS 7 x", error: "ERR invalid slot or slot range 'x'" },
   { line: "REMOVE first", error: "ERR invalid shard ID" },
   { line: "MOVE 2 DRYRUN", error: "ERR syntax error" },
   { line: "MOVE 2 99-0", error: "ERR invalid slot or slot range '99-0'" },

@@ -17,6 +17,7 @@ import { container, echoed, type ReplyFields, type SessionCommandRow, writeMap }
 import { rangeText } from "./cluster-topology.ts";
 
 const BAD_COUNT = `ERR the number of shards must be from 1 to ${SHARDS_MAX}`;
+const BAD_PARTS = `ERR the number of parts must be from 2 to ${SHARDS_MAX}`;
 const BAD_REPLICATION_FACTOR =
   "ERR the replication factor must be 1, 3 or 5. An even number tolerates no more failures " +
   "than the odd number below it";
@@ -42,6 +43,7 @@ function shardFields(shard: PlannedShardReport): ReplyFields {
     "going-slots": shard.goingSlots,
     "large-slots": shard.largeSlots,
     leaves: shard.leaves ? 1 : 0,
+    "splitting-from": shard.splittingFrom,
   };
 }
 
@@ -160,8 +162,27 @@ function readMove(args: Args, end: number): ShardingRequest | string {
   if (end < 4) return SYNTAX_ERROR;
   const id = integerArgument(args, 2);
   if (!(id >= 1)) return BAD_ID;
+  const slots = readRanges(args, 3, end);
+  return typeof slots === "string" ? slots : { kind: "move", id, slots };
+}
+
+function readSplit(args: Args, end: number): ShardingRequest | string {
+  const hasParts = end === 5 && args.is(3, "PARTS");
+  const hasSlots = end >= 5 && args.is(3, "SLOTS");
+  if (end !== 3 && !hasParts && !hasSlots) return SYNTAX_ERROR;
+  const id = integerArgument(args, 2);
+  if (!(id >= 1)) return BAD_ID;
+  if (hasSlots) {
+    const slots = readRanges(args, 4, end);
+    return typeof slots === "string" ? slots : { kind: "split", id, slots };
+  }
+  const parts = hasParts ? integerArgument(args, 4) : 2;
+  return parts >= 2 && isCount(parts) ? { kind: "split", id, parts } : BAD_PARTS;
+}
+
+function readRanges(args: Args, start: number, end: number): ReportedSlotRange[] | string {
   const slots: ReportedSlotRange[] = [];
-  for (let at = 3; at < end; at++) {
+  for (let at = start; at < end; at++) {
     const range = readRange(args.text(at));
     if (range === null)
       return (
@@ -170,7 +191,7 @@ function readMove(args: Args, end: number): ShardingRequest | string {
       );
     slots.push(range);
   }
-  return { kind: "move", id, slots };
+  return slots;
 }
 
 /** Parses a slot range such as `7` or `0-99`. Returns null if it is invalid. */
@@ -245,7 +266,8 @@ export const shardCommands: readonly SessionCommand[] = container(
       ...READ_ONLY,
       name: "list",
       tips: ["nondeterministic_output"],
-      summary: "Lists all shards with their leaders, slots, sizes and pending migrations.",
+      summary:
+        "Lists all shards with their leaders, slots, sizes, and pending splits and migrations.",
       complexity: "O(N) where N is the number of slots",
       run: list,
     },
@@ -273,6 +295,17 @@ export const shardCommands: readonly SessionCommand[] = container(
       syntax: "id:integer [DRYRUN]",
       complexity: "O(N) where N is the number of slots",
       run: changeHandler(readRemove),
+    },
+    {
+      ...ADMIN,
+      name: "split",
+      since: "0.4.0",
+      summary:
+        "Splits a shard in place, into parts with equal numbers of slots (two by default) or " +
+        "by giving the specified slots to a new shard.",
+      syntax: "id:integer [PARTS count:integer | SLOTS slots [slots ...]] [DRYRUN]",
+      complexity: "O(N) where N is the number of slots",
+      run: changeHandler(readSplit),
     },
     {
       ...ADMIN,

@@ -15,6 +15,7 @@ import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
 import { backupReports } from "./backup-report.ts";
+import { migratingSlotCount, splittingShardsOf } from "./pending-splits.ts";
 import { slotCount } from "./shard-sums.ts";
 import { STAGES } from "../../replica/operations/stage-histograms.ts";
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
@@ -88,7 +89,8 @@ function distributionReport({ sharding }: NodeView): DistributionReport {
   return {
     ...rest,
     balance: sharding.balance,
-    comingSlots: shards.reduce((sum, { comingSlots }) => sum + comingSlots, 0),
+    comingSlots: migratingSlotCount(shards),
+    splittingShards: splittingShardsOf(shards),
     largeSlots: shards.flatMap(({ largeSlots }) => largeSlots),
     voterSets,
     voterSetShards: voterSets.map((set) =>

@@ -271,7 +271,10 @@ export interface DistributionReport extends Omit<
 > {
   /** The `balance` setting, which controls automatic rebalancing. */
   readonly balance: BalanceReport["balance"];
+  /** The number of slots that have yet to migrate. */
   readonly comingSlots: number;
+  /** The shards that have a pending split. Absent in earlier releases. */
+  readonly splittingShards?: readonly number[];
   /** The slots that should migrate but are too large. */
   readonly largeSlots: readonly number[];
   /** The distinct voter sets of the shards that own slots. Empty if the cluster has one shard. */
@@ -293,13 +296,15 @@ export interface PlannedShardReport {
   readonly slotCount: number;
   readonly keys: number;
   readonly bytes: number;
-  /** The numbers of slots that have yet to migrate to this shard, and away from it. */
+  /** The numbers of slots that this shard has yet to get and to give up, by migration or split. */
   readonly comingSlots: number;
   readonly goingSlots: number;
   /** The slots that should migrate but are too large. */
   readonly largeSlots: readonly number[];
   /** True if the shard will be removed once it is empty. */
   readonly leaves: boolean;
+  /** The shard from which this one is being split off, or 0 if no such split is pending. */
+  readonly splittingFrom: number;
 }
 
 /**

@@ -29,6 +29,7 @@ export class FakeSharding implements ShardingView {
         goingSlots: 0,
         largeSlots: [],
         leaves: false,
+        splittingFrom: 0,
       },
     ],
   };
