@@ -5,7 +5,6 @@ import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { readSystemValue } from "../commands/internal/system.ts";
 import { isSoleVoter } from "../raft/conf-change.ts";
-import type { Replica } from "../replica/replica.ts";
 import { noServices, type ScriptServices } from "../replica/scripts/script-services.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import type { MemorySettings } from "./resources/memory-limit.ts";
@@ -241,7 +240,7 @@ export class ShardSet {
   }
 
   /** The replica from which an abandoned shard's slots are recovered; null if there is none. */
-  retiredReplica(id: number): Replica | null {
+  retiredReplica(id: number): Shard["replica"] | null {
     return this.#retired.get(id)?.replica ?? null;
   }
 

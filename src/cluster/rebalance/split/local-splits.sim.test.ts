@@ -141,6 +141,7 @@ describe.each(["memory", "disk"] as const)("a split with the %s engine", (engine
     for (const number of MACHINES) cluster.powerCut(number);
     for (const number of MACHINES) await cluster.restart(number);
     await cluster.untilSplit();
+    expect(cluster.slotsAt(1, 1)).toBe(SLOT_COUNT - 11_001);
     await expectAllKeys(cluster, 1);
     await expectEqualReplicas(cluster);
   });
@@ -170,6 +171,8 @@ test("a split copies the value log files if the file system has no hard links", 
   for (const number of MACHINES) cluster.world.host(`n${number}`).storage.hasLinks = false;
   await cluster.split();
   await cluster.untilSplit();
+  const { names } = cluster.world.host("n1").storage;
+  expect(new Set(names.paths().map((path) => names.find(path))).size).toBe(names.paths().length);
   for (const number of MACHINES) cluster.powerCut(number);
   for (const number of MACHINES) await cluster.restart(number);
   await expectAllKeys(cluster, 2);
