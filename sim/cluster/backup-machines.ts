@@ -5,6 +5,7 @@ import { restore, type BackupRestoreOptions } from "../../src/backup/restore.ts"
 import { DbError } from "../../src/base/errors.ts";
 import { limits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
+import type { Engine } from "../../src/cluster/node-environment.ts";
 import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
@@ -58,6 +59,16 @@ export async function startRestored(
     directory: DATA_DIRECTORY,
     nodes: 1,
   });
+  return startOnDirectory(host, engine, knobs, onEnd);
+}
+
+/** Cuts the power of a host that has a new data directory, and starts a server on it. */
+export function startOnDirectory(
+  host: SimHost,
+  engine: Engine,
+  knobs: ServerKnobs,
+  onEnd: (error: Error) => void,
+): Machine {
   host.powerCut();
   const onDisk = engine === "disk" ? "all" : "none";
   const setting = {

@@ -6,7 +6,7 @@ import { readWholeFile, replaceFile } from "../cluster/data-dir/small-file.ts";
 import { clusterName } from "../cluster/names.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
-import { filesOfBase, type RecoveryPoint, shardBackupOf } from "./recovery-point.ts";
+import { filesOf, type RecoveryPoint, shardBackupOf } from "./recovery-point.ts";
 import {
   corruptFileError,
   readSmallFile,
@@ -273,17 +273,17 @@ export class BackupDirectory implements BackupStore {
 
   /**
    * Returns the files that recovery points from `number` on may share with earlier ones. A base
-   * snapshot shares files only with the base snapshot before it.
+   * snapshot shares files only with the latest base snapshots, of any shard, when it is fetched.
    */
   async #sharedFrom(number: number): Promise<ReadonlySet<string>> {
     const shared = new Set<string>();
     const open = new Set((await this.recoveryPoint(number)).shards.map(({ shard }) => shard));
     for (const each of this.#numbers.filter((other) => other >= number)) {
       const recoveryPoint = await this.recoveryPoint(each);
+      for (const { name } of filesOf(recoveryPoint)) shared.add(name);
       for (const shard of open) {
         const base = shardBackupOf(recoveryPoint, shard)?.base;
-        for (const { name } of base ? filesOfBase(base) : []) shared.add(name);
-        if (base !== null) open.delete(shard);
+        if (base !== null && base?.splitFrom === undefined) open.delete(shard);
       }
       if (open.size === 0) break;
     }

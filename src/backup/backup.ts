@@ -7,11 +7,12 @@ import type { Cut, ShardEnd } from "../cluster/backup/backup-types.ts";
 import { newClusterId } from "../cluster/data-dir/identity.ts";
 import { type Clock, type Scheduler, sleep, type Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { LEVEL_RECOVERY_AND_JSON_8 } from "../cluster/feature-level.ts";
+import { LEVEL_RECOVERY_AND_JSON_8, LEVEL_SHARD_SPLITS } from "../cluster/feature-level.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import { diskFullError } from "./fetch-base.ts";
 import { BackupDirectory } from "./backup-directory.ts";
+import { type DraftShards, reusableBases, staleShards } from "./base-sharing.ts";
 import { Inspection } from "./inspection.ts";
 import { bytesOf, filesOf, type RecoveryPoint, shardBackupOf } from "./recovery-point.ts";
 import {
@@ -22,7 +23,7 @@ import {
 } from "./source-nodes.ts";
 import { ShardFetcher, type PreviousShardBackup } from "./shard-fetcher.ts";
 import type { BackupStore } from "./stored-file.ts";
-import { recoveryPointOrError, type RestoreChain, timeText } from "./restore-chain.ts";
+import { recoveryPointOrError, type RestoreChain, rootOf, timeText } from "./restore-chain.ts";
 
 const RETRY_MS = 250;
 /** Limits the retries of attempts that make progress and then fail, which never time out. */
@@ -54,12 +55,8 @@ export interface BackupHost {
 }
 
 /** The recovery point that is being taken, or that may still be extended. */
-interface RecoveryPointDraft {
-  readonly number: number;
+interface RecoveryPointDraft extends DraftShards {
   readonly previous: RecoveryPoint | null;
-  /** By shard, the intact files of `previous` that this recovery point may build on. */
-  readonly chains: ReadonlyMap<number, RestoreChain>;
-  readonly fetchers: Map<number, ShardFetcher>;
   /**
    * The monotonic time of its first commit, with that cut's timestamp and highest shard number.
    * Null until then.
@@ -255,20 +252,35 @@ export class Backup {
       this.#requireCompatible(draft, cut);
       await this.#dropAbsent(draft, cut);
       for (const end of cut.shards) await this.#replaceLostNode(draft, end);
-      let isAfterBases = true;
-      for (const end of cut.shards) {
-        if (!(await this.#runShardStep(draft, end, (fetcher) => fetcher.fetchOrHoldBase(end))))
-          isAfterBases = false;
-      }
-      if (!isAfterBases) continue;
+      if (!(await this.#fetchOrHoldBases(draft, cut))) continue;
       for (const end of cut.shards) {
         await this.#runShardStep(draft, end, (fetcher) =>
           fetcher.retainLog(this.#host.isContinuous),
         );
       }
       await this.#fetchBases(draft, cut);
-      return cut;
+      const stale = staleShards(draft);
+      if (stale.length === 0) return cut;
+      for (const shard of stale) {
+        await draft.fetchers.get(shard)!.close();
+        draft.fetchers.delete(shard);
+      }
     }
+  }
+
+  /** Fetches the entries of all shards. Returns false if another cut is needed first. */
+  async #fetchOrHoldBases(draft: RecoveryPointDraft, { shards }: Cut): Promise<boolean> {
+    const unfetched = new Set<number>();
+    for (const end of shards) {
+      const { shard, splitFrom = 0 } = end;
+      // A new shard's base can be derived only once the entries of its source have been fetched.
+      const isNew = draft.previous !== null && !draft.chains.has(shard);
+      const waits = isNew && unfetched.has(splitFrom) && !draft.fetchers.has(shard);
+      if (waits || !(await this.#runShardStep(draft, end, (it) => it.fetchOrHoldBase(end)))) {
+        unfetched.add(shard);
+      }
+    }
+    return unfetched.size === 0;
   }
 
   /**
@@ -318,7 +330,7 @@ export class Backup {
     if (isContinuous) renewRetention();
     try {
       for (const end of shards)
-        await this.#runShardStep(draft, end, (fetcher) => fetcher.fetchBase());
+        await this.#runShardStep(draft, end, (fetcher) => fetcher.fetchBase(reusableBases(draft)));
     } finally {
       (timer as Timer | null)?.cancel();
     }
@@ -354,9 +366,12 @@ export class Backup {
     try {
       if (fetcher === undefined) {
         const { previous, needsBase } = this.#previousOf(draft, shard);
-        // Value log files of the last base snapshot can be reused only from the same node.
-        const sharesValues = needsBase && previous?.base.values !== null;
-        const wanted = (sharesValues ? previous?.base : previous?.backup)?.nodeId ?? 0;
+        const source = draft.fetchers.get(end.splitFrom ?? 0);
+        // Value log files of the last base snapshot can be reused only from the same node. A new
+        // shard's files and first entries are on the node that serves the source of its split.
+        const base = previous && rootOf(draft.chains.get(shard)!).base;
+        const sharesValues = needsBase && base?.values !== null;
+        const wanted = (sharesValues ? base : previous?.backup)?.nodeId ?? source?.node.id ?? 0;
         const node = await this.#nodes.nodeWithReplica(end, this.directory.label.name, wanted);
         const { directory } = this;
         fetcher = new ShardFetcher(
@@ -364,7 +379,8 @@ export class Backup {
           node,
         );
         draft.fetchers.set(shard, fetcher);
-        if (needsBase) {
+        const isDerived = previous === null && source && (await fetcher.deriveFrom(source));
+        if (needsBase && isDerived !== true) {
           await fetcher.hold();
           return false;
         }
@@ -393,7 +409,9 @@ export class Backup {
     return { previous, needsBase: this.#needsBase(chain) };
   }
 
-  #needsBase({ base, recoveryPoint, entries }: RestoreChain): boolean {
+  #needsBase(chain: RestoreChain): boolean {
+    // A derived base is as old as the snapshot from which it is replayed.
+    const [{ base, recoveryPoint }, { entries }] = [rootOf(chain), chain];
     const { clock, baseMsMax = Infinity } = this.#host;
     const isOld =
       clock.wallMs() - recoveryPoint.takenAtMs > Math.min(baseMsMax, limits.backupBaseMsMax);
@@ -409,7 +427,7 @@ export class Backup {
   };
 
   async #commit(draft: RecoveryPointDraft, cut: Cut): Promise<RecoveryPoint> {
-    const { timeMs, level, hashSeed, lastShard, missingShards, shards: ends } = cut;
+    const { timeMs, hashSeed, lastShard, missingShards, shards: ends } = cut;
     const { clock } = this.#host;
     const shards = [];
     for (const { shard } of ends) shards.push(await draft.fetchers.get(shard)!.sync());
@@ -418,9 +436,7 @@ export class Backup {
       timeMs,
       firstMs: draft.first?.timeMs ?? timeMs,
       takenAtMs: clock.wallMs(),
-      // Earlier releases ignore `missingShards`. A feature level above theirs makes them reject a
-      // partial backup.
-      level: missingShards === undefined ? level : Math.max(level, LEVEL_RECOVERY_AND_JSON_8),
+      level: levelOf(cut),
       hashSeed,
       shards,
       ...(missingShards !== undefined && { missingShards }),
@@ -441,6 +457,16 @@ export class Backup {
     if (await this.directory.has(draft.number)) return;
     await this.directory.removeFiles((_name, number) => number >= draft.number);
   }
+}
+
+/**
+ * Returns the feature level of a recovery point. Earlier releases would ignore its missing shards and
+ * its splits, so a level above theirs makes them reject it.
+ */
+function levelOf({ level, missingShards, shards }: Cut): number {
+  const hasSplit = shards.some(({ splitFrom }) => splitFrom !== undefined);
+  const partial = missingShards === undefined ? 0 : LEVEL_RECOVERY_AND_JSON_8;
+  return Math.max(level, partial, hasSplit ? LEVEL_SHARD_SPLITS : 0);
 }
 
 /** Retries an attempt after transient errors, until it has made no progress for too long. */

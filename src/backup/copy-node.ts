@@ -8,7 +8,9 @@ import { catchUpWithSystemShard } from "../cluster/backup/cut.ts";
 import { HeldBase } from "../cluster/backup/held-base.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { newClusterId } from "../cluster/data-dir/identity.ts";
+import type { PlannedShard } from "../cluster/rebalance/shard-plan.ts";
 import type { Shard } from "../cluster/shard.ts";
+import { maySplitOff } from "../commands/internal/split-shard.ts";
 import { valueFileNameOf } from "../storage/disk/value-files.ts";
 import type { Disk } from "../platform/disk.ts";
 import { makeDirectories } from "../platform/disk-file.ts";
@@ -21,7 +23,9 @@ import {
 } from "../replica/snapshots/snapshot-file.ts";
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import type { WalEnvironment } from "../wal/wal-types.ts";
+import { neededOf } from "./fetch-base.ts";
 import { fillDirectory, metaWithVoters, writeFile, writeNode } from "./new-node.ts";
+import { SharedCopies } from "./shared-copies.ts";
 
 /**
  * Creates a copy that includes every write acknowledged before the call.
@@ -41,8 +45,8 @@ export function copyNode(
     const bases = await holdAll(cluster);
     try {
       const snapshots: SnapshotMeta[] = [];
+      await copyValues(target.disk, bases, `${directory}/values`);
       for (const [shard, base] of bases) {
-        await copyValues(target.disk, base, `${directory}/values/shard-${shard}`);
         const snapshotDirectory = `${directory}/snapshots/shard-${shard}`;
         const store = new SnapshotStore(target.disk, target.scheduler, snapshotDirectory);
         snapshots.push(await copySnapshot(base, store, voters));
@@ -65,8 +69,9 @@ async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBa
     await catchUpWithSystemShard(node);
   }
   // A snapshot that is in progress started before this call, so it may lack acknowledged writes.
-  while (node.isSavingSnapshot) await Promise.all(savesOf(cluster));
-  const shards = node.shardSet.plan.shards.map(({ id }) => node.shards.get(id));
+  // The shards of an unsaved split could not start their snapshots at the same instant as others.
+  while (node.isSavingSnapshot || !node.splits.areAllSaved) await Promise.all(savesOf(cluster));
+  const shards = createdShardsOf(cluster).map((id) => node.shards.get(id));
   if (shards.length > 1 && !shards.every((shard) => shard?.replica.serving === true)) {
     throw new DbError(
       "NOT_LEADER",
@@ -88,22 +93,43 @@ async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBa
 }
 
 function savesOf({ node }: ClusterNode): Promise<unknown>[] {
-  const saving = [...node.shards.values()].filter(({ snapshots }) => snapshots.saving);
-  return saving.map(({ snapshots }) => snapshots.save());
+  const isDue = ({ id, snapshots }: Shard): boolean =>
+    snapshots.saving || !node.splits.isSettled(id);
+  return [...node.shards.values()].filter(isDue).map(({ maintenance }) => maintenance.save());
 }
 
-async function copyValues(disk: Disk, base: HeldBase, directory: string): Promise<void> {
-  const { values } = base.files;
-  if (values === null) return;
-  await makeDirectories(disk, directory);
-  for (const { number, bytes } of values) {
-    await writeFile(
-      disk,
-      `${directory}/${valueFileNameOf(number)}`,
-      piecesOf(base, number, 0, bytes),
-    );
+/** Returns the planned shards, except the targets of splits that the copy will perform itself. */
+function createdShardsOf({ node }: ClusterNode): number[] {
+  const isUnsplit = ({ id, splitFrom }: PlannedShard): boolean => {
+    const source = node.shards.get(splitFrom ?? 0)?.replica;
+    return source !== undefined && maySplitOff(source.applier.keyspace, id);
+  };
+  return node.shardSet.plan.shards.filter((shard) => !isUnsplit(shard)).map(({ id }) => id);
+}
+
+/** Copies the value log files of all shards. A file that they share is copied once. */
+async function copyValues(
+  disk: Disk,
+  bases: ReadonlyMap<number, HeldBase>,
+  parent: string,
+): Promise<void> {
+  const copies = new SharedCopies(disk);
+  const files = [...bases.values()].flatMap((base) => base.files.values ?? []);
+  for (const [shard, base] of bases) {
+    if (base.files.values === null) continue;
+    const directory = `${parent}/shard-${shard}`;
+    await makeDirectories(disk, directory);
+    for (const file of base.files.values) {
+      const { number, identity = null } = file;
+      const links = identity === null ? [file] : files.filter((it) => it.identity === identity);
+      const bytes = Math.max(...links.map(neededOf));
+      const path = `${directory}/${valueFileNameOf(number)}`;
+      await copies.place(identity, path, () =>
+        writeFile(disk, path, piecesOf(base, number, 0, bytes)),
+      );
+    }
+    await disk.syncDirectory(directory);
   }
-  await disk.syncDirectory(directory);
 }
 
 /** Copies a snapshot, and replaces its first section, which lists the members. */

@@ -1,5 +1,5 @@
 // Fetches a base snapshot and its value log files from the node that holds them (keeps them for
-// download). Data that the previous base snapshot already contains is reused. See
+// download). Data that another base snapshot already contains is reused. See
 // docs/internals/backups.md.
 import { crc32 } from "../base/checksum.ts";
 import { DbError } from "../base/errors.ts";
@@ -24,6 +24,9 @@ import { StoredWriter } from "./stored-file.ts";
 /** A value log file is identified by the checksum of this many bytes at its start and its end. */
 const FINGERPRINT_BYTES = 1024;
 
+/** A base snapshot without the time from which it can be restored, which depends on its entries. */
+export type FetchedBase = Omit<BaseSnapshot, "fromMs">;
+
 /** What to fetch, from which node, and for which recovery point. */
 export interface BaseRequest {
   readonly directory: BackupDirectory;
@@ -31,14 +34,16 @@ export interface BaseRequest {
   readonly shard: number;
   readonly node: SourceNode;
   readonly held: HeldFiles;
-  /** The shard's previous base snapshot in the backup, or null if there is none. */
+  /** The shard's previous base snapshot in the backup, or null if it has none with files. */
   readonly before: BaseSnapshot | null;
+  /** Other base snapshots in the backup. After a split, they may have the same value log files. */
+  readonly others: readonly FetchedBase[];
   /** Reports increments: bytes that will be fetched, and bytes that have been fetched. */
   readonly onBytes: (expectedBytes: number, fetchedBytes: number) => void;
 }
 
 /** Fetches a base snapshot. @throws DbError `NO_ROOM` before it starts, or a node's error. */
-export async function fetchBase(request: BaseRequest): Promise<Omit<BaseSnapshot, "fromMs">> {
+export async function fetchBase(request: BaseRequest): Promise<FetchedBase> {
   const { node, held, before: previous, directory, onBytes } = request;
   const index = held.snapshot?.index ?? 0;
   const known = new Map<number, StoredValues>();
@@ -49,7 +54,7 @@ export async function fetchBase(request: BaseRequest): Promise<Omit<BaseSnapshot
   // Snapshots that contain all values are equivalent at the same index, on any node.
   const isKnown = previous?.index === index && previous.values === null && held.values === null;
   const expectedBytes = (held.values ?? []).reduce(
-    (sum, { number, bytes }) => sum + bytes - bytesOf(known.get(number)?.parts ?? []),
+    (sum, file) => sum + Math.max(0, neededOf(file) - bytesOf(known.get(file.number)?.parts ?? [])),
     isKnown ? 0 : (held.snapshot?.bytes ?? 0),
   );
   await requireDiskSpace(directory, expectedBytes);
@@ -105,33 +110,48 @@ async function fetchSnapshot(
   }
 }
 
-/** Returns the previous base snapshot's copy of a value log file, if it is still the same file. */
+/** Returns the length of the prefix of a value log file that a base snapshot must have. */
+export function neededOf({ bytes, neededBytes = bytes }: HeldValueFile): number {
+  return Math.min(bytes, neededBytes);
+}
+
+/** Returns the longest copy of a value log file in the backup, if it is still the same file. */
 async function reusableValues(
   request: BaseRequest,
   file: HeldValueFile,
 ): Promise<StoredValues | null> {
-  const { before: previous, node } = request;
-  const known = previous?.values?.find(({ number }) => number === file.number);
-  if (known === undefined || previous?.nodeId !== node.id) return null;
-  const bytes = bytesOf(known.parts);
-  if (bytes > Math.min(file.settledBytes, file.bytes)) return null;
-  return (await fingerprintOf(request, file.number, bytes)) === known.probe ? known : null;
+  const { before: previous, others, node } = request;
+  const copiesIn = (base: FetchedBase | null): StoredValues[] =>
+    base?.nodeId === node.id ? (base.values ?? []).filter((it) => it.number === file.number) : [];
+  const own = copiesIn(previous).filter(({ parts }) => bytesOf(parts) <= file.settledBytes);
+  // Unrelated shards use the same numbers, so only the identity shows that a file is shared.
+  const shared = others
+    .flatMap(copiesIn)
+    .filter(({ identity }) => identity !== undefined && identity === file.identity);
+  const [known] = [...own, ...shared]
+    .filter(({ parts }) => bytesOf(parts) <= file.bytes)
+    .toSorted((left, right) => bytesOf(right.parts) - bytesOf(left.parts));
+  if (known === undefined) return null;
+  const probe = await fingerprintOf(request, file.number, bytesOf(known.parts));
+  return probe === known.probe ? known : null;
 }
 
 async function fetchValues(
   request: BaseRequest,
-  { number, bytes, settledBytes }: HeldValueFile,
+  file: HeldValueFile,
   known: StoredValues | null,
 ): Promise<StoredValues> {
+  const { number, settledBytes, identity } = file;
   const parts = [...(known?.parts ?? [])];
-  const [knownBytes, settled] = [bytesOf(parts), Math.min(settledBytes, bytes)];
+  const [knownBytes, bytes] = [bytesOf(parts), neededOf(file)];
+  const settled = Math.max(knownBytes, Math.min(settledBytes, bytes));
   const part = (from: number, to: number): Promise<StoredFile> =>
     fetch(request, `-${number}-${from}.values`, { file: number, from, to });
   if (settled > knownBytes) parts.push(await part(knownBytes, settled));
   const tail = bytes > settled ? await part(settled, bytes) : null;
   const isSame = known !== null && settled === knownBytes;
   const probe = isSame ? known.probe : await fingerprintOf(request, number, settled);
-  return { number, parts, probe, tail };
+  return { number, parts, probe, tail, identity };
 }
 
 async function fingerprintOf(request: BaseRequest, file: number, bytes: number): Promise<number> {

@@ -2,12 +2,20 @@
 // shards, and merges the changes that each one shows into a single order.
 import { DbError } from "../base/errors.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
-import type { BackupDirectory } from "./backup-directory.ts";
+import { asCorruption, type BackupDirectory } from "./backup-directory.ts";
 import { type KeyChange, KeyWatcher, type TxnKeyHistory, type TimeSpan } from "./key-watcher.ts";
-import { bytesOf, filesOfBase, type StoredFile } from "./recovery-point.ts";
+import { FirstStates } from "./first-states.ts";
+import { bytesOf, distinct, type StoredFile } from "./recovery-point.ts";
 import { ShardReplay, type ReplayHost } from "./shard-replay.ts";
 import { noSuchTime } from "./restorable-times.ts";
-import { newestRecoveryPoint, type RestoreChain } from "./restore-chain.ts";
+import {
+  filesOfChain,
+  newestRecoveryPoint,
+  type RestoreChain,
+  rootOf,
+  sourceChainOf,
+} from "./restore-chain.ts";
+import { SharedCopies } from "./shared-copies.ts";
 
 /** The platform services and callbacks for building a history. */
 export interface HistoryHost extends Omit<ReplayHost, "onRead"> {
@@ -61,27 +69,36 @@ export async function historyOf(
     await newestRecoveryPoint(directory);
     throw await noSuchTime(directory, sinceMs);
   }
-  const allBytes = bytesOf(runs.flatMap(({ base, entries }) => [...filesOfBase(base), ...entries]));
+  const allBytes = bytesOf(distinct(runs.flatMap(filesOfChain)));
   let readBytes = 0;
-  const onRead = (bytes: number): void => host.onProgress?.((readBytes += bytes) / allBytes);
-  const results: WatchResult[] = [];
-  for (const run of runs) {
-    const watch = async (values: string | null): Promise<WatchResult> => {
-      const replay = await ShardReplay.of({ ...host, onRead }, directory, run, values);
-      try {
-        await replay.applyUpTo(run.watchAfterMs);
-        const watcher = new KeyWatcher(replay.applier, database, key, run.span);
-        await replay.applyUpTo(run.span.toMs);
-        // Copy the results, because the watcher keeps the whole shard in memory.
-        const { changes, txnChanges, spans, truncatedAtMs } = watcher;
-        return { changes, txnChanges, spans, truncatedAtMs };
-      } finally {
-        await replay.close();
-      }
-    };
-    results.push(await (run.base.values === null ? watch(null) : host.withDirectory(watch)));
-  }
-  return { ...mergeResults(results), corruption };
+  const onRead = (bytes: number): void =>
+    host.onProgress?.(Math.min(1, (readBytes += bytes) / allBytes));
+  const hasValues = runs.some((run) => rootOf(run).base.values !== null);
+  const watchAll = async (splits: string): Promise<KeyHistory> => {
+    const firstStates = new FirstStates(host, splits, runs[0]!.recoveryPoint.hashSeed);
+    const results: WatchResult[] = [];
+    for (const run of runs) {
+      const watch = async (values: string | null): Promise<WatchResult> => {
+        const copies = new SharedCopies(host.disk);
+        const context = { directory, chains: runs, firstStates, copies };
+        const replay = await ShardReplay.of({ ...host, onRead }, context, run, values);
+        try {
+          await replay.applyUpTo(run.watchAfterMs);
+          const watcher = new KeyWatcher(replay.state.applier, database, key, run.span);
+          await replay.applyUpTo(run.span.toMs);
+          // Copy the results, because the watcher keeps the whole shard in memory.
+          const { changes, txnChanges, spans, truncatedAtMs } = watcher;
+          return { changes, txnChanges, spans, truncatedAtMs };
+        } finally {
+          await replay.state.close();
+        }
+      };
+      results.push(await (hasValues ? host.withDirectory(watch) : watch(null)));
+    }
+    return { ...mergeResults(results), corruption };
+  };
+  // Without a split to replay, no first state is saved.
+  return runs.some(({ source }) => source !== null) ? host.withDirectory(watchAll) : watchAll("");
 }
 
 /**
@@ -111,6 +128,12 @@ async function runsOf(
     }
     for (const { shard, base, entries, isContinued } of recoveryPoint.shards) {
       let run = isContinued ? before.get(shard) : undefined;
+      const source =
+        base?.splitFrom === undefined
+          ? null
+          : await sourceChainOf(directory, recoveryPoint, base).catch(asCorruption);
+      // A derived base is unusable without the files of its source.
+      if (source instanceof DbError || (source === null && base?.splitFrom !== undefined)) continue;
       if (base !== null && (run === undefined || base.fromMs <= fromMs)) {
         const last = runs.findLast((each) => each.shard === shard);
         if (run !== undefined) runs.splice(runs.indexOf(run), 1);
@@ -118,7 +141,7 @@ async function runsOf(
         const knownMs = run?.watchAfterMs ?? last?.span.toMs ?? 0;
         const watchAfterMs = Math.max(fromMs, base.fromMs - 1, knownMs);
         const span = { fromMs: Math.max(watchAfterMs, base.fromMs), toMs: 0 };
-        run = { shard, base, recoveryPoint, entries: [], span, watchAfterMs };
+        run = { shard, base, recoveryPoint, entries: [], source, span, watchAfterMs };
         runs.push(run);
       }
       if (run === undefined) continue;

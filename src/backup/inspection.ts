@@ -24,6 +24,8 @@ export class Inspection {
   readonly #directory: BackupDirectory;
   readonly #present: ReadonlySet<string>;
   readonly #marked: ReadonlySet<string>;
+  /** The files that have been verified. The chains of a split's shards share files. */
+  readonly #verified = new Map<string, DbError | null>();
   #readBytesLeft: number;
 
   private constructor(
@@ -75,16 +77,17 @@ export class Inspection {
         corruption.push(chain);
         continue;
       }
-      const fault = await this.#faultOfChain(chain, isThorough(chain));
+      const fault = await this.faultOfChain(chain, isThorough(chain));
       if (fault === null) chains.set(shard, chain);
       else corruption.push(fault);
     }
     return { chains, corruption };
   }
 
-  async #faultOfChain(chain: RestoreChain, isThorough: boolean): Promise<DbError | null> {
+  async faultOfChain(chain: RestoreChain, isThorough = false): Promise<DbError | null> {
     if (isThorough) return firstFault(filesOfChain(chain), (file) => this.#verify(file));
-    const fault = await this.faultOfBase(chain.base);
+    const { base, source } = chain;
+    const fault = await (source === null ? this.faultOfBase(base) : this.faultOfChain(source));
     return fault ?? firstFault(chain.entries, (file) => this.faultOf(file));
   }
 
@@ -96,13 +99,14 @@ export class Inspection {
 
   /** Verifies a file, and marks it if it is corrupt, so that fast inspections find it too. */
   async #verify(file: StoredFile): Promise<DbError | null> {
-    let fault = this.faultOf(file);
-    if (fault !== null) return fault;
+    let fault = this.faultOf(file) ?? this.#verified.get(file.name) ?? null;
+    if (fault !== null || this.#verified.has(file.name)) return fault;
     if (file.bytes > this.#readBytesLeft) fault = await this.#faultOfLength(file, true);
     else {
       this.#readBytesLeft -= file.bytes;
       fault = await faultOfContents(this.#directory, file);
     }
+    this.#verified.set(file.name, fault);
     if (fault !== null) await this.#directory.markCorrupt(file.name);
     return fault;
   }

@@ -4,10 +4,12 @@ import type { Engine } from "../cluster/node-environment.ts";
 import type { DroppedLock } from "../commands/locks/held-locks.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
+import { SPLIT_TERM } from "../replica/apply/split-state.ts";
 import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import { ReplicaSnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
 import { requireDiskSpace } from "./fetch-base.ts";
+import { FirstStates, type ReplayFiles } from "./first-states.ts";
 import {
   markUnfinished,
   copyFiles,
@@ -19,6 +21,7 @@ import {
 import { countExpired, renew, type RestoreRepair } from "./renewal.ts";
 import type { RestoreHost } from "./restore.ts";
 import { openValues, OfflineShard } from "./offline-shard.ts";
+import { SharedCopies } from "./shared-copies.ts";
 
 /** Where and how the new cluster is created. */
 export interface NewClusterOptions {
@@ -61,6 +64,7 @@ export interface CreatedCluster {
 /** A cluster that is being created. It receives the restored shards one at a time. */
 export class NewCluster {
   readonly host: RestoreHost;
+  readonly files: ReplayFiles;
   readonly #options: NewClusterOptions;
   readonly #origin: ClusterOrigin;
   readonly #voters: readonly number[];
@@ -81,6 +85,8 @@ export class NewCluster {
     this.#voters = Array.from({ length: nodes }, (_, at) => at + 1);
     this.#directories =
       nodes === 1 ? [directory] : this.#voters.map((id) => `${directory}/node-${id}`);
+    const firstStates = new FirstStates(host, `${this.#directories[0]}/splits`, origin.hashSeed);
+    this.files = { copies: new SharedCopies(host.disk), firstStates };
   }
 
   /**
@@ -103,6 +109,7 @@ export class NewCluster {
       await requireDiskSpace({ disk, directory }, nodes * origin.bytes);
       for (const each of subdirectories) await markUnfinished(disk, each);
       const result = await fill(cluster);
+      await cluster.files.firstStates.remove();
       const created = await cluster.#writeNodes();
       for (const each of subdirectories) await markFinished(disk, each);
       return { created, result };
@@ -120,6 +127,7 @@ export class NewCluster {
     const { disk } = this.host;
     const directory = this.valueDirectoryOf(shard);
     if (directory === null) return;
+    this.files.copies.forget(directory);
     const names = await disk.list(directory);
     for (const name of names) await disk.remove(`${directory}/${name}`);
     if (names.length > 0) await disk.removeDirectory(directory);
@@ -135,11 +143,13 @@ export class NewCluster {
    * Adapts a restored shard to this cluster (see `renewal.ts`), and saves it.
    * @param timeMs The time of the source's data.
    * @param repair Changes the state before it is adapted.
+   * @param unsplit See `RenewalOptions.unsplit`.
    */
   async add(
     state: OfflineShard,
     timeMs: number,
     repair: RestoreRepair | null = null,
+    unsplit: readonly number[] = [],
   ): Promise<void> {
     const { applier } = state;
     const nowMs = this.host.clock.wallMs();
@@ -152,6 +162,7 @@ export class NewCluster {
       reachedMs: timeMs,
       keepsLocks,
       repair,
+      unsplit,
     };
     for (const lock of await renew(state, renewal)) {
       this.#droppedLocks.set(`${lock.database} ${lock.key.toString("latin1")}`, lock);
@@ -168,7 +179,8 @@ export class NewCluster {
     const { disk, scheduler } = this.host;
     const { appliedIndex: index, appliedTerm, timeMs, upperBoundMs } = applier;
     const { shard } = applier.keyspace.ownership;
-    const term = Math.max(1, appliedTerm);
+    // A log that starts with the term of a split would be taken for one that depends on its source.
+    const term = Math.max(SPLIT_TERM + 1, appliedTerm);
     const meta = metaWithVoters(
       { shard, index, term, timeMs, ceilingMs: upperBoundMs, conf: EMPTY_CONF, members: "" },
       this.#voters,
@@ -187,12 +199,15 @@ export class NewCluster {
   async #writeNodes(): Promise<CreatedCluster> {
     const { engine, hashSeed, hasCompressed = false } = this.#origin;
     const [directories, snapshots] = [this.#directories, this.#snapshots];
-    const clusterId = newClusterId(this.host.random);
+    const { disk, random } = this.host;
+    const clusterId = newClusterId(random);
     for (const [at, directory] of directories.entries()) {
+      const copies = new SharedCopies(disk);
       for (const { shard } of at === 0 ? [] : snapshots) {
         for (const kind of engine === "disk" ? ["snapshots", "values"] : ["snapshots"]) {
           const path = `${kind}/shard-${shard}`;
-          await copyFiles(this.host.disk, `${directories[0]}/${path}`, `${directory}/${path}`);
+          const from = { disk, path: `${directories[0]}/${path}`, owner: directories[0]! };
+          await copyFiles(disk, from, `${directory}/${path}`, copies);
         }
       }
       const identity = { clusterId, nodeId: at + 1, hashSeed, firstVoters: this.#voters };

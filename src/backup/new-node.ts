@@ -18,6 +18,7 @@ import { isNoSpace } from "../wal/segment-pool.ts";
 import type { WalEnvironment } from "../wal/wal-types.ts";
 import { Wal } from "../wal/wal.ts";
 import { diskFullError } from "./fetch-base.ts";
+import type { SharedCopies } from "./shared-copies.ts";
 
 const COPY_BYTES = 1024 * 1024;
 /** Small, because this WAL has only a few records. A server creates segments of its own size. */
@@ -113,21 +114,33 @@ export async function writeNode(
   if (failures.length > 0) throw failures[0];
 }
 
-/**
- * Creates the directory `to`, and copies the files of `from` into it. `from` is on `sourceDisk`.
- */
+/** A directory from which files are copied. */
+export interface CopySource {
+  readonly disk: Disk;
+  readonly path: string;
+  /** Names the data directory that contains it. Hard links are recognized only within that. */
+  readonly owner: string;
+}
+
+/** Creates the directory `to` on `disk`, and copies files into it. Hard links stay hard links. */
 export async function copyFiles(
   disk: Disk,
-  from: string,
+  from: CopySource,
   to: string,
-  sourceDisk: Disk = disk,
+  copies: SharedCopies,
 ): Promise<void> {
   await makeDirectories(disk, to);
-  for (const name of await sourceDisk.list(from)) {
-    const source = await sourceDisk.open(`${from}/${name}`, { mode: "read" });
+  for (const name of await from.disk.list(from.path)) {
+    const source = await from.disk.open(`${from.path}/${name}`, { mode: "read" });
     try {
-      const pieces = readAhead(source, 0, await source.size(), COPY_BYTES, true);
-      await writeFile(disk, `${to}/${name}`, pieces);
+      const [path, size, identity] = [
+        `${to}/${name}`,
+        await source.size(),
+        await source.identity(),
+      ];
+      await copies.place(identity && `${from.owner} ${name} ${identity}`, path, () =>
+        writeFile(disk, path, readAhead(source, 0, size, COPY_BYTES, true)),
+      );
     } finally {
       await source.close();
     }
@@ -162,9 +175,12 @@ async function emptyDirectory(disk: Disk, directory: string): Promise<void> {
     const path = `${directory}/${name}`;
     // In a data directory, files have extensions and subdirectories do not.
     if (name.includes(".")) await disk.remove(path);
-    else {
-      await emptyDirectory(disk, path);
-      await disk.removeDirectory(path);
-    }
+    else await removeTree(disk, path);
   }
+}
+
+/** Deletes a subdirectory of a data directory, with its contents. */
+export async function removeTree(disk: Disk, directory: string): Promise<void> {
+  await emptyDirectory(disk, directory);
+  await disk.removeDirectory(directory);
 }

@@ -20,6 +20,8 @@ export interface StoredValues {
   readonly probe: number;
   /** The range after `parts` that still had writes in flight, if any. */
   readonly tail: StoredFile | null;
+  /** Identifies the file on its node, where the shards of a split share it. */
+  readonly identity?: string | undefined;
 }
 
 /**
@@ -37,6 +39,11 @@ export interface BaseSnapshot {
   readonly values: readonly StoredValues[] | null;
   /** The earliest hybrid logical timestamp that can be restored from it and the later entries. */
   readonly fromMs: number;
+  /**
+   * Present in a *derived* base, which has no files. Its state results from replaying this shard
+   * through the split at `index`, whose timestamp is `orderMs`. It requires feature level 12.
+   */
+  readonly splitFrom?: number;
 }
 
 /** What a recovery point stores of one shard. */
@@ -106,7 +113,14 @@ export function filesOfBase({ snapshot, values }: BaseSnapshot): StoredFile[] {
 
 /** Returns the files that a recovery point refers to directly. */
 export function filesOf({ shards }: RecoveryPoint): StoredFile[] {
-  return shards.flatMap(({ base, entries }) => [...(base ? filesOfBase(base) : []), entries]);
+  return distinct(
+    shards.flatMap(({ base, entries }) => [...(base ? filesOfBase(base) : []), entries]),
+  );
+}
+
+/** Lists each file once, although the shards of a split share files. */
+export function distinct(files: readonly StoredFile[]): StoredFile[] {
+  return [...new Map(files.map((file) => [file.name, file])).values()];
 }
 
 /** Formats shards for messages: `shard 2 and shard 5`. */

@@ -48,11 +48,13 @@ export interface RenewalOptions {
   /** Held locks stay valid, with their fencing tokens. */
   readonly keepsLocks: boolean;
   readonly repair: RestoreRepair | null;
+  /** The shards of the plan that a split has yet to create. The new cluster performs that split. */
+  readonly unsplit: readonly number[];
 }
 
 /** Changes the state as one more entry would. Returns the held locks that it has removed. */
 export async function renew(state: OfflineShard, renewal: RenewalOptions): Promise<DroppedLock[]> {
-  const { nowMs, voters, expiryShiftMs, reachedMs } = renewal;
+  const { nowMs, expiryShiftMs, reachedMs } = renewal;
   const { applier } = state;
   const { keyspace } = applier;
   const { ownership } = keyspace.store;
@@ -71,7 +73,7 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   // tokens are raised.
   const dropped = renewal.keepsLocks ? [] : await dropLocks(state);
   skipFences(applier, renewal);
-  if (ownership.shard === SYSTEM_SHARD) renewSystemData(applier, voters);
+  if (ownership.shard === SYSTEM_SHARD) renewSystemData(applier, renewal);
   // Extend idempotency tokens, so that a write that is retried after the restore is applied once.
   await changeExpiries(state, SYSTEM_DATABASE, () => nowMs + limits.restoredTokenMs);
   if (expiryShiftMs > 0) {
@@ -144,16 +146,21 @@ export async function countExpired(state: OfflineShard, nowMs: number): Promise<
 }
 
 /** Returns a plan with the same shards and slots, on the new nodes. */
-function planAt(plan: ShardPlan, voters: readonly number[]): ShardPlan {
-  const shards = plan.shards.map(({ nodes: _nodes, ...shard }) => ({ ...shard, voters }));
+function planAt(plan: ShardPlan, { voters, unsplit }: RenewalOptions): ShardPlan {
+  const shards = plan.shards.map(({ nodes: _nodes, ...shard }) => ({
+    ...shard,
+    // A replica of a split's target must never start empty with voters.
+    voters: shard.splitFrom === undefined ? voters : [],
+    isPending: unsplit.includes(shard.id),
+  }));
   return { ...plan, shards, drained: [], lost: [], weights: [] };
 }
 
-function renewSystemData({ keyspace, context }: Applier, voters: readonly number[]): void {
+function renewSystemData({ keyspace, context }: Applier, renewal: RenewalOptions): void {
   const set = (name: string, value: string): void =>
     systemSetCommand.apply(context, argsOf(["", name, value]), new NullReplyWriter());
   for (const [name, value] of readSystemData(keyspace)) {
-    if (name === PLAN_NAME) set(name, encodePlan(planAt(decodePlan(value), voters)));
+    if (name === PLAN_NAME) set(name, encodePlan(planAt(decodePlan(value), renewal)));
     // The new cluster has no backup yet.
     else if (name.startsWith(BACKUP_PREFIX)) set(name, "");
   }

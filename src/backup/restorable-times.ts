@@ -1,9 +1,9 @@
 // Lists the times that a backup can restore, given the files that are still there.
 import { DbError } from "../base/errors.ts";
-import type { BackupDirectory } from "./backup-directory.ts";
+import { asCorruption, type BackupDirectory } from "./backup-directory.ts";
 import { Inspection } from "./inspection.ts";
-import type { RecoveryPoint } from "./recovery-point.ts";
-import { recoveryPointOrError, timeText } from "./restore-chain.ts";
+import type { BaseSnapshot, RecoveryPoint } from "./recovery-point.ts";
+import { recoveryPointOrError, sourceChainOf, timeText } from "./restore-chain.ts";
 
 /** A period in which every millisecond can be restored. `moments` counts its recovery points. */
 export interface RestorablePeriod {
@@ -41,7 +41,7 @@ export async function restorableTimes(directory: BackupDirectory): Promise<Resto
       earliest = new Map();
       continue;
     }
-    earliest = await earliestTimes(recoveryPoint, earliest, inspection, onFault);
+    earliest = await earliestTimes(directory, recoveryPoint, earliest, inspection, onFault);
     const afterMs = hasLostShard(before, recoveryPoint)
       ? recoveryPoint.firstMs
       : (before?.timeMs ?? -1) + 1;
@@ -115,20 +115,29 @@ export async function stillNeeded<Fault>(
  * @param known The result for the previous recovery point.
  */
 async function earliestTimes(
-  { shards }: RecoveryPoint,
+  directory: BackupDirectory,
+  recoveryPoint: RecoveryPoint,
   known: ReadonlyMap<number, number>,
   inspection: Inspection,
   onFault: (error: DbError) => void,
 ): Promise<Map<number, number>> {
   const earliest = new Map<number, number>();
-  for (const { shard, base, entries, isContinued } of shards) {
+  const startOf = async (base: BaseSnapshot): Promise<number> => {
+    if (base.splitFrom === undefined) return base.fromMs;
+    // The faults of the source's files are reported with their own recovery points.
+    const source = await sourceChainOf(directory, recoveryPoint, base).catch(asCorruption);
+    if (source === null || source instanceof DbError) return Infinity;
+    // Before the split, a restore does not need the shard.
+    return (await inspection.faultOfChain(source)) === null ? 0 : Infinity;
+  };
+  for (const { shard, base, entries, isContinued } of recoveryPoint.shards) {
     const baseFault = base === null ? null : await inspection.faultOfBase(base);
     const faults = [baseFault, inspection.faultOf(entries)].filter((fault) => fault !== null);
     for (const fault of faults) onFault(fault);
     // A fault blocks the shard even if an earlier base snapshot is intact, because a restore always
     // uses the latest one that is early enough.
     const earlierMs = (isContinued ? known.get(shard) : undefined) ?? Infinity;
-    const fromMs = Math.min(earlierMs, base?.fromMs ?? Infinity);
+    const fromMs = Math.min(earlierMs, base === null ? Infinity : await startOf(base));
     earliest.set(shard, faults.length === 0 ? fromMs : Infinity);
   }
   return earliest;

@@ -18,6 +18,8 @@ export interface RestoreChain {
   readonly recoveryPoint: RecoveryPoint;
   /** In order. The first and the last entries may not be needed. */
   readonly entries: readonly StoredFile[];
+  /** For a derived base, the chain of the split's source, which contains the split. Else null. */
+  readonly source: RestoreChain | null;
 }
 
 /** The shards of the placement plan that a partial backup has left out of a recovery point. */
@@ -37,9 +39,14 @@ export async function newestCompleteRecoveryPoint(
   return null;
 }
 
-/** Returns all files of a chain: those of the base snapshot, then the entry files. */
-export function filesOfChain({ base, entries }: RestoreChain): StoredFile[] {
-  return [...filesOfBase(base), ...entries];
+/** Returns all files of a chain: those that lead to its base, then the entry files. */
+export function filesOfChain({ base, entries, source }: RestoreChain): StoredFile[] {
+  return [...(source === null ? filesOfBase(base) : filesOfChain(source)), ...entries];
+}
+
+/** Returns the chain whose base snapshot a restore of `chain` loads. */
+export function rootOf(chain: RestoreChain): RestoreChain {
+  return chain.source === null ? chain : rootOf(chain.source);
 }
 
 /** Returns the newest recovery point. @throws DbError `NO_MOMENT`, `BACKUP_DAMAGED`. */
@@ -59,11 +66,33 @@ export function newestRecoveryPoint(directory: BackupDirectory): Promise<Recover
  *
  * @throws DbError `BACKUP_DAMAGED` if a recovery point in the chain cannot be read.
  */
-export async function restoreChainOf(
+export function restoreChainOf(
   directory: BackupDirectory,
   last: RecoveryPoint,
   shard: number,
   timeMs: number,
+): Promise<RestoreChain | null> {
+  return findChain(directory, last, shard, ({ fromMs }) => fromMs <= timeMs);
+}
+
+/**
+ * Returns the chain that leads to a derived base of `recoveryPoint`, or null if retention has deleted
+ * its start. Throws like {@link restoreChainOf}.
+ */
+export function sourceChainOf(
+  directory: BackupDirectory,
+  recoveryPoint: RecoveryPoint,
+  derived: BaseSnapshot,
+): Promise<RestoreChain | null> {
+  const isBeforeSplit = ({ index }: BaseSnapshot): boolean => index < derived.index;
+  return findChain(directory, recoveryPoint, derived.splitFrom!, isBeforeSplit);
+}
+
+async function findChain(
+  directory: BackupDirectory,
+  last: RecoveryPoint,
+  shard: number,
+  isEarlyEnough: (base: BaseSnapshot) => boolean,
 ): Promise<RestoreChain | null> {
   const entries: StoredFile[] = [];
   for (
@@ -75,8 +104,11 @@ export async function restoreChainOf(
     if (part === undefined) return null;
     entries.push(part.entries);
     const { base } = part;
-    if (base !== null && base.fromMs <= timeMs) {
-      return { shard, base, recoveryPoint, entries: entries.toReversed() };
+    if (base !== null && isEarlyEnough(base)) {
+      const chain = { shard, base, recoveryPoint, entries: entries.toReversed(), source: null };
+      if (base.splitFrom === undefined) return chain;
+      const source = await sourceChainOf(directory, recoveryPoint, base);
+      return source && { ...chain, source };
     }
     if (!part.isContinued || recoveryPoint.number <= directory.numbers[0]!) return null;
   }

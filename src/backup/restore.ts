@@ -3,17 +3,18 @@ import { DbError } from "../base/errors.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import { decodePlan, PLAN_NAME, type ShardPlan } from "../cluster/rebalance/shard-plan.ts";
 import { readSystemValue } from "../commands/internal/system.ts";
+import { isSplitOff } from "../commands/internal/txn-records.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { Random } from "../platform/random.ts";
 import type { Applier } from "../replica/apply/applier.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
-import { bytesOf, filesOfBase, type RecoveryPoint } from "./recovery-point.ts";
+import { bytesOf, distinct, filesOfBase, type RecoveryPoint } from "./recovery-point.ts";
 import { type NewClusterOptions, type CreatedCluster, NewCluster } from "./new-cluster.ts";
 import { ShardReplay } from "./shard-replay.ts";
 import { recoveryPointReaching, noSuchTime } from "./restorable-times.ts";
 import { type RestoreLosses, reconcile } from "./salvage/reconcile.ts";
-import { type RestorableShard, surveyShard } from "./salvage/shard-survey.ts";
+import { isRecordedOwner, type RestorableShard, surveyShard } from "./salvage/shard-survey.ts";
 import type { StateHost } from "./offline-shard.ts";
 import {
   filesOfChain,
@@ -21,6 +22,7 @@ import {
   newestRecoveryPoint,
   type RestoreChain,
   restoreChainOf,
+  rootOf,
 } from "./restore-chain.ts";
 
 /** The platform services and callbacks of a restore. */
@@ -89,49 +91,60 @@ export async function restore(
   options: BackupRestoreOptions,
 ): Promise<RestoreResult> {
   const { timeMs, recoveryPoint, chains } = await chainsFor(directory, options.atMs);
-  const bases = [...chains.values()].map(({ base }) => base);
+  const bases = [...chains.values()].map((chain) => rootOf(chain).base);
   const engine: Engine = bases.some(({ values }) => values !== null) ? "disk" : "memory";
   const origin = {
     engine,
     hashSeed: recoveryPoint.hashSeed,
-    bytes: bytesOf(bases.flatMap(filesOfBase)),
+    bytes: bytesOf(distinct(bases.flatMap(filesOfBase))),
   };
   const missing = missingShardsOf(recoveryPoint);
   // If shards are missing, the others are read twice: to survey them, and to reconcile them.
   const allBytes =
-    bytesOf([...chains.values()].flatMap(filesOfChain)) * (missing.length > 0 ? 2 : 1);
+    bytesOf(distinct([...chains.values()].flatMap(filesOfChain))) * (missing.length > 0 ? 2 : 1);
   let readBytes = 0;
-  const onRead = (bytes: number): void => host.onProgress?.((readBytes += bytes) / allBytes);
-  const sourceOf = async (shard: number): Promise<RestorableShard> => {
-    const chain = chains.get(shard);
-    if (chain === undefined) throw await noSuchTime(directory, timeMs);
-    return {
-      shard,
-      open: async (valueDirectory) => {
-        const state = await ShardReplay.of({ ...host, onRead }, directory, chain, valueDirectory);
-        const applyLog = async (onCommitted: () => void): Promise<void> => {
-          await state.applyUpTo(timeMs);
-          onCommitted();
-        };
-        return { state, applyLog };
-      },
-    };
-  };
+  const onRead = (bytes: number): void =>
+    host.onProgress?.(Math.min(1, (readBytes += bytes) / allBytes));
+  const sourceOf = (shard: number): RestorableShard => ({
+    shard,
+    open: async (valueDirectory, files) => {
+      const chain = chains.get(shard);
+      if (chain === undefined) throw await noSuchTime(directory, timeMs);
+      const context = { ...files, directory, chains: [...chains.values()] };
+      const replay = await ShardReplay.of({ ...host, onRead }, context, chain, valueDirectory);
+      const applyLog = async (onCommitted: () => void): Promise<void> => {
+        await replay.applyUpTo(timeMs);
+        onCommitted();
+      };
+      return { state: replay.state, applyLog };
+    },
+  });
+  const shards = { sourceOf, has: (shard: number) => chains.has(shard), timeMs };
   const { created, result: losses } = await NewCluster.create(
     host,
     options,
     origin,
     async (cluster) => {
-      if (missing.length === 0 && (await copyShards(cluster, sourceOf, timeMs))) return null;
-      const surveys = [await surveyShard(cluster, await sourceOf(SYSTEM_SHARD), [])];
-      for (const { id } of surveys[0]!.plan.shards.slice(1)) {
-        if (!missing.includes(id))
-          surveys.push(await surveyShard(cluster, await sourceOf(id), surveys));
+      if (missing.length === 0 && (await copyShards(cluster, shards))) return null;
+      const surveys = [await surveyShard(cluster, sourceOf(SYSTEM_SHARD), [])];
+      for (const { id, splitFrom } of surveys[0]!.plan.shards.slice(1)) {
+        const isUnsplit =
+          splitFrom !== undefined && !chains.has(id) && !isRecordedOwner(id, surveys);
+        if (!missing.includes(id) && !isUnsplit)
+          surveys.push(await surveyShard(cluster, sourceOf(id), surveys));
       }
       return reconcile(cluster, surveys, { timeMs, isConsistent: true });
     },
   );
   return { timeMs, ...created, ...(losses !== null && { losses }) };
+}
+
+/** The shards of a backup at the time to restore. */
+interface BackupShards {
+  /** Opening a shard that the backup lacks at that time throws DbError `NO_MOMENT`. */
+  readonly sourceOf: (shard: number) => RestorableShard;
+  readonly has: (shard: number) => boolean;
+  readonly timeMs: number;
 }
 
 /**
@@ -141,23 +154,30 @@ export async function restore(
  */
 async function copyShards(
   cluster: NewCluster,
-  sourceOf: (shard: number) => Promise<RestorableShard>,
-  timeMs: number,
+  { sourceOf, has, timeMs }: BackupShards,
 ): Promise<boolean> {
   const wanted = [SYSTEM_SHARD];
+  /** By shard, the sources of the planned splits whose targets the backup lacks at this time. */
+  const unsplit = new Map<number, number>();
   for (const shard of wanted) {
-    const source = await sourceOf(shard);
-    const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard));
+    const source = sourceOf(shard);
+    const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
     try {
       await applyLog(() => {});
+      const { keyspace } = state.applier;
       if (shard === SYSTEM_SHARD) {
-        const plan: ShardPlan & { readonly recovery?: unknown } = decodePlan(
-          readSystemValue(state.applier.keyspace, PLAN_NAME),
-        );
+        const plan: ShardPlan = decodePlan(readSystemValue(keyspace, PLAN_NAME));
         if (plan.recovery !== undefined) return false;
-        wanted.push(...plan.shards.slice(1).map(({ id }) => id));
+        for (const { id, splitFrom = 0 } of plan.shards.slice(1)) {
+          if (has(id) || plan.shards.every((each) => each.id !== splitFrom)) wanted.push(id);
+          else unsplit.set(id, splitFrom);
+        }
       }
-      await cluster.add(state, timeMs);
+      // Only the source's state shows whether a split has happened. The plan may lag or be ahead.
+      for (const [target, from] of unsplit) {
+        if (from === shard && isSplitOff(keyspace, target)) wanted.push(target);
+      }
+      await cluster.add(state, timeMs, null, [...unsplit.keys()]);
     } finally {
       await state.close();
     }

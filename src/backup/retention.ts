@@ -5,7 +5,7 @@ import type { BackupDirectory } from "./backup-directory.ts";
 import { Inspection } from "./inspection.ts";
 import type { RecoveryPoint } from "./recovery-point.ts";
 import { restorableTimes } from "./restorable-times.ts";
-import { newestRecoveryPoint, restoreChainOf } from "./restore-chain.ts";
+import { newestRecoveryPoint, restoreChainOf, rootOf } from "./restore-chain.ts";
 
 /**
  * Deletes the recovery points that are not needed to restore the last `spanMs`. A recovery point
@@ -60,7 +60,7 @@ async function firstNeededBy(
   let { number } = recoveryPoint;
   for (const { shard } of recoveryPoint.shards) {
     const chain = await restoreChainOf(directory, recoveryPoint, shard, recoveryPoint.timeMs);
-    number = Math.min(number, chain?.recoveryPoint.number ?? 0);
+    number = Math.min(number, chain === null ? 0 : rootOf(chain).recoveryPoint.number);
   }
   return number;
 }

@@ -8,7 +8,8 @@ import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frame
 import { makeDirectories } from "../platform/disk-file.ts";
 import { EntryType } from "../raft/types.ts";
 import { emptyHeader, readEntryHeader } from "../replica/apply/entry-header.ts";
-import { type BaseRequest, fetchBase } from "./fetch-base.ts";
+import { splitIn } from "../replica/apply/split-state.ts";
+import { type BaseRequest, fetchBase, type FetchedBase } from "./fetch-base.ts";
 import { type BackupDirectory, fileName } from "./backup-directory.ts";
 import type { BaseSnapshot, ShardBackup } from "./recovery-point.ts";
 import { transientError, type SourceNode } from "./source-nodes.ts";
@@ -50,7 +51,7 @@ export class ShardFetcher {
   /** The files that the node holds (keeps for download). Null if no base snapshot is needed. */
   #held: HeldFiles | null = null;
   #holds = 0;
-  #base: Omit<BaseSnapshot, "fromMs"> | null = null;
+  #base: FetchedBase | null = null;
   #isContinued: boolean;
   #writer: StoredWriter | null = null;
   /** The index of the next entry to fetch. */
@@ -59,6 +60,8 @@ export class ShardFetcher {
   /** The first timestamp among the entries after the base snapshot. All later entries have one. */
   #firstTimestampMs: number | null = null;
   #hasAllTimestamps = true;
+  /** The timestamps of the splits among the fetched entries, by index. */
+  readonly #splits = new Map<number, number>();
 
   constructor(options: ShardFetchOptions, node: SourceNode) {
     this.#options = options;
@@ -67,9 +70,34 @@ export class ShardFetcher {
     this.#isContinued = options.previous !== null;
   }
 
-  /** Whether the node holds a base snapshot that has not been fetched yet. */
+  /** Whether the shard still needs a base from this node, such as a snapshot that it holds. */
   get needsNode(): boolean {
-    return this.#holds > 0 && this.#base === null;
+    return (this.#holds > 0 || this.#options.previous === null) && this.#base === null;
+  }
+
+  /** The base that has been fetched or derived for this recovery point, or null. */
+  get base(): FetchedBase | null {
+    return this.#base;
+  }
+
+  /** Whether this shard can be restored through a split that is among the fetched entries. */
+  canReplaySplit(index: number): boolean {
+    return this.#splits.has(index) && (this.#isContinued || this.#baseIndex < index);
+  }
+
+  /**
+   * Takes "the source up to the split" as the base, so that only entries are fetched. Returns false
+   * if the backup cannot replay that split.
+   */
+  async deriveFrom(source: ShardFetcher): Promise<boolean> {
+    if (source.#splits.size === 0) return false;
+    const splitFrom = source.#options.shard;
+    // A split can be in the log more than once, and only the state shows which entry took effect.
+    const index = await source.node.splitIndex(splitFrom, this.#options.shard);
+    if (!source.canReplaySplit(index)) return false;
+    const [nodeId, orderMs] = [source.node.id, source.#splits.get(index)!];
+    this.#base = { nodeId, index, orderMs, snapshot: null, values: null, splitFrom };
+    return true;
   }
 
   /**
@@ -135,13 +163,18 @@ export class ShardFetcher {
     return this.node.retainLog(this.#options.shard, isWanted ? this.#index - 1 : 0);
   }
 
-  /** Fetches the held base snapshot, unless it has already been fetched. */
-  async fetchBase(): Promise<void> {
+  /**
+   * Fetches the held base snapshot, unless it has already been fetched.
+   *
+   * @param others See {@link BaseRequest.others}.
+   */
+  async fetchBase(others: readonly FetchedBase[]): Promise<void> {
     const held = this.#held;
     if (held === null || this.#base !== null) return;
     const { node } = this;
     const previous = this.#options.previous?.base ?? null;
-    this.#base = await fetchBase({ ...this.#options, node, held, before: previous });
+    const before = previous?.splitFrom === undefined ? previous : null;
+    this.#base = await fetchBase({ ...this.#options, node, held, before, others });
     await node.release(this.#options.shard);
   }
 
@@ -170,22 +203,26 @@ export class ShardFetcher {
 
   async #begin(): Promise<void> {
     const { number, shard, previous } = this.#options;
-    const afterBase = this.#held === null ? Infinity : this.#baseIndex + 1;
+    const afterBase = (this.#held ?? this.#base) === null ? Infinity : this.#baseIndex + 1;
     // Fetch the last known entry again, to verify that the log is the same.
     this.#index = Math.min(afterBase, this.#isContinued ? previous!.backup.lastIndex : Infinity);
     this.#firstTimestampMs = null;
     this.#hasAllTimestamps = true;
+    this.#splits.clear();
     await this.node.retainLog(shard, this.#index);
     await makeDirectories(this.#directory.disk, `${this.#directory.directory}/shard-${shard}`);
     this.#writer = await StoredWriter.create(this.#directory, fileName(number, shard, ".entries"));
   }
 
   get #baseIndex(): number {
-    return this.#held?.snapshot?.index ?? 0;
+    return this.#held?.snapshot?.index ?? this.#base?.index ?? 0;
   }
 
   #recordFrame(frame: EntryFrame): void {
     this.#lastChecksum = frame.checksum;
+    if (frame.type === EntryType.normal && splitIn(frame.data) !== null) {
+      this.#splits.set(frame.index, timestampOf(frame)!);
+    }
     if (this.#firstTimestampMs !== null || frame.index <= this.#baseIndex) return;
     const hlcMs = timestampOf(frame);
     if (hlcMs === 0) this.#hasAllTimestamps = false;

@@ -2,10 +2,11 @@
 // snapshot and then applies Raft log entries.
 import { DbError } from "../base/errors.ts";
 import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frames.ts";
-import { valueFileNameOf, type ValueFiles } from "../storage/disk/value-files.ts";
+import { valueFileNameOf } from "../storage/disk/value-files.ts";
 import { makeDirectories, syncFile, writeAll } from "../platform/disk-file.ts";
 import { SnapshotInstaller } from "../replica/snapshots/snapshot-manager.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
+import type { ReplayFiles } from "./first-states.ts";
 import { piecesOf, type StoredFile, type StoredValues } from "./recovery-point.ts";
 import { timestampOf } from "./shard-fetcher.ts";
 import { openValues, OfflineShard, type StateHost } from "./offline-shard.ts";
@@ -18,26 +19,43 @@ export interface ReplayHost extends StateHost {
   readonly onRead?: (bytes: number) => void;
 }
 
+/** What the replays of one restore share. */
+export interface ReplayContext extends ReplayFiles {
+  readonly directory: BackupDirectory;
+  /** All chains that may be replayed. A split saves the first states that these start from. */
+  readonly chains: readonly RestoreChain[];
+}
+
 /** The state of one shard, replayed from its base snapshot. */
-export class ShardReplay extends OfflineShard {
+export class ShardReplay {
+  readonly state: OfflineShard;
   readonly #host: ReplayHost;
-  readonly #directory: BackupDirectory;
+  readonly #context: ReplayContext;
   readonly #chain: RestoreChain;
+  /** The shards whose bases are derived from this one, by the index of their split. */
+  readonly #targets = new Map<number, Set<number>>();
 
   private constructor(
     host: ReplayHost,
-    directory: BackupDirectory,
+    context: ReplayContext,
     chain: RestoreChain,
-    values: ValueFiles | null,
+    state: OfflineShard,
   ) {
-    super(host, chain.shard, chain.recoveryPoint.hashSeed, values);
+    this.state = state;
     this.#host = host;
-    this.#directory = directory;
+    this.#context = context;
     this.#chain = chain;
+    for (const last of context.chains) {
+      for (let each = last; each.source !== null; each = each.source) {
+        if (each.source.shard !== chain.shard) continue;
+        const { index } = each.base;
+        this.#targets.set(index, (this.#targets.get(index) ?? new Set<number>()).add(each.shard));
+      }
+    }
   }
 
   /**
-   * Loads the base snapshot. The caller must close the result.
+   * Loads the base snapshot. The caller must close the result's state.
    *
    * @param valueDirectory The directory for the value log, which receives the base snapshot's value
    *   log files. May be null if it has none. Files from an earlier replay of the same `chain` are
@@ -46,19 +64,36 @@ export class ShardReplay extends OfflineShard {
    */
   static async of(
     host: ReplayHost,
-    directory: BackupDirectory,
+    context: ReplayContext,
     chain: RestoreChain,
     valueDirectory: string | null,
   ): Promise<ShardReplay> {
+    const { shard, base, source, recoveryPoint } = chain;
+    if (source !== null) {
+      const { firstStates } = context;
+      if (!firstStates.has(shard, base.index)) {
+        const sourceValues = valueDirectory && firstStates.newValueDirectory();
+        const replay = await ShardReplay.of(host, context, source, sourceValues);
+        try {
+          await replay.applyUpTo(base.orderMs);
+        } finally {
+          await replay.state.close();
+        }
+      }
+      const state = await firstStates.load(shard, base.index, valueDirectory);
+      return new ShardReplay(host, context, chain, state);
+    }
     if (valueDirectory !== null && (await host.disk.list(valueDirectory)).length === 0) {
       await makeDirectories(host.disk, valueDirectory);
-      await copyAllValues(host, directory, chain.base.values ?? [], valueDirectory);
+      await copyAllValues(host, context, base.values ?? [], valueDirectory);
     }
-    const replay = new ShardReplay(host, directory, chain, await openValues(host, valueDirectory));
+    const values = await openValues(host, valueDirectory);
+    const state = new OfflineShard(host, shard, recoveryPoint.hashSeed, values);
+    const replay = new ShardReplay(host, context, chain, state);
     try {
       await replay.#load();
     } catch (error) {
-      await replay.close();
+      await state.close();
       throw error;
     }
     return replay;
@@ -67,21 +102,26 @@ export class ShardReplay extends OfflineShard {
   /**
    * Applies the entries up to a hybrid logical timestamp.
    *
-   * @param onApplied Called after each entry with operations is applied.
    * @throws DbError `BACKUP_DAMAGED`.
    */
-  async applyUpTo(timeMs: number, onApplied?: (entry: EntryFrame) => void): Promise<void> {
+  async applyUpTo(timeMs: number): Promise<void> {
+    const { state } = this;
+    const { directory, firstStates } = this.#context;
     let hasPassed = false;
     for (const file of this.#chain.entries) {
       const path = this.#pathOf(file);
       const reader = new EntryFrameReader(path);
       // Always read to the end of the file, because only then is its digest verified.
-      for await (const piece of readStored(this.#directory, file)) {
+      for await (const piece of readStored(directory, file)) {
         for (const frame of reader.add(piece)) {
-          hasPassed ||= !this.#apply(frame, timeMs, path, onApplied);
+          const targets = this.#targets.get(frame.index);
+          const isNext = frame.index === state.applier.appliedIndex + 1;
+          if (targets !== undefined && isNext && timestampOf(frame)! <= timeMs) {
+            await firstStates.split(state, [...targets], () => this.#apply(frame, timeMs, path));
+          } else hasPassed ||= !this.#apply(frame, timeMs, path);
         }
         this.#host.onRead?.(piece.length);
-        await this.freeMemory();
+        await state.freeMemory();
       }
       reader.finish();
       if (hasPassed) return;
@@ -93,13 +133,8 @@ export class ShardReplay extends OfflineShard {
   }
 
   /** Applies one entry. Returns false if the entry is after `timeMs`. */
-  #apply(
-    frame: EntryFrame,
-    timeMs: number,
-    path: string,
-    onApplied?: (entry: EntryFrame) => void,
-  ): boolean {
-    const { applier } = this;
+  #apply(frame: EntryFrame, timeMs: number, path: string): boolean {
+    const { applier } = this.state;
     const { index, term, data } = frame;
     if (index <= applier.appliedIndex) return true;
     if (index !== applier.appliedIndex + 1) {
@@ -111,19 +146,16 @@ export class ShardReplay extends OfflineShard {
     const hlcMs = timestampOf(frame);
     if (hlcMs === null) applier.skip(index, term);
     else if (hlcMs > timeMs) return false;
-    else {
-      applier.apply(index, term, data, null);
-      onApplied?.(frame);
-    }
+    else applier.apply(index, term, data, null);
     return true;
   }
 
   async #load(): Promise<void> {
     const { snapshot } = this.#chain.base;
     if (snapshot === null) return;
-    const installer = new SnapshotInstaller(this.applier, this.#host.cacheBytes);
+    const installer = new SnapshotInstaller(this.state.applier, this.#host.cacheBytes);
     try {
-      for await (const piece of readStored(this.#directory, snapshot)) {
+      for await (const piece of readStored(this.#context.directory, snapshot)) {
         installer.add(piece);
         this.#host.onRead?.(piece.length);
         await installer.betweenChunks();
@@ -136,22 +168,28 @@ export class ShardReplay extends OfflineShard {
   }
 
   #pathOf({ name }: StoredFile): string {
-    return `${this.#directory.directory}/${name}`;
+    return `${this.#context.directory.directory}/${name}`;
   }
 }
 
 /** Copies two files at a time, so that one is read and verified while the other is synced. */
 async function copyAllValues(
   host: ReplayHost,
-  backupDir: BackupDirectory,
+  { directory: backupDir, copies }: ReplayContext,
   files: readonly StoredValues[],
   directory: string,
 ): Promise<void> {
   const left = files.toReversed();
   const work = async (): Promise<void> => {
     try {
-      for (let file = left.pop(); file !== undefined; file = left.pop()) {
-        await copyValues(host, backupDir, file, `${directory}/${valueFileNameOf(file.number)}`);
+      while (left.length > 0) {
+        const file = left.pop()!;
+        const path = `${directory}/${valueFileNameOf(file.number)}`;
+        const key =
+          piecesOf(file)
+            .map(({ name }) => name)
+            .join() || null;
+        await copies.place(key, path, () => copyValues(host, backupDir, file, path));
       }
     } finally {
       left.length = 0;

@@ -89,6 +89,11 @@ export class SourceNode {
     return this.#call("ENTRIES", shard, from, last);
   }
 
+  /** Returns the index of the entry that split `target` off `source`, or 0 if the node has none. */
+  async splitIndex(source: number, target: number): Promise<number> {
+    return ((await this.#json("SPLIT", source, target)) as { index: number }).index;
+  }
+
   async reportBackup(
     name: string,
     timeMs: number,

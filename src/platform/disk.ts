@@ -25,6 +25,11 @@ export interface DiskFile {
   readonly path: string;
   size(): Promise<number>;
   /**
+   * Returns a text that all hard links to this file share, and that no other file has while this one
+   * exists. Null if the file system cannot tell.
+   */
+  identity(): Promise<string | null>;
+  /**
    * Reads into `target[offset, offset + length)`. Resolves to the number of bytes read, which is
    * less than `length` only at the end of the file.
    */

@@ -2,14 +2,17 @@
 import { codeOf, DbError } from "../../base/errors.ts";
 import { requireDataDirectory } from "../../cluster/data-dir/convert-directory.ts";
 import { type StoredIdentity, loadStoredIdentity } from "../../cluster/data-dir/identity.ts";
-import { type RecoveredShard, WalRecovery } from "../../cluster/data-dir/wal-recovery.ts";
+import { RecoveredShard, WalRecovery } from "../../cluster/data-dir/wal-recovery.ts";
+import { unsavedTargetsOf } from "../../cluster/data-dir/unsaved-targets.ts";
 import { UNFINISHED_FILE } from "../../cluster/data-dir/lock-directory.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
+import { SPLIT_TERM, splitIn } from "../../replica/apply/split-state.ts";
 import { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
 import { findLog } from "../../wal/recovery.ts";
 import { replay } from "../../wal/replay.ts";
+import type { ReplayFiles } from "../first-states.ts";
 import { copyFiles } from "../new-node.ts";
 import { openValues, OfflineShard, type StateHost } from "../offline-shard.ts";
 import type { OpenShard, RestorableShard } from "./shard-survey.ts";
@@ -58,10 +61,15 @@ export async function readNode(host: StateHost, directory: DataDirectory): Promi
   }
   const recovery = new WalRecovery();
   await replay(log, recovery, () => null);
-  const replicas = [...recovery.shards]
-    .map(([shard, recovered]) => new StoredReplica(host, directory, node, shard, recovered))
-    .filter(({ lastIndex }) => lastIndex > 0);
-  return { ...node, directory, replicas };
+  const unsaved = await unsavedTargetsOf({ disk, scheduler: host.scheduler }, path, recovery);
+  const replicas = new Map<number, StoredReplica>();
+  // The source of a split has a lower number than its targets.
+  for (const [shard, recovered] of [...recovery.shards].toSorted(([a], [b]) => a - b)) {
+    const source = replicas.get(unsaved.get(shard) ?? 0) ?? null;
+    replicas.set(shard, new StoredReplica(host, directory, node, shard, recovered, source));
+  }
+  const used = [...replicas.values()].filter(({ lastIndex }) => lastIndex > 0);
+  return { ...node, directory, replicas: used };
 }
 
 /** One replica: its snapshot and all entries after it, whether they are committed or not. */
@@ -75,6 +83,8 @@ export class StoredReplica implements RestorableShard {
   readonly #snapshotIndex: number;
   readonly #commitIndex: number;
   readonly #entries: readonly Entry[];
+  /** The replica whose split gives this one its first state, if no snapshot has that state. */
+  readonly #source: StoredReplica | null;
 
   constructor(
     host: StateHost,
@@ -82,9 +92,11 @@ export class StoredReplica implements RestorableShard {
     node: StoredIdentity,
     shard: number,
     recovered: RecoveredShard,
+    source: StoredReplica | null = null,
   ) {
     const { snapshotIndex, snapshotTerm, hardState } = recovered;
     this.#host = host;
+    this.#source = source;
     this.directory = directory;
     this.node = node;
     this.shard = shard;
@@ -95,8 +107,19 @@ export class StoredReplica implements RestorableShard {
     this.#commitIndex = Math.min(Math.max(hardState.commit, snapshotIndex), this.lastIndex);
   }
 
-  /** Approximately the disk space that the restored shard needs. */
-  async bytes(): Promise<number> {
+  /** Returns the replica that the split at `index` creates of one of its targets. */
+  targetOf(shard: number, index: number): StoredReplica {
+    const recovered = new RecoveredShard();
+    [recovered.snapshotIndex, recovered.snapshotTerm] = [index, SPLIT_TERM];
+    return new StoredReplica(this.#host, this.directory, this.node, shard, recovered, this);
+  }
+
+  /**
+   * Approximately the disk space that the restored shard needs.
+   *
+   * @param counted The files of other replicas, to which this call adds. Hard links count once.
+   */
+  async bytes(counted: Set<string>): Promise<number> {
     const { disk, path } = this.directory;
     let bytes = 0;
     for (const kind of ["snapshots", "values"]) {
@@ -104,7 +127,9 @@ export class StoredReplica implements RestorableShard {
       for (const name of await disk.list(subdirectory)) {
         const file = await disk.open(`${subdirectory}/${name}`, { mode: "read" });
         try {
-          bytes += await file.size();
+          const key = `${this.#owner} ${(await file.identity()) ?? file.path}`;
+          if (!counted.has(key)) bytes += await file.size();
+          counted.add(key);
         } finally {
           await file.close();
         }
@@ -113,38 +138,77 @@ export class StoredReplica implements RestorableShard {
     return bytes;
   }
 
+  get #owner(): string {
+    return `${this.node.identity.nodeId} ${this.directory.path}`;
+  }
+
   /** @throws DbError `SNAPSHOT_MISSING`, `SNAPSHOT_CORRUPT`; from `applyLog`, `VALUE_CORRUPT`. */
-  async open(valueDirectory: string | null): Promise<OpenShard> {
+  async open(valueDirectory: string | null, files: ReplayFiles): Promise<OpenShard> {
+    const state = await this.#load(valueDirectory, files);
+    return { state, applyLog: (onCommitted) => this.#applyLog(state, onCommitted, this.lastIndex) };
+  }
+
+  async #load(valueDirectory: string | null, files: ReplayFiles): Promise<OfflineShard> {
     const [host, { shard }, { disk, path }] = [this.#host, this, this.directory];
     const snapshots = `${path}/snapshots/shard-${shard}`;
-    const firstIndex = this.#entries[0]?.index ?? this.#snapshotIndex + 1;
-    if (firstIndex !== this.#snapshotIndex + 1) {
+    const index = this.#snapshotIndex;
+    const firstIndex = this.#entries[0]?.index ?? index + 1;
+    const missingError = (): DbError => {
       const text = `${snapshots} has no snapshot for the Raft log, which starts at ${firstIndex}`;
-      throw new DbError("SNAPSHOT_MISSING", text, { directory: snapshots });
+      return new DbError("SNAPSHOT_MISSING", text, { directory: snapshots });
+    };
+    if (firstIndex !== index + 1) throw missingError();
+    if (this.#source !== null) {
+      const { firstStates } = files;
+      if (!firstStates.has(shard, index)) {
+        await this.#source.#replaySplit(index, valueDirectory !== null, files);
+      }
+      if (!firstStates.has(shard, index)) throw missingError();
+      return firstStates.load(shard, index, valueDirectory);
     }
     if (valueDirectory !== null && (await host.disk.list(valueDirectory)).length === 0) {
-      await copyFiles(host.disk, `${path}/values/shard-${shard}`, valueDirectory, disk);
+      const from = { disk, path: `${path}/values/shard-${shard}`, owner: this.#owner };
+      await copyFiles(host.disk, from, valueDirectory, files.copies);
     }
     const values = await openValues(host, valueDirectory);
     const state = new OfflineShard(host, shard, this.node.identity.hashSeed, values);
     try {
-      if (this.#snapshotIndex > 0) {
+      if (index > 0) {
         const store = new SnapshotStore(disk, host.scheduler, snapshots);
         const installer = new SnapshotInstaller(state.applier, host.cacheBytes);
-        await store.read(await store.find(this.#snapshotIndex), installer);
+        await store.read(await store.find(index), installer);
       }
     } catch (error) {
       await state.close();
       throw error;
     }
-    return { state, applyLog: (onCommitted) => this.#applyLog(state, onCommitted) };
+    return state;
   }
 
-  async #applyLog(state: OfflineShard, onCommitted: () => void): Promise<void> {
+  /** Saves the first states of all targets of the split at `index`, if the log has that split. */
+  async #replaySplit(index: number, hasValues: boolean, files: ReplayFiles): Promise<void> {
+    const entry = this.#entries.find((each) => each.index === index);
+    const split = entry?.type === EntryType.normal ? splitIn(entry.data) : null;
+    if (entry === undefined || split === null) return;
+    const { firstStates } = files;
+    const state = await this.#load(hasValues ? firstStates.newValueDirectory() : null, files);
+    try {
+      await this.#applyLog(state, () => {}, index - 1);
+      const targets = split.targets.map(({ shard }) => shard);
+      await firstStates.split(state, targets, () =>
+        state.applier.apply(index, entry.term, entry.data, null),
+      );
+    } finally {
+      await state.close();
+    }
+  }
+
+  async #applyLog(state: OfflineShard, onCommitted: () => void, last: number): Promise<void> {
     const { applier } = state;
     if (this.#commitIndex === this.#snapshotIndex) onCommitted();
     let bytes = 0;
     for (const { index, term, type, data } of this.#entries) {
+      if (index > last) return;
       if (type === EntryType.config) applier.applyMembers(data);
       if (type === EntryType.normal) applier.apply(index, term, data, null);
       else applier.skip(index, term);

@@ -2,6 +2,7 @@
 // missing. See docs/internals/restore-from-data-directories.md.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import {
+  pendingSplitsOf,
   plannedOwners,
   rangesOf,
   type ShardPlan,
@@ -11,7 +12,7 @@ import {
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import type { NewCluster } from "../new-cluster.ts";
 import { type ReconcileDecisions, ShardRepair } from "./shard-repair.ts";
-import type { ShardSurvey } from "./shard-survey.ts";
+import { isRecordedOwner, type ShardSurvey } from "./shard-survey.ts";
 import { chooseSlotSources, type SlotSources } from "./slot-owners.ts";
 import {
   findIncomplete,
@@ -51,9 +52,14 @@ export async function reconcile(
   { timeMs, isConsistent }: SourceInfo,
 ): Promise<RestoreLosses> {
   const surveys = new Map(list.map((survey) => [survey.shard, survey]));
-  const missingShards = knownShards(list).filter((shard) => !surveys.has(shard));
+  const absent = knownShards(list).filter((shard) => !surveys.has(shard));
+  // Nothing is lost with the target of a split that its source has not applied.
+  const unsplit = pendingSplitsOf(list[0]!.plan).filter(
+    ({ id, splitFrom }) => surveys.has(splitFrom!) && !isRecordedOwner(id, list),
+  );
+  const missingShards = absent.filter((shard) => unsplit.every(({ id }) => id !== shard));
   const sources = chooseSlotSources(surveys);
-  const plan = newPlan(list, missingShards, sources);
+  const plan = newPlan(list, absent, sources);
   const decisions = {
     surveys,
     sources,
@@ -81,7 +87,7 @@ async function addShard(
   timeMs: number,
 ): Promise<void> {
   const source = decisions.surveys.get(shard)?.source;
-  const opened = await source?.open(cluster.valueDirectoryOf(shard));
+  const opened = await source?.open(cluster.valueDirectoryOf(shard), cluster.files);
   const state = opened?.state ?? (await cluster.emptyShard(shard));
   try {
     const repair = new ShardRepair(shard, decisions);

@@ -140,7 +140,8 @@ async function originOf(
   candidates: Candidates,
 ): Promise<ClusterOrigin> {
   let bytes = 0;
-  for (const [newest] of candidates.values()) bytes += await newest!.bytes();
+  const counted = new Set<string>();
+  for (const [newest] of candidates.values()) bytes += await newest!.bytes(counted);
   return {
     // The disk engine reads the snapshots of both engines.
     engine: nodes.some(({ engine }) => engine === "disk") ? "disk" : "memory",
@@ -159,9 +160,13 @@ async function chooseReplicas(
 ): Promise<ReplicaSelection> {
   const selection: ReplicaSelection = { surveys: [], replicas: [], skippedReplicas: [] };
   const { surveys, skippedReplicas } = selection;
-  for (const [at, [shard, replicas]] of [...candidates].entries()) {
+  const left = new Map(candidates);
+  while (left.size > 0) {
+    const shard = Math.min(...left.keys());
+    const replicas = left.get(shard)!;
     // This pass is the first half of the progress, because `reconcile` replays every shard again.
-    cluster.host.onProgress?.(at / candidates.size / 2);
+    cluster.host.onProgress?.(surveys.length / (surveys.length + left.size) / 2);
+    left.delete(shard);
     const plan = surveys[0]?.plan;
     if (plan !== undefined && shard <= plan.lastId && plan.shards.every(({ id }) => id !== shard)) {
       const reason = "the shard was merged into others or abandoned";
@@ -174,6 +179,10 @@ async function chooseReplicas(
       try {
         const survey = await surveyShard(cluster, replica, surveys);
         surveys.push(survey);
+        // The replay has taken the targets' keys from this shard, and no node may have stored them.
+        for (const [target, index] of survey.steps.splits) {
+          left.set(target, [...(left.get(target) ?? []), replica.targetOf(target, index)]);
+        }
         const timeMs = survey.end.hlcMs;
         selection.replicas.push({
           shard,

@@ -6,6 +6,7 @@ import { decodePlan, PLAN_NAME, type ShardPlan } from "../../cluster/rebalance/s
 import { preparedTxns, hasEnded } from "../../commands/internal/txn-records.ts";
 import { readSystemValue } from "../../commands/internal/system.ts";
 import type { SlotOwnership } from "../../storage/ownership.ts";
+import type { ReplayFiles } from "../first-states.ts";
 import type { NewCluster } from "../new-cluster.ts";
 import { fencesAhead } from "../renewal.ts";
 import type { OfflineShard } from "../offline-shard.ts";
@@ -22,7 +23,7 @@ export interface OpenShard {
 export interface RestorableShard {
   readonly shard: number;
   /** @param valueDirectory Receives a copy of the value log, unless it already has one. */
-  open(valueDirectory: string | null): Promise<OpenShard>;
+  open(valueDirectory: string | null, files: ReplayFiles): Promise<OpenShard>;
 }
 
 /** A position in the log of a shard. */
@@ -59,6 +60,11 @@ export interface ShardSurvey {
   readonly members: readonly number[];
 }
 
+/** Whether any of the surveyed shards has recorded that a slot went to `shard`. */
+export function isRecordedOwner(shard: number, surveys: readonly ShardSurvey[]): boolean {
+  return surveys.some(({ ownership }) => ownership.runs().some((run) => run.shard === shard));
+}
+
 /**
  * Surveys a shard.
  *
@@ -71,7 +77,7 @@ export async function surveyShard(
   lower: readonly ShardSurvey[],
 ): Promise<ShardSurvey> {
   const { shard } = source;
-  const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard));
+  const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
   try {
     const { applier } = state;
     const { keyspace } = applier;

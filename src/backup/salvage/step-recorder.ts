@@ -28,6 +28,11 @@ import {
   importOffsets,
   importSlotsCommand,
 } from "../../commands/internal/migration-steps.ts";
+import {
+  isSplitPossible,
+  readSplit,
+  splitShardCommand,
+} from "../../commands/internal/split-shard.ts";
 import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import { isTxnLock, type SlotLock, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
@@ -111,6 +116,8 @@ export interface RecordedSteps {
   readonly decided: Map<string, CommitStep>;
   readonly arrivals: ArrivalStep[];
   readonly departures: DepartureStep[];
+  /** The index of the split that created each target, by the target's number. */
+  readonly splits: Map<number, number>;
 }
 
 /** Identifies a transaction or migration in all shards. */
@@ -126,6 +133,7 @@ export class StepRecorder implements CommandObserver {
     decided: new Map(),
     arrivals: [],
     departures: [],
+    splits: new Map(),
   };
   readonly #applier: Applier;
   readonly #awaited: ReadonlySet<string>;
@@ -165,6 +173,7 @@ export class StepRecorder implements CommandObserver {
     else if (command === finalizeTxnCommand) this.#finalize(args, apply);
     else if (command === commitTxnCommand) this.#commit(args, apply);
     else if (command === importSlotsCommand) this.#arrive(args, apply);
+    else if (command === splitShardCommand) this.#split(args, apply);
     else if (command === releaseSlotsCommand) {
       const migration = args.view.getFloat64(args.offset(1), true);
       this.#depart(this.#applier.keyspace.ownership.lockOf(migration), null, apply);
@@ -245,6 +254,14 @@ export class StepRecorder implements CommandObserver {
     }
     const slotVersion = ownership.versionOf(slots[0]!);
     this.steps.arrivals.push({ index: context.index, hlcMs, slots, slotVersion, from });
+  }
+
+  #split(args: Args, apply: () => void): void {
+    const { keyspace, context } = this.#applier;
+    const split = readSplit(args);
+    const targets = isSplitPossible(keyspace, split) ? split.targets : [];
+    apply();
+    for (const { shard } of targets) this.steps.splits.set(shard, context.index);
   }
 
   #depart(lock: SlotLock | undefined, txn: string | null, apply: () => void): void {

@@ -4,7 +4,13 @@
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { Backup, type BackupHost } from "../../backup/backup.ts";
-import { bytesOf, filesOf, type RecoveryPoint, shardsText } from "../../backup/recovery-point.ts";
+import {
+  bytesOf,
+  distinct,
+  filesOf,
+  type RecoveryPoint,
+  shardsText,
+} from "../../backup/recovery-point.ts";
 import { isTransientError } from "../../backup/source-nodes.ts";
 import { removeExpired } from "../../backup/retention.ts";
 import { filesOfChain, restoreChainOf, timeText } from "../../backup/restore-chain.ts";
@@ -115,12 +121,11 @@ async function printRecoveryPoint(
   seconds: number,
   flags: TakeBackupFlags,
 ): Promise<void> {
-  let neededBytes = 0;
+  const chains = [];
   for (const { shard } of recoveryPoint.shards) {
-    neededBytes += bytesOf(
-      filesOfChain((await restoreChainOf(directory, recoveryPoint, shard, recoveryPoint.timeMs))!),
-    );
+    chains.push((await restoreChainOf(directory, recoveryPoint, shard, recoveryPoint.timeMs))!);
   }
+  const neededBytes = bytesOf(distinct(chains.flatMap(filesOfChain)));
   const newBytes = bytesOf(
     filesOf(recoveryPoint).filter(({ name }) =>
       directory.wasFetchedFor(name, recoveryPoint.number),

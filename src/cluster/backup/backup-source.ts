@@ -4,11 +4,12 @@
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { splitIndexOf } from "../../commands/internal/txn-records.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { HeldFiles } from "./backup-types.ts";
 import { tryAgainError, whenApplied, type WhenAppliedOwner } from "./cut.ts";
 import { framesOf } from "./entry-frames.ts";
-import { HeldBase, type HeldBaseShard } from "./held-base.ts";
+import { HeldBase, type HeldBaseShard, lacksFirstSnapshot } from "./held-base.ts";
 
 /** What a backup source needs from the cluster node. */
 export interface BackupSourceCluster {
@@ -59,7 +60,10 @@ export class BackupSource {
    */
   async hold(id: number, isFresh: boolean): Promise<HeldFiles> {
     await this.release(id);
-    if (isFresh) await this.#shardOf(id).maintenance.save();
+    const isUnsaved = lacksFirstSnapshot(this.#shardOf(id));
+    // The replica may still be waiting for the split, or for a snapshot from its leader.
+    if (isUnsaved) await whenApplied(this.#cluster.node, id, 1);
+    if (isFresh || isUnsaved) await this.#shardOf(id).maintenance.save();
     const shard = this.#shardOf(id);
     // Continue to retain the entries before the snapshot that the backup has not fetched yet.
     const wanted = this.#cluster.node.shardSet.walRetention.wantedBy(this.#name, id);
@@ -117,6 +121,11 @@ export class BackupSource {
     const end = Math.min(last + 1, firstIndex);
     const entries = found?.entries.filter(({ index }) => index < end) ?? [];
     return entries.length === 0 ? null : framesOf(entries);
+  }
+
+  /** Returns the index of the entry that split `target` off a shard, or 0 if none has been applied. */
+  splitIndex(id: number, target: number): number {
+    return splitIndexOf(this.#shardOf(id).replica.applier.keyspace, target);
   }
 
   /**

@@ -27,6 +27,8 @@ export interface ShardEnd {
   readonly orderMs: number;
   /** The nodes that have a replica of the shard, with the leader last. */
   readonly nodes: readonly number[];
+  /** The shard from which this one was split off. */
+  readonly splitFrom?: number | undefined;
 }
 
 /** The address at which a node accepts client connections. */
@@ -53,6 +55,13 @@ export interface HeldValueFile {
   readonly bytes: number;
   /** The length of the prefix that can no longer change, because no write to it is in flight. */
   readonly settledBytes: number;
+  /**
+   * The length of the prefix that the shard may refer to. The source of a split keeps appending to a
+   * file that it shares with the targets. Absent before feature level 12.
+   */
+  readonly neededBytes?: number;
+  /** Equal for the shards that share the file. See `DiskFile.identity`. */
+  readonly identity?: string | undefined;
 }
 
 /**

@@ -86,7 +86,8 @@ export async function makeCut(
 ): Promise<Cut> {
   const { timeMs, plan, positions } = await cutShards(node, { without });
   const shards = [...positions].map(([shard, { index, hlcMs }]): ShardEnd => {
-    return { shard, index, orderMs: hlcMs, nodes: replicaNodesOf(node, shard) };
+    const { splitFrom } = plan.shards.find(({ id }) => id === shard)!;
+    return { shard, index, orderMs: hlcMs, nodes: replicaNodesOf(node, shard), splitFrom };
   });
   const addresses = membership.memberList.members.map(({ id, host, clientPort, clusterPort }) => {
     // Worker processes share `clientPort`, so only `clusterPort` reaches one particular node.

@@ -8,16 +8,23 @@ import {
   type ValueFiles,
 } from "../../storage/disk/value-files.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
+import type { ShardOrigin } from "../data-dir/shard-list.ts";
 import { type HeldFiles, type HeldValueFile, SNAPSHOT_FILE } from "./backup-types.ts";
 import { tryAgainError } from "./cut.ts";
 
 /** What a held base snapshot needs from a shard. */
 export interface HeldBaseShard {
+  readonly origin: ShardOrigin;
   readonly snapshots: SnapshotManager;
   readonly values: ValueFiles | null;
 }
 
 import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
+
+/** Whether a replica's log starts at a split, and no snapshot has the data from before it. */
+export function lacksFirstSnapshot({ origin, snapshots }: HeldBaseShard): boolean {
+  return origin.splitFrom !== undefined && snapshots.index === 0;
+}
 
 export class HeldBase {
   readonly files: HeldFiles;
@@ -47,9 +54,11 @@ export class HeldBase {
   /**
    * Holds the shard's newest snapshot.
    *
-   * @throws DbError `REFUSED` if the snapshot was replaced before it could be opened.
+   * @throws DbError `REFUSED` if the snapshot was replaced before it could be opened, or if the
+   *   shard needs one and has none.
    */
   static async of(disk: Disk, shard: HeldBaseShard): Promise<HeldBase> {
+    if (lacksFirstSnapshot(shard)) throw tryAgainError("the new shard has no snapshot yet");
     const { newest } = shard.snapshots;
     if (newest === null) {
       const files = { snapshot: null, values: shard.values === null ? null : [] };
@@ -66,8 +75,9 @@ export class HeldBase {
       held = shard.values?.hold();
       const snapshot = { index: newest.index, bytes: await file.size() };
       const values: HeldValueFile[] = [];
-      for (const { number, file: each, settledBytes } of held?.files ?? []) {
-        values.push({ number, bytes: await each.size(), settledBytes });
+      for (const { number, file: each, bytes: neededBytes, settledBytes } of held?.files ?? []) {
+        const [bytes, identity] = [await each.size(), (await each.identity()) ?? undefined];
+        values.push({ number, bytes, settledBytes, neededBytes, identity });
       }
       failpoints.reached?.("backup.base.held");
       const files = { snapshot, values: held === undefined ? null : values };

@@ -17,6 +17,11 @@ const CHECK_INTERVAL_MS = 1_000;
 interface BackupNeeds {
   /** The first needed index, by shard. */
   readonly from: Map<number, number>;
+  /**
+   * The same for the targets of recent splits, which the backup has yet to discover. It may fetch
+   * them from another node, so these expire.
+   */
+  readonly inherited: Map<number, { readonly index: number; readonly sinceMs: number }>;
   seenMs: number;
 }
 
@@ -53,13 +58,29 @@ export class WalRetention {
 
   /** Retains a shard's entries from `index` on for a backup. An index of 0 ends the retention. */
   retainForBackup(name: string, shard: number, index: number): void {
-    const needs = this.#backups.get(name) ?? { from: new Map<number, number>(), seenMs: 0 };
+    const needs: BackupNeeds = this.#backups.get(name) ?? {
+      from: new Map(),
+      inherited: new Map(),
+      seenMs: 0,
+    };
     this.#backups.set(name, needs);
+    needs.inherited.delete(shard);
     if (index > 0) needs.from.set(shard, index);
     else needs.from.delete(shard);
     this.onBackupReads(name);
     // Apply the retention immediately, because a snapshot may be about to truncate the log.
     this.#checkedMs = Number.NEGATIVE_INFINITY;
+    this.tick();
+  }
+
+  /** Retains the log of a split's target for the backups that will fetch the split's entry. */
+  onSplit(source: number, target: number, index: number): void {
+    const sinceMs = this.#node.environment.clock.monotonicMs();
+    for (const { from, inherited } of this.#backups.values()) {
+      if (from.has(source) || inherited.has(source)) {
+        inherited.set(target, { index: index + 1, sinceMs });
+      }
+    }
     this.tick();
   }
 
@@ -89,15 +110,18 @@ export class WalRetention {
     const isCheckDue = nowMs - this.#checkedMs >= CHECK_INTERVAL_MS;
     for (const [shard, { replica }] of shards) {
       let index = replica.raft.neededIndex();
-      for (const { from } of this.#backups.values()) {
-        index = Math.min(index, from.get(shard) ?? index);
+      for (const { from, inherited } of this.#backups.values()) {
+        index = Math.min(index, from.get(shard) ?? inherited.get(shard)?.index ?? index);
       }
       wal.history.setNeeded(shard, index);
       if (isCheckDue && hasMemberCatchingUp(replica.raft)) this.#servedMs = nowMs;
     }
     if (!isCheckDue) return;
     this.#checkedMs = nowMs;
-    for (const [name, { from, seenMs }] of this.#backups) {
+    for (const [name, { from, inherited, seenMs }] of this.#backups) {
+      for (const [shard, { sinceMs }] of inherited) {
+        if (nowMs - sinceMs > limits.backupAwayMsMax) inherited.delete(shard);
+      }
       if (from.size === 0 || nowMs - seenMs > limits.backupAwayMsMax) this.#backups.delete(name);
     }
     const reservedBytes = shardSet.dataBytesExcept(null);

@@ -27,6 +27,7 @@ import { type Identity, loadIdentity } from "./identity.ts";
 import { WalRecovery } from "./wal-recovery.ts";
 import { originOf, loadShards } from "./shard-list.ts";
 import { readLastRun, RUN_FILE } from "./log-trust.ts";
+import { unsavedTargetsOf } from "./unsaved-targets.ts";
 
 /** One problem that the check has found. */
 export interface CheckFinding {
@@ -236,7 +237,14 @@ class DirectoryCheck {
         await log.close();
       }
     }
+    // The next start replays the splits that have no snapshot yet.
+    const host = { disk: this.#disk, scheduler: this.#scheduler };
+    const isListCorrupt = this.#findings.some(({ code }) => code === "SHARDS_CORRUPT");
+    const unsaved = isListCorrupt
+      ? null
+      : await unsavedTargetsOf(host, this.#directory, this.#recovery);
     for (const [shard, { snapshotIndex }] of this.#recovery.shards) {
+      if (unsaved?.has(shard) === true) continue;
       if (snapshotIndex === 0 || intact.has(`${SHARD_PREFIX}${shard}/${snapshotIndex}`)) continue;
       const text = `shard ${shard}: the write-ahead log starts after snapshot ${snapshotIndex}`;
       this.#add("SNAPSHOT_MISSING", `${text}, which is missing or corrupt in ${root}`);

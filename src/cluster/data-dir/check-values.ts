@@ -167,15 +167,17 @@ export class ValuesCheck {
   }
 
   async report(): Promise<ValuesReport> {
-    let fileBytes = 0;
+    // The shards of a split share files, which count once.
+    const sizes = new Map<string, number>();
     for (const shard of await this.#disk.list(this.#directory)) {
       const directory = `${this.#directory}/${shard}`;
       for (const name of await this.#disk.list(directory)) {
         const file = await this.#disk.open(`${directory}/${name}`, { mode: "read" });
-        fileBytes += await file.size();
+        sizes.set((await file.identity()) ?? file.path, await file.size());
         await file.close();
       }
     }
+    const fileBytes = [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
     return { count: this.#count, bytes: this.#bytes, fileBytes };
   }
 }

@@ -22,6 +22,7 @@ import { defaultNodeOptions, type Engine } from "../node-environment.ts";
 import { type RecoveredShard, WalRecovery } from "./wal-recovery.ts";
 import { RESERVE_FILE } from "../resources/reserve-file.ts";
 import { lockDirectory } from "./lock-directory.ts";
+import { unsavedTargetsOf } from "./unsaved-targets.ts";
 
 /** The platform services and options of a conversion. */
 export interface ConversionHost {
@@ -93,11 +94,15 @@ export async function requireDataDirectory(disk: Disk, directory: string): Promi
   }
 }
 
-/** Reads the WAL, and returns the shards whose Raft log starts after a snapshot. */
+/**
+ * Reads the WAL, and returns the shards whose Raft log starts after a snapshot. That excludes the
+ * targets of a split that the next start replays from the source's data.
+ */
 export async function recoverShards(
-  disk: Disk,
+  host: Pick<ConversionHost, "disk" | "scheduler">,
   data: string,
 ): Promise<Map<number, RecoveredShard>> {
+  const { disk } = host;
   const directory = `${data}/log`;
   const log = await findLog(disk, directory);
   const snapshots = await disk.list(`${data}/snapshots`);
@@ -108,7 +113,10 @@ export async function recoverShards(
   }
   const recovery = new WalRecovery();
   await replay(log, recovery, () => null);
-  return new Map([...recovery.shards].filter(([, { snapshotIndex }]) => snapshotIndex > 0));
+  const unsaved = await unsavedTargetsOf(host, data, recovery);
+  return new Map(
+    [...recovery.shards].filter(([id, { snapshotIndex }]) => snapshotIndex > 0 && !unsaved.has(id)),
+  );
 }
 
 /** Lists the value log files of all shards. */
@@ -140,7 +148,7 @@ class SnapshotConversion {
   async run(): Promise<number> {
     const writers = this.#writers;
     try {
-      const shards = await recoverShards(this.#host.disk, this.#directory);
+      const shards = await recoverShards(this.#host, this.#directory);
       for (const [shard, { snapshotIndex: index }] of shards) {
         await this.#write(shard, index, (done) => {
           this.#host.onProgress((writers.length - 1 + done) / shards.size);

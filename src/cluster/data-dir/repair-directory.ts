@@ -53,7 +53,7 @@ export async function repairDirectory(host: RepairHost, directory: string): Prom
   try {
     const { identity, engine } = (await loadStoredIdentity(disk, directory))!;
     if (engine === "memory") return;
-    const shards = [...(await recoverShards(disk, directory))];
+    const shards = [...(await recoverShards(host, directory))];
     for (const [done, [shard, recovered]] of shards.entries()) {
       const onProgress = (part: number): void => host.onProgress((done + part) / shards.length);
       await repairShard({ ...host, onProgress }, directory, identity, shard, recovered);

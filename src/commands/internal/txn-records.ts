@@ -284,6 +284,12 @@ export function recordSplitOff(keyspace: Keyspace, shard: number): void {
   splitOff.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0), VIEW);
 }
 
+/** Returns the index of the entry that split a shard off this one, or 0 if there was none. */
+export function splitIndexOf(keyspace: Keyspace, shard: number): number {
+  const ref = splitOff.find(keyspace, { owner: shard, number: 0 });
+  return ref === 0 ? 0 : keyspace.versionIndexOf(ref);
+}
+
 /** Whether {@link recordSplitOff} was applied here for a shard. */
 export function isSplitOff(keyspace: Keyspace, shard: number): boolean {
   return splitOff.find(keyspace, { owner: shard, number: 0 }) !== 0;

@@ -160,12 +160,17 @@ function describeDirectories(make: () => Promise<DiskUnderTest>): void {
     const file = await settle(disk.open(`${directory}/a`, { mode: "create" }));
     await settle(disk.link(`${directory}/a`, `${directory}/b`));
     await settle(write(file, Buffer.from("abc"), 0, 3, 0));
+    const identity = await settle(file.identity());
+    const other = await settle(disk.open(`${directory}/c`, { mode: "create" }));
+    expect(await settle(other.identity())).not.toBe(identity);
+    await settle(other.close());
     await settle(file.close());
     const again = settle(disk.link(`${directory}/a`, `${directory}/b`));
     await expect(again).rejects.toMatchObject({ code: "EEXIST" });
     await settle(disk.remove(`${directory}/a`));
     const linked = await settle(disk.open(`${directory}/b`, { mode: "read" }));
     expect(await settle(linked.size())).toBe(3);
+    expect(await settle(linked.identity())).toBe(identity);
     await settle(linked.close());
   });
 

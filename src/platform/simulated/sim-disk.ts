@@ -132,6 +132,10 @@ class SimFile implements DiskFile {
     return this.#inode.read(target, offset, length, position);
   }
 
+  async identity(): Promise<string> {
+    return `${(this.#inode.number ||= ++this.#storage.lastFileNumber)}`;
+  }
+
   readsSoon(): boolean {
     return this.#storage.isReadFast();
   }

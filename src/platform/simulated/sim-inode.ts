@@ -36,6 +36,8 @@ interface OldExtent {
  * earlier version.
  */
 export class SimInode {
+  /** The file's number on its disk, or 0 until `DiskFile.identity` assigns one. */
+  number = 0;
   #bytes: Buffer = Buffer.alloc(0);
   #size = 0;
   #durableSize = 0;

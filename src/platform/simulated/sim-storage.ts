@@ -31,6 +31,8 @@ export class SimStorage {
   hasBlockingWrites: boolean;
   /** Whether the file system supports hard links. */
   hasLinks = true;
+  /** The last number that was assigned to a file. See `SimInode.number`. */
+  lastFileNumber = 0;
   /** The total number of bytes returned by asynchronous reads. */
   readBytes = 0;
   readonly #world: SimWorld;

@@ -8,6 +8,8 @@ const INITIAL_BYTES = 4096;
 
 /** The contents of a file, which stay the same object when the file is renamed. */
 class MemoryInode {
+  static #count = 0;
+  readonly number = ++MemoryInode.#count;
   bytes: Buffer = Buffer.alloc(0);
   size = 0;
 
@@ -122,6 +124,10 @@ class MemoryFile implements DiskFile {
 
   async size(): Promise<number> {
     return this.#contents.size;
+  }
+
+  async identity(): Promise<string> {
+    return `${this.#contents.number}`;
   }
 
   async read(

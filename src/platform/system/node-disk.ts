@@ -118,6 +118,15 @@ class NodeFile implements DiskFile {
     });
   }
 
+  identity(): Promise<string | null> {
+    return new Promise((resolve, reject) => {
+      fs.fstat(this.fd, { bigint: true }, (error, stat) => {
+        if (error !== null) reject(error);
+        else resolve(stat.ino === 0n ? null : `${stat.dev}:${stat.ino}`);
+      });
+    });
+  }
+
   async read(
     target: Uint8Array,
     offset: number,

@@ -55,7 +55,9 @@ const SPLIT_NUMBER_GAP = 2 ** 16;
 
 /** Files that are not deleted before `release`, even if nothing refers to them. */
 export interface HeldValueFiles {
-  readonly files: readonly Readonly<Pick<ValueFile, "number" | "file" | "settledBytes">>[];
+  readonly files: readonly Readonly<
+    Pick<ValueFile, "number" | "file" | "bytes" | "settledBytes">
+  >[];
   release(): void;
 }
 
@@ -386,7 +388,7 @@ export class ValueFiles implements ValueLog {
   }
 
   async #link(): Promise<void> {
-    for (const [number, { file, bytes }] of this.#borrowed) {
+    for (const [number, { file, bytes, settledBytes }] of this.#borrowed) {
       if (this.#files.has(number) || this.usedBytesOf(number) === 0) continue;
       await this.#track(async () => {
         const own = await linkOrCopy(
@@ -394,7 +396,7 @@ export class ValueFiles implements ValueLog {
           file,
           `${this.directory}/${valueFileNameOf(number)}`,
         );
-        this.#files.set(number, { ...logFileOf(number, own, bytes), isDirty: true });
+        this.#files.set(number, { ...logFileOf(number, own, bytes), settledBytes, isDirty: true });
         this.diskBytes += bytes;
       });
       failpoints.reached?.("split.file.linked");
@@ -442,7 +444,7 @@ export class ValueFiles implements ValueLog {
   hold(): HeldValueFiles {
     const held = [...this.#files.values()].filter(({ bytes }) => bytes > 0);
     for (const each of held) each.holders++;
-    const files = held.map(({ number, file, settledBytes }) => ({ number, file, settledBytes }));
+    const files = held.map((each) => ({ ...each }));
     const release = (): void => {
       for (const each of held.splice(0)) each.holders--;
     };

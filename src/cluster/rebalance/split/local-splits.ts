@@ -38,7 +38,10 @@ export interface SplitShard {
 export interface LocalSplitsOwner {
   readonly environment: NodeEnvironment;
   readonly shards: ReadonlyMap<number, SplitShard>;
-  readonly shardSet: { prepareSplitTargets(origins: readonly ShardOrigin[]): boolean };
+  readonly shardSet: {
+    readonly walRetention: { onSplit(source: number, target: number, index: number): void };
+    prepareSplitTargets(origins: readonly ShardOrigin[]): boolean;
+  };
   scheduleIteration(replica?: Replica): void;
 }
 
@@ -134,6 +137,7 @@ export class LocalSplits {
     const { adoption } = keyspace.store;
     if (adoption !== null) adoption.beforeCopy = () => values?.borrowFrom(source.values!);
     snapshots.startAfter(index);
+    this.#node.shardSet.walRetention.onSplit(source.id, shard.id, index);
     replica.raft.initialize({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
     const adopted = this.#adoptions.then(() => this.#adopt(source, shard));
     this.#adoptions = adopted.catch(this.#node.environment.onFatal);

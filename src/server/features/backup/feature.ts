@@ -263,6 +263,16 @@ const commands = container(
     },
     {
       ...COMMON,
+      name: "split",
+      since: "0.4.0",
+      summary: "Returns the index of the log entry that split one shard off another.",
+      syntax: "source:integer target:integer",
+      run: sourceCommand(2, (source, [shard, target]) => ({
+        index: source.splitIndex(shard!, target!),
+      })),
+    },
+    {
+      ...COMMON,
       name: "note",
       summary: "Reports a backup's latest recovery point and its location to the cluster.",
       syntax: "name time:integer where [FOLLOWS]",
