@@ -243,6 +243,7 @@ export const FAILPOINTS = [
   "raft.snapshot.reported",
   "install.begun",
   "install.piece.written",
+  "install.values.written",
   "install.file.complete",
   "install.file.checked",
   "install.coreTold",

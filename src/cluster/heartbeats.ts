@@ -169,6 +169,7 @@ export class Heartbeats {
   readonly #busySinceMs = new Map<number, number>();
   /** Each peer's wall clock minus the local monotonic clock, for its last few heartbeats. */
   readonly #clockSamples = new Map<number, readonly number[]>();
+  readonly #peersOnDisk = new Set<number>();
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
@@ -176,11 +177,18 @@ export class Heartbeats {
     this.#owner = owner;
   }
 
+  /** Whether a peer has reported the disk engine in its last heartbeat. */
+  isPeerOnDisk(id: number): boolean {
+    return this.#peersOnDisk.has(id);
+  }
+
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData): void {
     const { clock } = this.#owner;
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isEnding } = data;
     this.hasPeersOnDisk ||= data.isOnDisk;
+    if (data.isOnDisk) this.#peersOnDisk.add(from);
+    else this.#peersOnDisk.delete(from);
     // Around long-running work, the peer's memory use differs from the local one by the effect of
     // that work, so the two are not comparable. The other fields of the announcement are therefore
     // ignored, as is a heartbeat that follows it immediately.

@@ -20,7 +20,7 @@ import { type SnapshotLog, SnapshotManager } from "../replica/snapshots/snapshot
 import { MemberLags } from "./membership/member-lags.ts";
 import { MemoryLimit } from "./resources/memory-limit.ts";
 import { TICK_MS } from "./node-environment.ts";
-import { bytesOf, cacheBytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts";
+import { bytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts";
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { SnapshotTransfers } from "./catch-up/snapshot-transfers.ts";
 import { ShardMaintenance } from "./maintenance/shard-maintenance.ts";
@@ -28,6 +28,9 @@ import { ValueLogMaintenance } from "./maintenance/value-log-maintenance.ts";
 import { isLeaderRequest } from "../commands/internal/leader-requests.ts";
 import { encodedOperation } from "../commands/internal/operation.ts";
 import type { KvorumNode } from "./node.ts";
+
+/** The first protocol version in which a replica can be sent leaf by leaf. */
+const LEAVES_VERSION = 12;
 
 export class Shard implements ShardEndpoint {
   readonly id: number;
@@ -274,9 +277,17 @@ export class Shard implements ShardEndpoint {
     };
   }
 
+  /** Whether both nodes use the disk engine, and the peer accepts value log entries. */
+  #sendsLeavesTo(id: number): boolean {
+    const node = this.#node;
+    const isOnDisk = this.values !== null && node.heartbeats.isPeerOnDisk(id);
+    return isOnDisk && node.versionOf(id) >= LEAVES_VERSION;
+  }
+
   #newTransfers(store: SnapshotStore): SnapshotTransfers {
     const node = this.#node;
     const { clock, report } = node.environment;
+    const { values, snapshots, memory } = this;
     return new SnapshotTransfers({
       replica: this.replica,
       store,
@@ -285,7 +296,7 @@ export class Shard implements ShardEndpoint {
       queue: node.transferQueue,
       pacer: node.shardSet.transferPacer,
       counterBase: node.counterBase,
-      stream: () => this.snapshots.stream(),
+      stream: (to) => this.snapshots.stream(false, this.#sendsLeavesTo(to)),
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,
       mayInstall: () => node.splits.mayDiscardState(this),
       expectsSplit: () => node.splits.waiting.expectsSplit(this),
@@ -293,7 +304,7 @@ export class Shard implements ShardEndpoint {
       versionOf: (id) => node.versionOf(id),
       newApplier: () => this.#connect(newApplier(node, this.id, this.values)),
       release: (applier) => this.#release(applier),
-      cacheBytes: cacheBytesOf(node),
+      ...(values !== null && { disk: { values, snapshots, cache: memory.cache! } }),
       send: (to, message) => node.send(to, message),
       adopt: (file) => this.snapshots.adopt(file),
       scheduleIteration: () => node.replicas.scheduleIteration(this.replica),

@@ -11,6 +11,7 @@ export type ReplicationLimit =
   | "transferAddedLatencyMs"
   | "transferPacedBytesMin"
   | "transferWindowBytes"
+  | "transferBatchBytes"
   | "snapshotsMax"
   | "snapshotSectionBytesMax"
   | "snapshotUnsyncedBytesMax"
@@ -98,6 +99,14 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Snapshot data in flight. Bounds the receiver's memory and the delay of other messages.",
     whenExceeded: "Further chunks are sent when the receiver has stored earlier ones.",
     simulatedRange: [256 * KIB, 1 * MIB],
+  },
+  transferBatchBytes: {
+    value: 8 * MIB,
+    unit: "bytes",
+    description:
+      "Data that a transfer between disk engines reads in one batch, in the order of the files.",
+    whenExceeded: "The data continues in the next batch. Two batches are in memory at a time.",
+    simulatedRange: [1 * KIB, 256 * KIB],
   },
   snapshotsMax: {
     value: 4,

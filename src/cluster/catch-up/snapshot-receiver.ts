@@ -1,11 +1,13 @@
-// Receives a snapshot of one shard: writes it to a file, verifies and loads it, and installs it if
-// the Raft core accepts it. The transfer survives leader changes, because a snapshot contains only
-// committed state.
+// Receives a snapshot of one shard, makes it durable, and installs it if the Raft core accepts it.
+// The memory engine writes it to a file and then loads that. The disk engine loads it while it
+// arrives. The transfer survives leader changes, because a snapshot contains only committed state.
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { MessageType, Role, type SnapshotMetadata } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
+import { IncomingState } from "../../replica/snapshots/incoming-state.ts";
 import { SectionParser } from "../../replica/snapshots/snapshot-file.ts";
 import type { SnapshotFile, SnapshotWriter } from "../../replica/snapshots/snapshot-store.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
@@ -27,6 +29,11 @@ interface LoadedSnapshot {
   readonly receiving: IncomingTransfer;
 }
 
+interface IncomingFile {
+  readonly parser: SectionParser;
+  readonly writer: Promise<SnapshotWriter>;
+}
+
 interface IncomingTransfer {
   readonly from: number;
   readonly id: number;
@@ -35,8 +42,8 @@ interface IncomingTransfer {
   readonly totalBytes: number;
   /** Whether the sender retransmits lost chunks. Senders before protocol version 7 do not. */
   readonly isRetransmitted: boolean;
-  readonly parser: SectionParser;
-  readonly writer: Promise<SnapshotWriter>;
+  /** Where the chunks go: into a state with the disk engine, and otherwise into a file. */
+  readonly target: IncomingState | IncomingFile;
   /**
    * The other nodes that have offered a snapshot since this transfer began, with their transfer
    * IDs.
@@ -76,6 +83,8 @@ export class SnapshotReceiver {
    * 0 if none has.
    */
   #queued = { from: 0, atMs: Number.NEGATIVE_INFINITY };
+  /** Resolves when the space of failed transfers has been freed. It never rejects. */
+  #cleanedUp: Promise<void> = Promise.resolve();
 
   constructor(owner: TransfersOwner) {
     this.#owner = owner;
@@ -84,6 +93,12 @@ export class SnapshotReceiver {
   /** Whether a snapshot is being received, or is about to be installed. */
   get isReceiving(): boolean {
     return this.#receiving !== null || this.#ready !== null || this.#accepted !== null;
+  }
+
+  /** The memory that a state uses while it arrives, with the disk engine. */
+  get memoryBytes(): number {
+    const target = this.#current?.target;
+    return target instanceof IncomingState ? target.memoryBytes : 0;
   }
 
   /** Requests a snapshot from the leader, because the local state is corrupt. */
@@ -123,7 +138,7 @@ export class SnapshotReceiver {
     receiving.receivedChunks++;
     receiving.progressMs = this.#owner.clock.monotonicMs();
     receiving.isComplete = chunk.last;
-    const data = new Uint8Array(chunk.data);
+    const data = bufferPool.copyOf(chunk.data);
     receiving.work = receiving.work
       .then(() => this.#writeChunk(receiving, data, chunk.last))
       .catch((error: unknown) => this.#fail(receiving, String(error)));
@@ -169,6 +184,9 @@ export class SnapshotReceiver {
     if (this.#receiving !== null) this.#fail(this.#receiving, "a newer transfer has started");
     this.#queued.from = 0;
     const nowMs = this.#owner.clock.monotonicMs();
+    const { disk, newApplier, store } = this.#owner;
+    // A transfer that a crash has interrupted may have left files.
+    if (disk !== undefined) this.#cleanUp(() => disk.snapshots.removeUnsavedValues());
     this.#receiving = {
       from,
       id: chunk.stream,
@@ -176,11 +194,16 @@ export class SnapshotReceiver {
       metadata,
       totalBytes: chunk.totalBytes,
       isRetransmitted: chunk.indexMin > 0,
-      parser: new SectionParser({ onSection: () => {} }),
-      writer: this.#owner.store.createWriter(metadata.index, metadata.term),
+      target:
+        disk === undefined
+          ? {
+              parser: new SectionParser({ onSection: () => {} }),
+              writer: store.createWriter(metadata.index, metadata.term),
+            }
+          : new IncomingState(newApplier(), disk),
       offers: new Map(),
       speed: new TransferSpeed(),
-      work: Promise.resolve(),
+      work: this.#cleanedUp,
       receivedChunks: 0,
       writtenChunks: 0,
       writtenBytes: 0,
@@ -197,11 +220,15 @@ export class SnapshotReceiver {
 
   async #writeChunk(receiving: IncomingTransfer, data: Uint8Array, last: boolean): Promise<void> {
     if (receiving.failed) return;
-    receiving.parser.add(data);
-    const writer = await receiving.writer;
-    await writer.write(data);
+    const { target } = receiving;
+    if (target instanceof IncomingState) await target.write(data);
+    else {
+      target.parser.add(data);
+      await (await target.writer).write(data);
+    }
     failpoints.reached?.("install.piece.written");
     receiving.writtenBytes += data.length;
+    bufferPool.release(data);
     if (!last) {
       invariant(
         receiving.writtenChunks < receiving.receivedChunks,
@@ -213,17 +240,25 @@ export class SnapshotReceiver {
       this.#reportProgress(receiving);
       return;
     }
-    if (!receiving.parser.complete) throw new Error("the stream ended early");
-    const file = await writer.finish();
-    failpoints.reached?.("install.file.complete");
-    await this.#load(receiving, file);
+    if (target instanceof IncomingState) await this.#save(receiving, target);
+    else await this.#load(receiving, target);
   }
 
-  async #load(receiving: IncomingTransfer, file: SnapshotFile): Promise<void> {
-    const { cacheBytes, clock, newApplier, release, store } = this.#owner;
+  async #save(receiving: IncomingTransfer, state: IncomingState): Promise<void> {
+    const file = await state.save();
+    if (receiving.failed) return;
+    state.release();
+    this.#onLoaded({ file, applier: state.applier, receiving });
+  }
+
+  async #load(receiving: IncomingTransfer, { parser, writer }: IncomingFile): Promise<void> {
+    if (!parser.complete) throw new Error("the stream ended early");
+    const file = await (await writer).finish();
+    failpoints.reached?.("install.file.complete");
+    const { clock, newApplier, release, store } = this.#owner;
     const applier = newApplier();
     try {
-      const installer = new SnapshotInstaller(applier, cacheBytes);
+      const installer = new SnapshotInstaller(applier);
       receiving.installer = installer;
       receiving.speed.reset();
       receiving.speed.record(clock.monotonicMs(), 0);
@@ -233,14 +268,15 @@ export class SnapshotReceiver {
       throw error;
     }
     failpoints.reached?.("install.file.checked");
-    if (receiving.failed) {
-      release(applier);
-      return;
-    }
+    if (receiving.failed) release(applier);
+    else this.#onLoaded({ file, applier, receiving });
+  }
+
+  #onLoaded(loaded: LoadedSnapshot): void {
     this.#receiving = null;
-    if (this.#ready !== null) release(this.#ready.applier);
-    this.#ready = { file, applier, receiving };
-    this.#offer(this.#ready);
+    if (this.#ready !== null) this.#owner.release(this.#ready.applier);
+    this.#ready = loaded;
+    this.#offer(loaded);
   }
 
   /**
@@ -372,11 +408,21 @@ export class SnapshotReceiver {
     this.#owner.report("warn", "snapshot not received", { from: receiving.from, detail });
     this.#sendStatus(receiving, SnapshotOutcome.refused, detail);
     this.#notifyOffers(receiving, SnapshotOutcome.refused);
-    receiving.writer
-      .then((writer) => writer.discard())
-      .catch((error: unknown) => {
-        this.#owner.report("warn", "snapshot file not removed", { error: String(error) });
-      });
+    const { target, work } = receiving;
+    this.#cleanUp(async () => {
+      if (!(target instanceof IncomingState)) return (await target.writer).discard();
+      await work;
+      target.release();
+      this.#owner.release(target.applier);
+      return this.#owner.disk!.snapshots.removeUnsavedValues();
+    });
+  }
+
+  /** Frees disk space after earlier such work has ended, and before the next transfer writes. */
+  #cleanUp(work: () => Promise<void>): void {
+    this.#cleanedUp = this.#cleanedUp.then(work).catch((error: unknown) => {
+      this.#owner.report("warn", "snapshot file not removed", { error: String(error) });
+    });
   }
 
   /** Describes the incoming transfer for status reports. Returns null if there is none. */

@@ -149,7 +149,7 @@ export class SnapshotSender {
       this.#end(follower, false, "this node must discard its corrupt data first");
       return;
     }
-    const stream = owner.stream();
+    const stream = owner.stream(to);
     const { index } = stream.meta;
     const nowMs = owner.clock.monotonicMs();
     follower.id = this.#nextId++;

@@ -174,6 +174,7 @@ class Receiver {
       },
       store,
       clock: { monotonicMs: () => 0 },
+      mayInstall: () => true,
       newApplier: () => this.#newApplier(),
       release: (applier: Applier) => void this.released.push(this.appliers.indexOf(applier)),
       adopt: async () => {},

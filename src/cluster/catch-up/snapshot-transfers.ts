@@ -6,6 +6,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { SnapshotFile, SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
 import type { ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
+import type { IncomingStateOwner } from "../../replica/snapshots/incoming-state.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -29,8 +30,8 @@ export interface TransfersOwner {
   readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
   /** The base of this process's transfer IDs, so that they differ from those before a restart. */
   readonly counterBase: number;
-  /** Returns the current state as a snapshot stream, which later writes do not affect. */
-  readonly stream: () => ReplicaSnapshotStream;
+  /** Returns the current state as a stream for a node. Later writes do not affect it. */
+  readonly stream: (to: number) => ReplicaSnapshotStream;
   /** Returns the approximate size of a snapshot of the current state. */
   readonly stateBytes: () => number;
   /**
@@ -47,10 +48,8 @@ export interface TransfersOwner {
   readonly newApplier: () => Applier;
   /** Releases the resources of a state from {@link newApplier} that will not be installed. */
   readonly release: (applier: Applier) => void;
-  /**
-   * The memory that a received state may use while it is loaded. The rest goes to the value log.
-   */
-  readonly cacheBytes?: number;
+  /** With the disk engine, what is needed to load a state while it arrives. */
+  readonly disk?: IncomingStateOwner;
   /** Makes a received snapshot the replica's newest one, and records its metadata in the WAL. */
   readonly adopt: (file: SnapshotFile) => Promise<void>;
   readonly send: (to: number, message: SnapshotChunk | SnapshotStatus) => boolean;

@@ -95,6 +95,12 @@ export class ReadOnlyValueLog implements ValueLog {
     throw corruptValue(place);
   }
 
+  async readRange(range: EntryLocation, target: Uint8Array): Promise<number> {
+    const file = await this.open(range.file);
+    if (file === null) throw corruptValue(range);
+    return file.read(target, 0, range.length, range.offset);
+  }
+
   async append(): Promise<EntryLocation> {
     return NO_LOCATION;
   }

@@ -70,6 +70,9 @@ export async function loadShard(
   const index = recovered.snapshotIndex;
   const isUnsaved = await isUnsavedSplit(origin, recovered, store);
   const file = index === 0 || isUnsaved ? null : await store.find(index);
+  // A snapshot that was received but not installed loses its values below, and must not be taken
+  // for the state of the split after another restart.
+  if (file === null && origin.splitFrom !== undefined) await store.clear();
   const values = await openValues(node, id, file === null ? origin.splitFrom : undefined);
   const applier = newApplier(node, id, values);
   let conf: ConfState = { ...EMPTY_CONF, voters };

@@ -25,6 +25,8 @@ const MARGIN_FRACTION = 1 / 32;
  * loaded.
  */
 const RECHECK_FRACTION = 1 / 8;
+/** The largest fraction of the limit that is kept free for replicas that are arriving. */
+const INCOMING_FRACTION_MAX = 1 / 4;
 /** How long nothing is written after a failure, because the disk may stay full for a while. */
 const WRITE_BACKOFF_MS = 1_000;
 /**
@@ -71,6 +73,7 @@ export interface ValueCacheShard {
   readonly memory: { readonly dataBytes: number; readonly settings: MemorySettings };
   readonly replica: Replica;
   readonly values: ValueFiles | null;
+  readonly transfers: { readonly receiver: { readonly memoryBytes: number } };
 }
 
 export class ValueCache implements CacheLimit {
@@ -133,6 +136,16 @@ export class ValueCache implements CacheLimit {
     return bytes;
   }
 
+  /**
+   * The memory of replicas that are arriving. The shards offload data to make room for it, so that
+   * the cache is not full when a replica is installed, but they never wait because of it.
+   */
+  get #incomingBytes(): number {
+    let bytes = 0;
+    for (const { transfers } of this.#node.shards.values()) bytes += transfers.receiver.memoryBytes;
+    return Math.min(bytes, this.limitBytes * INCOMING_FRACTION_MAX);
+  }
+
   get #marginBytes(): number {
     return Math.max(this.limitBytes * MARGIN_FRACTION, limits.cacheMarginBytesMin);
   }
@@ -165,8 +178,8 @@ export class ValueCache implements CacheLimit {
   #checkUsage(): void {
     const bytes = this.#usedBytes;
     const isAbove = this.#freeBytes(bytes) < 0;
-    if (!this.#isRunning && bytes > this.limitBytes && (isAbove || !this.#isBackingOff))
-      void this.#run();
+    const isDue = !this.#isRunning && bytes + this.#incomingBytes > this.limitBytes;
+    if (isDue && (isAbove || !this.#isBackingOff)) void this.#run();
     if (isAbove && this.#isRunning) this.isFull = true;
   }
 
@@ -211,7 +224,7 @@ export class ValueCache implements CacheLimit {
     for (;;) {
       // Yield first, because a command that has just loaded a value is still using it.
       await yieldToLoop(scheduler);
-      const bytes = this.excessBytes + this.limitBytes * SLACK_FRACTION;
+      const bytes = this.excessBytes + this.#incomingBytes + this.limitBytes * SLACK_FRACTION;
       const shard = bytes > 0 ? this.#nextShard(progress) : undefined;
       if (shard === undefined) this.#recordFloor(bytes > 0, startedMs);
       this.#admit();

@@ -7,8 +7,8 @@ import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { ConfState } from "../../raft/types.ts";
 
-/** The kinds of sections, in the order in which they appear. */
-export const Section = { meta: 1, sessions: 2, keyspace: 3, end: 4 } as const;
+/** The kinds of sections. `leaves` occurs only in transfers between disk engines. */
+export const Section = { meta: 1, sessions: 2, keyspace: 3, end: 4, leaves: 5 } as const;
 
 const FORMAT_VERSION = 2;
 /**

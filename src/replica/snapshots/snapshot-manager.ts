@@ -46,8 +46,8 @@ export interface SnapshotsView {
 
 /** Loads a snapshot's sections into an empty state machine. */
 export class SnapshotInstaller implements SectionSink {
+  protected readonly loader: SnapshotLoader;
   readonly #applier: Applier;
-  readonly #loader: SnapshotLoader;
   readonly #parser: SectionParser;
   #limitBytes: number;
   #meta: SnapshotMeta | null = null;
@@ -60,7 +60,7 @@ export class SnapshotInstaller implements SectionSink {
   constructor(applier: Applier, limitBytes: number = Infinity) {
     this.#applier = applier;
     this.#limitBytes = limitBytes;
-    this.#loader = new SnapshotLoader(applier.keyspace);
+    this.loader = new SnapshotLoader(applier.keyspace);
     this.#parser = new SectionParser(this);
   }
 
@@ -77,7 +77,7 @@ export class SnapshotInstaller implements SectionSink {
   onSection(kind: number, payload: Uint8Array): void {
     if (kind === Section.meta) this.#meta = decodeMeta(payload);
     else if (kind === Section.sessions) this.onChunk(payload, true);
-    else if (kind === Section.keyspace) this.#loader.add(payload);
+    else if (kind === Section.keyspace) this.loader.add(payload);
   }
 
   onChunk(chunk: Uint8Array, isLast: boolean): void {
@@ -91,19 +91,18 @@ export class SnapshotInstaller implements SectionSink {
     const { keyspace } = this.#applier;
     const { offloader } = keyspace;
     // While one large value is being loaded, there are no new records to offload.
-    if (offloader === null || this.#loader.loadedRecords === this.#checkedRecords) return;
-    this.#checkedRecords = this.#loader.loadedRecords;
+    if (offloader === null || this.loader.loadedRecords === this.#checkedRecords) return;
+    this.#checkedRecords = this.loader.loadedRecords;
     const from = offloader.scanCount;
     for (;;) {
       const excessBytes = keyspace.stats().liveBytes - this.#limitBytes;
-      if (excessBytes <= 0 || offloader.scanCount - from > 1 || !this.#loader.tryMakeReadable())
+      if (excessBytes <= 0 || offloader.scanCount - from > 1 || !this.loader.tryMakeReadable())
         return;
       try {
         await offloader.offload(excessBytes);
       } catch (error) {
         if (!isNoSpace(error)) throw error;
-        // Stop offloading, because a node with a full disk must still start. If the snapshot comes
-        // from the leader, writing its file fails instead.
+        // Stop offloading, because a node with a full disk must still start.
         this.#limitBytes = Infinity;
       }
     }
@@ -115,7 +114,7 @@ export class SnapshotInstaller implements SectionSink {
     const meta = this.#meta;
     if (meta === null)
       throw new DbError("SNAPSHOT_CORRUPT", "snapshot is corrupt: its metadata is missing");
-    this.#loader.finish();
+    this.loader.finish();
     this.#applier.restore(meta.index, meta.term, meta.timeMs, meta.ceilingMs, meta.orderMs);
     this.#applier.members = meta.members;
     failpoints.reached?.("snapshot.state.loaded");
@@ -155,6 +154,8 @@ export class SnapshotManager {
   #lastDurationMs = -1;
   #lastBytes = 0;
   #count = 0;
+  /** No snapshot refers to a value log file with a higher number, unless it is being saved. */
+  #savedFile = 0;
 
   constructor(
     replica: Replica,
@@ -173,6 +174,7 @@ export class SnapshotManager {
     this.#log = log;
     this.#newest = newest;
     this.#appendedIndex = this.index;
+    if (newest !== null) this.#noteSavedFiles();
   }
 
   /** Whether a snapshot writes only the data that has changed since the last one. */
@@ -237,6 +239,7 @@ export class SnapshotManager {
     if (this.#running !== null) return this.#running;
     this.#pace = pace;
     this.#running = this.#save(pace).finally(() => {
+      this.#noteSavedFiles();
       this.#running = null;
       this.#pace = null;
     });
@@ -253,6 +256,41 @@ export class SnapshotManager {
   /** Lets the running save finish at full speed. */
   expedite(): void {
     if (this.#pace !== null) this.#pace.isUrgent = true;
+  }
+
+  /** Saves a state from another node, whose data is partly or wholly in the value log already. */
+  async saveReceived(applier: Applier, meta: SnapshotMeta): Promise<SnapshotFile> {
+    const { keyspace } = applier;
+    const isLogged = keyspace.store.arena.logUsage.bytes > 0;
+    const writesLeaves = isLogged || keyspace.stats().liveBytes >= this.#valuesBytesMin;
+    const stream = new ReplicaSnapshotStream(applier, meta, true, writesLeaves);
+    try {
+      return await this.#store.save(stream, () => this.#values!.sync());
+    } finally {
+      this.#noteSavedFiles();
+    }
+  }
+
+  #noteSavedFiles(): void {
+    for (const { number } of this.#values?.usage() ?? []) {
+      this.#savedFile = Math.max(this.#savedFile, number);
+    }
+  }
+
+  /**
+   * Deletes the value log files that a failed transfer has left. This needs no new snapshot, for
+   * which there may be no space, because the files are newer than every snapshot. No received state
+   * may be in the process of being saved.
+   */
+  async removeUnsavedValues(): Promise<void> {
+    const values = this.#values!;
+    const isUnsaved = (number: number): boolean =>
+      !this.saving && !values.isClosed && number > this.#savedFile;
+    await values.remove(values.unused().filter(isUnsaved));
+    // The current file comes last, because replacing it may need the space of the others.
+    const left = values.usage().filter(({ bytes, usedBytes }) => bytes > 0 && usedBytes === 0);
+    await values.rotateAwayFrom(new Set(left.map(({ number }) => number).filter(isUnsaved)));
+    await values.remove(values.unused().filter(isUnsaved));
   }
 
   /** Makes an installed snapshot from the leader the newest one. */

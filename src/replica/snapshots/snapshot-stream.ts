@@ -42,6 +42,7 @@ export class ReplicaSnapshotStream {
   /**
    * @param isLocal The snapshot is only for this node, so it may refer to the node's value log.
    * @param writesLeaves Data that is not in the value log is written there, not into the snapshot.
+   *   If the snapshot is not local, the value log is that of the receiver, and leaves are sent.
    */
   constructor(applier: Applier, meta: SnapshotMeta, isLocal = false, writesLeaves = false) {
     this.meta = meta;
@@ -74,14 +75,22 @@ export class ReplicaSnapshotStream {
     const head = this.#head.shift();
     if (head !== undefined) return head;
     if (this.#ended) return null;
-    const length = this.#keyspace.next(buffer.subarray(SECTION_HEADER_BYTES));
+    const payload = buffer.subarray(SECTION_HEADER_BYTES);
+    const leafBytes = this.#keyspace.exporter?.take(payload) ?? 0;
+    const length = leafBytes > 0 ? leafBytes : this.#keyspace.next(payload);
     if (length === 0) {
       failpoints.reached?.("snapshot.stream.ended");
       this.#ended = true;
       this.release();
       return encodeEnd(this.#sections);
     }
-    sealSection(buffer, viewOf(buffer), 0, Section.keyspace, length);
+    sealSection(
+      buffer,
+      viewOf(buffer),
+      0,
+      leafBytes > 0 ? Section.leaves : Section.keyspace,
+      length,
+    );
     this.#sections++;
     return buffer.subarray(0, SECTION_HEADER_BYTES + length);
   }

@@ -55,11 +55,11 @@ import {
   wordAt,
 } from "./value-log.ts";
 
-const FORMAT = 1;
+export const IMAGE_FORMAT = 1;
 /** The image header has the format, depth, slot, prefix and record count. */
-const IMAGE_HEAD_BYTES = 12;
+export const IMAGE_HEAD_BYTES = 12;
 /** Each record has a row with its hash and its size. */
-const ROW_BYTES = 8;
+export const ROW_BYTES = 8;
 /** The bits of a record's first word that are not stored in an image. */
 const TRANSIENT_FLAGS =
   FLAG_USED | FLAG_BEFORE_IMAGE | FLAG_TREE | (DATABASE_MASK << DATABASE_SHIFT);
@@ -203,7 +203,7 @@ export function writeImage(
   view: DataView = viewOf(target),
 ): number {
   const headAt = from + ENTRY_HEAD_BYTES;
-  view.setUint8(headAt, FORMAT);
+  view.setUint8(headAt, IMAGE_FORMAT);
   view.setUint8(headAt + 1, depth);
   view.setUint16(headAt + 2, slot, true);
   view.setInt32(headAt + 4, prefix, true);
@@ -254,7 +254,7 @@ export function isImageOf(words: Int32Array, base: number, entry: Uint8Array): b
   if (entry.length < ENTRY_HEAD_BYTES + IMAGE_HEAD_BYTES) return false;
   const at = ENTRY_HEAD_BYTES;
   return (
-    entry[at] === FORMAT &&
+    entry[at] === IMAGE_FORMAT &&
     entry[at + 1] === ((words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK) &&
     wordAt(entry, at) >>> 16 === (words[base + WORD_SLOT]! & 0xffff) &&
     (wordAt(entry, at + 4) | 0) === words[base + WORD_PREFIX]! &&
@@ -346,14 +346,16 @@ export function eachRowOf(
   }
 }
 
-function isColdAt(view: DataView, at: number): boolean {
+/** Returns whether the value of the record at `at` in an image is a separate entry. */
+export function isColdAt(view: DataView, at: number): boolean {
   return isColdRecord(view.getInt32(at, true), view.getInt32(at + WORD_VALUE_LENGTH * 4, true));
 }
 
 /** Returns the offset of the key in a record with this first word. */
-function keyOffsetOf(head: number): number {
-  const fields = [FLAG_TIME, FLAG_LONG_KEY, FLAG_LOCATION].filter((flag) => (head & flag) !== 0);
-  return HEADER_BYTES + fields.length * FIELD_BYTES;
+export function keyOffsetOf(head: number): number {
+  const fields =
+    Math.sign(head & FLAG_TIME) + Math.sign(head & FLAG_LONG_KEY) + Math.sign(head & FLAG_LOCATION);
+  return HEADER_BYTES + fields * FIELD_BYTES;
 }
 
 /** Returns whether a record's version is later than a version given as two words. */

@@ -98,6 +98,7 @@ export class ValueFiles implements ValueLog {
   readonly #readBuffer = Buffer.allocUnsafeSlow(SHORT_BYTES_MAX);
   /** The file operations in flight. No file is closed before they have ended. */
   readonly #inFlight = new Set<Promise<unknown>>();
+  #synced: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   private constructor(
@@ -220,15 +221,22 @@ export class ValueFiles implements ValueLog {
     return readEntry(file, this.#readBuffer.subarray(0, length), offset);
   }
 
-  async read({ file: number, offset, length }: EntryLocation): Promise<Buffer> {
+  async read(location: EntryLocation): Promise<Buffer> {
+    const { file } = this.#fileOf(location.file);
+    const entry = Buffer.allocUnsafeSlow(location.length);
+    return checked(entry, await this.readRange(location, entry), file, location.offset);
+  }
+
+  async readRange(
+    { file: number, offset, length }: EntryLocation,
+    to: Uint8Array,
+  ): Promise<number> {
     const { file } = this.#fileOf(number);
-    const entry = Buffer.allocUnsafeSlow(length);
-    const read = await this.#track(() =>
-      file.read(entry, 0, length, offset).catch((error: unknown) => {
+    return this.#track(() =>
+      file.read(to, 0, length, offset).catch((error: unknown) => {
         throw corruptEntryError(file, offset, length, error);
       }),
     );
-    return checked(entry, read, file, offset);
   }
 
   async readMany(locations: readonly EntryLocation[]): Promise<(Buffer | null)[]> {
@@ -421,7 +429,12 @@ export class ValueFiles implements ValueLog {
    *   dirty pages, and a second sync would not reveal that. The Raft log still has all changes
    *   since the last snapshot.
    */
-  async sync(): Promise<void> {
+  sync(): Promise<void> {
+    // Syncs run one at a time, because a file counts as clean once its sync has started.
+    return (this.#synced = this.#synced.then(() => this.#sync()));
+  }
+
+  async #sync(): Promise<void> {
     try {
       for (const each of [...this.#files.values()]) {
         if (!each.isDirty) continue;

@@ -155,13 +155,27 @@ export function writeLocation(
 }
 
 /** Reads what {@link writeLocation} has written. */
-export function readLocation(view: DataView, keyAt: number): EntryLocation {
+export function readLocation(view: DataView, keyAt: number): ValueLocation {
   const at = keyAt - FIELD_WORDS * 4;
+  const length = view.getUint32(at + WORD_LENGTH * 4, true);
   return {
     file: view.getUint32(at + WORD_FILE * 4, true),
     offset: view.getUint32(at + WORD_OFFSET * 4, true),
-    length: view.getUint32(at + WORD_LENGTH * 4, true),
+    length,
+    plainLength: view.getUint32(at + WORD_FLAGS * 4, true) >>> PLAIN_LENGTH_SHIFT || length,
   };
+}
+
+/** Replaces what {@link writeLocation} has written, and keeps its flags. */
+export function moveLocation(
+  view: DataView,
+  keyAt: number,
+  { file, offset, length }: EntryLocation,
+  plainLength: number,
+): void {
+  const form = view.getUint32(keyAt - (FIELD_WORDS - WORD_FLAGS) * 4, true);
+  const flags = form & ((1 << PLAIN_LENGTH_SHIFT) - 1);
+  writeLocation(view, keyAt, { file, offset, length, plainLength }, flags);
 }
 
 /** Reads the type of the value from a location that {@link writeLocation} has written. */

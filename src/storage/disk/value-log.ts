@@ -49,6 +49,12 @@ export interface ValueLog {
   read(location: EntryLocation): Promise<Buffer>;
   /** Reads entries that are sorted by location. The result is null for a corrupt entry. */
   readMany(locations: readonly EntryLocation[]): Promise<(Buffer | null)[]>;
+  /**
+   * Reads any range of a file without verifying it, and resolves to the number of bytes read.
+   *
+   * @throws DbError `VALUE_CORRUPT` if the range is unreadable, or its file is missing.
+   */
+  readRange(range: EntryLocation, target: Uint8Array): Promise<number>;
   /** Appends consecutive entries, and resolves to the location of the first. */
   append(entries: Uint8Array): Promise<EntryLocation>;
   /** Reserves space for entries. The caller must promptly {@link write} or cancel all of it. */
@@ -147,9 +153,14 @@ export function finishEntry(
   return length;
 }
 
+/** Returns the compression that an entry specifies, or undefined if it is unknown. */
+export function compressionOf(entry: Uint8Array): Compression | undefined {
+  return COMPRESSIONS[wordAt(entry, KEY_LENGTH_AT) >>> COMPRESSION_SHIFT];
+}
+
 /** Returns the bytes after the header of a valid entry, decompressed if necessary. */
 export function bodyOf(entry: Uint8Array, keptBytes: number = keyLengthOf(entry, 0)): Uint8Array {
-  const compression = COMPRESSIONS[wordAt(entry, KEY_LENGTH_AT) >>> COMPRESSION_SHIFT];
+  const compression = compressionOf(entry);
   if (compression === "no") return entry.subarray(ENTRY_HEAD_BYTES);
   invariant(compression !== undefined, "an entry specifies a known compression");
   const from = ENTRY_HEAD_BYTES + keptBytes;

@@ -164,7 +164,7 @@ export const LEAF_ITEM_BYTES = 44;
 const USE_BYTES = 8;
 
 /** The position of the leaf that a `leaf` item describes. */
-interface LeafRange {
+export interface LeafRange {
   /** The database number that `SELECT` uses. */
   readonly database: number;
   readonly slot: number;

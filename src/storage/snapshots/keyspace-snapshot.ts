@@ -40,6 +40,7 @@ import {
   WORD_COUNT,
   WORD_PREFIX,
 } from "../tables/table-page.ts";
+import { LeafExporter } from "../disk/leaf-exporter.ts";
 import { KeyReadAhead } from "../disk/read-ahead.ts";
 import { SnapshotLeaves } from "../disk/snapshot-leaves.ts";
 import { TableCursor, PREFETCH_ENTRIES } from "../tables/table-cursor.ts";
@@ -58,6 +59,11 @@ const AS_RECORDS = 3;
 export class KeyspaceSnapshot {
   /** The version of the last log entry that the state includes. See `Keyspace.writeVersion`. */
   readonly index: number;
+  /**
+   * For a transfer between disk engines, the source of the leaves that are sent beside the chunks.
+   * The caller takes its bytes first, and requests a chunk only if there are none.
+   */
+  readonly exporter: LeafExporter | null;
   readonly #version: number;
   readonly #store: KeyspaceStore;
   readonly #pin: Pin;
@@ -92,7 +98,7 @@ export class KeyspaceSnapshot {
   /**
    * @param isLocal Whether the snapshot is only for this node, so it may refer to the value log.
    * @param writesLeaves Whether data that is not in the value log is written there, not into
-   *   chunks.
+   *   chunks. If the snapshot is not local, the value log is that of the receiver.
    */
   constructor(store: KeyspaceStore, isLocal: boolean, writesLeaves: boolean) {
     invariant(!store.isTentative, "no state is pinned during tentative writes");
@@ -110,7 +116,8 @@ export class KeyspaceSnapshot {
     this.#leaves = isLocal ? new SnapshotLeaves(store, this.#pin, writesLeaves) : null;
     this.#beforeImages = this.#leaves?.standalone ?? this.#pin.beforeImages;
     this.#out = new RecordWriter(store, isLocal);
-    this.#ahead = isLocal ? null : new KeyReadAhead(store, this.#pin, true);
+    this.exporter = writesLeaves && !isLocal ? new LeafExporter(store, this.#pin) : null;
+    this.#ahead = isLocal || writesLeaves ? null : new KeyReadAhead(store, this.#pin, true);
     this.#removals = store.removals.slice();
     this.#lastFlushIndex = store.lastFlushIndex;
     this.#keys = store.databases.map((database) => database.keys);
@@ -126,6 +133,7 @@ export class KeyspaceSnapshot {
    */
   prepare(): Promise<void> | null {
     if (this.#isEnded || this.#pin.isReleased) return null;
+    if (this.exporter !== null) return this.exporter.prepare();
     if (this.#leaves === null) return this.#ahead!.read();
     const space = this.#hasFilledCache ? this.#store.residency!.reader.cache.waitForSpace(0) : null;
     this.#hasFilledCache = false;
@@ -156,6 +164,7 @@ export class KeyspaceSnapshot {
     const isHeadWritten = this.#writeSlots() && this.#writeRemovals();
     if (isHeadWritten && this.#continuePartial() && this.#writeBeforeImages() && this.#walk())
       this.#writeEnd();
+    this.exporter?.endStep();
     const length = this.#out.at;
     writeChunkHeader(this.#out.view, this.#chunks++, length, this.#version);
     return length;
@@ -164,6 +173,7 @@ export class KeyspaceSnapshot {
   /** Releases the pinned state. This is needed only if the stream is not read to its end. */
   release(): void {
     this.#leaves?.release();
+    this.exporter?.release();
     this.#store.pins.remove(this.#pin);
   }
 
@@ -276,16 +286,24 @@ export class KeyspaceSnapshot {
       const end = hashEndOf(page, base);
       steps -= 1 + page[base + WORD_COUNT]!;
       const { coldLeaves } = tableGrowth;
-      const outcome = this.#leaves === null ? AS_RECORDS : this.#writeLeaf(this.#leaves, leaf);
+      const outcome =
+        this.#leaves === null ? this.#exportLeaf(leaf) : this.#writeLeaf(this.#leaves, leaf);
       if (outcome === NO_SPACE) return false;
       if (outcome === AS_RECORDS && !this.#walkLeaf(end)) return false;
       pin.hash = end;
       const hasRead = this.#leaves !== null && tableGrowth.coldLeaves < coldLeaves;
       this.#hasFilledCache = hasRead && residency!.reader.cache.isFull;
       if (steps <= 0 || this.#leaves?.isFull === true || this.#hasFilledCache) return false;
-      if (this.#ahead?.isExhausted() === true) return false;
+      if (this.#ahead?.isExhausted() === true || this.exporter?.isFull === true) return false;
     }
+    if (this.exporter?.isDrained === false) return false;
     return this.#beforeImages.length === 0 && this.#leaves?.isWriting !== true;
+  }
+
+  /** Passes a leaf to the exporter, if there is one. The system database always stays in memory. */
+  #exportLeaf(leaf: number): number {
+    const isSystem = this.#pin.numbers[this.#pin.at] === SYSTEM_DATABASE;
+    return !isSystem && this.exporter?.addLeaf(leaf) === true ? WROTE : AS_RECORDS;
   }
 
   /** Writes a reference to an image of the leaf as it was when the state was pinned. */
@@ -370,6 +388,11 @@ export class KeyspaceSnapshot {
 
   /** Writes a record, or only its start if it must be written in pieces. */
   #writeRecord(ref: Ref, number: number): number {
+    if (this.exporter !== null && this.#store.arena.isCold(ref)) {
+      if (this.exporter.isFull) return NO_SPACE;
+      this.exporter.addRecord(ref, number);
+      return WROTE;
+    }
     const outcome = this.#out.write(ref, number);
     if (outcome === WROTE) this.#records++;
     if (outcome === STARTED) {
@@ -382,7 +405,7 @@ export class KeyspaceSnapshot {
   #writeEnd(): void {
     if (this.#out.freeBytes < END_ITEM_BYTES) return;
     this.#out.view.setUint16(this.#out.at, ChunkItem.end, true);
-    setUint53(this.#out.view, this.#out.at + 2, this.#records);
+    setUint53(this.#out.view, this.#out.at + 2, this.#records + (this.exporter?.records ?? 0));
     this.#out.at += END_ITEM_BYTES;
     this.#isEnded = true;
     this.release();

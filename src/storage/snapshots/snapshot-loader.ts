@@ -12,6 +12,7 @@ import {
   ChunkItem,
   LEAF_ITEM_BYTES,
   leafItemBytes,
+  type LeafRange,
   readLeaf,
   readSlotRun,
   SHARD_ITEM_BYTES,
@@ -21,6 +22,9 @@ import {
   fileCountOfLeaf,
 } from "./format.ts";
 import type { MemoryKeyspace } from "../memory-keyspace.ts";
+import { readImage } from "../disk/leaf-image.ts";
+import { wordAt } from "../disk/value-log.ts";
+import type { ColdLeafInfo } from "../tables/cold-page.ts";
 import { RecordLoader } from "./record-loader.ts";
 import { restoreOwnership } from "../slots/slot-migrator.ts";
 
@@ -164,21 +168,36 @@ export class SnapshotLoader extends RecordLoader {
         keys: info.count,
       });
     }
-    this.filler.finish();
-    const db = store.databases[database]!;
-    // Records that were loaded earlier may have been offloaded in a leaf that covers this range.
-    // That leaf must be in memory to be split.
-    const cold = store.residency.leaves.find(db, slot, prefix);
-    if (cold !== 0) store.table.loadLeaf(cold);
-    if (!store.tableGrowth.insertCold(db, slot, depth, prefix, info)) {
+    if (!this.tryAddLeaf({ database, slot, depth, prefix }, info)) {
       this.reject("has overlapping keys, or does not belong to the node in this kvorum.json", {
         slot,
       });
     }
+    return end;
+  }
+
+  /** Inserts a cold leaf. Returns false if there are records in its range already. */
+  tryAddLeaf({ database, slot, depth, prefix }: LeafRange, info: ColdLeafInfo): boolean {
+    const { store } = this;
+    this.filler.finish();
+    const db = store.databases[database]!;
+    // Records that were loaded earlier may have been offloaded in a leaf that covers this range.
+    // That leaf must be in memory to be split.
+    const cold = store.residency!.leaves.find(db, slot, prefix);
+    if (cold !== 0) store.table.loadLeaf(cold);
+    if (!store.tableGrowth.insertCold(db, slot, depth, prefix, info)) return false;
     db.keys += info.count;
     db.keysWithExpiry += info.expiring;
     this.records += info.count;
-    return end;
+    return true;
+  }
+
+  /** Inserts the records of a well-formed leaf image, whose values are in this node's value log. */
+  addRecordsOf(database: number, image: Uint8Array): void {
+    const db = this.store.databases[database]!;
+    const entries = new Int32Array(2 * wordAt(image, 8));
+    this.records += readImage(this.store.arena, image, db.id, entries);
+    for (let at = 1; at < entries.length; at += 2) this.adopt(db, entries[at]! >>> 0);
   }
 
   #loadEnd(at: number): number {

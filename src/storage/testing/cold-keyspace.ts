@@ -43,6 +43,12 @@ export class MemoryValueLog implements ValueLog {
     return locations.map((location) => this.readNow(location));
   }
 
+  async readRange({ file, offset, length }: EntryLocation, target: Uint8Array): Promise<number> {
+    const bytes = this.#files[file]!.subarray(offset, offset + length);
+    target.set(bytes);
+    return bytes.length;
+  }
+
   /** Swaps the contents of two files. */
   swap(first: number, second: number): void {
     const files = this.#files;
