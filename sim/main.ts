@@ -22,10 +22,10 @@ function print(text: string): void {
 
 function* tasksOf(options: SimOptions): Generator<SeedTask> {
   const endMs = options.minutes === 0 ? Infinity : performance.now() + options.minutes * 60_000;
-  const { from, seeds, commands, fault, onDisk, load, trial, limits } = options;
+  const { from, seeds, commands, fault, onDisk, splits, load, trial, limits } = options;
   for (let seed = from; seed < from + seeds; seed++) {
     if (performance.now() >= endMs) return;
-    yield { seed, commands, fault, onDisk, load, trial, limits, without: [], planted: "" };
+    yield { seed, commands, fault, onDisk, splits, load, trial, limits, without: [], planted: "" };
   }
 }
 

@@ -15,6 +15,8 @@ describe("parseOptions", () => {
     { argv: ["--planted", "--survey"], expected: { injected: "all", survey: true, seeds: 10 } },
     { argv: ["--fault", "old tail"], expected: { fault: "old tail", seeds: 200 } },
     { argv: ["--fault", "zone"], expected: { fault: "zone" } },
+    { argv: ["--splits"], expected: { splits: true, overrides: { splits: true } } },
+    { argv: ["--fault", "split step"], expected: { fault: "split step" } },
     { argv: ["--load", "long reply"], expected: { load: "long reply" } },
     {
       argv: ["--limit", "snapshotsMax=1", "--limit", "lockedKeysMax=3"],

@@ -3,6 +3,7 @@
 import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
 import { DEAD_NODES_FAULT } from "./faults/dead-nodes.ts";
+import { SPLIT_FAULT } from "./faults/failpoints.ts";
 import { FAULTS } from "./faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
@@ -19,6 +20,7 @@ const DEFAULT_RUN_SETTINGS = {
   commands: COMMANDS,
   fault: "",
   onDisk: false,
+  splits: false,
   load: "",
   trial: "",
   limits: {},
@@ -40,6 +42,8 @@ export interface SimOptions {
   readonly fault: string;
   /** Whether nodes use the disk engine, and offload each value as soon as it is not in use. */
   readonly onDisk: boolean;
+  /** Whether every run splits shards in place. Otherwise, about half of the seeds do. */
+  readonly splits: boolean;
   /** The name of the only workload to run (`--load`). If empty, each seed chooses its workloads. */
   readonly load: string;
   /**
@@ -77,6 +81,7 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --commands N     number of commands per run (default: ${COMMANDS})
   --fault NAME     inject only this kind of fault, such as "old tail"
   --on-disk        use the disk engine (see docs/internals/value-log.md)
+  --splits         split shards in every run (see docs/internals/shard-splits.md)
   --load NAME      run only this workload, such as "long reply"
   --trial NAME     end each run with this scenario, such as "hot key"
   --limit N=VALUE  set a limit from docs/reference/limits.md; can be repeated
@@ -107,6 +112,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
       commands: { type: "string" },
       fault: { type: "string" },
       "on-disk": { type: "boolean" },
+      splits: { type: "boolean" },
       load: { type: "string" },
       trial: { type: "string" },
       limit: { type: "string", multiple: true },
@@ -131,6 +137,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     ...(values.commands !== undefined && { commands: numberOf("--commands", values.commands, 0) }),
     ...(values.fault !== undefined && { fault: parseFaultName(values.fault) }),
     ...(values["on-disk"] === true && { onDisk: true }),
+    ...(values.splits === true && { splits: true }),
     ...(values.load !== undefined && { load: parseWorkloadName(values.load) }),
     ...(values.trial !== undefined && { trial: parseScenarioName(values.trial) }),
     ...(values.limit !== undefined && { limits: parseLimits(values.limit) }),
@@ -155,7 +162,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
 function parseFaultName(name: string): string {
   const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT]
     .map((fault) => fault.name)
-    .concat(DEAD_NODES_FAULT);
+    .concat(DEAD_NODES_FAULT, SPLIT_FAULT);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`unknown fault "${name}". Valid names: ${names.join(", ")}`);
 }

@@ -1,4 +1,4 @@
-// Splits and merges the shards of a cluster under load, as an operator would, but far more often.
+// Adds and merges shards by slot migration under load, as an operator would, but far more often.
 import { type ShardPlan, reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { Fleet } from "./fleet.ts";

@@ -19,6 +19,8 @@ interface FailpointTrigger {
 /** Counts the failpoint hits of a run, and triggers the armed actions. */
 export class FailpointMeter {
   readonly counts: Map<Failpoint, number> = new Map();
+  /** For each failpoint, the number of processes that a fault has crashed there. */
+  readonly crashes: Map<Failpoint, number> = new Map();
   readonly #running: () => SimProcess | null;
   readonly #armed = new Set<FailpointTrigger>();
 
@@ -42,6 +44,10 @@ export class FailpointMeter {
     return () => this.#armed.delete(armed);
   }
 
+  countCrash(name: Failpoint): void {
+    this.crashes.set(name, (this.crashes.get(name) ?? 0) + 1);
+  }
+
   #reached(name: Failpoint): void {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
     if (this.#armed.size === 0) return;
@@ -55,28 +61,51 @@ export class FailpointMeter {
   }
 }
 
-/** The name of this fault in plans and reports. */
+/** The names of these faults in plans and reports. */
 export const FAILPOINT_FAULT = "failpoint";
+export const SPLIT_FAULT = "split step";
+
+const SPLIT_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("split."));
 
 /** Returns the fault that picks a random failpoint and crashes the process that reaches it. */
 export function failpointFault(meter: FailpointMeter): FaultKind {
-  const begin = (context: FaultContext, random: SimRandom): ActiveFault => {
-    const name = FAILPOINTS[random.between(0, FAILPOINTS.length - 1)]!;
-    const isPower = random.chance(0.5);
-    const struck: Machine[] = [];
-    const strike = (process: SimProcess): void => {
-      const machine = context.fleet.machines.find(({ host }) => host === process.host);
-      if (machine === undefined) return;
-      struck.push(machine);
-      if (isPower) context.powerCut(machine);
-      else context.kill(machine);
-    };
-    const disarm = meter.arm({ name, left: random.between(1, HITS_MAX), strike });
-    const undo = (): void => {
-      disarm();
-      for (const machine of struck) context.restart(machine);
-    };
-    return { what: `${isPower ? "power cut" : "kill"} at ${name}`, undo };
-  };
+  const begin = (context: FaultContext, random: SimRandom): ActiveFault =>
+    crashAtOneOf(FAILPOINTS, meter, context, random);
   return { name: FAILPOINT_FAULT, kind: "process", weight: 8, forMs: [100, 3_000], begin };
+}
+
+/** Returns the fault that requests a shard split, and crashes a process at one of its steps. */
+export function splitFault(meter: FailpointMeter, split: (random: SimRandom) => void): FaultKind {
+  const begin = (context: FaultContext, random: SimRandom): ActiveFault => {
+    split(random.fork());
+    return crashAtOneOf(SPLIT_FAILPOINTS, meter, context, random);
+  };
+  return { name: SPLIT_FAULT, kind: "process", weight: 12, forMs: [700, 4_000], begin };
+}
+
+function crashAtOneOf(
+  names: readonly Failpoint[],
+  meter: FailpointMeter,
+  context: FaultContext,
+  random: SimRandom,
+): ActiveFault {
+  const name = names[random.between(0, names.length - 1)]!;
+  const isPower = random.chance(0.5);
+  const struck: Machine[] = [];
+  const strike = (process: SimProcess): void => {
+    const machine = context.fleet.machines.find(({ host }) => host === process.host);
+    if (machine === undefined) return;
+    struck.push(machine);
+    meter.countCrash(name);
+    if (isPower) context.powerCut(machine);
+    else context.kill(machine);
+  };
+  const hits = random.between(1, HITS_MAX);
+  // Only one node reaches this step of a split, and only once.
+  const disarm = meter.arm({ name, left: name === "split.proposed" ? 1 : hits, strike });
+  const undo = (): void => {
+    disarm();
+    for (const machine of struck) context.restart(machine);
+  };
+  return { what: `${isPower ? "power cut" : "kill"} at ${name}`, undo };
 }

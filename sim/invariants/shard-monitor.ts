@@ -5,6 +5,7 @@ import { crc32 } from "../../src/base/checksum.ts";
 import type { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
+import { SPLIT_TERM } from "../../src/replica/apply/split-state.ts";
 import { unlessCorrupt } from "../../src/storage/disk/value-log.ts";
 import { type ConfState, type Entry, Role } from "../../src/raft/types.ts";
 import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
@@ -175,7 +176,11 @@ export class ShardMonitor {
     // are on disk may already have been dropped from memory.
     const reflectsDisk = server.node.options.cachedLogBytes === defaultNodeOptions.cachedLogBytes;
     if (reflectsDisk) this.#count("no gap between snapshot and log");
-    if (reflectsDisk && raft.firstIndex > saved + 1) {
+    // Until a split's target saves a snapshot, its log starts after the state from its source.
+    const startsAtSplit =
+      this.#shardOf(server).origin.splitFrom !== undefined &&
+      raft.termAt(raft.firstIndex - 1) === SPLIT_TERM;
+    if (reflectsDisk && !startsAtSplit && raft.firstIndex > saved + 1) {
       const text = `${machine.name}: snapshot ${saved}, log from ${raft.firstIndex}`;
       this.#onViolation("no gap between snapshot and log", text);
     }

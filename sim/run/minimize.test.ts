@@ -16,6 +16,8 @@ function replayOf(count: number, needed: readonly number[]) {
       commandsWanted: 1,
       faultWanted: "",
       isOnDisk: false,
+      splitsWanted: false,
+      crashes: [],
       loadWanted: "",
       trialWanted: "",
       trial: "",

@@ -7,7 +7,7 @@ import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
 import { DEAD_NODES_FAULT, pickDeadNodesPhase, withDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { COMBINED_FAULTS } from "../faults/combined.ts";
-import { FAILPOINT_FAULT } from "../faults/failpoints.ts";
+import { FAILPOINT_FAULT, SPLIT_FAULT } from "../faults/failpoints.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
@@ -57,8 +57,10 @@ export interface SimPlan {
   readonly replyTimeoutMs: number;
   /** The fraction of large values in the workload that has them, from 0 to 1. */
   readonly largeFraction: number;
-  /** Whether shards are split and merged during the run. */
+  /** Whether shards are added and merged during the run, by slot migration. */
   readonly reshards: boolean;
+  /** Whether shards are also split in place. */
+  readonly splits: boolean;
   /** Whether the balancer drives the resharding, in response to shifting load and capacity. */
   readonly usesBalancer: boolean;
   /** The replication factor, or 0 for replicas on all nodes. */
@@ -112,6 +114,8 @@ const FEW_REPLICAS_CHANCE = 0.72;
 const PLACED_CHANCE = 0.5;
 /** The fraction of sharded runs in which the balancer drives the resharding. */
 const BALANCER_CHANCE = 0.4;
+/** The fraction of sharded runs that also split shards in place. These are half of all runs. */
+const SPLITS_CHANCE = 0.72;
 const REPLICATION_FACTOR = 3;
 const EXCEEDS_LIMITS_CHANCE = 0.35;
 /** The fraction of the requested commands that runs with expensive commands send. */
@@ -208,6 +212,24 @@ export function withValuesOnDisk(plan: SimPlan): SimPlan {
 /** Picks whether the cluster is resharded. */
 function pickResharding(seed: number): boolean {
   return new SimRandom(seed ^ 0x73686172).chance(SHARDED_CHANCE) && !hasInjectedBug();
+}
+
+/** Returns whether the seed adds splits to a plan. Runs with an injected bug get none. */
+export function picksSplits({ seed, reshards }: SimPlan): boolean {
+  return reshards && new SimRandom(seed ^ 0x68616c66).chance(SPLITS_CHANCE) && !hasInjectedBug();
+}
+
+/** Returns the plan with splits in place, and with crashes at their steps. */
+export function withSplits(plan: SimPlan): SimPlan {
+  const { faultNames } = plan;
+  // Other faults would disrupt a fault on which the run focuses.
+  const keepsFaults = faultNames === null || faultNames.length === 1 || hasCombinedFocus(plan);
+  const names = keepsFaults ? faultNames : [...faultNames, SPLIT_FAULT];
+  return { ...plan, reshards: true, splits: true, faultNames: names };
+}
+
+function hasCombinedFocus({ faultNames }: SimPlan): boolean {
+  return COMBINED_FAULTS.some(({ name }) => name === faultNames?.[0]);
 }
 
 /** Picks whether the balancer drives the resharding. */
@@ -328,8 +350,7 @@ function withPairFaults(plan: SimPlan): SimPlan {
     random.chance(PAIR_FAULT_CHANCE),
   );
   // Other faults would disrupt a combined fault.
-  const isFocused = COMBINED_FAULTS.some(({ name }) => name === plan.faultNames?.[0]);
-  if (isFocused || hasInjectedBug()) return plan;
+  if (hasCombinedFocus(plan) || hasInjectedBug()) return plan;
   return {
     ...plan,
     pairFaults,
@@ -397,6 +418,7 @@ function generateBasePlan(seed: number, commands: number): SimPlan {
     replyTimeoutMs: pick(300, 1_500, 5_000, 15_000),
     largeFraction: pick(0.05, 0.05, 0.5),
     reshards: pickResharding(seed),
+    splits: false,
     usesBalancer: pickBalancer(seed),
     replicationFactor: placedNodes === 0 ? 0 : REPLICATION_FACTOR,
     faultClasses: FAULT_CLASSES.filter(() => mix !== "classes" || random.chance(0.6)),

@@ -28,4 +28,6 @@ export interface RunReport {
   readonly checkCounts: ReadonlyMap<InvariantName, number>;
   /** How often each failpoint was reached. */
   readonly failpoints: ReadonlyMap<Failpoint, number>;
+  /** The number of crashes at each failpoint. */
+  readonly crashes: ReadonlyMap<Failpoint, number>;
 }

@@ -2,6 +2,7 @@
 import { performance } from "node:perf_hooks";
 import type { Failpoint } from "../../src/base/failpoints.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
+import { SPLIT_FAULT } from "../faults/failpoints.ts";
 import type { FaultClass } from "../faults/fault-context.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { LIMIT_WORKLOAD_NAMES } from "../workloads/workloads.ts";
@@ -10,9 +11,11 @@ import type { LimitValues } from "./limits.ts";
 import {
   generateFocusedPlan,
   generatePlan,
+  picksSplits,
   type SimPlan,
   withMixedEngines,
   withScenario,
+  withSplits,
   withValuesOnDisk,
 } from "./plan.ts";
 import type { RunFinding, RunReport } from "./report.ts";
@@ -32,6 +35,7 @@ export interface SeedReport {
   /** The name of the only kind of fault, or empty if the seed chose the faults. */
   readonly faultWanted: string;
   readonly isOnDisk: boolean;
+  readonly splitsWanted: boolean;
   readonly loadWanted: string;
   readonly trialWanted: string;
   /** The scenario in the run's plan, or empty if there was none. */
@@ -55,6 +59,8 @@ export interface SeedReport {
   readonly digest: string;
   readonly looked: readonly (readonly [InvariantName, number])[];
   readonly failpoints: readonly (readonly [Failpoint, number])[];
+  /** The number of crashes at each failpoint. */
+  readonly crashes: readonly (readonly [Failpoint, number])[];
 }
 
 /**
@@ -68,6 +74,8 @@ export interface RunSpec {
   readonly fault?: string;
   /** See `--on-disk`. */
   readonly onDisk?: boolean;
+  /** Whether shards are split in place. If false or absent, the seed chooses. */
+  readonly splits?: boolean;
   /** The name of the only workload. If empty or absent, the seed chooses the workloads. */
   readonly load?: string;
   /** The name of the scenario. If empty or absent, the seed chooses whether to have one. */
@@ -120,7 +128,9 @@ function planOf(spec: RunSpec, without: Omissions): SimPlan {
   const withOverride = trial === "" ? generated : withScenario(generated, trial);
   const isFocused = `${fault}${load}${trial}` !== "";
   const mixed = isFocused ? withOverride : withMixedEngines(withOverride);
-  const plan = onDisk ? withValuesOnDisk(withOverride) : mixed;
+  const stored = onDisk ? withValuesOnDisk(withOverride) : mixed;
+  const splits = spec.splits === true || fault === SPLIT_FAULT || picksSplits(stored);
+  const plan = splits ? withSplits(stored) : stored;
   const small = Object.entries({ ...plan.limits, ...limits }).filter(
     ([name]) => !without.has(name),
   );
@@ -147,6 +157,7 @@ function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: numb
     commandsWanted: spec.commands,
     faultWanted: spec.fault ?? "",
     isOnDisk: spec.onDisk === true,
+    splitsWanted: spec.splits === true,
     loadWanted: spec.load ?? "",
     trialWanted: spec.trial ?? "",
     trial: plan.scenario,
@@ -168,5 +179,6 @@ function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: numb
     digest,
     looked: [...report.checkCounts],
     failpoints: [...report.failpoints],
+    crashes: [...report.crashes],
   };
 }

@@ -11,9 +11,10 @@ import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { type ReshardingDriver, reshardingDriverOf } from "./resharding-driver.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import type { ServerExit, Machine } from "../cluster/machine.ts";
+import { Splitter } from "../cluster/splitter.ts";
 import { runDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { synchronizeClocks } from "../faults/clocks.ts";
-import { failpointFault, FailpointMeter } from "../faults/failpoints.ts";
+import { failpointFault, FailpointMeter, splitFault } from "../faults/failpoints.ts";
 import { FaultScheduler } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { FaultContext } from "../faults/fault-context.ts";
@@ -81,6 +82,7 @@ export class SimRun {
   readonly #meter: FailpointMeter;
   readonly #workloads: readonly Workload[];
   readonly #reshardingDriver: ReshardingDriver | null;
+  readonly #splitter: Splitter | null;
   readonly #backups: BackupRun | null;
   readonly #changes: ChangeFeedRun | null;
   readonly #findings: RunFinding[] = [];
@@ -138,6 +140,9 @@ export class SimRun {
     const more = [failpointFault(this.#meter), ...(plan.zones > 0 ? [ZONE_FAULT] : [])];
     more.push(...PAIR_FAULTS.filter(({ name }) => plan.pairFaults.includes(name)));
     const onFault = (text: string): void => transcript.fault(text);
+    const splitter = plan.splits ? new Splitter(this.#fleet, plan.seed, onFault) : null;
+    if (splitter !== null) more.push(splitFault(this.#meter, (random) => splitter.split(random)));
+    this.#splitter = splitter;
     this.#faultScheduler = new FaultScheduler(this.#faultContext, faults, more, plan.seed, onFault);
     this.#workloads = workloadsOf(plan);
     const backupWorkload = this.#workloads.find((each) => each instanceof BackupWorkload);
@@ -151,9 +156,7 @@ export class SimRun {
       feedWorkload === undefined
         ? null
         : new ChangeFeedRun(this.#phase(feedWorkload.rule), feedWorkload, history);
-    this.#reshardingDriver = reshardingDriverOf(plan, this.#fleet, (text) =>
-      transcript.fault(text),
-    );
+    this.#reshardingDriver = reshardingDriverOf(plan, this.#fleet, onFault);
     transcript.nowMs = () => this.#world.nowMs;
   }
 
@@ -203,6 +206,7 @@ export class SimRun {
     this.#isWorking = true;
     this.#faultScheduler.start();
     this.#reshardingDriver?.start();
+    this.#splitter?.start();
     this.#backups?.start();
     this.#changes?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
@@ -231,6 +235,7 @@ export class SimRun {
     this.#faultContext.healed = true;
     this.#faultScheduler.stop();
     this.#reshardingDriver?.stop();
+    this.#splitter?.stop();
     this.#world.fabric.healAll();
     for (const machine of this.#fleet.machines) if (machine.down) machine.start();
   }
@@ -452,6 +457,7 @@ export class SimRun {
       digest: this.#trace.digest(),
       checkCounts: this.#monitor.checkCounts,
       failpoints: this.#meter.counts,
+      crashes: this.#meter.crashes,
     };
   }
 }

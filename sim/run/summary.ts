@@ -1,5 +1,6 @@
 // Aggregates the reports of many seeds, and formats the totals and the failures.
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
+import { FAILPOINT_FAULT, SPLIT_FAULT } from "../faults/failpoints.ts";
 import { FAULT_CLASSES } from "../faults/fault-context.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
@@ -11,6 +12,8 @@ import type { SeedReport, Omissions } from "./run-seed.ts";
 import type { RunFinding } from "./report.ts";
 
 const KINDS = [...FAULTS, ...PAIR_FAULTS];
+/** The faults that a run sets up itself. All of them affect processes. */
+const RUN_FAULTS = [ZONE_FAULT.name, FAILPOINT_FAULT, SPLIT_FAULT];
 
 /**
  * The totals over all seeds of one invocation. The field names are fixed, because `--json` writes
@@ -26,9 +29,11 @@ export class SeedSummary {
   /** The wall-clock time of the runs, summed over all processes. */
   playedMs = 0;
   readonly faults: Map<string, number> = new Map(
-    [...KINDS.map(({ name }) => name), ZONE_FAULT.name, "failpoint"].map((name) => [name, 0]),
+    [...KINDS.map(({ name }) => name), ...RUN_FAULTS].map((name) => [name, 0]),
   );
   readonly failpoints: Map<string, number> = new Map(FAILPOINTS.map((name) => [name, 0]));
+  /** For each failpoint, the number of processes that were crashed there. */
+  readonly crashes: Map<string, number> = new Map();
   /** For each limit, the number of runs in which it was lowered. */
   readonly limits: Map<string, number> = new Map();
   readonly trials: Map<string, number> = new Map();
@@ -47,6 +52,7 @@ export class SeedSummary {
     for (const { name } of report.faults) addTo(this.faults, name, 1);
     for (const [rule, count] of report.looked) addTo(this.looked, rule, count);
     for (const [name, count] of report.failpoints) addTo(this.failpoints, name, count);
+    for (const [name, count] of report.crashes) addTo(this.crashes, name, count);
   }
 
   /** Formats the totals. `wallMs` is the elapsed time of the whole invocation. */
@@ -78,13 +84,14 @@ export class SeedSummary {
       `failpoints   ${reached} of ${counts.length} reached` +
         (missed.length === 0 ? "" : `; never: ${missed.join(", ")}`),
       `             ${counts.map(([name, count]) => `${name} ${count}`).join(", ")}`,
+      `crashes at   ${[...this.crashes].map(([name, count]) => `${name} ${count}`).join(", ")}`,
     ];
   }
 
   #faultLines(): string[] {
     return FAULT_CLASSES.map((kind) => {
       const names = KINDS.filter((fault) => fault.kind === kind).map(({ name }) => name);
-      if (kind === "process") names.push(ZONE_FAULT.name, "failpoint");
+      if (kind === "process") names.push(...RUN_FAULTS);
       const counts = names.map((name) => `${name} ${this.faults.get(name)}`);
       const total = names.reduce((sum, name) => sum + this.faults.get(name)!, 0);
       return `${kind.padEnd(12)} ${total} faults: ${counts.join(", ")}`;
@@ -101,10 +108,11 @@ export function formatFailure(report: SeedReport, without: Omissions): string {
   const { seed, commandsWanted, faultWanted, isOnDisk, findings, schedule, nodes } = report;
   const fault = faultWanted === "" ? "" : ` --fault "${faultWanted}"`;
   const engine = isOnDisk ? " --on-disk" : "";
+  const splits = report.splitsWanted ? " --splits" : "";
   const load = report.loadWanted === "" ? "" : ` --load "${report.loadWanted}"`;
   const limits = Object.entries(report.limitsWanted).map(([name, to]) => ` --limit ${name}=${to}`);
   const trial = report.trialWanted === "" ? "" : ` --trial "${report.trialWanted}"`;
-  const others = `${fault}${engine}${load}${trial}${limits.join("")}`;
+  const others = `${fault}${engine}${splits}${load}${trial}${limits.join("")}`;
   const flags = `--seed ${seed} --commands ${commandsWanted}${others}`;
   const left = without.size === 0 ? "" : ` (${without.size} that do not matter left out)`;
   return [
