@@ -2,7 +2,11 @@
 // members, replicas, slots and leaders must finish, and no work may repeat forever.
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { votersWanted } from "../../src/cluster/membership/membership-rules.ts";
-import { DEFAULT_WEIGHT } from "../../src/cluster/rebalance/placement/place-replicas.ts";
+import {
+  DEFAULT_WEIGHT,
+  isWorthMoving,
+  placedSize,
+} from "../../src/cluster/rebalance/placement/place-replicas.ts";
 import { countsAsLoad } from "../../src/cluster/rebalance/placement/leader-balancer.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import {
@@ -168,18 +172,23 @@ export function replicaImbalance(
   { shards, weights }: Pick<ShardPlan, "shards" | "weights">,
   zoneOf: ZoneByNode,
 ): string | null {
-  const sizes = new Map(weights);
-  const sizeOf = (id: number): number => sizes.get(id) ?? DEFAULT_WEIGHT;
+  const weightOf = new Map(weights);
   const placed = shards.filter(({ id }) => id !== SYSTEM_SHARD);
-  const countAt = (id: number): number => placed.filter((shard) => isPlannedAt(shard, id)).length;
-  const counts = new Map([...zoneOf.keys()].map((id) => [id, countAt(id)]));
+  const sizeOf = (shard: PlannedShard): number => placedSize({ shards }, shard);
+  const heldBy = (id: number): PlannedShard[] => placed.filter((shard) => isPlannedAt(shard, id));
+  const sizes = new Map(
+    [...zoneOf.keys()].map((id) => [id, heldBy(id).reduce((sum, each) => sum + sizeOf(each), 0)]),
+  );
+  const loadOf = (id: number, more: number): number =>
+    (sizes.get(id)! + more) / (weightOf.get(id) ?? DEFAULT_WEIGHT);
   for (const [full, zone] of zoneOf) {
+    const held = heldBy(full);
     for (const [empty, other] of zoneOf) {
-      const [most, least] = [counts.get(full)!, counts.get(empty)!];
-      if (zone !== other || most / sizeOf(full) <= (least + 1) / sizeOf(empty)) continue;
-      // The emptier node already has every shard that the fuller node has.
-      if (placed.every((shard) => isPlannedAt(shard, empty) || !isPlannedAt(shard, full))) continue;
-      return `node ${full} has copies of ${most} shards, and node ${empty} of ${least}`;
+      const shouldMove = (shard: PlannedShard): boolean =>
+        !isPlannedAt(shard, empty) && isWorthMoving(sizeOf(shard), full, empty, loadOf);
+      if (zone !== other || !held.some(shouldMove)) continue;
+      const least = heldBy(empty).length;
+      return `node ${full} has copies of ${held.length} shards, and node ${empty} of ${least}`;
     }
   }
   return null;

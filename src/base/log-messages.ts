@@ -96,6 +96,7 @@ export const LOG_MESSAGES = [
   "the surviving replica of a shard cannot be used",
   "transferring leadership to drain this node",
   "transferring leadership to balance leaders",
+  "new node waits for its share of the data",
   "balancer: rebalancing",
   "balancer: rebalancing recommended",
   "balancer: change not applied",

@@ -435,7 +435,9 @@ export class KvorumNode {
     const lagRecipients = new Set(
       this.#ledShards().flatMap(({ replica }) => Array.from(membersOf(replica.raft.conf))),
     ).add(this.system.replica.raft.leader);
-    for (const id of this.members()) {
+    // A node that is waiting for its first snapshot knows the members only from its join reply.
+    const hasState = this.system.replica.appliedIndex > 0;
+    for (const id of hasState ? this.members() : transport.peerIds()) {
       if (id === this.identity.nodeId) continue;
       transport.send(id, {
         kind: "nodeHeartbeat",

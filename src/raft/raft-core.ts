@@ -335,6 +335,14 @@ export class Raft {
     onSendQueueFull(this.#state, append);
   }
 
+  /**
+   * Sets the function that a leader calls before it sends entries or a snapshot to a member whose
+   * log is empty. While it returns true, that member gets only heartbeats.
+   */
+  withholdState(isWithheld: (id: NodeId) => boolean): void {
+    this.#state.withholdsStateFrom = isWithheld;
+  }
+
   isSendQueueFull(id: NodeId): boolean {
     return this.#state.members.get(id)?.isSendQueueFull ?? false;
   }

@@ -85,6 +85,7 @@ function sendAppend(
   withEntries: boolean,
 ): boolean {
   const previous = progress.next - 1;
+  if (previous === 0 && raft.withholdsStateFrom(progress.id)) return false;
   const previousTerm = termBeforeNext(raft, progress);
   if (previousTerm === -1 || (withEntries && previous < raft.log.snapshotIndex)) {
     requestEntries(raft, progress);

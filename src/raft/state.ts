@@ -46,6 +46,9 @@ export class RaftState {
   readonly durable: Durability;
   readonly members: ProgressTracker;
 
+  /** See `Raft.withholdState`. */
+  withholdsStateFrom: (id: NodeId) => boolean = () => false;
+
   term: Term;
   vote: NodeId;
   role: Role = Role.follower;

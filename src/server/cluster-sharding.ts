@@ -335,9 +335,12 @@ export class ClusterSharding {
     const staying = plan.shards.filter(({ leaves }) => leaves !== true);
     if ("nodeId" in request) return this.#applyDrain(request, plan);
     if (request.kind === "copies") {
-      const { sharding, balancer } = this.#cluster.node;
+      const { sharding, balancer, level } = this.#cluster.node;
       const view = balancer.sizeView(sharding.withReplicationFactor(plan, request.copies));
-      return hasSpareHosts(view) ? distributedPlan(view) : view.plan;
+      if (!hasSpareHosts(view)) return view.plan;
+      // If no shard can be split now, the balancer does that later.
+      const maySplit = level.supports("shardSplits") && pendingSplitsOf(plan).length === 0;
+      return maySplit ? distributedPlan(view) : { ...view.plan, isOwn: true };
     }
     if (request.kind === "split") return planOperatorSplit(plan, request, this.#owners());
     if (request.kind === "add") {

@@ -173,6 +173,11 @@ export class PeerTransport {
     return this.#peers.get(id)?.control.open?.peer?.version ?? 0;
   }
 
+  /** Returns the IDs of all known peers, whether or not they are connected. */
+  peerIds(): NodeId[] {
+    return [...this.#peers.keys()];
+  }
+
   /**
    * Disconnects peers whose protocol version is lower than `version`, and rejects them afterward.
    */

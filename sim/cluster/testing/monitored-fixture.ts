@@ -44,6 +44,14 @@ export class MonitoredFixture extends ClusterFixture {
     return site;
   }
 
+  /** Starts another node, which joins the cluster as the world advances. */
+  join(): Machine {
+    const machine = this.fleet.add();
+    machine.code = this.#codeOf(machine);
+    machine.start();
+    return machine;
+  }
+
   #codeOf(machine: Machine): ServerCode {
     const serve: typeof serveNode = (cluster, platform, view, options) => {
       const { shardSet, sharding } = cluster.node;

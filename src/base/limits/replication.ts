@@ -21,6 +21,9 @@ export type ReplicationLimit =
   | "slotGroupSlotsMax"
   | "slotGroupsOutMax"
   | "movePauseMs"
+  | "shardBytesMax"
+  | "joinCopyBytesMax"
+  | "joinWaitMsMax"
   | "splitAttemptMs"
   | "splitLockWaitMsMax"
   | "splitSourceStallMsMax"
@@ -180,6 +183,28 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "interrupted.",
     whenExceeded: "Migration resumes unless the node that runs the command requests another pause.",
     simulatedRange: [100, 400],
+  },
+  shardBytesMax: {
+    value: 32 * 1024 * MIB,
+    unit: "bytes",
+    description: "Data that one shard stores, in memory or on disk.",
+    whenExceeded: "The balancer splits the shard, so that a replica can be moved in minutes.",
+    simulatedRange: [1 * MIB, 64 * MIB],
+  },
+  joinCopyBytesMax: {
+    value: 16 * MIB,
+    unit: "bytes",
+    description: "Data that is copied to a new node immediately, even if it exceeds its share.",
+    whenExceeded:
+      "The node waits until the balancer has split the shards, and gets only its share.",
+    simulatedRange: [1_024, 1 * MIB],
+  },
+  joinWaitMsMax: {
+    value: 120_000,
+    unit: "ms",
+    description: "Time that a new node waits for the split that gives it its share of the data.",
+    whenExceeded: "The node receives whole shards as they are, which may be all data.",
+    simulatedRange: [2_000, 20_000],
   },
   splitAttemptMs: {
     value: 300,

@@ -5,6 +5,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
+import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { Role, type SnapshotRequest, type Term } from "../../raft/types.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
 import type { SnapshotStatus } from "../../transport/peer-message.ts";
@@ -108,6 +109,9 @@ export class SnapshotSender {
       notifiedMs: Number.NEGATIVE_INFINITY,
       isResumable: this.#owner.versionOf(to) >= RESUMABLE_VERSION,
       kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
+      // A new node can do nothing without the system shard, which is small once it has no slots.
+      isSmall:
+        replica.options.shard === SYSTEM_SHARD && replica.applier.keyspace.ownership.count === 0,
       get isSlow(): boolean {
         const { snapshot } = follower;
         if (snapshot === null || pacer.isLimitingSenders) return false;

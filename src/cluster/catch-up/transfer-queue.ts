@@ -15,6 +15,8 @@ export interface QueuedTransfer {
   readonly kind: keyof typeof RANKS;
   /** The receiving node. Absent if the receiver is a client. */
   readonly to?: number;
+  /** Whether the transfer is so short that it starts without waiting for others. */
+  readonly isSmall?: boolean;
   /** Whether the transfer is running and not paced, but uses little of this node's capacity. */
   readonly isSlow: boolean;
   begin(): void;
@@ -29,6 +31,10 @@ export class TransferQueue {
   /** Queues a transfer. Its `begin` is called during this call or in a later tick. */
   enqueue(transfer: QueuedTransfer): void {
     invariant(!this.#running.has(transfer), "a running transfer is not queued again");
+    if (transfer.isSmall === true) {
+      transfer.begin();
+      return;
+    }
     this.#waiting.add(transfer);
     this.tick();
   }

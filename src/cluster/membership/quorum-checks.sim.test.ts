@@ -181,13 +181,4 @@ describe("a shard whose initial voters are down is not created", () => {
     );
     await cluster.changeSharding({ kind: "spread", count: 5, copies: 3 });
   });
-
-  test("by the balancer", async () => {
-    const cluster = await QuorumCluster.of(4);
-    const { balancer, loadStats, sharding } = cluster.systemLeader.node;
-    await cluster.world.settle(sharding.change((plan) => ({ ...plan, copies: 1 })));
-    await cluster.killNodes(2);
-    loadStats.busyPermille = 900;
-    expect(balancer.recommendation()).toMatch(/^a new shard would have no quorum while node 2/);
-  });
 });

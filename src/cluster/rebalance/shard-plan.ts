@@ -29,6 +29,11 @@ export interface PlannedShard {
   readonly splitFrom?: number;
   /** True until the shard that is split off is known to have had a leader. */
   readonly isPending?: boolean;
+  /**
+   * The data per slot as a percentage of the cluster's mean, when the balancer last measured it.
+   * Absent means 100. It requires feature level 12.
+   */
+  readonly density?: number | undefined;
 }
 
 /** A range of consecutive hash slots, including both ends. */
@@ -121,7 +126,7 @@ export function encodePlan(plan: ShardPlan): string {
     drained: drained.length === 0 ? undefined : drained,
     lost: lost.length === 0 ? undefined : lost,
     recovery: recovery.length === 0 ? undefined : recovery,
-    shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending }) => {
+    shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending, density }) => {
       return {
         id,
         voters,
@@ -130,6 +135,7 @@ export function encodePlan(plan: ShardPlan): string {
         nodes,
         splitFrom,
         isPending: isPending || undefined,
+        density,
       };
     }),
   });
@@ -212,6 +218,14 @@ export function plannedSlotCount({ slots }: PlannedShard): number {
   return slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 }
 
+/** The `density` of a shard that has none in the plan. */
+export const DEFAULT_DENSITY = 100;
+
+/** Returns the size of a shard's data according to the plan, in slots of average size. */
+export function plannedSize(shard: PlannedShard): number {
+  return (plannedSlotCount(shard) * (shard.density ?? DEFAULT_DENSITY)) / DEFAULT_DENSITY;
+}
+
 /** Returns the plan with `count` more shards, which have no slots. */
 export function withNewShards(
   plan: ShardPlan,
@@ -238,24 +252,27 @@ export function withSplit(
   parts: readonly (readonly SlotRange[])[],
 ): ShardPlan {
   const { lastId, shards } = plan;
+  const whole = shards.find(({ id }) => id === source);
   invariant(
-    shards.some(({ id, leaves }) => id === source && leaves !== true),
+    whole !== undefined && whole.leaves !== true,
     "a shard that is marked for removal is not split",
   );
   const owners = plannedOwners(plan);
-  const added = parts.map((ranges, at): PlannedShard => {
-    const id = lastId + 1 + at;
+  for (const [at, ranges] of parts.entries()) {
     for (const [first, last] of ranges) {
       const isOwned = owners.subarray(first, last + 1).every((owner) => owner === source);
       invariant(isOwned, "a split takes only slots of its source, and each of them once");
-      owners.fill(id, first, last + 1);
+      owners.fill(lastId + 1 + at, first, last + 1);
     }
-    return { id, voters: [], slots: [], splitFrom: source, isPending: true };
+  }
+  const inherited = whole.density === undefined ? {} : { density: whole.density };
+  const added = parts.map((_, at): PlannedShard => {
+    const id = lastId + 1 + at;
+    const slots = rangesOf(owners, id);
+    return { id, voters: [], slots, splitFrom: source, isPending: true, ...inherited };
   });
-  return withOwners(
-    { ...plan, lastId: lastId + parts.length, shards: [...shards, ...added] },
-    owners,
-  );
+  const rest = shards.with(shards.indexOf(whole), { ...whole, slots: rangesOf(owners, source) });
+  return { ...plan, lastId: lastId + parts.length, shards: [...rest, ...added] };
 }
 
 /** Returns the shards that a split may have yet to create. */

@@ -309,14 +309,14 @@ export interface PlannedShardReport {
 
 /**
  * The balancer's current recommendation. `change` is one of:
- * - "workers": add shards so that each worker process leads one.
- * - "divide": add shards because a node is overloaded.
+ * - "workers": split shards so that each worker process leads one.
+ * - "divide": split shards because a node is overloaded.
  * - "even": migrate slots to balance the load.
  * - "join": merge all shards because the load is low.
  * - "grow": distribute the data over more hosts.
  * - "fit": adjust the weights of nodes to their capacities.
- * - "relieve": migrate slots because a node is near capacity.
- * - "split": split a shard that is running out of addressable memory.
+ * - "relieve": migrate slots because a node is near capacity. Only earlier releases do this.
+ * - "split": split a shard that is too large.
  * - "none": change nothing.
  */
 export interface BalanceReport {

@@ -48,11 +48,13 @@ interface PlacementInputs {
   readonly plan: ShardPlan;
   readonly failureDomainOf: FailureDomainOf;
   readonly replicationFactor: number | null;
+  readonly defersMoves: boolean;
 }
 
 /** What the execution of the placement plan needs from the node. */
 export interface ShardingOwner
   extends ShardRecoveriesOwner, Omit<SplitProposalsOwner, "environment"> {
+  readonly balancer: { readonly joining: { readonly defersMoves: boolean } };
   readonly level: FeatureSupport<"leaderCoordination" | "replicaPlacement" | "replicationFactor">;
   readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly heartbeats: { silentMs(id: number): number };
@@ -303,10 +305,11 @@ export class Sharding {
   }
 
   #place(plan: ShardPlan, { lastId }: ShardPlan): ShardPlan {
-    const { conf } = this.#node.system.replica.raft;
-    return this.#node.level.supports("replicaPlacement")
-      ? placeReplicas(plan, [...membersOf(conf)], lastId, this.#node.failureDomainOf)
-      : plan;
+    const { system, level, balancer, failureDomainOf } = this.#node;
+    if (!level.supports("replicaPlacement")) return plan;
+    const members = [...membersOf(system.replica.raft.conf)];
+    const evensOut = plan.lastId > lastId || !balancer.joining.defersMoves;
+    return placeReplicas(plan, members, lastId, failureDomainOf, evensOut);
   }
 
   /** Updates the plan's list of lost nodes. Changing the plan also places the replicas again. */
@@ -347,11 +350,15 @@ export class Sharding {
       this.#placed,
       this.#node.level.supports("replicationFactor") ? this.replicationFactor : null,
     ];
+    const { defersMoves } = this.#node.balancer.joining;
     const isSame =
-      placed?.conf === conf && placed.plan === plan && placed.failureDomainOf === failureDomainOf;
+      placed?.defersMoves === defersMoves &&
+      placed.conf === conf &&
+      placed.plan === plan &&
+      placed.failureDomainOf === failureDomainOf;
     if (isSame && placed.replicationFactor === replicationFactor) return;
     if (encodePlan(this.#place(this.withReplicationFactor(plan), plan)) === encodePlan(plan)) {
-      this.#placed = { conf, plan, failureDomainOf, replicationFactor };
+      this.#placed = { conf, plan, failureDomainOf, replicationFactor, defersMoves };
     } else this.#change((present) => present);
   }
 

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { encodePlan, PLAN_NAME, SINGLE_SHARD_PLAN, withNewShards } from "../shard-plan.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
-import { chooseLeaderTransfer } from "./leader-balancer.ts";
+import { chooseIndirectTransfer, chooseLeaderTransfer } from "./leader-balancer.ts";
 import { overrideFeatures } from "../../testing/features.ts";
 
 const MACHINES = [1, 2, 3];
@@ -128,4 +128,22 @@ test("a drained node leads nothing and keeps only the system shard", async () =>
     60_000,
   );
   expect(await cluster.run(leader, "mset", "a", "1", "b", "2", "c", "3")).toBe("+OK\r\n");
+});
+
+test("leadership is passed along toward a node that shares no shard with the busiest one", () => {
+  const groups = [
+    { leader: 1, voters: [1, 2] },
+    { leader: 1, voters: [1, 3] },
+    { leader: 2, voters: [1, 2] },
+    { leader: 3, voters: [3, 4] },
+    { leader: 4, voters: [4, 5] },
+  ];
+  const candidates = [2, 3].map((id) => ({ shard: `with ${id}`, transferTargets: [id] }));
+  const counts = new Map([2, 1, 1, 1, 0].map((count, at) => [at + 1, count]));
+  expect(chooseLeaderTransfer(1, counts, candidates)).toBeNull();
+  expect(chooseIndirectTransfer(1, counts, candidates, groups)).toEqual({
+    shard: "with 3",
+    transferTarget: 3,
+  });
+  expect(chooseIndirectTransfer(1, counts, candidates, groups.slice(0, -1))).toBeNull();
 });

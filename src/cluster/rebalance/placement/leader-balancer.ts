@@ -1,6 +1,6 @@
 // Balances shard leaders across nodes. A node that leads at least two more shards than another
-// transfers one, and a node that an operator has drained transfers all. Every node sees all
-// leaders, so the nodes need no coordination.
+// transfers one, through other nodes if necessary, and a drained node transfers all. Every node sees
+// all leaders, so the nodes need no coordination.
 import { invariant } from "../../../base/invariant.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
@@ -90,6 +90,39 @@ export function chooseLeaderTransfer<S>(
 }
 
 /**
+ * Returns a transfer to a node that leads one shard less than this one, and is nearer to a node that
+ * leads at least two less. Repeating this evens out nodes that share no shard. Returns null if there
+ * is no such transfer.
+ *
+ * @param groups The leader and the voters of each shard whose leadership can be transferred.
+ */
+export function chooseIndirectTransfer<S>(
+  self: number,
+  counts: ReadonlyMap<number, number>,
+  candidates: Iterable<TransferCandidate<S>>,
+  groups: readonly { readonly leader: number; readonly voters: readonly number[] }[],
+): { readonly shard: S; readonly transferTarget: number } | null {
+  const own = counts.get(self) ?? 0;
+  const reached = new Set([...counts].filter(([, count]) => count <= own - 2).map(([id]) => id));
+  // Search backward from the nodes that lead too few, until one of this node's shards is reached.
+  for (let nearest = new Set(reached); nearest.size > 0;) {
+    const leaders = groups
+      .filter(({ voters }) => voters.some((id) => nearest.has(id)))
+      .map(({ leader }) => leader);
+    if (leaders.includes(self)) {
+      for (const { shard, transferTargets } of candidates) {
+        const transferTarget = transferTargets.find((id) => nearest.has(id));
+        if (transferTarget !== undefined) return { shard, transferTarget };
+      }
+      return null;
+    }
+    nearest = new Set(leaders.filter((id) => !reached.has(id) && counts.get(id) === own - 1));
+    for (const id of nearest) reached.add(id);
+  }
+  return null;
+}
+
+/**
  * Returns whether a shard counts toward its leader's load. A system shard without slots does not,
  * or its leader would be the only node that serves no keys.
  */
@@ -131,7 +164,8 @@ export class LeaderBalancer {
       nowMs - (this.#steadySinceMs.get(id) ?? -Infinity) >= waitMs;
     if (!isSteady(nodeId)) return;
     for (let done = 0; done < BULK_TRANSFER_GAP; done++) {
-      const next = chooseLeaderTransfer(nodeId, counts, this.#candidates());
+      const next =
+        chooseLeaderTransfer(nodeId, counts, this.#candidates()) ?? this.#indirectTransfer(counts);
       if (next === null || !isSteady(next.transferTarget)) return;
       const [own, targetCount] = [counts.get(nodeId) ?? 0, counts.get(next.transferTarget) ?? 0];
       if (done > 0 && own - targetCount < BULK_TRANSFER_GAP) return;
@@ -139,6 +173,20 @@ export class LeaderBalancer {
       this.#transfer(next.shard, next.transferTarget);
       counts.set(nodeId, own - 1).set(next.transferTarget, targetCount + 1);
     }
+  }
+
+  #indirectTransfer(
+    counts: ReadonlyMap<number, number>,
+  ): { readonly shard: LeaderBalancerShard; readonly transferTarget: number } | null {
+    const { shards, remoteShards, heartbeats, identity } = this.#node;
+    const { nodeId } = identity;
+    if ((counts.get(nodeId) ?? 0) - Math.min(...counts.values()) < 2) return null;
+    const local = [...shards.values()]
+      .filter(({ id }) => id !== SYSTEM_SHARD && !remoteShards.byId.has(id))
+      .map(({ replica: { raft } }) => ({ leader: raft.leader, voters: raft.conf.voters }));
+    const remote = [...remoteShards.byId.values()].flatMap(({ status }) => status ?? []);
+    const able = new Map([...counts].filter(([id]) => id === nodeId || heartbeats.canLead(id)));
+    return chooseIndirectTransfer(nodeId, able, this.#candidates(), [...local, ...remote]);
   }
 
   #transfer({ replica, id }: LeaderBalancerShard, transferTarget: number): void {
@@ -212,8 +260,10 @@ export class LeaderBalancer {
       if ((id === SYSTEM_SHARD && !this.#isDrained) || !replica.serving || raft.transferee !== 0)
         continue;
       if (raft.conf.votersOutgoing.length > 0 || !sharding.isIdle(shard)) continue;
-      // A follower that is receiving a snapshot catches up soonest from this leader's log.
-      if (shard.transfers.isSending && !this.#isDrained) continue;
+      // A follower that is receiving a snapshot catches up soonest from this leader's log. A
+      // transfer that is only queued here starts sooner on another leader.
+      const isSending = shard.transfers.sender.list().some(({ phase }) => phase !== "waits");
+      if (isSending && !this.#isDrained) continue;
       const late = new Set(
         lags
           .list()

@@ -1,9 +1,10 @@
 // Chooses the nodes for the replicas of each shard. Replicas are spread over hosts and zones, in
-// proportion to each node's capacity, and as few as possible move. This is a pure function of the
-// plan and the members.
+// proportion to each node's capacity, and as little data as possible moves. This is a pure function
+// of the plan and the members.
 import { invariant } from "../../../base/invariant.ts";
+import { SLOT_COUNT } from "../../../base/slot.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
-import { isSuccessor, type PlannedShard, type ShardPlan } from "../shard-plan.ts";
+import { isSuccessor, type PlannedShard, plannedSize, type ShardPlan } from "../shard-plan.ts";
 import {
   defaultFailureDomain,
   chooseAcrossDomains,
@@ -16,55 +17,91 @@ import {
 export const DEFAULT_WEIGHT = 100;
 
 /**
- * The nodes of one shard. The array is modified during placement, and its identity stands for the
- * shard.
+ * A replica moves only if its new node ends up with less data than its old node had, by at least
+ * this fraction of the replica's size.
  */
-type ReplicaNodes = number[];
+const MOVE_GAIN_MIN = 0.2;
+/** Moves whose gains differ by less than this factor count as equally good. */
+const EQUAL_GAIN_RATIO = 1.05;
+
+/** The replicas of one shard during placement. */
+interface ShardReplicas {
+  readonly id: number;
+  readonly size: number;
+  readonly nodes: number[];
+  /** How many of the replicas this placement has assigned to other nodes. */
+  moves: number;
+}
 
 /** The replicas of each node during placement. */
 class ReplicaAssignment {
   readonly nodes: readonly number[];
   readonly failureDomainOf: FailureDomainOf;
-  readonly #shardsByNode: ReadonlyMap<number, Set<ReplicaNodes>>;
+  readonly #held: ReadonlyMap<number, { size: number; readonly shards: Set<ShardReplicas> }>;
   readonly #weights: ReadonlyMap<number, number>;
-  /** The position of each shard in the plan, which breaks ties between equally good moves. */
-  readonly #order: ReadonlyMap<ReplicaNodes, number>;
 
   constructor(
     plan: ShardPlan,
-    all: readonly ReplicaNodes[],
+    all: Iterable<ShardReplicas>,
     nodes: readonly number[],
     failureDomainOf: FailureDomainOf,
   ) {
     this.nodes = nodes;
     this.failureDomainOf = failureDomainOf;
-    this.#shardsByNode = new Map(nodes.map((id) => [id, new Set()]));
+    this.#held = new Map(nodes.map((id) => [id, { size: 0, shards: new Set() }]));
     this.#weights = new Map(plan.weights);
-    this.#order = new Map(all.map((chosen, place) => [chosen, place]));
-    for (const chosen of all) for (const id of chosen) this.#shardsByNode.get(id)!.add(chosen);
+    for (const shard of all) for (const id of shard.nodes) this.#add(shard, id);
   }
 
-  /**
-   * Returns a node's replica count relative to its weight, if it had `more` additional replicas.
-   */
-  loadOf(id: number, more: number): number {
-    return (this.#shardsByNode.get(id)!.size + more) / (this.#weights.get(id) ?? DEFAULT_WEIGHT);
+  /** Returns the size of a node's data relative to its weight, if it had `more` in addition. */
+  loadOf(id: number, more = 0): number {
+    return (this.#held.get(id)!.size + more) / (this.#weights.get(id) ?? DEFAULT_WEIGHT);
   }
 
-  shardsOn(id: number): ReplicaNodes[] {
-    const order = this.#order;
-    return [...this.#shardsByNode.get(id)!].toSorted(
-      (left, right) => order.get(left)! - order.get(right)!,
-    );
+  shardsOn(id: number): ShardReplicas[] {
+    return [...this.#held.get(id)!.shards].toSorted((left, right) => left.id - right.id);
   }
 
   /** Gives node `id` a replica of a shard, replacing the node at index `place` if there is one. */
-  put(chosen: ReplicaNodes, place: number, id: number): void {
-    invariant(!chosen.includes(id), "a node has at most one replica of a shard");
-    if (place < chosen.length) this.#shardsByNode.get(chosen[place]!)!.delete(chosen);
-    chosen[place] = id;
-    this.#shardsByNode.get(id)!.add(chosen);
+  put(shard: ShardReplicas, place: number, id: number): void {
+    invariant(!shard.nodes.includes(id), "a node has at most one replica of a shard");
+    if (place < shard.nodes.length) {
+      const held = this.#held.get(shard.nodes[place]!)!;
+      held.shards.delete(shard);
+      held.size -= shard.size;
+    }
+    shard.nodes[place] = id;
+    shard.moves++;
+    this.#add(shard, id);
   }
+
+  #add(shard: ShardReplicas, id: number): void {
+    const held = this.#held.get(id)!;
+    held.shards.add(shard);
+    held.size += shard.size;
+  }
+}
+
+/**
+ * Returns the size by which a shard is placed, as an integer, so that sums are exact. A shard
+ * without slots is about to be filled or is still being emptied, so it counts as an average one.
+ */
+export function placedSize({ shards }: Pick<ShardPlan, "shards">, shard: PlannedShard): number {
+  return Math.ceil(plannedSize(shard) || SLOT_COUNT / shards.length);
+}
+
+/**
+ * Returns whether it is worth moving a replica of this size between two nodes.
+ *
+ * @param loadOf Returns a node's data relative to its weight, if it had `more` in addition.
+ */
+export function isWorthMoving(
+  size: number,
+  from: number,
+  to: number,
+  loadOf: (id: number, more: number) => number,
+): boolean {
+  return loadOf(to, size * (1 + MOVE_GAIN_MIN)) <= loadOf(from, 0);
 }
 
 /**
@@ -91,14 +128,19 @@ export function eligibleNodesOf(
  * host gets one. If every member gets a replica, the plan lists no nodes. The system shard is on
  * all nodes, and read replicas have all shards.
  *
+ * @param members The voters of the system shard come first. They are assumed to have the replicas
+ *   of a shard for which the plan lists no nodes yet, because they have been members the longest.
  * @param lastCreatedId Shards with higher numbers do not exist yet, so their initial voters are set
  *   to the chosen nodes.
+ * @param evensOut If false, replicas move only as far as the replication factor and the failure
+ *   domains require.
  */
 export function placeReplicas(
   plan: ShardPlan,
   members: readonly number[],
   lastCreatedId: number = plan.lastId,
   failureDomainOf: FailureDomainOf = defaultFailureDomain,
+  evensOut = true,
 ): ShardPlan {
   const nodes = eligibleNodesOf(plan, members, failureDomainOf);
   const readReplicas = members.filter((id) => failureDomainOf(id).isReplica === true);
@@ -106,24 +148,31 @@ export function placeReplicas(
   if (replicationFactor + readReplicas.length === members.length)
     return { ...plan, shards: plan.shards.map(withoutNodes) };
   const others = plan.shards.filter(({ id }) => id !== SYSTEM_SHARD);
-  const places = new Map<number, ReplicaNodes>(
+  const planned = new Map(others.map((shard) => [shard.id, shard.nodes]));
+  const eligible = new Set(nodes);
+  const presentNodesOf = ({ id, nodes: listed, splitFrom }: PlannedShard): readonly number[] => {
+    if (listed !== undefined || id <= lastCreatedId) return listed ?? members;
+    return splitFrom === undefined ? [] : (planned.get(splitFrom) ?? members);
+  };
+  const places = new Map<number, ShardReplicas>(
     others.map((shard) => {
-      const kept = (shard.nodes ?? []).filter((id) => nodes.includes(id));
+      const kept = presentNodesOf(shard).filter((id) => eligible.has(id));
       const staying = chooseAcrossDomains(kept, [], replicationFactor, failureDomainOf);
       // Keep the plan's order, so that a plan that needs no change is returned unchanged.
-      return [shard.id, kept.filter((id) => staying.includes(id))];
+      const chosen = kept.filter((id) => staying.includes(id));
+      return [shard.id, { id: shard.id, size: placedSize(plan, shard), nodes: chosen, moves: 0 }];
     }),
   );
-  const assignment = new ReplicaAssignment(plan, [...places.values()], nodes, failureDomainOf);
-  for (const chosen of places.values()) {
-    while (chosen.length < replicationFactor) {
-      assignment.put(chosen, chosen.length, bestNode(chosen, chosen, assignment));
+  const assignment = new ReplicaAssignment(plan, places.values(), nodes, failureDomainOf);
+  for (const shard of [...places.values()].toSorted((left, right) => right.size - left.size)) {
+    while (shard.nodes.length < replicationFactor) {
+      assignment.put(shard, shard.nodes.length, bestNode(shard, shard.nodes, assignment));
     }
-    separateReplicas(chosen, assignment);
+    separateReplicas(shard, assignment);
   }
-  while (rebalanceOne(assignment));
+  if (evensOut) while (rebalanceOne(assignment));
   const shards = plan.shards.map((shard): PlannedShard => {
-    const chosen = places.get(shard.id);
+    const chosen = places.get(shard.id)?.nodes;
     if (chosen === undefined) return withoutNodes(shard);
     invariant(
       chosen.length === replicationFactor,
@@ -144,7 +193,7 @@ export function placeReplicas(
  * Returns a shard's initial voters. The successor of an abandoned shard omits lost nodes, because
  * it must elect a leader even if too few nodes are left.
  */
-function initialVotersOf(plan: ShardPlan, id: number, chosen: ReplicaNodes): number[] {
+function initialVotersOf(plan: ShardPlan, id: number, chosen: readonly number[]): number[] {
   const up = chosen.filter((node) => plan.lost?.includes(node) !== true);
   return (isSuccessor(plan, id) && up.length > 0 ? up : chosen).toSorted((a, b) => a - b);
 }
@@ -154,7 +203,7 @@ function initialVotersOf(plan: ShardPlan, id: number, chosen: ReplicaNodes): num
  * to the node that would have the lowest load.
  */
 function bestNode(
-  chosen: ReplicaNodes,
+  { nodes: chosen, size }: ShardReplicas,
   others: readonly number[],
   assignment: ReplicaAssignment,
 ): number {
@@ -163,7 +212,7 @@ function bestNode(
     if (chosen.includes(id)) continue;
     const [cost, load] = [
       domainOverlap(id, others, assignment.failureDomainOf),
-      assignment.loadOf(id, 1),
+      assignment.loadOf(id, size),
     ];
     if (cost > leastCost || (cost === leastCost && load >= leastLoad)) continue;
     [best, leastCost, leastLoad] = [id, cost, load];
@@ -173,16 +222,17 @@ function bestNode(
 }
 
 /** Moves replicas that share a failure domain, as long as a better node exists. */
-function separateReplicas(chosen: ReplicaNodes, assignment: ReplicaAssignment): void {
+function separateReplicas(shard: ShardReplicas, assignment: ReplicaAssignment): void {
+  const chosen = shard.nodes;
   const { nodes, failureDomainOf } = assignment;
   if (chosen.length === nodes.length) return;
   for (let at = 0; at < chosen.length; at++) {
     const others = chosen.filter((_, place) => place !== at);
     const cost = domainOverlap(chosen[at]!, others, failureDomainOf);
     if (cost === 0) continue;
-    const target = bestNode(chosen, others, assignment);
+    const target = bestNode(shard, others, assignment);
     if (domainOverlap(target, others, failureDomainOf) >= cost) continue;
-    assignment.put(chosen, at, target);
+    assignment.put(shard, at, target);
     at = -1;
   }
 }
@@ -198,25 +248,44 @@ function withoutNodes({ nodes: _nodes, ...shard }: PlannedShard): PlannedShard {
  * @returns False if there is no such move.
  */
 function rebalanceOne(assignment: ReplicaAssignment): boolean {
-  const { nodes, failureDomainOf } = assignment;
-  const rising = nodes.toSorted((a, b) => assignment.loadOf(a, 1) - assignment.loadOf(b, 1));
-  const falling = nodes.toSorted((a, b) => assignment.loadOf(b, 0) - assignment.loadOf(a, 0));
-  for (const from of falling) {
-    const targets = rising.filter((to) => assignment.loadOf(to, 1) < assignment.loadOf(from, 0));
-    if (targets.length === 0) return false;
+  const rising = assignment.nodes.toSorted((a, b) => assignment.loadOf(a) - assignment.loadOf(b));
+  for (const from of rising.toReversed()) {
     const held = assignment.shardsOn(from);
-    for (const to of targets) {
-      const moving = held.find((chosen) => {
-        if (chosen.includes(to)) return false;
-        const others = chosen.filter((id) => id !== from);
-        return (
-          domainOverlap(to, others, failureDomainOf) <= domainOverlap(from, others, failureDomainOf)
-        );
-      });
-      if (moving === undefined) continue;
-      assignment.put(moving, moving.indexOf(from), to);
+    for (const to of rising) {
+      if (to === from) break;
+      const moving = bestMove(held, from, to, assignment);
+      if (moving === null) continue;
+      assignment.put(moving, moving.nodes.indexOf(from), to);
       return true;
     }
   }
   return false;
+}
+
+/**
+ * Returns the shard whose move evens out two nodes best, or null if none is worth moving. Ties go
+ * to the shard with the fewest moves, so that the leaders of many shards share the sending.
+ */
+function bestMove(
+  held: readonly ShardReplicas[],
+  from: number,
+  to: number,
+  assignment: ReplicaAssignment,
+): ShardReplicas | null {
+  const { failureDomainOf } = assignment;
+  const loadOf = (id: number, more: number): number => assignment.loadOf(id, more);
+  let best: ShardReplicas | null = null;
+  let bestGain = 0;
+  for (const shard of held) {
+    const { nodes, size, moves } = shard;
+    if (!isWorthMoving(size, from, to, loadOf) || nodes.includes(to)) continue;
+    const gain = loadOf(from, 0) - Math.max(loadOf(to, size), loadOf(from, -size));
+    const ratio = best !== null && moves < best.moves ? 1 / EQUAL_GAIN_RATIO : EQUAL_GAIN_RATIO;
+    if (gain <= bestGain * ratio) continue;
+    const others = nodes.filter((id) => id !== from);
+    if (domainOverlap(to, others, failureDomainOf) > domainOverlap(from, others, failureDomainOf))
+      continue;
+    [best, bestGain] = [shard, gain];
+  }
+  return best;
 }

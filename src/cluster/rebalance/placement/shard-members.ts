@@ -1,6 +1,7 @@
 // Keeps the Raft membership of each shard in line with the placement plan, or with the members of
 // the system shard if the plan lists no nodes. Each shard's leader proposes one change at a time.
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
+import { maySplitOff } from "../../../commands/internal/split-shard.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
 import type { ConfState, ConfStep } from "../../../raft/types.ts";
 import { keepsLiveQuorum } from "../../membership/live-quorum.ts";
@@ -20,7 +21,10 @@ import type { FailureDomainOf } from "./failure-domains.ts";
 export interface ShardMembersOwner {
   readonly environment: NodeEnvironment;
   readonly shards: ReadonlyMap<number, ShardMembersShard>;
-  readonly shardSet: { readonly planned: ReadonlyMap<number, PlannedShard> };
+  readonly shardSet: {
+    readonly plan: ShardPlan;
+    readonly planned: ReadonlyMap<number, PlannedShard>;
+  };
   readonly failureDomainOf: FailureDomainOf;
   readonly system: { readonly replica: Replica };
   downtimeMs(id: number): number;
@@ -36,7 +40,7 @@ export interface ShardMembersShard {
 
 import type { Replica } from "../../../replica/replica.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
-import type { PlannedShard } from "../shard-plan.ts";
+import { pendingSplitsOf, type PlannedShard, type ShardPlan } from "../shard-plan.ts";
 
 export class ShardMembers {
   readonly #node: ShardMembersOwner;
@@ -88,8 +92,18 @@ export class ShardMembers {
         ? this.#stepsToPlannedNodes(shard, wanted, view)
         : this.#stepsToAllMembers(members, view);
     if (steps.length === 0 || !keepsLiveQuorum(view, steps, (id) => members.has(id))) return;
+    // A replica that is added before a split would receive the slots that are about to leave.
+    const present = membersOf(raft.conf);
+    if (steps.some(({ id }) => !present.has(id)) && this.#isAboutToSplit(shard)) return;
     raft.proposeConf({ steps, context: new Uint8Array(0) });
     this.#node.scheduleIteration(shard.replica);
+  }
+
+  #isAboutToSplit(shard: ShardMembersShard): boolean {
+    const { keyspace } = shard.replica.applier;
+    return pendingSplitsOf(this.#node.shardSet.plan).some(
+      ({ id, splitFrom }) => splitFrom === shard.id && maySplitOff(keyspace, id),
+    );
   }
 
   /**

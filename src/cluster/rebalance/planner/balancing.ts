@@ -2,26 +2,28 @@
 // recommendation from `load-recommendations.ts` or `size-recommendations.ts` once it has been
 // stable for a while and the previous change is complete.
 import { invariant } from "../../../base/invariant.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { readSystemValue, systemSetCommand } from "../../../commands/internal/system.ts";
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
-import { newShardRejection, type LivenessOwner } from "../../membership/quorum-checks.ts";
 import { countHosts } from "../placement/failure-domains.ts";
-import { encodePlan, plannedOwners, type ShardPlan } from "../shard-plan.ts";
+import { encodePlan, pendingSplitsOf, plannedOwners, type ShardPlan } from "../shard-plan.ts";
 import {
   type PlanRecommendation,
   recommendByLoad,
   type SlotDemand,
   type NodeLoadStats,
 } from "./load-recommendations.ts";
+import { JOIN_SETTLE_MS, JoiningNodes, type JoiningNodesOwner } from "./joining-nodes.ts";
 import { MigrationProgress } from "./migration-progress.ts";
 import { CapacityThrottle, type CapacityThrottleOwner } from "./capacity-throttle.ts";
 import {
   recommendBySize,
   NEAR_CAPACITY_FRACTION,
   highestUsage,
+  isAutomatic,
   recommendWeights,
   type SizeView,
   SPLIT_PERMILLE,
@@ -34,8 +36,8 @@ import type { FeatureSupport } from "../../feature-level.ts";
 
 const CHECK_MS = 1_000;
 /**
- * How long each kind of recommendation must be stable, because a change that has to be undone costs
- * two migrations. `PlanRecommendation` explains the kinds.
+ * How long each kind of recommendation must be stable, because a change is expensive to
+ * undo. `PlanRecommendation` explains the kinds.
  */
 const STABLE_MS: Readonly<Record<PlanRecommendation["kind"], number>> = {
   workers: 2_000,
@@ -47,14 +49,11 @@ const STABLE_MS: Readonly<Record<PlanRecommendation["kind"], number>> = {
   // This wait is short, so that the weights change before a small node receives as much data as a
   // large one.
   fit: 1_000,
-  relieve: 5_000,
   split: 10_000,
 };
 const URGENT_MS = 2_000;
-/**
- * Each migration for capacity within this period doubles the wait for the next. See `#stableMsFor`.
- */
-const RELIEF_WINDOW_MS = 24 * 3_600_000;
+/** Each migration for load within this period doubles the wait for the next. */
+const EVEN_WINDOW_MS = 3_600_000;
 /** Estimates of a node's usage vary by less than this factor even if nothing has changed. */
 const USAGE_TOLERANCE = 1.01;
 /** The pause after a change, until the statistics reflect its effect. */
@@ -65,6 +64,7 @@ const PAUSE_MS = 20_000;
  */
 const CHANGES_NAME = "balancer-changes";
 const CHANGES_KEPT = 50;
+const SPLIT_IN_PROGRESS = "a shard split is in progress";
 const CONCURRENT_CHANGE = "the placement plan was changed concurrently";
 
 /** A change that the balancer has made, as stored in its history. */
@@ -79,11 +79,12 @@ export interface BalanceChange {
 export type BalanceMode = "on" | "advise" | "off";
 
 /** What the balancer needs from the node. */
-export interface BalancerOwner extends CapacityThrottleOwner, LivenessOwner {
-  readonly level: FeatureSupport<"replicaPlacement" | "replicationFactor">;
+export interface BalancerOwner extends CapacityThrottleOwner, JoiningNodesOwner {
+  readonly level: FeatureSupport<"replicaPlacement" | "replicationFactor" | "shardSplits">;
   readonly loadStats: {
     capacityOf(id: number): NodeCapacity | undefined;
     demand(): SlotDemand;
+    groupOf(id: number): { readonly leader: number; readonly members: readonly number[] };
     nodes(): readonly NodeLoadStats[];
     sizeOf(id: number): ShardSize & { readonly largeSlots: readonly number[] };
   };
@@ -103,6 +104,7 @@ export class Balancer {
   /** A factor for all waiting times. The simulator changes it. */
   waitFactor = 1;
   readonly progress: MigrationProgress = new MigrationProgress();
+  readonly joining: JoiningNodes;
   readonly #node: BalancerOwner;
   readonly #throttle: CapacityThrottle;
   #checkedMs = 0;
@@ -122,12 +124,38 @@ export class Balancer {
   constructor(node: BalancerOwner) {
     this.#node = node;
     this.#throttle = new CapacityThrottle(node);
+    this.joining = new JoiningNodes(node, this);
+  }
+
+  /**
+   * Whether the balancer splits shards to distribute the data over the members. A member that has
+   * just joined counts before it is connected.
+   */
+  get distributesData(): boolean {
+    const { level, sharding, shardSet, environment, failureDomainOf } = this.#node;
+    const { replicationFactor, isMigrationEnabled } = sharding;
+    const { plan } = shardSet;
+    if (this.mode !== "on" || !level.supports("shardSplits") || !isMigrationEnabled) return false;
+    if (replicationFactor === null || !isAutomatic(plan)) return false;
+    const isRecent = environment.clock.monotonicMs() - this.joining.joinedMs < JOIN_SETTLE_MS;
+    const members = this.#node.members();
+    const newest = isRecent ? [Math.max(...members)] : [];
+    const nodes = [...this.#node.loadStats.nodes().map(({ id }) => id), ...newest].filter(
+      (id) => failureDomainOf(id).isReplica !== true && plan.drained?.includes(id) !== true,
+    );
+    return countHosts(nodes, failureDomainOf) > replicationFactor;
+  }
+
+  /** Whether the balancer was waiting to distribute the data when it last checked. */
+  get isAboutToGrow(): boolean {
+    return this.#kind === "grow";
   }
 
   /** Returns the current recommendation, or the reason why there is none. */
   recommendation(): PlanRecommendation | string {
     const { shardSet, sharding } = this.#node;
     if (!sharding.isMigrationEnabled) return "slot migration is not available yet";
+    if (pendingSplitsOf(shardSet.plan).length > 0) return SPLIT_IN_PROGRESS;
     const view = this.sizeView(sharding.withReplicationFactor(shardSet.plan));
     const bySize =
       this.#node.level.supports("replicationFactor") && sharding.replicationFactor !== null;
@@ -135,8 +163,11 @@ export class Balancer {
     if (fit !== null) return fit;
     if (this.#slotsLeft() > 0) return "a slot migration is in progress";
     const recommendation = (bySize ? recommendBySize(view) : null) ?? this.#recommendByLoad(view);
-    if (typeof recommendation === "string") return recommendation;
-    return newShardRejection(this.#node, view.plan, recommendation.plan) ?? recommendation;
+    if (typeof recommendation === "string" || this.#node.level.supports("shardSplits"))
+      return recommendation;
+    return recommendation.plan.lastId === view.plan.lastId && recommendation.kind !== "grow"
+      ? recommendation
+      : `${recommendation.reason}, but shards can be split only after all nodes are upgraded`;
   }
 
   /**
@@ -145,7 +176,7 @@ export class Balancer {
    * @param plan The current plan, with the configured replication factor.
    */
   sizeView(plan: ShardPlan): SizeView {
-    const { loadStats, system, failureDomainOf } = this.#node;
+    const { loadStats, failureDomainOf } = this.#node;
     const eligible = loadStats
       .nodes()
       .filter(
@@ -154,7 +185,6 @@ export class Balancer {
     return {
       plan,
       members: this.#node.members(),
-      voters: system.replica.raft.conf.voters,
       failureDomainOf,
       capacities: new Map(eligible.map(({ id }) => [id, loadStats.capacityOf(id)])),
       sizeOf: (id) => loadStats.sizeOf(id),
@@ -167,21 +197,33 @@ export class Balancer {
    */
   #recommendByLoad(view: SizeView): PlanRecommendation | string {
     const { loadStats } = this.#node;
-    const { plan, voters, failureDomainOf } = view;
+    const { plan, failureDomainOf } = view;
     const nodes = loadStats.nodes().filter(({ id }) => failureDomainOf(id).isReplica !== true);
     const ids = nodes.map(({ id }) => id);
     const hasWorkers = countHosts(ids, failureDomainOf) < ids.length;
     const recommendation = recommendByLoad({
       plan,
       nodes,
-      voters,
       hasWorkers,
+      leaderOf: (id) => loadStats.groupOf(id).leader,
       demand: () => loadStats.demand(),
     });
     if (typeof recommendation === "string") return recommendation;
+    // Transfers keep nodes busy for a while, and the leaders change when they are complete.
+    const isMoving = plan.shards.some(({ id, nodes: planned = [] }) => {
+      const { members } = loadStats.groupOf(id);
+      return (
+        planned.some((node) => ids.includes(node)) &&
+        members.some((node) => !planned.includes(node))
+      );
+    });
+    if (isMoving && recommendation.kind !== "workers") return "replicas are being moved";
     if (recommendation.kind === "join") {
-      const sum = plan.shards.reduce((all, { id }) => all + view.sizeOf(id).addressedPermille, 0);
-      return sum * 2 < SPLIT_PERMILLE ? recommendation : "the data is too large for one shard";
+      const sizes = plan.shards.map(({ id }) => view.sizeOf(id));
+      const permille = sizes.reduce((sum, size) => sum + size.addressedPermille, 0);
+      const bytes = sizes.reduce((sum, size) => sum + size.bytes, 0);
+      const fits = permille * 2 < SPLIT_PERMILLE && bytes * 2 < limits.shardBytesMax;
+      return fits ? recommendation : "the data is too large for one shard";
     }
     if (recommendation.kind !== "even") return recommendation;
     const after = highestUsage(view, recommendation.plan);
@@ -208,6 +250,8 @@ export class Balancer {
       this.progress.slotsLeft,
       this.mode === "on" && this.#node.level.supports("replicationFactor"),
     );
+    this.joining.tick();
+    const { joinedMs } = this.joining;
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#checkedMs < CHECK_MS) return;
     this.#checkedMs = nowMs;
@@ -219,10 +263,17 @@ export class Balancer {
       this.#sinceMs = nowMs;
     }
     if (typeof recommendation === "string") return;
+    // A split cannot be undone, so it waits until no more nodes join.
+    if (kind === "grow" || kind === "workers") this.#sinceMs = Math.max(this.#sinceMs, joinedMs);
+    const isAwaited = kind === "grow" && this.joining.areWaiting;
     const isPressing =
-      this.mode === "on" && (recommendation.isUrgent === true || recommendation.kind === "fit");
+      this.mode === "on" && (recommendation.isUrgent === true || kind === "fit" || isAwaited);
     if (nowMs - this.#changedMs < (isPressing ? URGENT_MS : PAUSE_MS) * this.waitFactor) return;
-    if (nowMs - this.#sinceMs < this.#stableMsFor(recommendation) * this.waitFactor) return;
+    const stableMs = Math.min(
+      this.#stableMsFor(recommendation),
+      isAwaited ? JOIN_SETTLE_MS : Infinity,
+    );
+    if (nowMs - this.#sinceMs < stableMs * this.waitFactor) return;
     this.#changedMs = nowMs;
     const isActing = this.mode === "on";
     const message = isActing ? "balancer: rebalancing" : "balancer: rebalancing recommended";
@@ -240,14 +291,13 @@ export class Balancer {
   }
 
   /**
-   * Returns how long a recommendation must be stable. Slot sizes are estimates, so a slot that is
-   * much larger than its neighbors could migrate back and forth forever. Each attempt to relieve a
-   * node therefore waits twice as long as the previous one.
+   * Returns how long a recommendation must be stable. A load that keeps shifting would make slots
+   * migrate back and forth, so each attempt to even it out waits twice as long as the previous one.
    */
   #stableMsFor({ kind, isUrgent }: PlanRecommendation): number {
     if (isUrgent === true) return URGENT_MS;
-    if (kind !== "relieve") return STABLE_MS[kind];
-    const fromMs = this.#node.environment.clock.wallMs() - RELIEF_WINDOW_MS;
+    if (kind !== "even") return STABLE_MS[kind];
+    const fromMs = this.#node.environment.clock.wallMs() - EVEN_WINDOW_MS;
     const tries = this.changes().filter(({ change, atMs }) => change === kind && atMs > fromMs);
     return STABLE_MS[kind] * 2 ** tries.length;
   }

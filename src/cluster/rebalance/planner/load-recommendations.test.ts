@@ -8,6 +8,7 @@ import {
   reshardedPlan,
   SINGLE_SHARD_PLAN,
   withNewShards,
+  withSplit,
 } from "../shard-plan.ts";
 import {
   type PlanRecommendation,
@@ -52,7 +53,8 @@ function recommend({
     commands: place === 0 ? 1000 : 0,
     isMapped,
   }));
-  return recommendByLoad({ plan, nodes, voters: VOTERS, hasWorkers, demand: () => demand });
+  const leaderOf = (shard: number): number => ((shard - 1) % nodes.length) + 1;
+  return recommendByLoad({ plan, nodes, leaderOf, hasWorkers, demand: () => demand });
 }
 
 /** Returns the load of each shard relative to the mean. */
@@ -104,15 +106,40 @@ test("splits a busy shard across the nodes that have spare CPU capacity", () => 
   expect(recommend({ plan: advice.plan, busy: [400, 400, 400] })).toBe("the load is balanced");
 });
 
-test("migrates only the share of an added node", () => {
+test("splits the busiest shard for an added node", () => {
   const plan = reshardedPlan(SINGLE_SHARD_PLAN, 3, VOTERS);
-  const advice = recommend({ plan, busy: [900, 900, 900, 10] }) as PlanRecommendation;
+  const loads = EVEN.loads.map((_, slot) => (slot > 11_000 ? 2 : 1));
+  const demand = { loads, crossSlotPermille: 0 };
+  const advice = recommend({ plan, busy: [900, 900, 900, 10], demand }) as PlanRecommendation;
   expect(advice.kind).toBe("divide");
-  const [before, after] = [plannedOwners(plan), plannedOwners(advice.plan)];
-  const moved = after.filter((owner, slot) => owner !== before[slot]);
-  expect(new Set(moved)).toEqual(new Set([4]));
-  expect(moved.length / (SLOT_COUNT / 4)).toBeGreaterThan(0.9);
-  expect(moved.length / (SLOT_COUNT / 4)).toBeLessThan(1.05);
+  expect(advice.plan.shards.slice(0, 2)).toEqual(plan.shards.slice(0, 2));
+  expect(advice.plan.shards[3]).toMatchObject({ splitFrom: 3, isPending: true });
+  for (const share of shares(advice.plan, loads)) expect(share).toBeCloseTo(1, 1);
+});
+
+test("a few expensive commands neither migrate slots nor decide where a shard is split", () => {
+  const loads = new Float64Array(SLOT_COUNT).fill(1, 0, 50);
+  const demand = { loads, crossSlotPermille: 0 };
+  const { plan } = recommend({ demand }) as PlanRecommendation;
+  expect(plan.shards.map(plannedSlotCount)).toEqual([5461, 5462, 5461]);
+  expect(recommend({ plan, demand })).toMatch(/but the cluster serves few commands$/);
+});
+
+test("leaves an empty system shard empty, even if the plan names no nodes", () => {
+  const thirds = [[[0, 5460]], [[5461, 10_921]], [[10_922, 16_383]]] as const;
+  const plan = { ...withSplit(SINGLE_SHARD_PLAN, 1, thirds), isOwn: true };
+  for (const busy of [
+    [20, 10, 10],
+    [600, 600, 600],
+  ]) {
+    expect(recommend({ plan, busy })).toBe("the load is balanced");
+  }
+});
+
+test("leaves unequal shards alone if their leaders have equal loads", () => {
+  const parts = [[[0, 5460]], [[5461, 10_921]], [[10_922, 13_652]]] as const;
+  const plan = withSplit(SINGLE_SHARD_PLAN, 1, parts);
+  expect(recommend({ plan, busy: [600, 600, 600] })).toMatch(/but the nodes have similar loads$/);
 });
 
 test("spreads hot slots while migrating few of them", () => {
@@ -157,7 +184,7 @@ test("balances 1000 shards on 100 nodes with one change, and then stops", () => 
   expect(advice.kind).toBe("even");
   expect(Math.max(...shares(advice.plan, loads))).toBeLessThan(1.5);
   const next = recommend({ plan: advice.plan, busy: nodes, demand });
-  expect(next).toContain("migrating slots would not help");
+  expect(next).toContain("but the nodes have similar loads");
 });
 
 test("gives each worker a shard regardless of load, and empties the system shard", () => {
@@ -174,9 +201,9 @@ test("gives each worker a shard regardless of load, and empties the system shard
   const settled = { plan: advice.plan, busy: calm, machines, hasWorkers: true };
   expect(recommend(settled)).toBe("the load is balanced");
   const grown = recommend({ ...settled, busy: [...calm, 10, 10] }) as PlanRecommendation;
-  expect(grown.plan.shards.slice(1).map((shard) => plannedSlotCount(shard) > 2600)).toEqual(
-    Array.from({ length: 6 }, () => true),
-  );
+  expect(grown.plan.shards.slice(1).map(plannedSlotCount)).toEqual([
+    2048, 2048, 4096, 4096, 2048, 2048,
+  ]);
 });
 
 test("does not shard for workers if an operator has put all slots in one shard", () => {

@@ -4,14 +4,17 @@
 import { invariant } from "../../../base/invariant.ts";
 import {
   plannedOwners,
+  type PlannedShard,
+  plannedSize,
   type ShardPlan,
   plannedSlotCount,
   reshardedPlan,
-  withNewShards,
+  SHARDS_MAX,
   withOwners,
 } from "../shard-plan.ts";
 import { balanceSlots, weightsOf, shardLoadsOf } from "./balance-slots.ts";
-import { assignToShards, dataShardsOf } from "./size-recommendations.ts";
+import { partCountsFor, slotOwnersIn, withEqualSplits } from "./choose-splits.ts";
+import { isAutomatic } from "./size-recommendations.ts";
 
 /** A node is overloaded from this event loop utilization on, in thousandths. */
 const BUSY_PERMILLE = 750;
@@ -19,6 +22,11 @@ const BUSY_PERMILLE = 750;
 const UNDERLOADED_PERMILLE = 500;
 /** If the busiest node is below this utilization, migrating load gains nothing. */
 const REBALANCE_PERMILLE_MIN = 400;
+/**
+ * The commands per second below which the load per slot is ignored. A few expensive commands keep a
+ * node busy too, but say nothing about which slots will be busy next.
+ */
+const COMMANDS_MIN = 1_000;
 /** If the busiest node is below this utilization, the cluster does not need to be sharded. */
 const IDLE_PERMILLE = 100;
 /**
@@ -66,10 +74,10 @@ export interface BalanceView {
   readonly plan: ShardPlan;
   /** All members that are up. */
   readonly nodes: readonly NodeLoadStats[];
-  /** The initial voters of new shards. */
-  readonly voters: readonly number[];
   /** True if some hosts run several nodes, which they do in order to use all their cores. */
   readonly hasWorkers: boolean;
+  /** Returns the leader of a shard, or 0 if it is unknown. */
+  leaderOf(shard: number): number;
   /** Returns the load per slot. It is computed only when needed. */
   demand(): SlotDemand;
 }
@@ -85,17 +93,16 @@ export interface SlotDemand {
 /**
  * A recommended placement plan, with the reason. The values of `kind` are stored, so they are
  * fixed:
- * - `workers`: add shards so that each worker process leads one.
- * - `divide`: add shards because a node is overloaded.
+ * - `workers`: split shards so that each worker process leads one.
+ * - `divide`: split shards because a node is overloaded.
  * - `even`: migrate slots to balance the load.
  * - `join`: merge all shards because the load is low.
- * - `grow`: distribute the data over more hosts.
+ * - `grow`: split shards and move replicas to distribute the data over the hosts.
  * - `fit`: adjust the weights of nodes to their capacities.
- * - `relieve`: migrate slots because a node is near capacity.
- * - `split`: split a shard that is running out of addressable memory.
+ * - `split`: split a shard that is too large.
  */
 export interface PlanRecommendation {
-  readonly kind: "workers" | "divide" | "even" | "join" | "grow" | "fit" | "relieve" | "split";
+  readonly kind: "workers" | "divide" | "even" | "join" | "grow" | "fit" | "split";
   readonly reason: string;
   readonly plan: ShardPlan;
   /** True if writes may soon be rejected without this change. */
@@ -118,10 +125,11 @@ export function recommendByLoad(view: BalanceView): PlanRecommendation | string 
   }
   const busiest = busiestOf(nodes);
   const isSingleShard = present === 1;
-  const mayMerge = !isSingleShard && plan.isOwn === true && !hasPlacedReplicas(plan);
+  const mayMerge =
+    !isSingleShard && plan.isOwn === true && !isSystemShardEmpty(plan) && !hasPlacedReplicas(plan);
   if (busiest.busyPermille < IDLE_PERMILLE && mayMerge) {
     const reason = `no node has been more than ${percent(busiest.busyPermille)} busy`;
-    return { kind: "join", reason, plan: { ...reshardedPlan(plan, 1, view.voters), isOwn: true } };
+    return { kind: "join", reason, plan: { ...reshardedPlan(plan, 1, []), isOwn: true } };
   }
   const more = present < nodes.length ? shardForLoad(view, busiest, present) : null;
   if (more !== null && typeof more !== "string") return more;
@@ -131,18 +139,19 @@ export function recommendByLoad(view: BalanceView): PlanRecommendation | string 
 
 /** Gives each node a shard to lead, regardless of load, because that is the purpose of workers. */
 function shardForWorkers(view: BalanceView, present: number): PlanRecommendation | null {
-  const { plan, nodes, voters } = view;
-  const isFresh = plan.shards.length === 1 || plan.isOwn === true;
-  if (!isFresh || present >= nodes.length) return null;
-  const grown = withNewShards(plan, nodes.length - present, voters);
-  const owners = assignToShards(plannedOwners(grown), dataShardsOf(grown));
-  const next = { ...withOwners(grown, owners), isOwn: true };
+  const { plan, nodes } = view;
+  const count = Math.min(nodes.length, shardsPossible(plan) - 1);
+  if (!isAutomatic(plan) || present >= count) return null;
+  const partCounts = partCountsFor(plan, count, plannedSize);
+  const split = withEqualSplits(plan, partCounts, { emptiesSystemShard: true });
+  if (split === plan) return null;
   const reason = `${nodes.length} nodes share hosts, and sharding lets them use all CPU cores`;
-  return {
-    kind: "workers",
-    reason,
-    plan: balancedPlan({ plan: next, hasWorkers: true }, view.demand().loads),
-  };
+  return { kind: "workers", reason, plan: { ...split, isOwn: true } };
+}
+
+/** Returns the highest number of shards with slots that splits can reach. */
+function shardsPossible(plan: ShardPlan): number {
+  return SHARDS_MAX - plan.shards.length + slotOwnersIn(plan).length;
 }
 
 function shardForLoad(
@@ -150,7 +159,7 @@ function shardForLoad(
   busiest: NodeLoadStats,
   present: number,
 ): PlanRecommendation | string {
-  const { plan, nodes, voters } = view;
+  const { plan, nodes } = view;
   const busy = `node ${busiest.id} is ${percent(busiest.busyPermille)} busy`;
   if (busiest.busyPermille < BUSY_PERMILLE)
     return `${busy}, which is below the threshold for sharding`;
@@ -168,15 +177,22 @@ function shardForLoad(
     const share = percent(crossSlotPermille);
     return `${busy}, but ${share} of the commands use keys in multiple slots`;
   }
-  const count = Math.min(nodes.length, present + underloaded);
-  invariant(count > present, "sharding increases the number of shards");
-  const grown = withNewShards(plan, count - present, voters);
+  const added = Math.min(nodes.length - present, underloaded, SHARDS_MAX - plan.shards.length);
+  if (added === 0) return `${busy}, but the cluster has the maximum number of shards`;
+  const weights = weightsOf(sumOf(loads) < COMMANDS_MIN ? loads.map(() => 0) : loads);
+  const loadOf = ({ slots }: PlannedShard): number =>
+    slots.reduce((sum, [first, last]) => sum + sumOf(weights.subarray(first, last + 1)), 0);
+  const partCounts = partCountsFor(plan, slotOwnersIn(plan).length + added, loadOf);
   const reason = `${busy}, and ${underloaded} of ${nodes.length} nodes have spare CPU capacity`;
   return {
     kind: "divide",
     reason,
-    plan: { ...balancedPlan({ ...view, plan: grown }, loads), isOwn: true },
+    plan: { ...withEqualSplits(plan, partCounts, { weights }), isOwn: true },
   };
+}
+
+function sumOf(loads: Float64Array): number {
+  return loads.reduce((sum, load) => sum + load, 0);
 }
 
 /** Returns whether a node and its host have spare CPU capacity. */
@@ -199,12 +215,24 @@ function rebalanceLoad(view: BalanceView, busiest: NodeLoadStats): PlanRecommend
   const most = `shard ${shard} has ${share.toFixed(1)} times the average load`;
   if (share < IMBALANCE_MIN) return "the load is balanced";
   if (busiest.busyPermille < REBALANCE_PERMILLE_MIN) return `${most}, but no node is busy`;
+  if (sumOf(loads) < COMMANDS_MIN) return `${most}, but the cluster serves few commands`;
+  if (areLeadersBalanced(view, loads)) return `${most}, but the nodes have similar loads`;
   const next = balancedPlan(view, loads);
   if (share - imbalanceOf({ ...view, plan: next }, loads).share >= GAIN_MIN) {
     return { kind: "even", reason: most, plan: next };
   }
   const hottest = loads.indexOf(Math.max(...loads));
   return `${most}, but migrating slots would not help. The busiest slot is ${hottest}`;
+}
+
+/** Returns whether no node leads much more than the average load. Splits leave unequal shards. */
+function areLeadersBalanced(view: BalanceView, loads: Float64Array): boolean {
+  const byLeader = new Map<number, number>();
+  for (const { id, work } of shardLoadsOf(plannedOwners(view.plan), slotOwnersOf(view), loads)) {
+    const leader = view.leaderOf(id);
+    byLeader.set(leader, (byLeader.get(leader) ?? 0) + work);
+  }
+  return Math.max(...byLeader.values()) < (sumOf(loads) / view.nodes.length) * IMBALANCE_MIN;
 }
 
 function balancedPlan(view: ShardingInputs, loads: Float64Array): ShardPlan {
@@ -226,12 +254,15 @@ type ShardingInputs = Pick<BalanceView, "plan" | "hasWorkers">;
 /**
  * Returns the shards that should have slots. Every node has a replica of the system shard, so its
  * keys cost every node memory and CPU time. It therefore gets no slots if nodes share hosts, or if
- * it is already empty and the other shards are on only some nodes.
+ * it is already empty.
  */
 function slotOwnersOf({ plan, hasWorkers }: ShardingInputs): number[] {
-  const systemShard = plan.shards[0]!;
-  const isApart = hasWorkers || (hasPlacedReplicas(plan) && plannedSlotCount(systemShard) === 0);
-  return isApart ? dataShardsOf(plan) : [systemShard.id, ...dataShardsOf(plan)];
+  const staying = plan.shards.filter(({ leaves }) => leaves !== true).map(({ id }) => id);
+  return hasWorkers || isSystemShardEmpty(plan) ? staying.slice(1) : staying;
+}
+
+function isSystemShardEmpty({ shards }: ShardPlan): boolean {
+  return plannedSlotCount(shards[0]!) === 0;
 }
 
 function hasPlacedReplicas({ shards }: ShardPlan): boolean {

@@ -1,6 +1,7 @@
 // Collects the load statistics that the balancer uses. Each busy node sends its statistics to all
 // others, so that any node can compute the balancer's recommendation.
 import { SLOT_COUNT } from "../../../base/slot.ts";
+import { membersOf } from "../../../raft/conf-change.ts";
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
 import type { SlotDemand, NodeLoadStats } from "./load-recommendations.ts";
@@ -172,6 +173,15 @@ export class LoadStats {
       addressedPermille,
       largeSlots: sharding.migrationSourceOf(shard).oversizedSlots,
     };
+  }
+
+  /** Returns a shard's leader, which is 0 if it is unknown, and the nodes that have its replicas. */
+  groupOf(id: number): { readonly leader: number; readonly members: readonly number[] } {
+    const { shards, remoteShards } = this.#node;
+    const status = remoteShards.byId.get(id)?.status;
+    if (status) return { leader: status.leader, members: [...status.voters, ...status.learners] };
+    const raft = shards.get(id)?.replica.raft;
+    return { leader: raft?.leader ?? 0, members: raft ? [...membersOf(raft.conf)] : [] };
   }
 
   /** Returns the combined load from the clients of all nodes. */

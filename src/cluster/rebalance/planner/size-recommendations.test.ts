@@ -6,6 +6,7 @@ import { type FailureDomainOf, defaultFailureDomain } from "../placement/failure
 import {
   checkPlanChange,
   isPlannedAt,
+  plannedOwners,
   type ShardPlan,
   plannedSlotCount,
   reshardedPlan,
@@ -24,7 +25,10 @@ class HostModel {
   bytesAt: (slot: number) => number = () => GIB / SLOT_COUNT;
   addressedPerGib = 0;
   leftMs = 0;
+  /** The data of the replicas that have been created on other nodes. */
+  movedGib = 0;
   siteOf: FailureDomainOf = defaultFailureDomain;
+  largestSlot: number | undefined;
 
   constructor(sizes: number[], plan = NEW) {
     this.sizes = sizes;
@@ -58,12 +62,15 @@ class HostModel {
     });
     const sizeOf: SizeView["sizeOf"] = (id) => {
       const bytes = this.bytesOf(id);
-      return { bytes, addressedPermille: (bytes / GIB) * this.addressedPerGib };
+      return {
+        bytes,
+        addressedPermille: (bytes / GIB) * this.addressedPerGib,
+        largestSlot: this.largestSlot,
+      };
     };
     return {
       plan,
       members,
-      voters: [1, 2, 3],
       failureDomainOf,
       capacities: new Map(capacities),
       sizeOf,
@@ -73,14 +80,31 @@ class HostModel {
   /** Applies recommendations until there are none, and returns their kinds. */
   converge(): string[] {
     const kinds: string[] = [];
-    this.plan = placeReplicas(this.plan, this.members, this.plan.lastId, this.siteOf);
+    this.#place(this.plan, false);
     for (;;) {
       const { view } = this;
       const advice = recommendWeights(view) ?? recommendBySize(view);
+      this.#place(advice?.plan ?? this.plan, true);
       if (advice === null) return kinds;
-      if (kinds.push(advice.kind) > 8) throw new Error(`no rest: ${kinds.join(" ")}`);
-      checkPlanChange(this.plan, advice.plan);
-      this.plan = placeReplicas(advice.plan, this.members, this.plan.lastId, this.siteOf);
+      if (kinds.push(advice.kind) > 20) throw new Error(`no rest: ${kinds.join(" ")}`);
+    }
+  }
+
+  /** Adopts a plan, in which each slot must stay in its shard or go to a part of that shard. */
+  #place(plan: ShardPlan, evensOut: boolean): void {
+    const before = this.plan;
+    checkPlanChange(before, plan);
+    this.plan = placeReplicas(plan, this.members, before.lastId, this.siteOf, evensOut);
+    const owners = plannedOwners(before);
+    for (const { id, slots, splitFrom, nodes = [] } of this.plan.shards) {
+      const source = before.shards.find(
+        (each) => each.id === (id > before.lastId ? splitFrom : id),
+      )!;
+      for (const [first, last] of slots) {
+        expect(new Set(owners.subarray(first, last + 1))).toEqual(new Set([source.id]));
+      }
+      const added = nodes.filter((node) => !(source.nodes ?? [1, 2, 3]).includes(node));
+      this.movedGib += (added.length * this.bytesOf(id)) / GIB;
     }
   }
 }
@@ -97,15 +121,53 @@ test.each([
   expect(machines.converge()).toEqual([]);
 });
 
-test("each added host gets its share, and the system shard keeps no slots", () => {
+test.each([
+  { steps: [6], shards: 6 },
+  { steps: [6, 9], shards: 12 },
+  { steps: [4], shards: 4 },
+  { steps: [4, 5], shards: 8 },
+  { steps: [9], shards: 9 },
+])("growth from 3 hosts to $steps moves only the new hosts' share", ({ steps, shards }) => {
   const machines = new HostModel(alike(3));
-  for (let count = 4; count <= 12; count++) {
-    machines.sizes = alike(count);
+  for (const count of steps) {
+    const share = (3 * (count - machines.sizes.length)) / count;
+    [machines.sizes, machines.movedGib] = [alike(count), 0];
     expect(machines.converge()).toEqual(["grow"]);
-    expect(machines.plan.shards).toHaveLength(count + 1);
-    expect(plannedSlotCount(machines.plan.shards[0]!)).toBe(0);
+    expect(machines.movedGib).toBeLessThan(share * 1.05);
     expect(Math.max(...machines.held)).toBeLessThan((3 / count) * 1.05);
   }
+  expect(machines.plan.shards).toHaveLength(shards + 1);
+  expect(plannedSlotCount(machines.plan.shards[0]!)).toBe(0);
+});
+
+test("each added host gets its share, and the number of shards stays bounded", () => {
+  const machines = new HostModel(alike(3));
+  for (let count = 4; count <= 30; count++) {
+    [machines.sizes, machines.movedGib] = [alike(count), 0];
+    expect(machines.converge().length).toBeLessThanOrEqual(1);
+    expect(machines.plan.shards.length).toBeGreaterThan(count);
+    expect(machines.plan.shards.length).toBeLessThanOrEqual(count * 5 + 1);
+    expect(Math.max(...machines.held)).toBeLessThan((3 / count) * 1.13);
+    expect(machines.movedGib).toBeLessThan((3 / count) * 1.13);
+  }
+});
+
+test("shrinking from six hosts to three splits nothing", () => {
+  const machines = new HostModel(alike(6));
+  machines.converge();
+  for (const count of [5, 4, 3]) {
+    machines.sizes = alike(count);
+    expect(machines.converge()).toEqual([]);
+  }
+});
+
+test("places shards by their bytes when hosts are added", () => {
+  const machines = new HostModel(alike(4));
+  machines.converge();
+  machines.bytesAt = (slot) => ((slot < SLOT_COUNT / 4 ? 5 : 1) * GIB) / SLOT_COUNT;
+  machines.sizes = alike(8);
+  expect(machines.converge()).toEqual(["grow"]);
+  expect(Math.max(...machines.held)).toBeLessThan((6 / 8) * 1.05);
 });
 
 test("hosts of different sizes end up about equally full", () => {
@@ -144,7 +206,7 @@ test("spreads skewed data only when a node is near capacity", () => {
   const fullest = Math.max(...machines.held);
   expect(machines.converge()).toEqual([]);
   machines.sizes = alike(6, fullest / 0.8);
-  expect(machines.converge()).toContain("relieve");
+  expect(machines.converge()).toContain("grow");
   expect(Math.max(...machines.held)).toBeLessThan(fullest * 0.8);
 });
 
@@ -156,7 +218,7 @@ test("overrides manual shards if a node will be full within a day", () => {
   expect(recommendBySize(machines.view)?.reason).toMatch(
     /of 2.0 GiB and will be full within a day$/,
   );
-  expect(machines.converge()).toEqual(["relieve"]);
+  expect(machines.converge()).toEqual(["grow"]);
   expect(Math.max(...machines.held)).toBeLessThan(0.53);
 });
 
@@ -173,6 +235,17 @@ test("splits a shard before it runs out of addressable memory, even on one host"
   machines.addressedPerGib = 710;
   expect(machines.converge()).toEqual(["split"]);
   expect(machines.plan.shards.map(plannedSlotCount)).toEqual([SLOT_COUNT / 2, SLOT_COUNT / 2]);
+});
+
+test("splits a shard that stores too much, and leaves its largest slot where it is", () => {
+  const machines = new HostModel([1_000], SINGLE_SHARD_PLAN);
+  machines.bytesAt = () => (31 * GIB) / SLOT_COUNT;
+  expect(machines.converge()).toEqual([]);
+  machines.bytesAt = (slot) => (slot === 12_345 ? 33 * GIB : 0);
+  machines.largestSlot = 12_345;
+  expect(recommendBySize(machines.view)?.reason).toBe("shard 1 stores 33.0 GiB");
+  expect(machines.converge()).toHaveLength(14);
+  expect(machines.plan.shards[0]!.slots).toEqual([[12_345, 12_345]]);
 });
 
 test("estimates the remaining time from the rate since the first slot migrated", () => {

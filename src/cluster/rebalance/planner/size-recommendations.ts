@@ -1,64 +1,68 @@
 // Recommends how to distribute data by capacity if there are more hosts than the replication
 // factor, and when to split a large shard. These pure functions take precedence over the
 // recommendations by load. See decision 0046.
-import { invariant } from "../../../base/invariant.ts";
+import { limits } from "../../../base/limits/limits.ts";
 import { bytesText } from "../../../base/sizes.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
-import { placeReplicas, DEFAULT_WEIGHT } from "../placement/place-replicas.ts";
+import { placeReplicas, eligibleNodesOf, DEFAULT_WEIGHT } from "../placement/place-replicas.ts";
 import { countHosts, type FailureDomainOf } from "../placement/failure-domains.ts";
 import {
+  DEFAULT_DENSITY,
   isPlannedAt,
-  plannedOwners,
+  type PlannedShard,
+  plannedSize,
   type ShardPlan,
   SHARDS_MAX,
   plannedSlotCount,
-  withNewShards,
-  withOwners,
 } from "../shard-plan.ts";
 import type { PlanRecommendation } from "./load-recommendations.ts";
-import { balanceSlots, weightsOf } from "./balance-slots.ts";
+import { slotOwnersIn, withEqualSplits } from "./choose-splits.ts";
 
 /** A node is near capacity if it uses this fraction, or will be full within `NEAR_CAPACITY_MS`. */
 export const NEAR_CAPACITY_FRACTION = 0.7;
 const NEAR_CAPACITY_MS = 24 * 60 * 60_000;
 /**
- * Slots migrate for capacity only if the fullest node's usage drops by at least these fractions of
+ * Replicas move for capacity only if the fullest node's usage drops by at least these fractions of
  * its data and of its capacity.
  */
 const GAIN_MIN = 0.1;
 const GAIN_OF_CAPACITY_MIN = 0.02;
 /**
- * Capacities within the first ratio count as equal. Weights are adjusted if they are off by more
+ * Capacities and densities within the first ratio count as equal. Weights are adjusted if they are off by more
  * than the second ratio.
  */
-const EQUAL_CAPACITY_RATIO = 1.1;
+const EQUAL_RATIO = 1.1;
 const REWEIGHT_RATIO = 1.3;
 /** A node's weight differs from the default by at most this factor, in either direction. */
 const WEIGHT_RATIO_MAX = 10;
-/** More shards fit unequal nodes better, but each shard has a cost. */
-const SHARDS_PER_NODE_MAX = 4;
+/**
+ * More shards fit the nodes better, but each shard has a cost. This is the lowest number with which
+ * halving equal shards always reaches `SHARE_RATIO_MAX` for three replicas.
+ */
+const SHARDS_PER_NODE_MAX = 5;
+/** Shards are split until no node has more than this multiple of its share of the data. */
+const SHARE_RATIO_MAX = 1.13;
+/** If that is impossible, more shards must lower the fullest node's data by at least this factor. */
+const SPLIT_GAIN_RATIO = 1.05;
+/** The factor by which the search for a sharding raises the number of shards in each step. */
+const SEARCH_STEP = 1.2;
 /** A shard is split when it uses this much of its addressable memory, in thousandths. */
 export const SPLIT_PERMILLE = 700;
-/**
- * A shard with fewer slots than this is not split. Most of its data is in single slots, so
- * splitting it would never end.
- */
-const SPLIT_SLOTS_MIN = 64;
 
 /** The size of a shard's data, in bytes and in thousandths of the memory that it can address. */
 export interface ShardSize {
   readonly bytes: number;
   readonly addressedPermille: number;
+  /** The slot with the most data, if it is known to be large. */
+  readonly largestSlot?: number | undefined;
 }
 
 /** The inputs of a recommendation by size. */
 export interface SizeView {
   readonly plan: ShardPlan;
   readonly members: readonly number[];
-  /** The initial voters of new shards. */
-  readonly voters: readonly number[];
   readonly failureDomainOf: FailureDomainOf;
   /**
    * The capacities of the members that are up and may have replicas. A value is undefined if the
@@ -99,14 +103,17 @@ export function recommendWeights(view: SizeView): PlanRecommendation | null {
 }
 
 /**
- * Recommends more shards or a different assignment of slots, or returns null if neither would help.
- * No migration may be in progress.
+ * Recommends splits, or a placement by the present sizes. Returns null if neither would help. No
+ * split or migration may be in progress.
  */
 export function recommendBySize(view: SizeView): PlanRecommendation | null {
-  return (
-    recommendSplit(view) ??
-    (mayRedistribute(view) ? (recommendGrowth(view) ?? recommendRelief(view)) : null)
-  );
+  const spread = mayRedistribute(view) ? (recommendGrowth(view) ?? recommendRefit(view)) : null;
+  return spread ?? recommendSplit(view);
+}
+
+/** Returns whether the balancer chooses the shards, because no operator has. */
+export function isAutomatic({ isOwn, shards }: ShardPlan): boolean {
+  return isOwn === true || shards.length === 1;
 }
 
 /**
@@ -114,18 +121,14 @@ export function recommendBySize(view: SizeView): PlanRecommendation | null {
  * capacity.
  */
 function mayRedistribute(view: SizeView): boolean {
-  const { isOwn, shards } = view.plan;
-  return (
-    hasSpareHosts(view) &&
-    (isOwn === true || shards.length === 1 || nearCapacityReason(view) !== null)
-  );
+  return hasSpareHosts(view) && (isAutomatic(view.plan) || nearCapacityReason(view) !== null);
 }
 
 function recommendGrowth(view: SizeView): PlanRecommendation | null {
   const { plan, capacities, failureDomainOf } = view;
-  if (plan.isOwn !== true && plan.shards.length > 1) return null;
-  const isSystemEmpty = plannedSlotCount(plan.shards[0]!) === 0;
-  if (isSystemEmpty && countMissingShards(plan, [...capacities.keys()]) === 0) return null;
+  if (!isAutomatic(plan)) return null;
+  // The sizes in the plan decide whether to act, because the measured ones change all the time.
+  if (withSplitsForNodes(view, plan).lastId === plan.lastId) return null;
   const hosts = countHosts(capacities.keys(), failureDomainOf);
   const copies = `a replication factor of ${plan.copies}`;
   const reason = `the cluster has ${hosts} ${hosts === 1 ? "host" : "hosts"} and ${copies}`;
@@ -139,86 +142,127 @@ function recommendGrowth(view: SizeView): PlanRecommendation | null {
   };
 }
 
-function recommendRelief(view: SizeView): PlanRecommendation | null {
+/** Recommends distributing the data by its measured size, if that helps a node near capacity. */
+function recommendRefit(view: SizeView): PlanRecommendation | null {
   const reason = nearCapacityReason(view);
   if (reason === null) return null;
   const plan = distributedPlan(view);
   const [before, after] = [highestUsage(view, view.plan), highestUsage(view, plan)];
   const gain = before - after;
   if (gain < Math.max(before * GAIN_MIN, GAIN_OF_CAPACITY_MIN)) return null;
-  return { kind: "relieve", reason, plan };
+  return { kind: "grow", reason, plan };
 }
 
 /**
- * Recommends moving half the slots of a shard to a new one before it runs out of addressable
- * memory.
+ * Recommends halving a shard that stores too much, or is running out of addressable memory. If its
+ * data is in one slot, that slot ends up alone in a shard.
  */
 function recommendSplit(view: SizeView): PlanRecommendation | null {
-  const { plan, voters } = view;
-  const full = plan.shards.find(
-    (shard) =>
-      view.sizeOf(shard.id).addressedPermille >= SPLIT_PERMILLE &&
-      plannedSlotCount(shard) >= SPLIT_SLOTS_MIN,
-  );
-  if (full === undefined || plan.shards.length >= SHARDS_MAX) return null;
-  const more = withNewShards(plan, 1, voters);
-  const owners = plannedOwners(plan);
-  const slots = [...owners.keys()].filter((slot) => owners[slot] === full.id);
-  for (const slot of slots.slice(slots.length / 2)) owners[slot] = more.lastId;
-  const part = Math.round(view.sizeOf(full.id).addressedPermille / 10);
-  const reason = `shard ${full.id} uses ${part}% of the memory that one shard can address`;
-  const isOwn = plan.isOwn === true || plan.shards.length === 1;
-  return { kind: "split", reason, plan: { ...withOwners(more, owners), isOwn } };
+  const { plan } = view;
+  if (plan.shards.length >= SHARDS_MAX) return null;
+  for (const shard of plan.shards) {
+    const reason = plannedSlotCount(shard) > 1 ? oversizeReason(view.sizeOf(shard.id)) : null;
+    if (reason === null) continue;
+    const halved = withEqualSplits(plan, new Map([[shard.id, 2]]), {
+      largestSlotOf: (id) => view.sizeOf(id).largestSlot,
+    });
+    const isOwn = isAutomatic(plan);
+    return { kind: "split", reason: `shard ${shard.id} ${reason}`, plan: { ...halved, isOwn } };
+  }
+  return null;
+}
+
+function oversizeReason({ bytes, addressedPermille }: ShardSize): string | null {
+  if (addressedPermille >= SPLIT_PERMILLE)
+    return `uses ${Math.round(addressedPermille / 10)}% of the memory that one shard can address`;
+  return bytes > limits.shardBytesMax ? `stores ${bytesText(bytes)}` : null;
 }
 
 /**
- * Returns a plan with enough shards for the nodes' weights, all with the same amount of data. The
- * system shard gets no slots, because it is on every node.
+ * Returns a plan whose shards can be placed in proportion to the capacities of the nodes. The system
+ * shard gets no slots, because it is on every node.
  */
 export function distributedPlan(view: SizeView): ShardPlan {
-  const weighed = { ...view.plan, weights: weightsFor(view), isOwn: true };
-  const missing = countMissingShards(weighed, [...view.capacities.keys()]);
-  const plan = withNewShards(weighed, missing, view.voters);
-  const dataShards = dataShardsOf(plan);
-  const owners = assignToShards(plannedOwners(plan), dataShards);
-  return withOwners(plan, balanceSlots(owners, dataShards, weightsOf(bytesOfSlots(view))));
-}
-
-/** Returns the shards that are neither the system shard nor marked for removal. */
-export function dataShardsOf({ shards }: ShardPlan): number[] {
-  return shards.flatMap(({ id, leaves }) => (id === SYSTEM_SHARD || leaves === true ? [] : [id]));
+  const { plan } = view;
+  const bytes = plan.shards.reduce((sum, { id }) => sum + view.sizeOf(id).bytes, 0);
+  // A little data says nothing about how the later data will be distributed.
+  const isKnown = bytes > (nearCapacityReason(view) === null ? limits.joinCopyBytesMax : 0);
+  const shards = plan.shards.map((shard) => {
+    const slots = plannedSlotCount(shard);
+    if (!isKnown || slots === 0) return { ...shard, density: undefined };
+    const ratio = view.sizeOf(shard.id).bytes / slots / (bytes / SLOT_COUNT);
+    const density = Math.max(1, Math.round(ratio * DEFAULT_DENSITY));
+    return { ...shard, density: isNearDefault(density, DEFAULT_DENSITY) ? undefined : density };
+  });
+  return withSplitsForNodes(view, { ...plan, shards, weights: weightsFor(view), isOwn: true });
 }
 
 /**
- * Assigns the slots of all other shards to `dataShards`, in consecutive runs. Modifies `owners`.
+ * Returns the plan with the fewest splits that let every node lead a shard and store about its
+ * share. Only shards that are larger than the wanted size are split, so their sizes stay similar,
+ * and their number stays proportional to the number of nodes.
  */
-export function assignToShards(owners: Uint32Array, dataShards: readonly number[]): Uint32Array {
-  invariant(
-    dataShards.length > 0,
-    "there is another shard for the slots that leave the system shard",
-  );
-  const known = new Set(dataShards);
-  const unassigned = [...owners.keys()].filter((slot) => !known.has(owners[slot]!));
-  for (const [place, slot] of unassigned.entries()) {
-    owners[slot] = dataShards[Math.floor((place * dataShards.length) / unassigned.length)]!;
+function withSplitsForNodes(view: SizeView, plan: ShardPlan): ShardPlan {
+  const owners = slotOwnersIn(plan);
+  const total = owners.reduce((sum, shard) => sum + plannedSize(shard), 0);
+  const otherShards = plan.shards.filter(({ id, slots }) => id === SYSTEM_SHARD || !slots.length);
+  const room = SHARDS_MAX - otherShards.length;
+  const countMax = Math.min(view.capacities.size * SHARDS_PER_NODE_MAX, room);
+  const countMin = Math.min(shardsForLeaders(plan, [...view.capacities.keys()]), countMax);
+  const options = {
+    emptiesSystemShard: true,
+    largestSlotOf: (id: number) => view.sizeOf(id).largestSlot,
+  };
+  let [best, bestRatio, triedCount] = [plan, Infinity, 0];
+  // The first round splits nothing if there are enough shards.
+  for (let wanted = owners.length >= countMin ? 0 : countMin; wanted <= countMax;) {
+    const partsOf = (shard: PlannedShard): number => {
+      // The small addition treats shards alike that differ by a few slots, if they are at a tie.
+      const parts = Math.round((plannedSize(shard) / total) * wanted + 0.03);
+      return Math.min(Math.max(1, parts), plannedSlotCount(shard));
+    };
+    const partCounts = new Map(owners.map((shard) => [shard.id, partsOf(shard)]));
+    const count = [...partCounts.values()].reduce((sum, parts) => sum + parts, 0);
+    wanted = Math.max(countMin, Math.ceil(wanted * SEARCH_STEP));
+    if (count < countMin || count === triedCount) continue;
+    if (count > (triedCount === 0 ? room : countMax)) break;
+    triedCount = count;
+    const candidate = withEqualSplits(plan, partCounts, options);
+    const ratio = highestShareRatio(view, candidate);
+    if (ratio * SPLIT_GAIN_RATIO < bestRatio) [best, bestRatio] = [candidate, ratio];
+    if (bestRatio <= SHARE_RATIO_MAX) break;
   }
-  return owners;
+  return best;
 }
 
 /**
- * Returns how many shards to add so that the smallest node has as many replicas as the replication
+ * Returns the number of shards with which the smallest node has as many replicas as the replication
  * factor. Every node can then lead at least one shard.
  */
-function countMissingShards(plan: ShardPlan, nodes: readonly number[]): number {
+function shardsForLeaders(plan: ShardPlan, nodes: readonly number[]): number {
   const known = new Map(plan.weights);
   const weights = nodes.map((id) => known.get(id) ?? DEFAULT_WEIGHT);
-  const sum = weights.reduce((all, weight) => all + weight, 0);
-  const wanted = Math.min(
-    Math.round(sum / Math.min(...weights)),
-    nodes.length * SHARDS_PER_NODE_MAX,
-  );
-  const missing = wanted - dataShardsOf(plan).length;
-  return Math.max(0, Math.min(missing, SHARDS_MAX - plan.shards.length));
+  return Math.round(weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights));
+}
+
+/** Returns the highest ratio of a node's data to its share, once the replicas of `plan` are placed. */
+function highestShareRatio(view: SizeView, plan: ShardPlan): number {
+  const { members, failureDomainOf } = view;
+  const { shards } = placeReplicas(plan, members, view.plan.lastId, failureDomainOf);
+  const known = new Map(plan.weights);
+  const nodes = eligibleNodesOf(plan, members, failureDomainOf).map((id) => {
+    const held = shards.filter((shard) => isPlannedAt(shard, id));
+    const size = held.reduce((sum, shard) => sum + plannedSize(shard), 0);
+    return { size, weight: known.get(id) ?? DEFAULT_WEIGHT };
+  });
+  const mean =
+    nodes.reduce((sum, { size }) => sum + size, 0) /
+    nodes.reduce((sum, { weight }) => sum + weight, 0);
+  return Math.max(...nodes.map(({ size, weight }) => size / weight)) / mean;
+}
+
+function isNearDefault(value: number, usual: number): boolean {
+  return value <= usual * EQUAL_RATIO && value >= usual / EQUAL_RATIO;
 }
 
 /**
@@ -242,9 +286,7 @@ function weightsFor(view: SizeView): NonNullable<ShardPlan["weights"]> {
   const { plan, members, capacities } = view;
   const silent = (plan.weights ?? []).filter(([id]) => members.includes(id) && !capacities.get(id));
   const unusual = relativeCapacities(view).filter(
-    ([, percent]) =>
-      percent > DEFAULT_WEIGHT * EQUAL_CAPACITY_RATIO ||
-      percent < DEFAULT_WEIGHT / EQUAL_CAPACITY_RATIO,
+    ([, percent]) => !isNearDefault(percent, DEFAULT_WEIGHT),
   );
   return [...silent, ...unusual].toSorted(([left], [right]) => left - right);
 }
@@ -261,25 +303,19 @@ function nearCapacityReason({ capacities }: SizeView): string | null {
 }
 
 /**
- * Estimates the size of each slot. Bytes are not counted per slot, so all slots of a shard are
- * assumed to be equal.
+ * Returns the fraction of its capacity that the fullest node would use under `plan`. All slots of a
+ * present shard are assumed to have the same size.
  */
-function bytesOfSlots(view: SizeView): Float64Array {
-  const bytes = new Float64Array(SLOT_COUNT);
-  for (const shard of view.plan.shards) {
-    const each = view.sizeOf(shard.id).bytes / Math.max(1, plannedSlotCount(shard));
-    for (const [first, last] of shard.slots) bytes.fill(each, first, last + 1);
-  }
-  return bytes;
-}
-
-/** Returns the fraction of its capacity that the fullest node would use under `plan`. */
 export function highestUsage(view: SizeView, plan: ShardPlan): number {
-  const bytes = bytesOfSlots(view);
+  const slotBytes = new Float64Array(SLOT_COUNT);
+  for (const shard of slotOwnersIn(view.plan)) {
+    const each = view.sizeOf(shard.id).bytes / plannedSlotCount(shard);
+    for (const [first, last] of shard.slots) slotBytes.fill(each, first, last + 1);
+  }
   const { shards } = placeReplicas(plan, view.members, view.plan.lastId, view.failureDomainOf);
   const sums = shards.map(({ slots }) => {
     let sum = 0;
-    for (const [first, last] of slots) for (let at = first; at <= last; at++) sum += bytes[at]!;
+    for (const [first, last] of slots) for (let at = first; at <= last; at++) sum += slotBytes[at]!;
     return sum;
   });
   const parts = [...view.capacities].map(([id, capacity]) => {
