@@ -117,7 +117,8 @@ describe.skipIf(!isInstalled("promtool"))("alerts on shards", () => {
     await site.command("CONFIG SET balance advise");
     const { leader } = site;
     const reads = FIRST_SHARD_NAMES.map((name) => ["GET", name]);
-    const load = (): Promise<number> => site.pipeline([...reads, ...reads, ...reads], leader);
+    const burst = Array.from({ length: 20 }, () => reads).flat();
+    const load = (): Promise<number> => site.pipeline(burst, leader);
     const isUneven = (found: Scrape): boolean => metricValue(found, "kvorum_balance_wanted") === 1;
     site.busy.set(leader, 0.9);
     const first = await site.scrapeWhen(isUneven, load);

@@ -189,7 +189,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     unit: "bytes",
     description: "Data that one shard stores, in memory or on disk.",
     whenExceeded: "The balancer splits the shard, so that a replica can be moved in minutes.",
-    simulatedRange: [1 * MIB, 64 * MIB],
+    simulatedRange: [64 * MIB, 1024 * MIB],
   },
   joinCopyBytesMax: {
     value: 16 * MIB,

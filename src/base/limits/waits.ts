@@ -110,7 +110,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     value: 60_000,
     unit: "ms",
     description:
-      "Time that writes to nearly full nodes stay throttled for a new host while no slot migrates.",
+      "Time that writes to nearly full nodes stay throttled for a new host while no data moves.",
     whenExceeded: "Writes resume at full speed and are rejected at `maxmemory`.",
     simulatedRange: [2_000, 10_000],
   },

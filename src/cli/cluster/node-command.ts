@@ -205,6 +205,7 @@ async function waitForNode(flags: AddFlags): Promise<void> {
     }
     const applied = report?.appliedIndex ?? 0;
     if (joined === undefined) progress.show("waiting for a new node", null);
+    else if (applied === 0) progress.show(`${joined.address} is waiting for its data`, null);
     else progress.show(`${joined.address} is catching up`, last === 0 ? 0 : applied / last);
     await pause(POLL_MS);
   }

@@ -51,6 +51,7 @@ export interface ReceivedShardStatus {
   readonly databases: readonly number[];
   readonly largeSlots: readonly number[];
   readonly addressedPermille: number;
+  readonly isSplitting: boolean;
   /** The monotonic time at which the status update was received or last confirmed. */
   readonly atMs: number;
 }
@@ -288,7 +289,17 @@ export function shardStatusOf(
     databases,
     largeSlots,
     addressedPermille: memory.addressedPermille,
+    isSplitting: isSplitting(replica),
   };
+}
+
+/**
+ * Returns whether a split is still moving data to or from a replica. Until it is done, that data
+ * counts toward the size of the source instead of the target.
+ */
+export function isSplitting({ applier }: Replica): boolean {
+  const { adoption, detached } = applier.keyspace.store;
+  return adoption !== null || detached !== null;
 }
 
 /**

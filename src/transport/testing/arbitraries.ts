@@ -259,6 +259,7 @@ export const messagesByKind: {
     databases: fc.array(uint53),
     largeSlots: fc.array(uint53),
     addressedPermille: fc.nat(2_000),
+    isSplitting: fc.boolean(),
   }),
   shardWatch: fc.record({
     kind: fc.constant("shardWatch"),

@@ -9,7 +9,7 @@ import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { countHosts } from "../placement/failure-domains.ts";
-import { encodePlan, pendingSplitsOf, plannedOwners, type ShardPlan } from "../shard-plan.ts";
+import { encodePlan, plannedOwners, type ShardPlan } from "../shard-plan.ts";
 import {
   type PlanRecommendation,
   recommendByLoad,
@@ -64,7 +64,6 @@ const PAUSE_MS = 20_000;
  */
 const CHANGES_NAME = "balancer-changes";
 const CHANGES_KEPT = 50;
-const SPLIT_IN_PROGRESS = "a shard split is in progress";
 const CONCURRENT_CHANGE = "the placement plan was changed concurrently";
 
 /** A change that the balancer has made, as stored in its history. */
@@ -86,7 +85,7 @@ export interface BalancerOwner extends CapacityThrottleOwner, JoiningNodesOwner 
     demand(): SlotDemand;
     groupOf(id: number): { readonly leader: number; readonly members: readonly number[] };
     nodes(): readonly NodeLoadStats[];
-    sizeOf(id: number): ShardSize & { readonly largeSlots: readonly number[] };
+    sizeOf(id: number): ShardSize & { readonly isSplitting: boolean };
   };
   readonly router: { readonly map: { ownerOf(slot: number): number } };
   readonly sharding: {
@@ -109,6 +108,7 @@ export class Balancer {
   readonly #throttle: CapacityThrottle;
   #checkedMs = 0;
   #progressUpdatedMs = 0;
+  #replicasLeft = 0;
   #kind: PlanRecommendation["kind"] | null = null;
   /**
    * The plan on which the recommendation is based. If the plan changes, the wait restarts, because
@@ -155,7 +155,10 @@ export class Balancer {
   recommendation(): PlanRecommendation | string {
     const { shardSet, sharding } = this.#node;
     if (!sharding.isMigrationEnabled) return "slot migration is not available yet";
-    if (pendingSplitsOf(shardSet.plan).length > 0) return SPLIT_IN_PROGRESS;
+    const isSplitting = shardSet.plan.shards.some(
+      ({ id, isPending }) => isPending === true || this.#node.loadStats.sizeOf(id).isSplitting,
+    );
+    if (isSplitting) return "a shard split is in progress";
     const view = this.sizeView(sharding.withReplicationFactor(shardSet.plan));
     const bySize =
       this.#node.level.supports("replicationFactor") && sharding.replicationFactor !== null;
@@ -210,14 +213,7 @@ export class Balancer {
     });
     if (typeof recommendation === "string") return recommendation;
     // Transfers keep nodes busy for a while, and the leaders change when they are complete.
-    const isMoving = plan.shards.some(({ id, nodes: planned = [] }) => {
-      const { members } = loadStats.groupOf(id);
-      return (
-        planned.some((node) => ids.includes(node)) &&
-        members.some((node) => !planned.includes(node))
-      );
-    });
-    if (isMoving && recommendation.kind !== "workers") return "replicas are being moved";
+    if (this.#replicasLeft > 0 && recommendation.kind !== "workers") return "replicas are being moved";
     if (recommendation.kind === "join") {
       const sizes = plan.shards.map(({ id }) => view.sizeOf(id));
       const permille = sizes.reduce((sum, size) => sum + size.addressedPermille, 0);
@@ -241,13 +237,9 @@ export class Balancer {
   tick(): void {
     const { system, shardSet, environment } = this.#node;
     const nowMs = environment.clock.monotonicMs();
-    if (nowMs - this.#progressUpdatedMs >= CHECK_MS && this.#completedPlan !== shardSet.plan) {
-      this.#progressUpdatedMs = nowMs;
-      this.progress.update(nowMs, this.#slotsLeft());
-      if (this.progress.slotsLeft === 0) this.#completedPlan = shardSet.plan;
-    }
+    if (nowMs - this.#progressUpdatedMs >= CHECK_MS) this.#updateProgress(nowMs);
     this.#throttle.tick(
-      this.progress.slotsLeft,
+      this.progress.slotsLeft + this.#replicasLeft,
       this.mode === "on" && this.#node.level.supports("replicationFactor"),
     );
     this.joining.tick();
@@ -325,6 +317,29 @@ export class Balancer {
     const { applier } = this.#node.system.replica;
     const text = readSystemValue(applier.keyspace, CHANGES_NAME);
     return text === undefined ? [] : (JSON.parse(text) as BalanceChange[]);
+  }
+
+  #updateProgress(nowMs: number): void {
+    const { plan } = this.#node.shardSet;
+    this.#progressUpdatedMs = nowMs;
+    this.#replicasLeft = this.#countReplicasLeft();
+    if (this.#completedPlan === plan) return;
+    this.progress.update(nowMs, this.#slotsLeft());
+    if (this.progress.slotsLeft === 0) this.#completedPlan = plan;
+  }
+
+  /** Counts the replicas that are moving to other nodes. A move to a node that is down is stalled. */
+  #countReplicasLeft(): number {
+    const { shardSet, loadStats, system } = this.#node;
+    const isUp = (id: number): boolean =>
+      id === system.replica.raft.id || this.#node.versionOf(id) !== 0;
+    let left = 0;
+    for (const { id, nodes } of shardSet.plan.shards) {
+      if (nodes === undefined) continue;
+      const surplus = loadStats.groupOf(id).members.filter((node) => !nodes.includes(node));
+      if (surplus.length > 0 && nodes.every(isUp)) left += surplus.length;
+    }
+    return left;
   }
 
   #slotsLeft(): number {

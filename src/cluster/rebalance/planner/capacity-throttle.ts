@@ -37,8 +37,8 @@ export class CapacityThrottle {
   readonly #node: CapacityThrottleOwner;
   #conf: unknown = null;
   #hosts = Infinity;
-  #slotsLeft = 0;
-  /** The last time at which a host joined, or at which slots migrated after that. */
+  #movesLeft = 0;
+  /** The last time at which a host joined, or at which data moved after that. */
   #progressMs = Number.NEGATIVE_INFINITY;
   #isOn = false;
 
@@ -49,16 +49,17 @@ export class CapacityThrottle {
   /**
    * Sets the throttle of each local shard. Called on every node tick.
    *
+   * @param movesLeft The number of slots and replicas that have yet to move.
    * @param isRebalancing True if the balancer distributes data automatically.
    */
-  tick(slotsLeft: number, isRebalancing: boolean): void {
+  tick(movesLeft: number, isRebalancing: boolean): void {
     const { environment, heartbeats, shards, shardSet } = this.#node;
     // The disk engine has its own throttle, and applies backpressure when its cache is full.
     if (shardSet.cache !== null) return;
     const nowMs = environment.clock.monotonicMs();
     const isWaiting = nowMs - this.#progressMs < limits.roomAwaitMsMax;
-    if (this.#hasGrown() || (isWaiting && slotsLeft < this.#slotsLeft)) this.#progressMs = nowMs;
-    this.#slotsLeft = slotsLeft;
+    if (this.#hasGrown() || (isWaiting && movesLeft < this.#movesLeft)) this.#progressMs = nowMs;
+    this.#movesLeft = movesLeft;
     const isOn = isRebalancing && isWaiting;
     if (!isOn && !this.#isOn) return;
     this.#isOn = isOn;

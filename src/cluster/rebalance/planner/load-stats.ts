@@ -13,6 +13,7 @@ import type { Identity } from "../../data-dir/identity.ts";
 import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { RemoteShard } from "../../routing/remote-shard.ts";
+import { isSplitting } from "../../routing/shard-status.ts";
 import type { MigrationSource } from "../migration/migration-source.ts";
 
 const SECOND_MS = 1_000;
@@ -161,17 +162,18 @@ export class LoadStats {
   }
 
   /** Returns the size of a shard, from its leader's status update or from the local replica. */
-  sizeOf(id: number): ShardSize & { readonly largeSlots: readonly number[] } {
+  sizeOf(id: number): ShardSize & { readonly isSplitting: boolean } {
     const { shards, remoteShards, sharding } = this.#node;
     const status = remoteShards.byId.get(id)?.status;
     if (status) return status;
     const shard = shards.get(id);
-    if (shard === undefined) return { bytes: 0, addressedPermille: 0, largeSlots: [] };
+    if (shard === undefined) return { bytes: 0, addressedPermille: 0, largeSlots: [], isSplitting: false };
     const { storedBytes: bytes, addressedPermille } = shard.memory;
     return {
       bytes,
       addressedPermille,
       largeSlots: sharding.migrationSourceOf(shard).oversizedSlots,
+      isSplitting: isSplitting(shard.replica),
     };
   }
 

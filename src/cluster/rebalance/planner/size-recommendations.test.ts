@@ -28,7 +28,7 @@ class HostModel {
   /** The data of the replicas that have been created on other nodes. */
   movedGib = 0;
   siteOf: FailureDomainOf = defaultFailureDomain;
-  largestSlot: number | undefined;
+  largeSlots: number[] = [];
 
   constructor(sizes: number[], plan = NEW) {
     this.sizes = sizes;
@@ -65,7 +65,7 @@ class HostModel {
       return {
         bytes,
         addressedPermille: (bytes / GIB) * this.addressedPerGib,
-        largestSlot: this.largestSlot,
+        largeSlots: this.largeSlots,
       };
     };
     return {
@@ -242,7 +242,7 @@ test("splits a shard that stores too much, and leaves its largest slot where it 
   machines.bytesAt = () => (31 * GIB) / SLOT_COUNT;
   expect(machines.converge()).toEqual([]);
   machines.bytesAt = (slot) => (slot === 12_345 ? 33 * GIB : 0);
-  machines.largestSlot = 12_345;
+  machines.largeSlots = [12_345];
   expect(recommendBySize(machines.view)?.reason).toBe("shard 1 stores 33.0 GiB");
   expect(machines.converge()).toHaveLength(14);
   expect(machines.plan.shards[0]!.slots).toEqual([[12_345, 12_345]]);

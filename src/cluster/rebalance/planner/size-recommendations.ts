@@ -55,8 +55,8 @@ export const SPLIT_PERMILLE = 700;
 export interface ShardSize {
   readonly bytes: number;
   readonly addressedPermille: number;
-  /** The slot with the most data, if it is known to be large. */
-  readonly largestSlot?: number | undefined;
+  /** The slots that are known to be too large to migrate. */
+  readonly largeSlots: readonly number[];
 }
 
 /** The inputs of a recommendation by size. */
@@ -164,7 +164,7 @@ function recommendSplit(view: SizeView): PlanRecommendation | null {
     const reason = plannedSlotCount(shard) > 1 ? oversizeReason(view.sizeOf(shard.id)) : null;
     if (reason === null) continue;
     const halved = withEqualSplits(plan, new Map([[shard.id, 2]]), {
-      largestSlotOf: (id) => view.sizeOf(id).largestSlot,
+      largestSlotOf: (id) => view.sizeOf(id).largeSlots[0],
     });
     const isOwn = isAutomatic(plan);
     return { kind: "split", reason: `shard ${shard.id} ${reason}`, plan: { ...halved, isOwn } };
@@ -211,7 +211,7 @@ function withSplitsForNodes(view: SizeView, plan: ShardPlan): ShardPlan {
   const countMin = Math.min(shardsForLeaders(plan, [...view.capacities.keys()]), countMax);
   const options = {
     emptiesSystemShard: true,
-    largestSlotOf: (id: number) => view.sizeOf(id).largestSlot,
+    largestSlotOf: (id: number) => view.sizeOf(id).largeSlots[0],
   };
   let [best, bestRatio, triedCount] = [plan, Infinity, 0];
   // The first round splits nothing if there are enough shards.
