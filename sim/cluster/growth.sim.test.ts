@@ -48,7 +48,7 @@ function untilSpread(
 test("three nodes grow to six and nine and shrink again, and only replicas move", async () => {
   const site = await filledCluster();
   for (const count of [6, 9]) {
-    const startMs = site.world.nowMs;
+    const [startMs, firstLine] = [site.world.nowMs, site.lines.length];
     const added = [site.join(), site.join(), site.join()];
     await site.advance(8_000);
     expect(added.map(keysOf)).toEqual([0, 0, 0]);
@@ -59,9 +59,10 @@ test("three nodes grow to six and nine and shrink again, and only replicas move"
     });
     expect(keysMax / KEYS.length).toBeCloseTo(3 / count, 1);
     expect(site.world.nowMs - startMs).toBeLessThan(60_000);
+    // Each replica on a new node took one transfer, and there were no other transfers.
+    const transfers = site.lines.slice(firstLine).filter((line) => line === "snapshot installed");
+    expect(transfers).toHaveLength(added.flatMap((each) => [...nodeOf(each).shards]).length);
   }
-  // Each new node got the system shard, and three of six or four of twelve other shards.
-  expect(site.lines.filter((line) => line === "snapshot installed")).toHaveLength(3 * 4 + 3 * 5);
   expect(site.lines).toContain("waiting for a snapshot");
   const { machines } = site.fleet;
   for (const machine of machines.slice(3)) {

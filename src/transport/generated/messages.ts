@@ -593,6 +593,7 @@ export interface ShardNews {
   readonly databases: readonly number[];
   readonly largeSlots: readonly number[];
   readonly addressedPermille: number;
+  readonly isSplitting: boolean;
 }
 
 /** Decodes `ShardNews`. Missing fields are zero, empty or undefined. */
@@ -612,6 +613,7 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     databases: [],
     largeSlots: [],
     addressedPermille: 0,
+    isSplitting: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -629,6 +631,7 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     else if (field === 12) pbf.readPackedVarint(obj.databases);
     else if (field === 13) pbf.readPackedVarint(obj.largeSlots);
     else if (field === 14) obj.addressedPermille = pbf.readVarint();
+    else if (field === 15) obj.isSplitting = pbf.readBoolean();
   }
   return obj;
 }
@@ -649,6 +652,7 @@ export function writeShardNews(obj: ShardNews, pbf: PbfWriter): void {
   if (obj.databases) pbf.writePackedVarint(12, obj.databases as number[]);
   if (obj.largeSlots) pbf.writePackedVarint(13, obj.largeSlots as number[]);
   if (obj.addressedPermille) pbf.writeVarintField(14, obj.addressedPermille);
+  if (obj.isSplitting) pbf.writeBooleanField(15, obj.isSplitting);
 }
 
 /** `ShardWatch` in proto/kvorum.proto. */

@@ -213,7 +213,8 @@ export class Balancer {
     });
     if (typeof recommendation === "string") return recommendation;
     // Transfers keep nodes busy for a while, and the leaders change when they are complete.
-    if (this.#replicasLeft > 0 && recommendation.kind !== "workers") return "replicas are being moved";
+    if (this.#replicasLeft > 0 && recommendation.kind !== "workers")
+      return "replicas are being moved";
     if (recommendation.kind === "join") {
       const sizes = plan.shards.map(({ id }) => view.sizeOf(id));
       const permille = sizes.reduce((sum, size) => sum + size.addressedPermille, 0);

@@ -86,9 +86,10 @@ function equalParts(
   const parts: SlotRange[][] = [];
   for (let at = 0, partsLeft = count; partsLeft > 0; partsLeft--) {
     const part: [number, number][] = [];
-    const [share, end] = [weightLeft / partsLeft, slots.length - partsLeft + 1];
+    const share = partsLeft === 1 ? Infinity : weightLeft / partsLeft;
+    const end = slots.length - partsLeft + 1;
     let sum = 0;
-    while (at < end && (sum === 0 || partsLeft === 1 || sum + weightAt(at) / 2 <= share)) {
+    while (at < end && (sum === 0 || sum + weightAt(at) / 2 <= share)) {
       sum += weightAt(at);
       const slot = slots[at++]!;
       const range = part.at(-1);

@@ -136,9 +136,9 @@ export class JoiningNodes {
   #neededLearners(): number[] {
     const { system, sharding, failureDomainOf } = this.#node;
     const { voters, learners } = system.replica.raft.conf;
-    const { isResponsive } = livenessAt(this.#node);
+    const liveness = livenessAt(this.#node);
     const isUsable = (id: number): boolean =>
-      isResponsive(id) && failureDomainOf(id).isReplica !== true;
+      liveness.isResponsive(id) && failureDomainOf(id).isReplica !== true;
     const up = voters.filter(isUsable);
     const missing = (sharding.replicationFactor ?? Infinity) - countHosts(up, failureDomainOf);
     return chooseAcrossDomains(learners.filter(isUsable), up, missing, failureDomainOf);

@@ -167,7 +167,8 @@ export class LoadStats {
     const status = remoteShards.byId.get(id)?.status;
     if (status) return status;
     const shard = shards.get(id);
-    if (shard === undefined) return { bytes: 0, addressedPermille: 0, largeSlots: [], isSplitting: false };
+    if (shard === undefined)
+      return { bytes: 0, addressedPermille: 0, largeSlots: [], isSplitting: false };
     const { storedBytes: bytes, addressedPermille } = shard.memory;
     return {
       bytes,

@@ -1,5 +1,5 @@
 // Tests that data is distributed by the capacity of hosts, and that the recommendations converge.
-import { expect, test } from "vitest";
+import { assert, expect, test } from "vitest";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { placeReplicas } from "../placement/place-replicas.ts";
 import { type FailureDomainOf, defaultFailureDomain } from "../placement/failure-domains.ts";
@@ -101,7 +101,7 @@ class HostModel {
         (each) => each.id === (id > before.lastId ? splitFrom : id),
       )!;
       for (const [first, last] of slots) {
-        expect(new Set(owners.subarray(first, last + 1))).toEqual(new Set([source.id]));
+        assert(owners.subarray(first, last + 1).every((owner) => owner === source.id));
       }
       const added = nodes.filter((node) => !(source.nodes ?? [1, 2, 3]).includes(node));
       this.movedGib += (added.length * this.bytesOf(id)) / GIB;

@@ -184,7 +184,7 @@ function oversizeReason({ bytes, addressedPermille }: ShardSize): string | null 
  */
 export function distributedPlan(view: SizeView): ShardPlan {
   const { plan } = view;
-  const bytes = plan.shards.reduce((sum, { id }) => sum + view.sizeOf(id).bytes, 0);
+  const bytes = slotOwnersIn(plan).reduce((sum, { id }) => sum + view.sizeOf(id).bytes, 0);
   // A little data says nothing about how the later data will be distributed.
   const isKnown = bytes > (nearCapacityReason(view) === null ? limits.joinCopyBytesMax : 0);
   const shards = plan.shards.map((shard) => {
@@ -224,7 +224,7 @@ function withSplitsForNodes(view: SizeView, plan: ShardPlan): ShardPlan {
     const partCounts = new Map(owners.map((shard) => [shard.id, partsOf(shard)]));
     const count = [...partCounts.values()].reduce((sum, parts) => sum + parts, 0);
     wanted = Math.max(countMin, Math.ceil(wanted * SEARCH_STEP));
-    if (count < countMin || count === triedCount) continue;
+    if ((count < countMin && wanted <= countMax) || count === triedCount) continue;
     if (count > (triedCount === 0 ? room : countMax)) break;
     triedCount = count;
     const candidate = withEqualSplits(plan, partCounts, options);
