@@ -40,7 +40,7 @@ Linux, the output of \`npm run build\`, and an otherwise idle machine.
   --mb N           size of the keys and values in MB (default 500)
   --value-bytes N  size of each value (default 1000, at least ${VALUE_BYTES_MIN})
   --engine NAME    disk or memory (default disk)
-  --cache-mb N     --maxmemory of the disk engine (default: a fifth of --mb, at least ${CACHE_MB_MIN})
+  --cache-mb N     cache of the disk engine (default: a fifth of --mb, at least ${CACHE_MB_MIN})
   --rate N         writes per second (default 100)
   --list-mb N      also store one list of this size, and report where its replicas end up
   --list-key KEY   the key of that list, which decides its slot (default queue)

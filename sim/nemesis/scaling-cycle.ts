@@ -13,7 +13,7 @@ import type { NemesisContext } from "./nemesis-context.ts";
 
 const EXTRA_NODES = 6;
 const DOUBLE_KILL_CHANCE = 0.3;
-const READY = /^kvorum\b.*\bready\b/m;
+export const READY: RegExp = /^kvorum\b.*\bready\b/m;
 /** The time between two kills, and the time for which a killed node stays down. */
 const GAP_MS = [1_000, 5_000] as const;
 const DOWN_MS = [0, 2_000] as const;
@@ -168,7 +168,7 @@ export class ScalingCycle {
 }
 
 /** Returns a node's ID, or null if the node is down or not yet a member. */
-async function idOf(extraNode: KvorumServer): Promise<number | null> {
+export async function idOf(extraNode: KvorumServer): Promise<number | null> {
   const info = await extraNode.with((each) => each.send("INFO", "kvorum")).catch(() => "");
   return Number(/node_id:(\d+)/.exec(info)?.[1] ?? 0) || null;
 }
@@ -182,12 +182,17 @@ async function isMember({ cluster }: NemesisContext, id: number): Promise<boolea
   return infos.some((info) => !info?.has("node_id") || info.has(`member_${id}`));
 }
 
-async function retryUntilDone<T>(what: string, attempt: () => Promise<T | null>): Promise<T> {
-  const endMs = performance.now() + STEP_MS_MAX;
+/** Repeats `attempt` until its result is not null. @throws Error after `timeoutMs`. */
+export async function retryUntilDone<T>(
+  what: string,
+  attempt: () => Promise<T | null>,
+  timeoutMs: number = STEP_MS_MAX,
+): Promise<T> {
+  const endMs = performance.now() + timeoutMs;
   while (performance.now() < endMs) {
     const outcome = await attempt();
     if (outcome !== null) return outcome;
     await pause(RETRY_MS);
   }
-  throw new Error(`not within ${STEP_MS_MAX} ms: ${what}`);
+  throw new Error(`not within ${timeoutMs} ms: ${what}`);
 }

@@ -54,11 +54,13 @@ async function runDiskEngine(steps: Steps): Promise<void> {
 
 async function runNemesis(steps: Steps): Promise<void> {
   const minutes = countsOf(steps.environment).nemesisMinutes;
-  const options = ["--minutes", `${minutes}`, "--seed", `${seedOffsetOf(steps.environment)}`];
+  const seed = ["--seed", `${seedOffsetOf(steps.environment)}`];
+  const options = ["--minutes", `${minutes}`, ...seed];
   for (const shards of ["1", "4"]) {
     const command = fromSource("sim/nemesis/main.ts", ...options, "--shards", shards);
     await steps.check(`nemesis, --shards ${shards}`, command);
   }
+  await steps.check("nemesis:scale", fromSource("sim/nemesis/scale/main.ts", ...seed));
 }
 
 async function runUpgrade(steps: Steps): Promise<void> {
