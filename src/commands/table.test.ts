@@ -152,6 +152,7 @@ describe("command IDs", () => {
       rawReply: 203,
       expireKeys: 204,
       evictKeys: 205,
+      splitShard: 242,
     });
   });
 

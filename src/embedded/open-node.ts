@@ -4,6 +4,7 @@ import { setTimeout } from "node:timers";
 import { DbError } from "../base/errors.ts";
 import { RetryPolicy } from "../client/link.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import { unsplitTargetsOf } from "../cluster/rebalance/shard-plan.ts";
 import type { Shard } from "../cluster/shard.ts";
 import { MemoryDisk } from "../platform/system/memory-disk.ts";
 import { NodeNetwork } from "../platform/system/node-network.ts";
@@ -136,7 +137,10 @@ async function setChangefeedRetention(link: NodeLink, retention: string): Promis
  */
 async function whenServing({ node, membership }: ClusterNode, waitMs: number): Promise<void> {
   const voters = node.system.replica.raft.conf.voters.length;
-  const shards = (): Shard[] => [...node.shards.values()];
+  const shards = (): Shard[] => {
+    const unsplit = unsplitTargetsOf(node.shardSet.plan, node.router.map.owners);
+    return [...node.shards.values()].filter(({ id }) => !unsplit.has(id));
+  };
   if (voters > 1) {
     const hasLeader = ({ replica }: Shard): boolean =>
       replica.serving || (!replica.isLeader && replica.raft.leader !== 0);

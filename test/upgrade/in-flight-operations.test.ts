@@ -1,5 +1,6 @@
 // Upgrades a sharded cluster to this build while cross-shard transactions and slot migrations are
-// in progress. The two releases use different protocol steps for them.
+// in progress. The two releases use different protocol steps for them. Also splits a shard after an
+// upgrade under the same load.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
 import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
@@ -183,5 +184,32 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
   await load.more();
   await load.stop();
   await untilMigrated(cluster, 1);
+  await verify(cluster, load);
+});
+
+test("a cluster of 0.3.0 splits a shard only after its last node is upgraded", async ({ skip }) => {
+  const old = commandOf("0.3.0");
+  skip(old === null, missingHistory("0.3.0"));
+  const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
+  const ballast = FILLER_KEYS.flatMap((key) => [key, key.padEnd(FILLER_BYTES)]);
+  const accounts = ACCOUNTS.flatMap((key) => [key, "0"]);
+  expect((await call(cluster, 0, "MSET", ...accounts, ...ballast)).text).toBe("OK");
+  const load = new Transfers(cluster);
+  cluster.command = kvorumPath;
+  for (const place of [0, 1, 2]) {
+    await load.more();
+    expect((await call(cluster, 0, "KV.SHARD", "SPLIT", "1")).text).toMatch(
+      place === 0 ? /^ERR unknown subcommand/ : /^TRYAGAIN splitting a shard .* an older release/,
+    );
+    await cluster.nodes[place]!.program.terminate();
+    await cluster.restart(place);
+    await cluster.untilCaughtUp(place);
+  }
+  await change(cluster, 0, "SPLIT", "1", "PARTS", "3");
+  expect((await untilMigrated(cluster, 3)).map(({ slotCount }) => slotCount)).toEqual([
+    5462, 5461, 5461,
+  ]);
+  await load.more();
+  await load.stop();
   await verify(cluster, load);
 });

@@ -1,5 +1,5 @@
 // The Shards panel of the Cluster page: the hash slots and migration progress of each shard, and
-// the dialog for resharding.
+// the dialogs for resharding and splitting.
 import { useState } from "preact/hooks";
 import { requestJson } from "../api.ts";
 import { formatCount, pluralize, formatSize, formatDuration } from "../format.ts";
@@ -9,6 +9,7 @@ import { type DryRunResult, DryRunPreview } from "./dry-run-preview.tsx";
 import { type Loaded, LoadedView, useLoaded } from "./states.tsx";
 import { Table } from "./table.tsx";
 import { runWithToast } from "./toast.tsx";
+import { changePhrases } from "../../../src/server/report/pending-splits.ts";
 import type { ShardingReport, PlannedShardReport } from "../../../src/server/report/types.ts";
 
 const SLOTS = 16_384;
@@ -18,21 +19,25 @@ const COLUMNS = ["Shard", "Hash slots (0 to 16383)", "#Slots", "#Keys", "#Data",
 
 /** Lists the shards, with a button that opens the resharding dialog. */
 export function ShardsPanel({ loaded }: { loaded: Loaded<ShardingReport> }) {
-  const [isOpen, setOpen] = useState(false);
+  const [dialog, setDialog] = useState<"reshard" | "split" | null>(null);
+  const shards = loaded.data?.shards ?? [];
+  const close = (): void => setDialog(null);
   return (
     <section class="panel shards" aria-label="Shards">
       <header>
         <h2>Shards</h2>
         <span class="grow" />
-        <button type="button" onClick={() => setOpen(true)}>
+        <button type="button" onClick={() => setDialog("split")}>
+          Split…
+        </button>
+        <button type="button" onClick={() => setDialog("reshard")}>
           Reshard…
         </button>
       </header>
       <LoadedView loaded={loaded}>{(data) => <ShardRows {...data} />}</LoadedView>
 
-      {isOpen && (
-        <ReshardDialog present={loaded.data?.shards.length ?? 1} onClose={() => setOpen(false)} />
-      )}
+      {dialog === "reshard" && <ReshardDialog present={shards.length || 1} onClose={close} />}
+      {dialog === "split" && <SplitDialog shards={shards} onClose={close} />}
     </section>
   );
 }
@@ -51,7 +56,7 @@ function ShardRows({ movesFromMs, shards, leftMs }: ShardingReport) {
           formatCount(shard.slotCount),
           formatCount(shard.keys),
           formatSize(shard.bytes),
-          migrationText(shard),
+          migrationText(shard, shards),
         ])}
       />
       {left > 0 && movesFromMs !== 0 && <p class="hint">{waitText(movesFromMs)}</p>}
@@ -67,16 +72,13 @@ function waitText(movesFromMs: number | null): string {
   return `Slot migration starts ${time}, because the cluster was in use before all nodes supported it.`;
 }
 
-function migrationText({
-  comingSlots,
-  goingSlots,
-  largeSlots,
-  leaves,
-}: PlannedShardReport): string {
+function migrationText(shard: PlannedShardReport, shards: readonly PlannedShardReport[]): string {
+  const { largeSlots, leaves } = shard;
   const parts = [
-    comingSlots > 0 ? `${formatCount(comingSlots)} incoming` : "",
-    goingSlots > 0 ? `${formatCount(goingSlots)} outgoing` : "",
-    largeSlots.length > 0 ? `${formatCount(largeSlots.length)} too large to migrate` : "",
+    ...changePhrases(shard, shards, formatCount),
+    largeSlots.length > 0
+      ? `${formatCount(largeSlots.length)} too large to migrate (split instead)`
+      : "",
     leaves ? "shard is being removed" : "",
   ];
   return parts.filter((part) => part !== "").join(", ") || "–";
@@ -92,6 +94,56 @@ function SlotBar({ shard: { slots } }: { shard: PlannedShardReport }) {
         <rect key={first} class="slot" x={first} width={last - first + 1} height="10" />
       ))}
     </svg>
+  );
+}
+
+function SplitDialog({
+  shards,
+  onClose,
+}: {
+  shards: readonly PlannedShardReport[];
+  onClose: () => void;
+}) {
+  const [largest] = shards.toSorted((left, right) => right.bytes - left.bytes);
+  const [id, setId] = useState(largest?.id ?? 1);
+  const [parts, setParts] = useState(2);
+  const path = `/v1/cluster/shards/split?shard=${id}&parts=${parts}`;
+  const plan = useLoaded(() => requestJson<DryRunResult>("POST", `${path}&dryRun=true`), [path]);
+  const run = (): Promise<boolean> =>
+    runWithToast(`Started splitting shard ${id}`, () => requestJson<DryRunResult>("POST", path));
+  return (
+    <Confirm
+      title="Split a shard?"
+      confirmLabel="Split"
+      run={run}
+      onClose={onClose}
+      isAllowed={plan.failure === null && plan.data?.isPossible === true}
+    >
+      <p>
+        Each replica divides its own data into parts with equal numbers of slots, so no slots
+        migrate. The shard keeps one part.
+      </p>
+      <label>
+        Shard
+        <input
+          type="number"
+          min="1"
+          value={id}
+          onInput={({ currentTarget }) => setId(Number(currentTarget.value))}
+        />
+      </label>
+      <label>
+        Number of parts
+        <input
+          type="number"
+          min="2"
+          max={SHARDS_MAX}
+          value={parts}
+          onInput={({ currentTarget }) => setParts(Number(currentTarget.value))}
+        />
+      </label>
+      <DryRunPreview plan={plan} />
+    </Confirm>
   );
 }
 

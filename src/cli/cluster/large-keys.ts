@@ -10,7 +10,7 @@ const SLOTS_SHOWN = 5;
 /** The maximum number of keys that are measured per slot. */
 const KEYS_MAX = 1_000;
 
-/** Returns one line for each of the first slots that are too large to migrate. */
+/** Returns one line for each of the first slots that are too large to migrate, and advice. */
 export async function largeKeyLines(
   seed: ClientAddress,
   nodes: readonly QueriedNode[],
@@ -27,9 +27,10 @@ export async function largeKeyLines(
     lines.push(`slot ${slot} is too large to migrate${largest}`);
   }
   const more = slots.length - SLOTS_SHOWN;
-  return more > 0
-    ? [...lines, `more slots are too large (${more}): see kvorum shard list --json`]
-    : lines;
+  if (more > 0) lines.push(`more slots are too large (${more}): see kvorum shard list --json`);
+  if (slots.length > 0)
+    lines.push("to give a slot of any size its own shard, run kvorum shard split");
+  return lines;
 }
 
 /** Returns a line suffix that names the slot's largest key, or "" if this node has no key there. */

@@ -42,7 +42,8 @@ migration. Run kvorum shard list to see its progress.
 
 The exit code is 0 when resharding is complete. It is 1 if resharding cannot
 complete because a shard has no quorum, a slot is too large to migrate, a node
-runs an older release, or another command changes the placement plan.
+runs an older release, or another command changes the placement plan. To add
+shards without migrating slots, use kvorum shard split.
 
 Examples:
   kvorum shard reshard 4
@@ -96,7 +97,7 @@ type ReshardFlags = ShardFlags & { readonly replicationFactor?: number; readonly
 export function addShardCommand(program: Command): void {
   const shard = program
     .command("shard")
-    .summary("list, split and reshard shards, and migrate hash slots");
+    .summary("list and split shards, reshard and migrate hash slots");
   shard.addHelpText("after", ABOUT);
   addConnectFlags(shard.command("list"))
     .summary("list shards with their leaders, slots and data size")

@@ -281,6 +281,16 @@ export function pendingSplitsOf({ shards }: ShardPlan): PlannedShard[] {
 }
 
 /**
+ * Returns the IDs of the shards that wait for their split. They have no leader, but their source
+ * still serves their slots.
+ *
+ * @param owners The shards that own slots.
+ */
+export function unsplitTargetsOf(plan: ShardPlan, owners: readonly number[]): Set<number> {
+  return new Set(pendingSplitsOf(plan).flatMap(({ id }) => (owners.includes(id) ? [] : [id])));
+}
+
+/**
  * Returns a plan with `count` shards that have equal numbers of slots. Each shard keeps its slots
  * up to its share, and only the excess migrates. Surplus shards lose all their slots and are marked
  * for removal.

@@ -298,7 +298,8 @@ describe("commands without a rule", () => {
     const known = `exec system-set once stamped-once effects script script-pipeline scripted-exec
       scripted-once scripted-borrow atomic-exec lock-slots take-slots leave-slots decline-slots
       unlock-slots lend-keys return-keys decline-loan forget-loans borrow
-      end-sessions end-shard abandon-shards tell-order follow transact ask-home give-slots`;
+      end-sessions split-shard end-shard abandon-shards tell-order follow transact ask-home
+      give-slots`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });
 

@@ -194,7 +194,8 @@ function missingReplicaCount({ node }: RespServer): number {
   // The system shard has as many voters as the hosts allow, so no shard can be expected to have
   // more.
   const votesMax = shards[0]!.voterIds.length;
-  return shards.reduce((sum, { id, voterIds }) => {
+  return shards.reduce((sum, { id, voterIds, splittingFrom }) => {
+    if (splittingFrom !== 0) return sum;
     const wanted = copies === 0 || id === 1 ? voterIds.length : Math.min(copies, votesMax);
     return sum + Math.max(0, wanted - voterIds.filter((voter) => up.has(voter)).length);
   }, 0);

@@ -9,7 +9,7 @@ import {
 import type { Member } from "../../cluster/membership/member-list.ts";
 import { nodeName } from "../../cluster/names.ts";
 import type { Shard } from "../../cluster/shard.ts";
-import { rangesOf } from "../../cluster/rebalance/shard-plan.ts";
+import { rangesOf, unsplitTargetsOf } from "../../cluster/rebalance/shard-plan.ts";
 import { leftMs } from "../../cluster/catch-up/transfer-view.ts";
 import type { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
 import { membersOf } from "../../raft/conf-change.ts";
@@ -171,6 +171,7 @@ export class ClusterReporter {
     const { shards, remoteShards, router } = this.#cluster.node;
     // Slots may have migrated to a shard that the local copy of the plan does not list yet.
     const ids = new Set([...remoteShards.byId.keys(), ...router.map.owners]);
+    for (const id of this.#unsplitTargets()) ids.delete(id);
     const remote = [...ids].filter((id) => !shards.has(id)).map((id) => this.#remoteDetail(id));
     return [...this.localShards(), ...remote].toSorted((left, right) => left.number - right.number);
   }
@@ -254,7 +255,14 @@ export class ClusterReporter {
   }
 
   #local(): readonly Shard[] {
-    return byId([...this.#cluster.node.shards.values()]);
+    const unsplit = this.#unsplitTargets();
+    return byId([...this.#cluster.node.shards.values()].filter(({ id }) => !unsplit.has(id)));
+  }
+
+  /** Reports omit these shards, which would otherwise appear to be down. */
+  #unsplitTargets(): ReadonlySet<number> {
+    const { shardSet, router } = this.#cluster.node;
+    return unsplitTargetsOf(shardSet.plan, router.map.owners);
   }
 
   /** Returns each member's replication lag over all shards, as reported by their leaders. */
