@@ -63,9 +63,10 @@ describe.each(["none", "all"] as const)("with the disk engine on %s of the nodes
       ["EVAL", script, "3", ...counters],
       ["DBSIZE"],
     ];
-    let [count, isRunning] = [0, true];
+    const state = { isRunning: true };
+    let count = 0;
     const work = async (): Promise<void> => {
-      for (; isRunning; count += 2) {
+      for (; state.isRunning; count += 2) {
         const replies = (await client.callAll(round)).slice(-3).map(plain);
         const [first, second] = [1, 2].map((step) => counters.map(() => `${count + step}`));
         expect(replies).toEqual([first, second, `${KEYS.length + 3}`]);
@@ -84,7 +85,7 @@ describe.each(["none", "all"] as const)("with the disk engine on %s of the nodes
     await split(site);
     const countAtSplit = count;
     await site.until(() => count > countAtSplit + 4);
-    isRunning = false;
+    state.isRunning = false;
     await site.run(working);
     while (cursor !== "0") cursor = await scan(cursor);
     expect(found).toEqual(new Set(KEYS));

@@ -20,7 +20,7 @@ async function call(port: number, ...words: string[]): Promise<string[]> {
   return reply.items.map(({ text }) => text);
 }
 
-/** Waits for the feature level of splits, which follows shortly after the start, and writes keys. */
+/** Waits for the feature level of splits, which follows the start, and writes keys. */
 async function prepare(port: number): Promise<void> {
   await vi.waitFor(() => call(port, "KV.SHARD", "SPLIT", "1", "DRYRUN"), { timeout: 30_000 });
   await call(port, "MSET", ...KEYS.flatMap((key, at) => [key, VALUES[at]!]));

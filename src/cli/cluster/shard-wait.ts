@@ -1,4 +1,4 @@
-// Polls a cluster until its splits and slot migrations are complete, and explains why if they stall.
+// Polls a cluster until its splits and migrations are complete, and explains why if they stall.
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { DbError } from "../../base/errors.ts";

@@ -1,3 +1,4 @@
+// Tests how reports describe pending splits.
 import { expect, test } from "vitest";
 import { changePhrases, migratingSlotCount, splittingShardsOf } from "./pending-splits.ts";
 

@@ -1,3 +1,4 @@
+// Tests the plans and the errors that an operator's request for a split results in.
 import { expect, test } from "vitest";
 import {
   plannedOwners,
