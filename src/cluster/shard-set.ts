@@ -36,6 +36,7 @@ import {
 } from "./rebalance/shard-plan.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KvorumNode } from "./node.ts";
+import { InheritedFilesGc } from "./maintenance/inherited-files-gc.ts";
 import { ValueCache } from "./maintenance/value-cache.ts";
 import type { DataCommand } from "../commands/command.ts";
 import type { Args } from "../resp/args.ts";
@@ -64,6 +65,7 @@ export class ShardSet {
   readonly tokens: TokenMemoryLimit;
   /** Tracks the free space on the disk that the replicas share. */
   readonly diskSpace: DiskSpace;
+  readonly inheritedFiles: InheritedFilesGc;
   readonly capacity: Capacity;
   readonly transferPacer: TransferPacer;
   readonly walRetention: WalRetention;
@@ -110,6 +112,7 @@ export class ShardSet {
     this.tokens = new TokenMemoryLimit(byId);
     this.diskSpace = new DiskSpace(node, reserve);
     this.transferPacer = new TransferPacer(node);
+    this.inheritedFiles = new InheritedFilesGc(node);
     this.capacity = new Capacity(node);
     this.cache = node.options.engine === "disk" ? new ValueCache(node) : null;
     this.walRetention = new WalRetention(node);
@@ -161,6 +164,7 @@ export class ShardSet {
     this.transferPacer.tick();
     this.walRetention.tick();
     this.diskSpace.tick();
+    this.inheritedFiles.tick();
     this.capacity.tick();
     this.reconcile();
     this.splits.tick();

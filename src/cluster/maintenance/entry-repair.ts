@@ -9,6 +9,7 @@ import type { CorruptEntry } from "../../storage/disk/entry-reader.ts";
 import {
   repairLocally,
   applyRepair,
+  isDetached,
   referrerOf,
   type RepairRequest,
   repairRequestFor,
@@ -260,6 +261,8 @@ export class EntryRepair {
   #step(repair: PendingRepair): void {
     const { corruptEntry, sinceMs, outcomes } = repair;
     if (this.#repairs.get(corruptEntry.error) !== repair || this.#resync.isTorn) return;
+    // The scrub finds the entry in the shard that now has its slot.
+    if (isDetached(this.#store, corruptEntry)) this.#node.corruption.onFound();
     // If the value's leaf is also corrupt, that now has its own repair, which must finish first.
     const outcome = unlessCorrupt(() => repairLocally(this.#store, corruptEntry)) ?? "needed";
     if (outcome === "mended") this.#onRepaired(repair, this.#node.identity.nodeId);

@@ -2,34 +2,22 @@
 // the emptiest files, and the next snapshot allows deleting those files. Writes are throttled if
 // this falls behind. See docs/internals/value-log.md.
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { ValueLogCollector } from "../../storage/disk/value-log-collector.ts";
 import type { ValueFileUsage, ValueFiles } from "../../storage/disk/value-files.ts";
-import { yieldToLoop } from "../../platform/clock.ts";
 import type { DiskSpace } from "../resources/disk-space.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
-
-/**
- * The thresholds for garbage collection. Garbage is measured as a fraction of the live data, to
- * which a busy shard adds its allowance (`#allowanceBytes`).
- */
-interface GcThresholds {
-  /** A round starts if the garbage in files that still have live entries exceeds this fraction. */
-  readonly garbageFraction: number;
-  /** A file is collected only if the live fraction of that file is below this. */
-  readonly liveFractionMax: number;
-  /** A snapshot starts if the files without live entries exceed this fraction. */
-  readonly unusedFraction: number;
-}
-
-const BUSY: GcThresholds = { garbageFraction: 0.35, liveFractionMax: 0.8, unusedFraction: 0.1 };
-/** For a shard with few or no writes. */
-const QUIET: GcThresholds = { garbageFraction: 0.12, liveFractionMax: 0.9, unusedFraction: 0.04 };
-/** `LOW_SPACE` applies when disk space is low, and `FULL` when the node rejects new data. */
-const LOW_SPACE: GcThresholds = { garbageFraction: 0, liveFractionMax: 0.9, unusedFraction: 0 };
-const FULL: GcThresholds = { garbageFraction: 0, liveFractionMax: 0.98, unusedFraction: 0 };
+import {
+  BACKOFF_MS,
+  BUSY,
+  GAIN_FRACTION_MIN,
+  garbageOf,
+  type GcThresholds,
+  runRound,
+  thresholdsFor,
+} from "./gc-round.ts";
+import type { InheritedFilesGc } from "./inherited-files-gc.ts";
 
 /**
  * Thresholds for the overhead, which is garbage plus Raft log as a fraction of live data plus
@@ -47,8 +35,6 @@ const THROTTLED_MS = 2_000;
  * triggers a snapshot.
  */
 const ALLOWANCE_LOGS = 4;
-/** The minimum that a round must reclaim, as a fraction of a WAL segment. */
-const GAIN_FRACTION_MIN = 1 / 16;
 /**
  * The approximate write amplification of a small value, whose write invalidates a whole hash table
  * leaf in the value log.
@@ -64,16 +50,13 @@ const TRIES_MAX = 2;
  * rewriting a leaf turns its old image into garbage.
  */
 const FUTILE_ROUNDS_MAX = 3;
-/** The backoff after a failure, because the disk may stay full for a while. */
-const BACKOFF_MS = 10_000;
-
 /** What value log garbage collection needs from the node. */
 export interface ValueLogGcOwner {
   readonly environment: NodeEnvironment;
   readonly isSavingSnapshot: boolean;
   readonly options: NodeOptions;
   readonly shards: ReadonlyMap<number, ValueLogGcShard>;
-  readonly shardSet: { readonly diskSpace: DiskSpace };
+  readonly shardSet: { readonly diskSpace: DiskSpace; readonly inheritedFiles: InheritedFilesGc };
   readonly sharding: {
     migrationSourceOf(shard: { readonly replica: Replica }): { readonly isBeingEmptied: boolean };
   };
@@ -82,6 +65,7 @@ export interface ValueLogGcOwner {
 
 /** What value log garbage collection needs from a shard. */
 export interface ValueLogGcShard {
+  readonly id: number;
   readonly memory: { readonly dataBytes: number };
   readonly replica: Replica;
   readonly snapshots: SnapshotManager;
@@ -95,6 +79,7 @@ export class ValueLogGc {
   readonly #shard: ValueLogGcShard;
   readonly #node: ValueLogGcOwner;
   readonly #diskSpace: DiskSpace;
+  readonly #inheritedFiles: InheritedFilesGc;
   #isRunning = false;
   #isClosed = false;
   #backoffUntilMs = Number.NEGATIVE_INFINITY;
@@ -110,6 +95,12 @@ export class ValueLogGc {
   #triesUntilMs = 0;
   /** The garbage that cannot be collected at the moment, and so must not throttle writes. */
   #stuckBytes = 0;
+  /** The live bytes in inherited files. Their garbage is left to `InheritedFilesGc`. */
+  #inheritedLiveBytes = 0;
+  /** Whether the replica has been part of an unfinished split since the last tick. */
+  #wasSplitting = false;
+  /** The number of local shards when the overhead was last calculated. */
+  #shardCount = 0;
   /**
    * The disk usage that does not count as overhead. It is the live data, except after deletions,
    * when it decreases only as fast as the files shrink.
@@ -138,6 +129,9 @@ export class ValueLogGc {
     this.#node = node;
     this.#diskSpace = node.shardSet.diskSpace;
     values.onGrowth = (bytes) => this.#diskSpace.onGrowth(bytes);
+    this.#inheritedFiles = node.shardSet.inheritedFiles;
+    values.isLinkedElsewhere = (number, identity) =>
+      this.#inheritedFiles.isLinkedOutside(values, number, identity);
   }
 
   close(): void {
@@ -158,7 +152,12 @@ export class ValueLogGc {
    * The disk usage of the value log and the Raft log, without garbage that cannot be collected now.
    */
   get #occupiedBytes(): number {
-    return this.#values.diskBytes + this.#shard.maintenance.logBytes - this.#stuckBytes;
+    return this.#fileBytes + this.#shard.maintenance.logBytes - this.#stuckBytes;
+  }
+
+  /** The size of the files. Of an inherited file, only this shard's live entries count. */
+  get #fileBytes(): number {
+    return this.#values.diskBytes - this.#values.inheritedBytes + this.#inheritedLiveBytes;
   }
 
   /**
@@ -195,13 +194,17 @@ export class ValueLogGc {
   }
 
   get #thresholds(): GcThresholds {
-    if (this.#diskSpace.isLow) return this.#diskSpace.isFull ? FULL : LOW_SPACE;
-    return this.#isQuiet ? QUIET : BUSY;
+    return thresholdsFor(this.#diskSpace, this.#isQuiet);
   }
 
   /** Returns garbage plus Raft log as a fraction of live data plus allowance. */
   #overhead(): number {
     const [occupiedBytes, allowanceBytes] = [this.#occupiedBytes, this.#allowanceBytes];
+    // A split takes away live data, and new shards take away allowance. Both are like a deletion.
+    const { size } = this.#node.shards;
+    if (this.#wasSplitting) this.#savedBytes = this.#values.usedBytes;
+    if (this.#wasSplitting || size > this.#shardCount) this.#baselineBytes = Infinity;
+    this.#shardCount = size;
     // A mass deletion creates garbage without growing the files, so it must not throttle writes.
     const followedBytes =
       (occupiedBytes - URGENT_OVERHEAD * allowanceBytes) / (1 + URGENT_OVERHEAD);
@@ -212,6 +215,7 @@ export class ValueLogGc {
   }
 
   afterApply(): void {
+    this.#wasSplitting ||= this.#shard.replica.applier.keyspace.store.detached !== null;
     this.#updateThrottle();
     if (!this.#shard.replica.proposer.throttle.isOn) return;
     this.#throttledMs = this.#node.environment.clock.monotonicMs();
@@ -224,7 +228,8 @@ export class ValueLogGc {
       (this.#overhead() - THROTTLE_OVERHEAD_MIN) / (THROTTLE_OVERHEAD_MAX - THROTTLE_OVERHEAD_MIN);
     // Even deletions use space before they free any. The throttle reaches its maximum when half of
     // the required space is left.
-    const forSpace = this.#isReclaiming && neededBytes > 0 ? 1.5 - freeBytes / neededBytes : 0;
+    const isReclaiming = this.#isReclaiming || this.#inheritedFiles.isReclaiming;
+    const forSpace = isReclaiming && neededBytes > 0 ? 1.5 - freeBytes / neededBytes : 0;
     const isOn = this.#canReclaim && !injectedBugs.writesNeverThrottled;
     this.#shard.replica.proposer.throttle.set(isOn ? Math.max(forGarbage, forSpace) : 0);
   }
@@ -241,7 +246,13 @@ export class ValueLogGc {
     if (nowMs >= this.#triesUntilMs) this.#tries.clear();
     const isStuck = ({ number, usedBytes, isHeld }: ValueFileUsage): boolean =>
       isHeld || (usedBytes > 0 && (this.#tries.get(number) ?? 0) >= TRIES_MAX);
-    const uses = this.#values.usage();
+    this.#inheritedFiles.markOldFiles();
+    const all = this.#values.usage();
+    const uses = all.filter(({ isInherited }) => !isInherited);
+    this.#inheritedLiveBytes = all.reduce(
+      (sum, use) => sum + (use.isInherited ? use.usedBytes : 0),
+      0,
+    );
     this.#stuckBytes = garbageOf(uses.filter(isStuck));
     const unusedBytes = garbageOf(uses.filter(({ isUnused }) => isUnused));
     const isSaveDue = this.#isSaveDue(unusedBytes);
@@ -250,20 +261,22 @@ export class ValueLogGc {
     if (unusedBytes > 0 || candidates.length > 0) this.#diskSpace.wantReserve();
     if (isSaveDue) maintenance.saveInBackground(true);
     const isBackingOff = nowMs < this.#backoffUntilMs;
-    const isPaused = isBackingOff || this.#isPointless;
+    const isPaused = isBackingOff || this.#isPostponed;
     if (candidates.length > 0 && !isPaused && this.#mayBegin(unusedBytes))
       this.#begin(candidates, files);
     this.#canReclaim = !isPaused && lastOk;
     this.#isReclaiming = this.#isRunning || isSaveDue || snapshots.saving;
     this.#updateThrottle();
+    this.#wasSplitting = this.#inheritedFiles.isSplitting(this.#shard);
     const isDone = !this.#isReclaiming && candidates.length === 0;
     if (isDone) this.#leastBytes = Infinity;
     this.isIdle = isDone && this.#stuckBytes === 0 && !replica.proposer.throttle.isOn;
   }
 
-  /** Whether a round would copy data that is about to migrate, although there is enough space. */
-  get #isPointless(): boolean {
+  /** Whether rounds wait, because the data is about to leave or a split is unfinished. */
+  get #isPostponed(): boolean {
     if (this.#diskSpace.isLow) return false;
+    if (this.#inheritedFiles.isInTransition(this.#shard)) return true;
     return this.#node.sharding.migrationSourceOf(this.#shard).isBeingEmptied;
   }
 
@@ -279,7 +292,7 @@ export class ValueLogGc {
     const scaleBytes = this.#allowanceBytes + this.#dataBytes;
     const isUrgent = this.#occupiedBytes - this.#values.usedBytes > scaleBytes * URGENT_OVERHEAD;
     if (isUrgent && unusedBytes + logBytes > scaleBytes * BUSY.unusedFraction) return true;
-    return unusedBytes > this.#values.diskBytes / 4;
+    return unusedBytes > this.#fileBytes / 4;
   }
 
   /** Returns the files that are worth collecting, emptiest first, or none if no round is due. */
@@ -312,7 +325,7 @@ export class ValueLogGc {
    * The free disk space beyond what the next snapshot needs. No file can be deleted without that
    * snapshot.
    */
-  get #spareBytes(): number {
+  get spareBytes(): number {
     const { lastBytes } = this.#shard.snapshots.view(0);
     return this.#diskSpace.freeBytes - lastBytes - this.#unsavedBytes - this.#gainBytesMin;
   }
@@ -326,10 +339,10 @@ export class ValueLogGc {
     // Use half of the remaining overhead. The other half is for the rewritten leaves and for
     // concurrent writes.
     const part = (ROUND_OVERHEAD_MAX - this.#overhead()) / 2;
-    let leftBytes = Math.min(scaleBytes * Math.max(part, 1 / 16), this.#spareBytes / 4);
+    let leftBytes = Math.min(scaleBytes * Math.max(part, 1 / 16), this.spareBytes / 4);
     const chosen: ValueFileUsage[] = [];
     for (const file of candidates) {
-      const fitsAlone = chosen.length === 0 && file.usedBytes * 2 <= this.#spareBytes;
+      const fitsAlone = chosen.length === 0 && file.usedBytes * 2 <= this.spareBytes;
       if (file.usedBytes > Math.max(0, leftBytes) && !fitsAlone) continue;
       chosen.push(file);
       leftBytes -= file.usedBytes;
@@ -377,25 +390,13 @@ export class ValueLogGc {
       if (this.#isClosed) return;
       report("error", "value log garbage collection failed", { error: String(error) });
     };
-    void this.#run(chosen).catch(fail).then(end);
+    const round = {
+      replica: this.#shard.replica,
+      values: this.#values,
+      files: new Set(chosen.map(({ number }) => number)),
+      mayContinue: () => this.spareBytes > 0 && !this.#isPostponed,
+      isCalm: () => false,
+    };
+    void runRound(this.#node.environment, round).catch(fail).then(end);
   }
-
-  async #run(chosen: readonly ValueFileUsage[]): Promise<void> {
-    const { replica } = this.#shard;
-    const { store } = replica.applier.keyspace;
-    const files = new Set(chosen.map(({ number }) => number));
-    await this.#values.rotateAwayFrom(files);
-    if (chosen.every(({ usedBytes }) => usedBytes === 0)) return;
-    const collector = new ValueLogCollector(store);
-    while (collector.scanCount === 0 && this.#spareBytes > 0) {
-      await yieldToLoop(this.#node.environment.scheduler);
-      await store.residency!.reader.cache.waitForSpace(0);
-      if (this.#isClosed || replica.applier.keyspace.store !== store) return;
-      await collector.step(files);
-    }
-  }
-}
-
-function garbageOf(files: readonly ValueFileUsage[]): number {
-  return files.reduce((sum, { bytes, usedBytes }) => sum + bytes - usedBytes, 0);
 }

@@ -80,6 +80,11 @@ export class ValueLogMaintenance {
     this.#entries.onReply(from, reply);
   }
 
+  /** See {@link ValueLogGc.spareBytes}. */
+  get spareBytes(): number {
+    return this.#gc.spareBytes;
+  }
+
   get isIdle(): boolean {
     return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
   }

@@ -1,4 +1,5 @@
 // Aggregates the statistics of all shards on a node: keys, memory, counters and snapshots.
+import { diskBytesOf } from "../../cluster/resources/shared-files.ts";
 import type { RemoteShard } from "../../cluster/routing/remote-shard.ts";
 import type { Shard } from "../../cluster/shard.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
@@ -139,13 +140,15 @@ export class DataStats {
   /** Returns the statistics of the disk engine. */
   values(): Omit<ValuesView, "limitBytes" | "cacheWaits" | "scrub"> {
     const { hits, fetched, awaited } = this.#valueUses.sum(this.#usesOfValues());
-    let [waiting, diskBytes, liveDiskBytes] = [0, 0, 0];
-    for (const { replica, values } of this.#shards.values()) {
+    let [waiting, liveDiskBytes] = [0, 0];
+    for (const { replica } of this.#shards.values()) {
       const { arena, residency } = replica.applier.keyspace.store;
       waiting += residency?.reader.inFlightCount ?? 0;
-      diskBytes += values?.diskBytes ?? 0;
       liveDiskBytes += arena.logUsage.bytes;
     }
+    const diskBytes = diskBytesOf(this.#shards.values());
+    // During a split, both the source and a target refer to an entry for a moment.
+    liveDiskBytes = Math.min(liveDiskBytes, diskBytes);
     return { hits, readAhead: fetched, readBlocking: awaited, waiting, diskBytes, liveDiskBytes };
   }
 

@@ -53,11 +53,19 @@ export interface Referrer {
   readonly ref: Ref;
 }
 
+/**
+ * Returns whether an entry's slot has been split off. The shard that owns it now repairs its own
+ * reference, and the source's is about to be freed.
+ */
+export function isDetached({ detached }: KeyspaceStore, { db, slot }: CorruptEntry): boolean {
+  return detached?.hides(db, slot) === true;
+}
+
 /** Finds the leaf or record that refers to a corrupt entry. Returns null if none in memory does. */
 export function referrerOf(store: KeyspaceStore, corruption: CorruptEntry): Referrer | null {
   const { arena } = store;
   const leaf = leafAt(store, corruption);
-  if (leaf === 0) return null;
+  if (leaf === 0 || isDetached(store, corruption)) return null;
   const image = imageOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
   if (byLocation(image, corruption.location) === 0) return { leaf, ref: 0 };
   let found = 0;
@@ -84,6 +92,7 @@ export function repairLocally(
   corruption: CorruptEntry,
 ): "mended" | "unused" | "needed" {
   const { arena, table, tableGrowth } = store;
+  if (isDetached(store, corruption)) return "unused";
   store.freePending();
   const leaf = leafAt(store, corruption);
   const isOffloaded =
@@ -186,6 +195,7 @@ function chunkOf(
 function unchangedRecords(store: KeyspaceStore, request: RepairRequest): Ref[] {
   const { arena, table } = store;
   const { slot, hashFrom, hashEnd, version } = request;
+  store.adoption?.adopt(slot);
   const { roots } = store.databases[request.database]!;
   const refs: Ref[] = [];
   for (let from = hashFrom; from < hashEnd && roots[slot] !== 0;) {

@@ -7,8 +7,17 @@ import type { Compression } from "../../base/compression.ts";
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
-import type { Disk, DiskFile } from "../../platform/disk.ts";
+import type { Disk } from "../../platform/disk.ts";
 import { linkOrCopy, makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
+import {
+  checked,
+  corruptEntryError,
+  logFileOf,
+  readEntry,
+  readInto,
+  settle,
+  type ValueFile,
+} from "./value-file.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
 import { type EntryLocation, isEntryValid, type ValueLog } from "./value-log.ts";
 
@@ -27,24 +36,6 @@ export interface ValueFilesEnvironment {
   readonly clock: Clock;
   /** Called if the node cannot continue safely. */
   readonly onFatal: (error: Error) => void;
-}
-
-/** The state of one value log file. */
-interface ValueFile {
-  readonly number: number;
-  readonly file: DiskFile;
-  /** The size of the file including reservations, which is the offset of the next entry. */
-  bytes: number;
-  /** Whether the file has writes that are not synced. */
-  isDirty: boolean;
-  /** The number of writes in flight. No record refers to their entries yet. */
-  writing: number;
-  /** The bytes that are reserved but not written yet. */
-  unwrittenBytes: number;
-  /** The length of the prefix of the file that will never change again. */
-  settledBytes: number;
-  /** The number of readers of the whole file, such as backups, that prevent its deletion. */
-  holders: number;
 }
 
 /**
@@ -70,13 +61,21 @@ export interface ValueFileUsage {
   readonly isHeld: boolean;
   /** Whether the file is unreferenced, and can be deleted after the next snapshot. */
   readonly isUnused: boolean;
+  /** See {@link ValueFile.identity}. */
+  readonly identity: string;
+  /** See {@link ValueFile.isInherited}. */
+  readonly isInherited: boolean;
 }
 
 export class ValueFiles implements ValueLog {
   readonly directory: string;
   compression: Compression = "no";
-  /** The total size of all files. */
+  /** The total size of all files, including those that other shards have links to. */
   diskBytes = 0;
+  /** The part of `diskBytes` that is in inherited files. */
+  inheritedBytes = 0;
+  /** Returns whether another shard has a link to a file, so that deleting it frees nothing. */
+  isLinkedElsewhere: (number: number, identity: string) => boolean = () => false;
   /** Called with each change of the disk space used, which is negative when space is released. */
   onGrowth: (bytes: number) => void = () => {};
   readonly #disk: Disk;
@@ -89,6 +88,8 @@ export class ValueFiles implements ValueLog {
   /** The files of a split's source that are read through its handles, because they have no link. */
   readonly #borrowed = new Map<number, ValueFile>();
   #linking: Promise<void> | null = null;
+  /** The number of the file that was created when the value log was opened. */
+  readonly #firstNumber: number;
   #current: ValueFile;
   /** The next file. It is created in advance, because `reserve` is synchronous. */
   #next: ValueFile | null = null;
@@ -118,6 +119,7 @@ export class ValueFiles implements ValueLog {
       this.diskBytes += file.bytes;
     }
     this.#current = current;
+    this.#firstNumber = current.number;
   }
 
   /**
@@ -139,7 +141,7 @@ export class ValueFiles implements ValueLog {
       const number = Number(NAME.exec(name)?.[1] ?? 0);
       if (number === 0) continue;
       const file = await disk.open(`${directory}/${name}`, { mode: "write" });
-      files.push(logFileOf(number, file, await file.size()));
+      files.push(await logFileOf(number, file, await file.size()));
     }
     let number = numberAfter(files.at(-1)?.number ?? 0, clock);
     if (sourceDirectory !== null) {
@@ -163,9 +165,13 @@ export class ValueFiles implements ValueLog {
     return bytes;
   }
 
-  /** The total size of the files that the next snapshot allows to be deleted. */
+  /** The disk space that the next snapshot frees, by allowing files to be deleted. */
   get unusedBytes(): number {
-    return this.usage().reduce((sum, { bytes, isUnused }) => sum + (isUnused ? bytes : 0), 0);
+    return this.usage()
+      .filter(
+        ({ number, identity, isUnused }) => isUnused && !this.isLinkedElsewhere(number, identity),
+      )
+      .reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /**
@@ -179,6 +185,7 @@ export class ValueFiles implements ValueLog {
 
   #grow(bytes: number): void {
     this.diskBytes += bytes;
+    if (this.#current.isInherited) this.inheritedBytes += bytes;
     this.onGrowth(bytes);
   }
 
@@ -318,6 +325,8 @@ export class ValueFiles implements ValueLog {
 
   /** The size at which the current file is succeeded by a new one. */
   get #wantedBytes(): number {
+    // New data stays out of inherited files, except while targets borrow each new file too.
+    if (this.#current.isInherited && this.#current.holders === 0) return 0;
     const bytes = Math.max(this.#fileBytesMin, this.diskBytes / FILES_WANTED);
     return Math.min(bytes, limits.valueFileBytesMax);
   }
@@ -379,8 +388,25 @@ export class ValueFiles implements ValueLog {
     for (const [number, file] of source.#files) {
       if (this.#borrowed.has(number)) continue;
       file.holders++;
+      source.#markInherited(file);
       this.#borrowed.set(number, file);
     }
+  }
+
+  /** Marks the files that existed when the value log was opened as inherited. */
+  inheritOldFiles(): void {
+    for (const file of this.#files.values()) {
+      if (file.number < this.#firstNumber) this.#markInherited(file);
+    }
+  }
+
+  #markInherited(file: ValueFile): void {
+    if (!file.isInherited) this.inheritedBytes += file.bytes;
+    file.isInherited = true;
+  }
+
+  hasLinkTo(number: number, identity: string): boolean {
+    return this.#files.get(number)?.identity === identity;
   }
 
   get isBorrowing(): boolean {
@@ -396,7 +422,7 @@ export class ValueFiles implements ValueLog {
   }
 
   async #link(): Promise<void> {
-    for (const [number, { file, bytes, settledBytes }] of this.#borrowed) {
+    for (const [number, { file, bytes, settledBytes, identity }] of this.#borrowed) {
       if (this.#files.has(number) || this.usedBytesOf(number) === 0) continue;
       await this.#track(async () => {
         const own = await linkOrCopy(
@@ -404,8 +430,11 @@ export class ValueFiles implements ValueLog {
           file,
           `${this.directory}/${valueFileNameOf(number)}`,
         );
-        this.#files.set(number, { ...logFileOf(number, own, bytes), settledBytes, isDirty: true });
+        const linked = { ...(await logFileOf(number, own, bytes)), settledBytes, isDirty: true };
+        this.#files.set(number, linked);
         this.diskBytes += bytes;
+        this.#markInherited(linked);
+        if (linked.identity !== identity) this.onGrowth(bytes);
       });
       failpoints.reached?.("split.file.linked");
     }
@@ -470,11 +499,12 @@ export class ValueFiles implements ValueLog {
   }
 
   usage(): ValueFileUsage[] {
-    return [...this.#files.values()].map(({ number, bytes, writing, holders }) => {
+    return [...this.#files.values()].map((file) => {
+      const { number, bytes, writing, holders, identity, isInherited } = file;
       const usedBytes = this.usedBytesOf(number);
       const isClosed = number !== this.#current.number && writing + holders === 0;
       const isUnused = isClosed && usedBytes === 0;
-      return { number, bytes, usedBytes, isHeld: holders > 0, isUnused };
+      return { number, bytes, usedBytes, isHeld: holders > 0, isUnused, identity, isInherited };
     });
   }
 
@@ -492,12 +522,14 @@ export class ValueFiles implements ValueLog {
       if (found === undefined || found.holders > 0 || this.usedBytesOf(number) > 0) continue;
       this.#files.delete(number);
       this.diskBytes -= found.bytes;
+      if (found.isInherited) this.inheritedBytes -= found.bytes;
+      const isLastLink = !this.isLinkedElsewhere(number, found.identity);
       for (const user of this.#users) user.forget(number);
       // A read of a value that has since been relocated may still be in flight.
       await Promise.allSettled(this.#inFlight);
       await found.file.close();
       await this.#disk.remove(found.file.path);
-      this.onGrowth(-found.bytes);
+      if (isLastLink) this.onGrowth(-found.bytes);
       failpoints.reached?.("values.removed");
     }
     // A journaling file system may not release the space until the deletion is in its journal.
@@ -534,58 +566,14 @@ function numberAfter(last: number, clock: Clock): number {
   return Math.max(last + 1, Math.floor(clock.wallMs() / 1000));
 }
 
-/** Records that `length` reserved bytes of a file have been written or canceled. */
-function settle(file: ValueFile, length: number): void {
-  file.unwrittenBytes -= length;
-  if (file.unwrittenBytes === 0) file.settledBytes = file.bytes;
-}
-
 function cannotCreateFile(cause: unknown): Error {
   return new Error(`cannot create a new value log file: ${String(cause)}`, { cause });
-}
-
-function readEntry(file: DiskFile, entry: Buffer, offset: number): Buffer {
-  return checked(entry, readInto(file, entry, offset), file, offset);
-}
-
-function readInto(file: DiskFile, entry: Buffer, offset: number): number {
-  try {
-    return file.readNow(entry, 0, entry.length, offset);
-  } catch (error) {
-    throw corruptEntryError(file, offset, entry.length, error);
-  }
-}
-
-function checked(entry: Buffer, read: number, file: DiskFile, offset: number): Buffer {
-  if (read === entry.length && isEntryValid(entry, 0, entry.length)) return entry;
-  throw corruptEntryError(file, offset, entry.length, undefined);
-}
-
-function corruptEntryError(
-  { path }: DiskFile,
-  offset: number,
-  length: number,
-  cause: unknown,
-): DbError {
-  const text = cause === undefined ? "is corrupt" : "cannot be read";
-  const details = { file: path, offset, length };
-  return new DbError(
-    "VALUE_CORRUPT",
-    `a value in ${path} ${text} at offset ${offset}`,
-    details,
-    cause,
-  );
 }
 
 async function create(disk: Disk, directory: string, number: number): Promise<ValueFile> {
   const file = await disk.open(`${directory}/${valueFileNameOf(number)}`, { mode: "create" });
   await file.truncate(0);
   return logFileOf(number, file, 0);
-}
-
-function logFileOf(number: number, file: DiskFile, bytes: number): ValueFile {
-  const idle = { isDirty: false, writing: 0, unwrittenBytes: 0, holders: 0 };
-  return { number, file, bytes, settledBytes: bytes, ...idle };
 }
 
 /** Returns the name of a value log file within its directory. */

@@ -1,0 +1,77 @@
+// One file of a value log: its state, and the verified reading of its entries.
+import type { Buffer } from "node:buffer";
+import { DbError } from "../../base/errors.ts";
+import type { DiskFile } from "../../platform/disk.ts";
+import { isEntryValid } from "./value-log.ts";
+
+/** The state of one value log file. */
+export interface ValueFile {
+  readonly number: number;
+  readonly file: DiskFile;
+  /** The size of the file including reservations, which is the offset of the next entry. */
+  bytes: number;
+  /** Whether the file has writes that are not synced. */
+  isDirty: boolean;
+  /** The number of writes in flight. No record refers to their entries yet. */
+  writing: number;
+  /** The bytes that are reserved but not written yet. */
+  unwrittenBytes: number;
+  /** The length of the prefix of the file that will never change again. */
+  settledBytes: number;
+  /** The number of readers of the whole file, such as backups, that prevent its deletion. */
+  holders: number;
+  /** Equal for the links that several shards have to one file. */
+  readonly identity: string;
+  /** Whether the file may predate a split, so that other shards may have or have had data in it. */
+  isInherited: boolean;
+}
+
+/** Records that `length` reserved bytes of a file have been written or canceled. */
+export function settle(file: ValueFile, length: number): void {
+  file.unwrittenBytes -= length;
+  if (file.unwrittenBytes === 0) file.settledBytes = file.bytes;
+}
+
+/** Synchronously fills `entry` from a file, and verifies it. */
+export function readEntry(file: DiskFile, entry: Buffer, offset: number): Buffer {
+  return checked(entry, readInto(file, entry, offset), file, offset);
+}
+
+/** Synchronously reads into `entry`, and returns the number of bytes read. */
+export function readInto(file: DiskFile, entry: Buffer, offset: number): number {
+  try {
+    return file.readNow(entry, 0, entry.length, offset);
+  } catch (error) {
+    throw corruptEntryError(file, offset, entry.length, error);
+  }
+}
+
+/** Returns an entry of which `read` bytes were read, or throws if it is corrupt. */
+export function checked(entry: Buffer, read: number, file: DiskFile, offset: number): Buffer {
+  if (read === entry.length && isEntryValid(entry, 0, entry.length)) return entry;
+  throw corruptEntryError(file, offset, entry.length, undefined);
+}
+
+/** Returns the error for an entry that is corrupt or, if there is a `cause`, unreadable. */
+export function corruptEntryError(
+  { path }: DiskFile,
+  offset: number,
+  length: number,
+  cause: unknown,
+): DbError {
+  const text = cause === undefined ? "is corrupt" : "cannot be read";
+  const details = { file: path, offset, length };
+  return new DbError(
+    "VALUE_CORRUPT",
+    `a value in ${path} ${text} at offset ${offset}`,
+    details,
+    cause,
+  );
+}
+
+/** Returns the state of a file that has just been opened. */
+export async function logFileOf(number: number, file: DiskFile, bytes: number): Promise<ValueFile> {
+  const idle = { isDirty: false, writing: 0, unwrittenBytes: 0, holders: 0, isInherited: false };
+  const identity = `${number}:${(await file.identity()) ?? file.path}`;
+  return { number, file, identity, bytes, settledBytes: bytes, ...idle };
+}
