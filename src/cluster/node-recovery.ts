@@ -1,5 +1,6 @@
 // Locks a data directory and reads everything that a node starts from. All startup I/O happens
 // here, so that `KvorumNode` can then be constructed synchronously.
+import { removeValueFiles } from "../storage/disk/value-files.ts";
 import { type ClockReading, readClock } from "../platform/clock.ts";
 import type { DiskLock } from "../platform/disk.ts";
 import { SPLIT_TERM } from "../replica/apply/split-state.ts";
@@ -158,6 +159,11 @@ async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promi
   const listed = ids.length === 0 ? [] : await loadShards(environment.disk, options.directory);
   const others = ids.map((id) => originOf(id, listed, options.directory));
   for (const origin of others) commitSplitOf(origin, recovery);
+  // A removal that was interrupted leaves links, which would keep shared files on the disk forever.
+  for (const { id, wasDropped } of listed) {
+    if (options.engine !== "disk" || wasDropped !== true || recovery.shards.has(id)) continue;
+    await removeValueFiles(environment.disk, `${options.directory}/values/shard-${id}`);
+  }
   const loaded: LoadedShard[] = [];
   for (const origin of [first, ...others]) {
     loaded.push(await loadShard(owner, origin, recovery.shards.get(origin.id)));

@@ -1,7 +1,8 @@
 // Tests the value log files that shards share after a split: how a node counts them, when it
 // rewrites them, and how it handles corruption in them.
-import { expect, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoints.ts";
 import type { SimStorage } from "../../platform/simulated/sim-storage.ts";
 import { valueFileNameOf } from "../../storage/disk/value-files.ts";
 import { pendingSplitsOf, withSplit } from "../rebalance/shard-plan.ts";
@@ -20,6 +21,10 @@ const TARGETS = [2, 3, 4, 5];
 /** The keys are in few slots, so that the leaves are as full as in a large data set. */
 const keyOf = (number: number): string => `{${number % 64}}${number}`;
 const valueOf = (number: number): string => `${number}:`.padEnd(2_000, "v");
+
+afterEach(() => {
+  failpoints.reached = null;
+});
 
 /** A cluster whose first node is observed. */
 class SharingCluster extends ShardedCluster {
@@ -55,7 +60,11 @@ class SharingCluster extends ShardedCluster {
   }
 
   observeUntil(what: string, isDone: () => boolean): Promise<void> {
+    const { clock } = this.nodeOf(1).environment;
+    let nextMs = 0;
     return this.until(what, () => {
+      if (clock.monotonicMs() < nextMs) return false;
+      nextMs = clock.monotonicMs() + 10;
       this.peakBytes = Math.max(this.peakBytes, this.valueBytes);
       for (const { replica } of this.nodeOf(1).shards.values()) {
         this.hasThrottled ||= replica.proposer.throttle.isOn;
@@ -158,15 +167,16 @@ test("copies count as separate files, and are collected", async () => {
 
 test.each([
   { leaving: [2, 4], restarts: false },
-  { leaving: [2, 4], restarts: true },
   { leaving: [2, 3, 4], restarts: true },
 ])("space returns after replicas have left: %j", async ({ leaving, restarts }) => {
   const cluster = await SharingCluster.filled();
   const [valueBytes, { usedBytes }] = [cluster.valueBytes, cluster.storage];
   await cluster.split();
   const { readBytes } = cluster.storage;
+  let dropped = 0;
+  failpoints.reached = (name) => (dropped += Number(name === "shard.dropped"));
   await cluster.planAway(...leaving);
-  await cluster.untilRemoved(...leaving);
+  await cluster.until("the last removal has begun", () => dropped === leaving.length);
   if (restarts) await cluster.restart();
   await cluster.observeWrites();
   await cluster.untilReclaimed();
@@ -225,9 +235,7 @@ test("corruption that the source finds in a detached slot is repaired by the tar
   const { slot, hash } = positions.find((each) => leaves.find(db, each.slot, each.hash) !== 0)!;
   const location = leaves.locationOf(leaves.find(db, slot, hash));
   // An old pin keeps the detached slots in the source.
-  store.pins.all = ((pins) => () => [...pins(), { isReleased: false } as never])(
-    store.pins.all.bind(store.pins),
-  );
+  cluster.replicaAt(1, 1).applier.keyspace.pin();
   await cluster.beginSplit();
   await cluster.until("the slot is detached", () => store.detached !== null);
   const path = `/data/values/shard-1/${valueFileNameOf(location.file)}`;

@@ -39,10 +39,11 @@ export function inheritedFilesOf<S extends ShardWithFiles>(
 
 /** Returns the disk space that the value logs of these shards occupy. */
 export function diskBytesOf(shards: Iterable<ShardWithFiles>): number {
-  const all = [...shards];
-  let bytes = inheritedFilesOf(all).reduce((sum, file) => sum + file.bytes, 0);
-  for (const { values } of all) {
-    if (values !== null) bytes += values.diskBytes - values.inheritedBytes;
+  const sizes = new Map<string, number>();
+  for (const { values } of shards) {
+    for (const { identity, bytes } of values?.usage() ?? []) {
+      sizes.set(identity, Math.max(bytes, sizes.get(identity) ?? 0));
+    }
   }
-  return bytes;
+  return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
 }

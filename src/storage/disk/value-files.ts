@@ -135,7 +135,7 @@ export class ValueFiles implements ValueLog {
     sourceDirectory: string | null = null,
   ): Promise<ValueFiles> {
     await makeDirectories(disk, directory);
-    if (sourceDirectory !== null) await removeFiles(disk, directory);
+    if (sourceDirectory !== null) await removeValueFiles(disk, directory);
     const files: ValueFile[] = [];
     for (const name of await disk.list(directory)) {
       const number = Number(NAME.exec(name)?.[1] ?? 0);
@@ -548,14 +548,15 @@ export class ValueFiles implements ValueLog {
   /** Closes and deletes all files, even if they are referenced. */
   async clear(): Promise<void> {
     await this.close();
-    await removeFiles(this.#disk, this.directory);
+    await removeValueFiles(this.#disk, this.directory);
   }
 }
 
-async function removeFiles(disk: Disk, directory: string): Promise<void> {
-  for (const name of await disk.list(directory)) {
-    if (NAME.test(name)) await disk.remove(`${directory}/${name}`);
-  }
+/** Durably deletes the value log files in a directory, which need not exist. */
+export async function removeValueFiles(disk: Disk, directory: string): Promise<void> {
+  const names = (await disk.list(directory)).filter((name) => NAME.test(name));
+  for (const name of names) await disk.remove(`${directory}/${name}`);
+  if (names.length > 0) await disk.syncDirectory(directory);
 }
 
 /**
