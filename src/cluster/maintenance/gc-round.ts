@@ -33,7 +33,7 @@ const LOW_SPACE: GcThresholds = { garbageFraction: 0, liveFractionMax: 0.9, unus
 const FULL: GcThresholds = { garbageFraction: 0, liveFractionMax: 0.98, unusedFraction: 0 };
 
 /** The minimum that a round must reclaim, as a fraction of a WAL segment. */
-export const GAIN_FRACTION_MIN = 1 / 16;
+export const GAIN_FRACTION_MIN: number = 1 / 16;
 /** The backoff after a failure, because the disk may stay full for a while. */
 export const BACKOFF_MS = 10_000;
 /** After each step, a calm round pauses for this multiple of the step's duration. */
