@@ -14,8 +14,7 @@ import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { WalRetention } from "./catch-up/wal-retention.ts";
 import { Capacity } from "./resources/capacity.ts";
 import { TransferPacer } from "./catch-up/transfer-pacer.ts";
-import { DiskSpace } from "./resources/disk-space.ts";
-import type { ReserveFile } from "./resources/reserve-file.ts";
+import { DiskSpace, type ReserveFile } from "./resources/disk-space.ts";
 import { LocalSplits } from "./rebalance/split/local-splits.ts";
 import { Shard } from "./shard.ts";
 import {

@@ -22,6 +22,10 @@ const TARGETS = [2, 3, 4, 5];
 const keyOf = (number: number): string => `{${number % 64}}${number}`;
 const valueOf = (number: number): string => `${number}:`.padEnd(2_000, "v");
 
+function expectOk(reply: string): void {
+  expect(reply).toBe("+OK\r\n");
+}
+
 afterEach(() => {
   failpoints.reached = null;
 });
@@ -39,7 +43,7 @@ class SharingCluster extends ShardedCluster {
     for (let from = 0; from < KEYS; from += 20) {
       const keys = Array.from({ length: 20 }, (_, at) => from + at);
       const pairs = keys.flatMap((key) => [keyOf(key), valueOf(key)]);
-      expect(await cluster.run(1, "MSET", ...pairs)).toBe("+OK\r\n");
+      expectOk(await cluster.run(1, "MSET", ...pairs));
     }
     await cluster.world.advance(3_000);
     await cluster.world.settle(cluster.nodeOf(1).saveSnapshot());
@@ -77,7 +81,7 @@ class SharingCluster extends ShardedCluster {
   async observeWrites(): Promise<void> {
     const { clock } = this.nodeOf(1).environment;
     for (let key = 0; key < 20; key++) {
-      expect(await this.run(2, "SET", `small${key}`, "1")).toBe("+OK\r\n");
+      expectOk(await this.run(2, "SET", `small${key}`, "1"));
       const endMs = clock.monotonicMs() + 150;
       await this.observeUntil("the next write", () => clock.monotonicMs() >= endMs);
     }
@@ -128,15 +132,15 @@ class SharingCluster extends ShardedCluster {
     await this.until("the node has started", () => machine.node !== null);
     this.nodeOf(1).sharding.mayMigrate = true;
   }
+}
 
-  async expectAllKeys(): Promise<void> {
-    for (const { id, replica } of this.nodeOf(1).shards.values()) {
-      const other = this.replicaAt(2, id);
-      await this.until("equal logs", () => replica.appliedIndex === other.appliedIndex);
-      expect(replica.applier.keyspace.digest(true)).toBe(other.applier.keyspace.digest(true));
-    }
-    expect(this.machine(1).fatal).toBeNull();
+async function expectEqualReplicas(cluster: SharingCluster): Promise<void> {
+  for (const { id, replica } of cluster.nodeOf(1).shards.values()) {
+    const other = cluster.replicaAt(2, id);
+    await cluster.until("equal logs", () => replica.appliedIndex === other.appliedIndex);
+    expect(replica.applier.keyspace.digest(true)).toBe(other.applier.keyspace.digest(true));
   }
+  expect(cluster.machine(1).fatal).toBeNull();
 }
 
 test("a split neither rewrites data nor throttles writes, even after a restart", async () => {
@@ -162,7 +166,7 @@ test("copies count as separate files, and are collected", async () => {
   await cluster.untilReclaimed();
   expect(cluster.peakBytes).toBeGreaterThan(valueBytes * 1.5);
   expect(cluster.hasThrottled).toBe(false);
-  await cluster.expectAllKeys();
+  await expectEqualReplicas(cluster);
 });
 
 test.each([
@@ -187,7 +191,7 @@ test.each([
   const staying = TARGETS.length - leaving.length;
   expect(cluster.storage.readBytes - readBytes).toBeLessThan(valueBytes * staying * 1.25);
   await cluster.restart();
-  await cluster.expectAllKeys();
+  await expectEqualReplicas(cluster);
 });
 
 test("nothing is rewritten while a replica has yet to leave, until space is short", async () => {
@@ -219,7 +223,7 @@ test("a full disk accepts data again after replicas have left", async () => {
   await cluster.untilReclaimed();
   expect(diskSpace.isFull).toBe(false);
   expect(JSON.stringify(cluster.machine(1).lines)).not.toContain("ENOSPC");
-  await cluster.expectAllKeys();
+  await expectEqualReplicas(cluster);
 });
 
 test("corruption that the source finds in a detached slot is repaired by the target", async () => {

@@ -27,6 +27,9 @@ export interface InheritedFilesOwner {
     readonly diskSpace: DiskSpace;
     readonly planned: ReadonlyMap<number, PlannedShard>;
   };
+  readonly sharding: {
+    migrationSourceOf(shard: { readonly replica: Replica }): { readonly isBeingEmptied: boolean };
+  };
   readonly splits: { isSettled(id: number): boolean };
   readonly wal: Wal;
 }
@@ -88,11 +91,11 @@ export class InheritedFilesGc {
     return replica.applier.keyspace.store.detached !== null || !this.#node.splits.isSettled(id);
   }
 
-  /** Returns whether a replica is splitting, or the plan moves it away from this node. */
+  /** Returns whether a replica is splitting, is being emptied, or is about to leave this node. */
   isInTransition(shard: LocalReplica): boolean {
     const planned = this.#node.shardSet.planned.get(shard.id);
     if (planned !== undefined && !isPlannedAt(planned, this.#node.identity.nodeId)) return true;
-    return this.isSplitting(shard);
+    return this.isSplitting(shard) || this.#node.sharding.migrationSourceOf(shard).isBeingEmptied;
   }
 
   /** Whether passes wait, because more garbage is about to appear, or transfers need the disk. */

@@ -57,9 +57,6 @@ export interface ValueLogGcOwner {
   readonly options: NodeOptions;
   readonly shards: ReadonlyMap<number, ValueLogGcShard>;
   readonly shardSet: { readonly diskSpace: DiskSpace; readonly inheritedFiles: InheritedFilesGc };
-  readonly sharding: {
-    migrationSourceOf(shard: { readonly replica: Replica }): { readonly isBeingEmptied: boolean };
-  };
   readonly wal: Wal;
 }
 
@@ -275,9 +272,7 @@ export class ValueLogGc {
 
   /** Whether rounds wait, because the data is about to leave or a split is unfinished. */
   get #isPostponed(): boolean {
-    if (this.#diskSpace.isLow) return false;
-    if (this.#inheritedFiles.isInTransition(this.#shard)) return true;
-    return this.#node.sharding.migrationSourceOf(this.#shard).isBeingEmptied;
+    return !this.#diskSpace.isLow && this.#inheritedFiles.isInTransition(this.#shard);
   }
 
   #isSaveDue(unusedBytes: number): boolean {

@@ -12,6 +12,8 @@ import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 
+export type { ReserveFile };
+
 /**
  * The interval between checks, unless writes or a resize of the reserve make one necessary sooner.
  * `FULL_CHECK_INTERVAL_MS` applies to a full disk.
