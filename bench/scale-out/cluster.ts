@@ -10,6 +10,7 @@ import { freePort } from "../servers/ports.ts";
 import { infoFields, request } from "../servers/resp-control.ts";
 import { type Layout, parseShards } from "./layout.ts";
 import type { ScaleOutOptions } from "./options.ts";
+import { splitsIn } from "./splits.ts";
 
 export const OLD_NODES = 3;
 export const ALL_NODES = 6;
@@ -92,10 +93,8 @@ export class ScaleOutCluster {
 
   /** Returns the number of slots that changed shards by splits so far, according to the logs. */
   splitSlots(): number {
-    const log = this.nodes.map(({ child }) => child.log()).join("\n");
-    const splits = log.matchAll(/shard split off.* shard=(\d+).* slots=(\d+)/g);
-    const byShard = new Map([...splits].map(([, shard, slots]) => [shard, Number(slots)]));
-    return [...byShard.values()].reduce((sum, slots) => sum + slots, 0);
+    const splits = splitsIn(this.nodes.map(({ child }) => child.log()));
+    return splits.reduce((sum, { slots }) => sum + slots, 0);
   }
 
   /** @throws Error with the end of its log if a node has exited. */

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { type Layout, OwnerChanges, parseShards, type Shard } from "./layout.ts";
 import { readOptions } from "./options.ts";
 import { BalanceWatch } from "./phase.ts";
+import { splitsIn } from "./splits.ts";
 import { loopbackBytes } from "./usage.ts";
 
 function shard(id: number, voters: number[], first: number, last: number): Shard {
@@ -54,4 +55,10 @@ test("the size of the data includes the keys and the list", () => {
   const options = readOptions(["--mb", "1", "--value-bytes", "84", "--list-mb", "2"]);
   expect(options).toMatchObject({ keys: 10_000, listItems: 2000, dataBytes: 3e6 });
   expect(() => readOptions(["--engine", "tape"])).toThrow("--engine: tape is not one of");
+});
+
+test("a split that several nodes log counts once, at its earliest time", () => {
+  const logAt = (time: number): string =>
+    `ready\n{"level":30,"time":${time},"shard":10,"from":2,"slots":1024,"msg":"shard split off"}\n`;
+  expect(splitsIn([logAt(9), logAt(7)])).toMatchObject([{ shard: 10, slots: 1024, time: 7 }]);
 });

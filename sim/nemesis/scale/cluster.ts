@@ -3,6 +3,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { splitsIn } from "../../../bench/scale-out/splits.ts";
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
 import { kvorumPath, KvorumServer } from "../../../test/support/kvorum-server.ts";
 import type { Lab } from "../../../test/support/lab.ts";
@@ -22,7 +23,6 @@ const SPLIT_DELAY_MS = [0, 10_000] as const;
 const SHARDS_MAX = 24;
 const STEP_MS_MAX = 600_000;
 const SHOWN_CHARACTERS = 2_000;
-const SPLIT_LINE = /^(\S+) .*shard split off.* shard=(\d+)/gm;
 
 export class ScaleCluster {
   readonly #lab: Lab;
@@ -93,13 +93,7 @@ export class ScaleCluster {
 
   /** Returns the Unix time at which each shard was first split off, in ascending order. */
   splitTimes(): number[] {
-    const byShard = new Map<string, number>();
-    for (const { program } of this.#processes) {
-      for (const [, time, shard] of program.output.matchAll(SPLIT_LINE)) {
-        byShard.set(shard!, Math.min(Date.parse(time!), byShard.get(shard!) ?? Infinity));
-      }
-    }
-    return [...byShard.values()].toSorted((left, right) => left - right);
+    return splitsIn(this.#processes.map(({ program }) => program.output)).map(({ time }) => time);
   }
 
   /** Writes the log of each node, over all of its restarts, to a file. */
