@@ -7,14 +7,16 @@ import { historyOf } from "../../src/backup/history.ts";
 import { bytesOf, filesOf, piecesOf, type RecoveryPoint } from "../../src/backup/recovery-point.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { removeExpired } from "../../src/backup/retention.ts";
-import { failpoints } from "../../src/base/failpoints.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { LEVEL_SHARD_SPLITS } from "../../src/cluster/feature-level.ts";
 import { pendingSplitsOf } from "../../src/cluster/rebalance/shard-plan.ts";
+import { splitIndexOf } from "../../src/commands/internal/txn-records.ts";
+import { splitIn } from "../../src/replica/apply/split-state.ts";
 import { startOnDirectory } from "./backup-machines.ts";
 import type { Machine } from "./machine.ts";
 import { DATA_DIRECTORY, type ServerKnobs } from "./server.ts";
 import { BackupFixture as Site } from "./testing/backup-fixture.ts";
+import { plain } from "./testing/cluster-fixture.ts";
 import {
   beginSplit,
   holdFirstSnapshots,
@@ -28,10 +30,7 @@ import {
 const KEYS = Array.from({ length: 60 }, (_, at) => `k${at}`);
 const DATA_BYTES = KEYS.length * 1024;
 
-afterEach(() => {
-  changeLimits({});
-  failpoints.reached = null;
-});
+afterEach(() => changeLimits({}));
 
 async function filled(nodes: number, knobs: Partial<ServerKnobs>): Promise<Site> {
   const site = await Site.of(nodes, knobs);
@@ -219,4 +218,38 @@ test.each(["derived", "fetched"])("shared value log files are stored once: %s", 
   await site.run(removeExpired(backup.directory, 0, site.nowMs));
   expect(backup.directory.numbers).toEqual([last.number]);
   expect(await restoredLetters(site, null)).toBe("a");
+});
+
+test("a replica that is waiting for its split offers no base snapshot", async () => {
+  const site = await filled(3, SPLIT_KNOBS.memory);
+  const followers = site.fleet.machines.filter((machine) => machine !== site.fleet.leader);
+  nodeOf(followers[0]!).splits.mayApply = (_shard, { data }) => !data.length || !splitIn(data);
+  nodeOf(followers[0]!).splits.waiting.expectsSplit = (target) => target.replica.appliedIndex === 0;
+  await beginSplit(site, 1, THIRDS);
+  await site.until(() => isSplitDone(followers[1]!));
+  const client = site.clientAt(followers[0]!);
+  await site.run(client.call("KV.BACKUP", "BEGIN", "test"));
+  const reply = plain(await site.run(client.call("KV.BACKUP", "HOLD", "2")));
+  expect(reply).toMatch(/^TRYAGAIN .* shard 2/);
+});
+
+test("a time after a split is rejected if the backup lacks the start of a target", async () => {
+  const site = await filled(1, { ...SPLIT_KNOBS.memory, cachedLogBytes: 100 });
+  const backup = await site.open(true);
+  await site.run(backup.take());
+  await split(site);
+  const afterMs = site.nowMs;
+  await site.fill(0, KEYS.length, "b");
+  await site.send("SAVE");
+  // The node behaves as if it no longer had the first entries of the targets.
+  const { cluster } = site.fleet.leader!.server!;
+  const { log } = cluster.node.replicas;
+  const readEntries = log.readEntries.bind(log);
+  const first = splitIndexOf(cluster.node.system.replica.applier.keyspace, 2) + 1;
+  log.readEntries = async (shard, from, bytes) =>
+    shard > 1 && from === first ? null : readEntries(shard, from, bytes);
+  expect(basesOf(await site.run(backup.take()))).toEqual([null, "snapshot", "snapshot"]);
+  expect(await site.periods()).toHaveLength(2);
+  await expect(site.restored(afterMs)).rejects.toMatchObject({ code: "NO_MOMENT" });
+  expect(await restoredLetters(site, null)).toBe("b");
 });

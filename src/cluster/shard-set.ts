@@ -184,7 +184,7 @@ export class ShardSet {
       (id) =>
         id <= this.plan.lastId &&
         !this.planned.has(id) &&
-        this.splits.mayDiscardState(this.byId.get(id)!),
+        this.splits.mayRemove(this.byId.get(id)!),
     );
     const movedAway = [...this.byId.values()].filter((local) => {
       const shard = this.planned.get(local.id);
@@ -255,7 +255,7 @@ export class ShardSet {
   #isRecoverySourceOf(id: number): boolean {
     const { nodeId } = this.#node.identity;
     return (this.plan.recovery ?? []).some(
-      ({ shard, source }) => shard === id && source === nodeId,
+      ({ shard, source, targets = [] }) => source === nodeId && [shard, ...targets].includes(id),
     );
   }
 

@@ -3,13 +3,18 @@
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { RUNBOOK } from "../../../base/runbook.ts";
-import { isAbandoned } from "../../../commands/internal/txn-records.ts";
+import { isAbandoned, isSplitOff } from "../../../commands/internal/txn-records.ts";
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import { livenessAt, type LivenessOwner } from "../../membership/quorum-checks.ts";
 import { withAbandoned, withoutSource } from "./recovery-plan.ts";
-import { type ShardPlan, plannedSlotCount } from "../shard-plan.ts";
+import {
+  pendingSplitsOf,
+  type PlannedShard,
+  type ShardPlan,
+  plannedSlotCount,
+} from "../shard-plan.ts";
 import type { ReplicaSet } from "../../../replica/replica-set.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { Identity } from "../../data-dir/identity.ts";
@@ -66,18 +71,28 @@ export function planAbandonment(
   const liveness = livenessAt(node);
   const isResponsive = (member: number): boolean => liveness.isResponsive(member);
   const isUp = (member: number): boolean => isResponsive(member) || node.isStarting(member);
+  const targets = keepsLocal ? unsplitTargetsOf(node, plan, id) : [];
   const rejection =
-    quorumRejection(node, id, isUp) ?? (keepsLocal ? sourceRejection(node, id) : null);
+    quorumRejection(node, id, isUp) ??
+    pendingRejection(node, plan, lost, keepsLocal, isUp) ??
+    (keepsLocal ? sourceRejection(node, id) : null);
   if (rejection !== null) return rejection;
+  const active = targets.find((target) => quorumRejection(node, target, isUp) !== null);
+  if (active !== undefined) {
+    return `TRYAGAIN shard ${active} is being split off shard ${id}. Retry in a few seconds`;
+  }
   const changed = withAbandoned(plan, {
     shard: id,
     source: keepsLocal ? node.identity.nodeId : undefined,
+    targets,
     voters: node.system.replica.raft.conf.voters.filter(isResponsive),
     hlcMs: node.replicas.hlc.next(),
   });
   // The shard that replaces the abandoned one must get no replica on a node that is down.
   const down = node.members().filter((member) => !isResponsive(member));
-  const slots = `its ${plannedSlotCount(lost)} slots go to the new shard ${changed.lastId}`;
+  const count = plannedSlotCount(changed.shards.at(-1)!);
+  const canceled = targets.length === 0 ? "" : "its pending split is canceled, and ";
+  const slots = `${canceled}its ${count} slots go to the new shard ${changed.lastId}`;
   const name = node.nameOf(node.identity.nodeId);
   const data = keepsLocal
     ? `with the ${localKeyCount(node, id)} keys that ${name} has; ` +
@@ -89,6 +104,36 @@ export function planAbandonment(
       `abandoning shard ${id} cannot be undone: ${slots} ${data}. Cross-shard transactions may ` +
       "remain partly applied. The nodes that are down must be stopped, not merely unreachable",
   };
+}
+
+/** Returns the targets of a shard's pending splits whose data this node has only in that shard. */
+function unsplitTargetsOf({ shards }: AbandonmentOwner, plan: ShardPlan, source: number): number[] {
+  const sources = [source];
+  const keyspace = shards.get(source)?.replica.applier.keyspace;
+  // A target has a higher number than its source, which may be pending itself.
+  for (const { id, splitFrom } of pendingSplitsOf(plan)) {
+    const hasLog = (shards.get(id)?.replica.raft.lastIndex ?? 0) > 0;
+    const hasLeft = keyspace === undefined || isSplitOff(keyspace, id);
+    if (sources.includes(splitFrom!) && !hasLog && !hasLeft) sources.push(id);
+  }
+  return sources.slice(1);
+}
+
+/** Rejects a request for the target of a pending split, whose data may still be in its source. */
+function pendingRejection(
+  node: AbandonmentOwner,
+  { shards }: ShardPlan,
+  { id, splitFrom, isPending }: PlannedShard,
+  keepsLocal: boolean,
+  isUp: (member: number) => boolean,
+): string | null {
+  const source = shards.find((shard) => shard.id === splitFrom);
+  if (isPending !== true || source === undefined) return null;
+  if (keepsLocal && (node.shards.get(id)?.replica.raft.lastIndex ?? 0) > 0) return null;
+  const state = `shard ${id} is still being split off shard ${source.id}`;
+  return quorumRejection(node, source.id, isUp) === null
+    ? `ERR ${state}, which may have its data: abandon shard ${source.id} first`
+    : `ERR ${state}, which has a quorum, so it is not lost`;
 }
 
 function quorumRejection(

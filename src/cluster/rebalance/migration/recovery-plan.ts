@@ -17,6 +17,8 @@ export interface Abandonment {
   readonly shard: number;
   /** See `ShardRecovery.source`. */
   readonly source: number | undefined;
+  /** See `ShardRecovery.targets`. The successor gets their slots too. */
+  readonly targets?: readonly number[];
   /** Nodes that are up, for the first configuration of the successor. */
   readonly voters: readonly number[];
   /** The current hybrid logical timestamp. */
@@ -28,18 +30,22 @@ export interface Abandonment {
  * that has left the plan, so old replicas can never mix with the new ones.
  */
 export function withAbandoned(plan: ShardPlan, abandonment: Abandonment): ShardPlan {
-  const { shard, source, voters, hlcMs } = abandonment;
+  const { shard, source, targets = [], voters, hlcMs } = abandonment;
   const successor = plan.lastId + 1;
-  const { slots, leaves = false } = plan.shards.find(({ id }) => id === shard)!;
-  const others = plan.shards.filter(({ id }) => id !== shard);
+  const owners = plannedOwners(plan).map((id) => (targets.includes(id) ? shard : id));
+  const slots = rangesOf(owners, shard);
+  const leaves = plan.shards.find(({ id }) => id === shard)!.leaves === true && slots.length === 0;
+  const others = plan.shards.filter(({ id }) => id !== shard && !targets.includes(id));
   const earlier = (plan.recovery ?? []).map((each) =>
-    each.successor === shard ? { shard: each.shard, successor, source: each.source } : each,
+    each.successor === shard
+      ? { shard: each.shard, successor, source: each.source, targets: each.targets }
+      : each,
   );
   return {
     ...withFeedGap(plan, hlcMs),
     lastId: successor,
     shards: [...others, { id: successor, voters, slots, leaves }],
-    recovery: [...earlier, { shard, successor, source }],
+    recovery: [...earlier, { shard, successor, source, ...(targets.length > 0 && { targets }) }],
   };
 }
 
@@ -94,10 +100,11 @@ export function withOrphans(plan: ShardPlan, known: readonly MigratedSlots[]): S
     lostBy[slot] = chosen.shard;
   }
   const version = slotVersionOf(plan);
-  return recovery.map(({ shard, successor, source, orphans }) => ({
+  return recovery.map(({ shard, successor, source, targets, orphans }) => ({
     shard,
     successor,
     source,
+    targets,
     orphans: orphans ?? { slots: rangesOf(lostBy, shard), version },
   }));
 }

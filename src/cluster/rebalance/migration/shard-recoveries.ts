@@ -117,7 +117,9 @@ export class ShardRecoveries {
    */
   async #findOrphans(plan: ShardPlan): Promise<void> {
     const { transactions, sharding } = this.#node;
-    const args = abandonArguments(plan.recovery!.map(({ shard }) => shard));
+    const args = abandonArguments(
+      plan.recovery!.flatMap(({ shard, targets = [] }) => [shard].concat(targets)),
+    );
     const outcomes = await Promise.all(
       plan.shards.map(({ id }) => transactions.logs.run(id, abandonShardsCommand, args)),
     );
@@ -139,12 +141,12 @@ export class ShardRecoveries {
   /** Sends the data of this node's replica. Slots that the replica lacks are then adopted empty. */
   async #adoptFromReplica(recovery: ShardRecovery, orphans: Orphans): Promise<void> {
     const { shardSet, environment } = this.#node;
-    const { shard, successor } = recovery;
+    const { shard, successor, targets = [] } = recovery;
     // Wait until the replica has been taken out of service.
-    if (shardSet.byId.has(shard) || shardSet.isChanging) return;
+    if ([shard, ...targets].some((id) => shardSet.byId.has(id)) || shardSet.isChanging) return;
     let dropped: DroppedLock[] = [];
     try {
-      const survivor = this.#survivorOf(shard);
+      const survivor = this.#survivorOf(recovery);
       if (survivor === null) return;
       dropped = survivor.droppedLocks;
       const send = (delivery: SlotDelivery): Promise<boolean> =>
@@ -178,13 +180,19 @@ export class ShardRecoveries {
     this.#node.environment.report("warn", "held locks are not recovered", fields);
   }
 
-  #survivorOf(shard: number): SurvivingReplica | null {
+  #survivorOf({ shard, targets = [] }: ShardRecovery): SurvivingReplica | null {
     const known = this.#survivors.get(shard);
     if (known !== undefined) return known;
-    const { shardSet, environment } = this.#node;
+    const { shardSet, environment, identity } = this.#node;
     const replica = shardSet.retiredReplica(shard);
     if (replica === null) throw new DbError("REFUSED", "this node no longer has the replica");
-    const survivor = new SurvivingReplica(replica, environment.clock);
+    // The replica may have applied its split after the operator's request.
+    const created = targets.flatMap((id) => shardSet.retiredReplica(id) ?? []);
+    const survivor = new SurvivingReplica(
+      [replica, ...created],
+      environment.clock,
+      identity.hashSeed,
+    );
     this.#survivors.set(shard, survivor);
     const fields = { shard, lastIndex: replica.raft.lastIndex, unfinished: survivor.unfinished };
     environment.report("warn", "recovering a shard from its surviving replica", fields);

@@ -1,29 +1,37 @@
 // The data of a replica whose shard lost its quorum and was abandoned. Nothing here is written to
 // disk, so after a crash the node starts again from the replica's snapshot and log. See
 // docs/internals/abandoning-shards.md.
+import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { skipLostFences } from "../../../commands/locks/fences.ts";
 import { type DroppedLock, dropHeldLocks } from "../../../commands/locks/held-locks.ts";
+import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
 import type { SlotDelivery } from "../../../commands/internal/migration-steps.ts";
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
+import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { isTxnLock } from "../../../storage/ownership.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import { EntryType } from "../../../raft/types.ts";
-import type { Applier } from "../../../replica/apply/applier.ts";
+import { Applier } from "../../../replica/apply/applier.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import type { Replica } from "../../../replica/replica.ts";
 
+/** The parts of a stopped replica that are read. */
+type StoppedReplica = Pick<Replica, "applier" | "raft">;
+
 export class SurvivingReplica {
   /** The number of cross-shard transactions and slot migrations that were in progress. */
-  readonly unfinished: number;
+  readonly unfinished: number = 0;
   /**
    * The locks that clients held, which are not recovered. The caller removes those that it has
    * reported.
    */
   readonly droppedLocks: DroppedLock[] = [];
-  readonly #applier: Applier;
+  /** The shard's state, followed by the states that splits have taken from it. */
+  readonly #appliers: Applier[] = [];
   readonly #clock: Clock;
+  readonly #hashSeed: readonly [number, number];
   /**
    * The slots whose client locks have been dropped. A slot may be delivered repeatedly, but
    * `#dropLocks` must run only once for it.
@@ -34,27 +42,65 @@ export class SurvivingReplica {
    * Applies the rest of the Raft log, including entries that are not known to be committed. A
    * follower's commit index lags, so these contain the last acknowledged writes. None of them was
    * reported to a client as failed.
+   *
+   * @param replicas The shard's replica, and those of the targets that were abandoned with it.
+   * @throws DbError `REFUSED` if one of them has a log, but no state to apply it to.
    */
-  constructor({ applier, raft }: Pick<Replica, "applier" | "raft">, clock: Clock) {
+  constructor(
+    replicas: readonly StoppedReplica[],
+    clock: Clock,
+    hashSeed: readonly [number, number],
+  ) {
     this.#clock = clock;
-    this.#applier = applier;
+    this.#hashSeed = hashSeed;
+    for (const replica of replicas) this.#applyLog(replica);
+    for (const { keyspace } of this.#appliers) {
+      keyspace.store.adoption?.step(Infinity);
+      this.unfinished += preparedTxns(keyspace).length + committedTxns(keyspace).length;
+      for (const lock of [...keyspace.ownership.locks]) {
+        if (isTxnLock(lock.move)) keyspace.txnKeys.unlock(lock);
+        else keyspace.slotMigrator.unlock(lock);
+      }
+    }
+  }
+
+  #applyLog({ applier, raft }: StoppedReplica): void {
+    if (raft.isStateLost) throw new DbError("REFUSED", "the replica has no data");
+    this.#appliers.push(applier);
     applier.changes = null;
     applier.observe(null);
+    // A split in the rest of the log must neither delete keys nor start new replicas.
+    applier.splitTargets = {
+      emptyStateOf: (shard) => this.#addTarget(applier, shard),
+      onCreated: () => {},
+    };
     for (let index = applier.appliedIndex + 1; index <= raft.lastIndex; index++) {
       const { type, term, data } = raft.entryAt(index)!;
       if (type === EntryType.normal) applier.apply(index, term, data, null);
       else applier.skip(index, term);
     }
-    const { keyspace } = applier;
-    this.unfinished = preparedTxns(keyspace).length + committedTxns(keyspace).length;
-    for (const lock of [...keyspace.ownership.locks]) {
-      if (isTxnLock(lock.move)) keyspace.txnKeys.unlock(lock);
-      else keyspace.slotMigrator.unlock(lock);
-    }
+  }
+
+  /** Returns an empty state that reads the value log of `source`. */
+  #addTarget(source: Applier, shard: number): Applier {
+    const [seed0, seed1] = this.#hashSeed;
+    const { residency } = source.keyspace.store;
+    const valueLog = residency === null ? {} : { valueLog: residency.reader.log };
+    const target = new Applier(
+      new MemoryKeyspace({ seed0, seed1, shard, ...valueLog }),
+      appliedCommands,
+    );
+    target.context.onLongWork = source.context.onLongWork;
+    this.#appliers.push(target);
+    return target;
   }
 
   has(slot: number): boolean {
-    return this.#applier.keyspace.ownership.has(slot);
+    return this.#ownerOf(slot) !== undefined;
+  }
+
+  #ownerOf(slot: number): Applier | undefined {
+    return this.#appliers.findLast(({ keyspace }) => keyspace.ownership.has(slot));
   }
 
   /**
@@ -68,12 +114,13 @@ export class SurvivingReplica {
     to: number,
     send: (delivery: SlotDelivery) => Promise<boolean>,
   ): Promise<boolean> {
-    const applier = this.#applier;
+    const applier = this.#ownerOf(wanted[0]!)!;
     const { ownership, slotMigrator } = applier.keyspace;
     const slots: number[] = [];
     let bytes = 0;
     for (const slot of wanted.slice(0, limits.slotGroupSlotsMax)) {
-      if (!this.#prepared.has(slot)) this.#dropLocks(slot);
+      if (this.#ownerOf(slot) !== applier) break;
+      if (!this.#prepared.has(slot)) this.#dropLocks(applier, slot);
       bytes += slotExportBytesOf(applier, slot);
       if (slots.length > 0 && bytes > limits.slotGroupBytesMax) break;
       slots.push(slot);
@@ -90,8 +137,7 @@ export class SurvivingReplica {
    * Drops the locks that clients hold in a slot, and advances the fencing tokens, because lost
    * writes may have released those locks and issued further tokens.
    */
-  #dropLocks(slot: number): void {
-    const { keyspace, context, timeMs } = this.#applier;
+  #dropLocks({ keyspace, context, timeMs }: Applier, slot: number): void {
     keyspace.nowMs = timeMs;
     for (let database = 0; database < DATABASE_COUNT; database++) {
       if (keyspace.sizeOfSlot(database, slot) === 0) continue;

@@ -94,6 +94,17 @@ export class LocalSplits {
     return this.#targetsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
   }
 
+  /**
+   * Returns whether the replica of a removed shard may be stopped. One that has lost its first state
+   * gets it back first, because an abandoned shard may be recovered from it.
+   */
+  mayRemove(shard: SplitShard): boolean {
+    const { origin, replica } = shard;
+    const isAwaiting =
+      replica.raft.isStateLost && this.waiting.dependOnReplayOf(origin.splitFrom ?? 0);
+    return !isAwaiting && this.mayDiscardState(shard);
+  }
+
   #targetsOf(id: number): NewReplica[] {
     return [...this.#created.values()].filter(({ source }) => source.id === id);
   }
