@@ -62,7 +62,7 @@ function basesOf({ shards }: RecoveryPoint): (number | string | null)[] {
 describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
   const knobs = SPLIT_KNOBS[engine];
 
-  test("a continuous backup restores any time around a split, and fetches no data again", async () => {
+  test("a continuous backup restores any time around a split, and refetches no data", async () => {
     const site = await filled(3, knobs);
     const backup = await site.open(true);
     const first = await site.run(backup.take());

@@ -2,7 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { checkDirectory } from "../../src/cluster/data-dir/check-directory.ts";
 import { convertDirectory } from "../../src/cluster/data-dir/convert-directory.ts";
-import { repairDirectory } from "../../src/cluster/data-dir/repair-directory.ts";
+import { type LostKeys, repairDirectory } from "../../src/cluster/data-dir/repair-directory.ts";
+import { splitIndexOf } from "../../src/commands/internal/txn-records.ts";
+import { syncFile, writeAll } from "../../src/platform/disk-file.ts";
 import { splitIn } from "../../src/replica/apply/split-state.ts";
 import { startOnDirectory } from "./backup-machines.ts";
 import type { Machine } from "./machine.ts";
@@ -134,4 +136,37 @@ describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
       expect(await wrongKeysAt(site, site.leader)).toEqual([]);
     },
   );
+});
+
+test("a repair of a shared value log file discards only the corrupt keys", async () => {
+  const site = await DisasterFixture.start(1, 1, SPLIT_KNOBS.disk);
+  await fill(site);
+  const [{ host }] = site.fleet.machines as [Machine];
+  await beginSplit(site, 1, THIRDS);
+  await site.until(() => isSplitDone(site.fleet.leader!));
+  const { system } = nodeOf(site.fleet.leader!);
+  const { keyspace } = system.replica.applier;
+  await site.until(() => system.snapshots.index >= splitIndexOf(keyspace, 2));
+  site.fleet.leader!.kill();
+  const { disk, clock, scheduler } = host.start();
+  const values = `${DATA_DIRECTORY}/values`;
+  const [name] = await site.run(disk.list(`${values}/shard-2`));
+  expect(await site.run(disk.list(`${values}/shard-3`))).toContain(name);
+  const shared = `${values}/shard-3/${name}`;
+  const file = await site.run(disk.open(shared, { mode: "write" }));
+  await site.run(writeAll(file, Buffer.alloc(5_000), 2_000));
+  await site.run(syncFile(file));
+  await site.run(file.close());
+  const before = Buffer.from(host.storage.contents(shared));
+  let lost = 0;
+  const onLoss = ({ count }: LostKeys): void => void (lost += count);
+  const tool = { disk, clock, scheduler, cacheBytes: 1, onProgress: () => {}, onLoss };
+  await site.run(repairDirectory(tool, DATA_DIRECTORY));
+  expect(before.equals(host.storage.contents(shared))).toBe(true);
+  expect((await site.run(checkDirectory(disk, scheduler, DATA_DIRECTORY))).findings).toEqual([]);
+  const machine = startOnDirectory(host, "disk", site.knobs, ({ stack }) => expect.fail(stack));
+  await site.until(() => machine.server?.resp.systemData.isLoaded === true);
+  expect(lost).toBeGreaterThan(0);
+  expect(await wrongKeysAt(site, machine)).toHaveLength(lost);
+  expect(await site.sendTo(machine, "DBSIZE")).toBe(`${KEYS.length - lost}`);
 });

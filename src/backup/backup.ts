@@ -460,8 +460,8 @@ export class Backup {
 }
 
 /**
- * Returns the feature level of a recovery point. Earlier releases would ignore its missing shards and
- * its splits, so a level above theirs makes them reject it.
+ * Returns the feature level of a recovery point. Earlier releases would ignore its missing shards
+ * and its splits, so a level above theirs makes them reject it.
  */
 function levelOf({ level, missingShards, shards }: Cut): number {
   const hasSplit = shards.some(({ splitFrom }) => splitFrom !== undefined);

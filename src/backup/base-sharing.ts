@@ -1,5 +1,5 @@
-// The shards of a split depend on each other's files in a backup: a derived base needs the log of the
-// split's source, and base snapshots share value log files. See docs/internals/backups.md.
+// The shards of a split depend on each other's files in a backup: a derived base needs the log of
+// the split's source, and base snapshots share value log files. See docs/internals/backups.md.
 import { numberOfFile } from "./backup-directory.ts";
 import type { FetchedBase } from "./fetch-base.ts";
 import { piecesOf, type StoredFile } from "./recovery-point.ts";
@@ -21,8 +21,8 @@ export function reusableBases({ chains, fetchers }: DraftShards): FetchedBase[] 
 }
 
 /**
- * Returns the shards that depend on files of another shard, which has since been left out or fetched
- * again. They must start over.
+ * Returns the shards that depend on files of another shard, which has since been left out or
+ * fetched again. They must start over.
  */
 export function staleShards({ number, fetchers }: DraftShards): number[] {
   const keyOf = ({ name, sha256 }: StoredFile): string => `${name} ${sha256}`;

@@ -76,8 +76,8 @@ export function restoreChainOf(
 }
 
 /**
- * Returns the chain that leads to a derived base of `recoveryPoint`, or null if retention has deleted
- * its start. Throws like {@link restoreChainOf}.
+ * Returns the chain that leads to a derived base of `recoveryPoint`, or null if retention has
+ * deleted its start. Throws like {@link restoreChainOf}.
  */
 export function sourceChainOf(
   directory: BackupDirectory,

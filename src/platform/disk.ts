@@ -25,8 +25,8 @@ export interface DiskFile {
   readonly path: string;
   size(): Promise<number>;
   /**
-   * Returns a text that all hard links to this file share, and that no other file has while this one
-   * exists. Null if the file system cannot tell.
+   * Returns a text that all hard links to this file share, and that no other file has while this
+   * one exists. Null if the file system cannot tell.
    */
   identity(): Promise<string | null>;
   /**

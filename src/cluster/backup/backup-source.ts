@@ -123,7 +123,9 @@ export class BackupSource {
     return entries.length === 0 ? null : framesOf(entries);
   }
 
-  /** Returns the index of the entry that split `target` off a shard, or 0 if none has been applied. */
+  /**
+   * Returns the index of the entry that split `target` off a shard, or 0 if none has been applied.
+   */
   splitIndex(id: number, target: number): number {
     return splitIndexOf(this.#shardOf(id).replica.applier.keyspace, target);
   }

@@ -56,8 +56,8 @@ export interface HeldValueFile {
   /** The length of the prefix that can no longer change, because no write to it is in flight. */
   readonly settledBytes: number;
   /**
-   * The length of the prefix that the shard may refer to. The source of a split keeps appending to a
-   * file that it shares with the targets. Absent before feature level 12.
+   * The length of the prefix that the shard may refer to. The source of a split keeps appending to
+   * a file that it shares with the targets. Absent before feature level 12.
    */
   readonly neededBytes?: number;
   /** Equal for the shards that share the file. See `DiskFile.identity`. */

@@ -1,5 +1,5 @@
-// Finds the replicas in a stopped node's directory that have no snapshot of their first state, and get
-// it by replaying a split. See docs/internals/shard-splits.md.
+// Finds the replicas in a stopped node's directory that have no snapshot of their first state, and
+// get it by replaying a split. See docs/internals/shard-splits.md.
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { SPLIT_TERM } from "../../replica/apply/split-state.ts";
@@ -11,7 +11,8 @@ import type { WalRecovery } from "./wal-recovery.ts";
 /**
  * Returns, by shard, the source of each unsaved target whose split is still in the source's log.
  *
- * @throws DbError `SHARDS_CORRUPT` if a replica may be such a target, and the shard list is corrupt.
+ * @throws DbError `SHARDS_CORRUPT` if a replica may be such a target, and the shard list is
+ *   corrupt.
  */
 export async function unsavedTargetsOf(
   { disk, scheduler }: { readonly disk: Disk; readonly scheduler: Scheduler },

@@ -50,8 +50,8 @@ export interface ShardRecovery {
   /** The node whose replica supplies the data. If it is absent, the slots come back empty. */
   readonly source?: number | undefined;
   /**
-   * The targets of a pending split of `shard` that were abandoned with it, because the source replica
-   * still had their data. It requires feature level 12.
+   * The targets of a pending split of `shard` that were abandoned with it, because the source
+   * replica still had their data. It requires feature level 12.
    */
   readonly targets?: readonly number[] | undefined;
   /**

@@ -95,8 +95,8 @@ export class LocalSplits {
   }
 
   /**
-   * Returns whether the replica of a removed shard may be stopped. One that has lost its first state
-   * gets it back first, because an abandoned shard may be recovered from it.
+   * Returns whether the replica of a removed shard may be stopped. One that has lost its first
+   * state gets it back first, because an abandoned shard may be recovered from it.
    */
   mayRemove(shard: SplitShard): boolean {
     const { origin, replica } = shard;
