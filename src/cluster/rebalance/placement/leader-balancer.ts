@@ -1,6 +1,6 @@
 // Balances shard leaders across nodes. A node that leads at least two more shards than another
-// transfers one, through other nodes if necessary, and a drained node transfers all. Every node sees
-// all leaders, so the nodes need no coordination.
+// transfers one, through other nodes if necessary, and a drained node transfers all. Every node
+// sees all leaders, so the nodes need no coordination.
 import { invariant } from "../../../base/invariant.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
@@ -90,9 +90,9 @@ export function chooseLeaderTransfer<S>(
 }
 
 /**
- * Returns a transfer to a node that leads one shard less than this one, and is nearer to a node that
- * leads at least two less. Repeating this evens out nodes that share no shard. Returns null if there
- * is no such transfer.
+ * Returns a transfer to a node that leads one shard less than this one, and is nearer to a node
+ * that leads at least two less. Repeating this evens out nodes that share no shard. Returns null if
+ * there is no such transfer.
  *
  * @param groups The leader and the voters of each shard whose leadership can be transferred.
  */

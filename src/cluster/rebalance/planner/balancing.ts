@@ -329,7 +329,7 @@ export class Balancer {
     if (this.progress.slotsLeft === 0) this.#completedPlan = plan;
   }
 
-  /** Counts the replicas that are moving to other nodes. A move to a node that is down is stalled. */
+  /** Counts the replicas that are moving, except for moves that wait for a node that is down. */
   #countReplicasLeft(): number {
     const { shardSet, loadStats, system } = this.#node;
     const isUp = (id: number): boolean =>

@@ -178,7 +178,7 @@ export class LoadStats {
     };
   }
 
-  /** Returns a shard's leader, which is 0 if it is unknown, and the nodes that have its replicas. */
+  /** Returns a shard's leader, or 0 if it is unknown, and the nodes that have its replicas. */
   groupOf(id: number): { readonly leader: number; readonly members: readonly number[] } {
     const { shards, remoteShards } = this.#node;
     const status = remoteShards.byId.get(id)?.status;

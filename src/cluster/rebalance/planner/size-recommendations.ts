@@ -30,8 +30,8 @@ const NEAR_CAPACITY_MS = 24 * 60 * 60_000;
 const GAIN_MIN = 0.1;
 const GAIN_OF_CAPACITY_MIN = 0.02;
 /**
- * Capacities and densities within the first ratio count as equal. Weights are adjusted if they are off by more
- * than the second ratio.
+ * Capacities and densities within the first ratio count as equal. Weights are adjusted if they are
+ * off by more than the second ratio.
  */
 const EQUAL_RATIO = 1.1;
 const REWEIGHT_RATIO = 1.3;
@@ -44,7 +44,7 @@ const WEIGHT_RATIO_MAX = 10;
 const SHARDS_PER_NODE_MAX = 5;
 /** Shards are split until no node has more than this multiple of its share of the data. */
 const SHARE_RATIO_MAX = 1.13;
-/** If that is impossible, more shards must lower the fullest node's data by at least this factor. */
+/** If that is impossible, more shards must lower the fullest node's data by this factor. */
 const SPLIT_GAIN_RATIO = 1.05;
 /** The factor by which the search for a sharding raises the number of shards in each step. */
 const SEARCH_STEP = 1.2;
@@ -179,8 +179,8 @@ function oversizeReason({ bytes, addressedPermille }: ShardSize): string | null 
 }
 
 /**
- * Returns a plan whose shards can be placed in proportion to the capacities of the nodes. The system
- * shard gets no slots, because it is on every node.
+ * Returns a plan whose shards can be placed in proportion to the capacities of the nodes. The
+ * system shard gets no slots, because it is on every node.
  */
 export function distributedPlan(view: SizeView): ShardPlan {
   const { plan } = view;
@@ -245,7 +245,7 @@ function shardsForLeaders(plan: ShardPlan, nodes: readonly number[]): number {
   return Math.round(weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights));
 }
 
-/** Returns the highest ratio of a node's data to its share, once the replicas of `plan` are placed. */
+/** Returns the highest ratio of a node's data to its share, once `plan` has been placed. */
 function highestShareRatio(view: SizeView, plan: ShardPlan): number {
   const { members, failureDomainOf } = view;
   const { shards } = placeReplicas(plan, members, view.plan.lastId, failureDomainOf);
