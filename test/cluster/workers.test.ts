@@ -58,13 +58,18 @@ test("two workers share the slots, and a killed worker is restarted", async () =
   server = start("--workers", "2");
   await server.waitFor(READY);
   const connection = await connect();
-  let shards: readonly ListedShard[] = [];
-  while (shards.filter(({ slotCount }) => slotCount === 8192).length < 2) {
-    await pause(50);
-    shards = shardsIn(await connection.call("KV.SHARD", "LIST"));
-  }
-  expect(new Set(shards.slice(1).map(({ leader }) => leader))).toEqual(new Set([1, 2]));
-  expect(shards.slice(1).every(({ voters }) => voters.length === 1)).toBe(true);
+  const layout = async (): Promise<number[][]> => {
+    const shards: readonly ListedShard[] = shardsIn(await connection.call("KV.SHARD", "LIST"));
+    return shards
+      .slice(1)
+      .map(({ leader, slotCount, voters }) => [leader, slotCount, voters.length])
+      .toSorted((left, right) => left[0]! - right[0]!);
+  };
+  // Both shards are split off on the first worker, and then one of them moves.
+  await expect.poll(layout, PATIENT).toEqual([
+    [1, 8192, 1],
+    [2, 8192, 1],
+  ]);
   await connection.pipeline(NAMES.map((name) => ["SET", name, "1"]));
   connection.close();
   await expectAll();

@@ -75,9 +75,9 @@ export class SnapshotTransfers {
     return this.sender.isIdle && !this.receiver.isReceiving;
   }
 
-  /** Whether another node is receiving a snapshot from this replica, or is waiting for one. */
+  /** Whether a follower is receiving a snapshot. A transfer that is queued does not count. */
   get isSending(): boolean {
-    return !this.sender.isIdle;
+    return this.sender.list().some(({ phase }) => phase !== "waits");
   }
 
   /** Whether a snapshot is being received, or is about to be installed. */

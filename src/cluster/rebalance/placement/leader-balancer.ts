@@ -262,8 +262,7 @@ export class LeaderBalancer {
       if (raft.conf.votersOutgoing.length > 0 || !sharding.isIdle(shard)) continue;
       // A follower that is receiving a snapshot catches up soonest from this leader's log. A
       // transfer that is only queued here starts sooner on another leader.
-      const isSending = shard.transfers.sender.list().some(({ phase }) => phase !== "waits");
-      if (isSending && !this.#isDrained) continue;
+      if (shard.transfers.isSending && !this.#isDrained) continue;
       const late = new Set(
         lags
           .list()
