@@ -61,7 +61,7 @@ test("three nodes grow to six and nine and shrink again, and only replicas move"
     expect(site.world.nowMs - startMs).toBeLessThan(60_000);
     // Each replica on a new node took one transfer, and there were no other transfers.
     const transfers = site.lines.slice(firstLine).filter((line) => line === "snapshot installed");
-    expect(transfers).toHaveLength(added.flatMap((each) => [...nodeOf(each).shards]).length);
+    expect(transfers).toHaveLength(added.reduce((sum, each) => sum + nodeOf(each).shards.size, 0));
   }
   expect(site.lines).toContain("waiting for a snapshot");
   const { machines } = site.fleet;
