@@ -1,5 +1,5 @@
-// Reads many value log entries for a transfer, with several large asynchronous reads in flight, and
-// without involving a keyspace or its cache.
+// Reads many value log entries at once, without involving a keyspace or its cache. Several
+// asynchronous reads are in flight, but a scattered entry is read directly while the disk is fast.
 import type { Buffer } from "node:buffer";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { crc32 } from "../../base/checksum.ts";
@@ -15,9 +15,16 @@ import {
 
 /** Fewer than the four threads of Node.js's pool, so that one is left for the write-ahead log. */
 const READS_MAX = 3;
-/** Reading a gap of this size from the page cache costs about as much CPU time as another read. */
+/** Reading a gap of this size costs about as much as another read through the thread pool. */
 const GAP_BYTES_MAX = 64 * 1024;
 const SPAN_BYTES_MAX = 1024 * 1024;
+/**
+ * After this many blocking reads, which take less than a millisecond together, one read goes
+ * through the thread pool, so that other work runs. That costs ten times as much CPU time.
+ */
+const BLOCKING_READS_MAX = 128;
+/** A blocking read from the page cache costs about as much as reading this many more bytes. */
+const BLOCKING_READ_BYTES = 8 * 1024;
 const CHECKSUM_BYTES = 4;
 
 /** An entry to read, and the offset in the target to which it is copied. */
@@ -34,9 +41,17 @@ export async function gatherEntries<T extends WantedEntry>(
   const spans = spansOf(wanted.toSorted(byLocation));
   const failed: T[] = [];
   const readSpans = async (): Promise<void> => {
+    let blockingReads = 0;
     for (let span = spans.pop(); span !== undefined; span = spans.pop()) {
       const [first, last] = [span[0]!, span.at(-1)!];
       const length = last.offset + last.length - first.offset;
+      const isSparse = span.length * BLOCKING_READ_BYTES < length + GAP_BYTES_MAX;
+      const mayBlock = isSparse && blockingReads < BLOCKING_READS_MAX;
+      if (mayBlock && span.every((each) => copyIfFast(log, each, target))) {
+        blockingReads += span.length;
+        continue;
+      }
+      blockingReads = 0;
       const buffer = bufferPool.acquire(length);
       const read = await readUnlessCorrupt(log, { ...first, length }, buffer);
       // One bad sector fails the whole span. Separate reads then identify the entry.
@@ -48,6 +63,18 @@ export async function gatherEntries<T extends WantedEntry>(
   spans.reverse();
   await Promise.all(Array.from({ length: READS_MAX }, readSpans));
   return failed;
+}
+
+/**
+ * Copies an entry with a blocking read. Returns false if the disk is slow or the entry is corrupt.
+ */
+function copyIfFast(log: ValueLog, entry: WantedEntry, target: Buffer): boolean {
+  try {
+    return log.readIfFast(entry)?.copy(target, entry.at) === entry.length;
+  } catch (error) {
+    if (isValueCorruption(error)) return false;
+    throw error;
+  }
 }
 
 /** Groups sorted entries that are close enough for one read. */

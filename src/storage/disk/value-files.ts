@@ -18,6 +18,7 @@ import {
   settle,
   type ValueFile,
 } from "./value-file.ts";
+import { gatherEntries } from "./gather-entries.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
 import { type EntryLocation, isEntryValid, type ValueLog } from "./value-log.ts";
 
@@ -25,9 +26,6 @@ import { type EntryLocation, isEntryValid, type ValueLog } from "./value-log.ts"
 const FILES_WANTED = 64;
 /** Longer entries get their own buffer, and are not read by `readIfFast`. */
 const SHORT_BYTES_MAX = 64 * 1024;
-/** Entries that are at most this far apart are read together, up to `SPAN_BYTES_MAX` per read. */
-const GAP_BYTES_MAX = 64 * 1024;
-const SPAN_BYTES_MAX = 1024 * 1024;
 const NAME = /^(\d{10})\.values$/;
 
 /** The services on which the value log files depend. */
@@ -247,28 +245,15 @@ export class ValueFiles implements ValueLog {
   }
 
   async readMany(locations: readonly EntryLocation[]): Promise<(Buffer | null)[]> {
-    const entries: (Buffer | null)[] = [];
-    for (let from = 0; from < locations.length;) {
-      const start = locations[from]!;
-      let to = from + 1;
-      let end = start.offset + start.length;
-      for (; to < locations.length; to++) {
-        const { file, offset, length } = locations[to]!;
-        const isNear = file === start.file && offset - end <= GAP_BYTES_MAX;
-        if (!isNear || offset + length - start.offset > SPAN_BYTES_MAX) break;
-        end = offset + length;
-      }
-      const { file } = this.#fileOf(start.file);
-      const span = Buffer.allocUnsafeSlow(end - start.offset);
-      const read = await this.#track(() => file.read(span, 0, span.length, start.offset));
-      for (; from < to; from++) {
-        const { offset, length } = locations[from]!;
-        const at = offset - start.offset;
-        const isWhole = at + length <= read && isEntryValid(span, at, length);
-        entries.push(isWhole ? span.subarray(at, at + length) : null);
-      }
-    }
-    return entries;
+    let bytes = 0;
+    const wanted = locations.map(({ file, offset, length }) => {
+      return { file, offset, length, at: (bytes += length) - length };
+    });
+    const target = Buffer.allocUnsafeSlow(bytes);
+    const failed = new Set(await gatherEntries(this, wanted, target));
+    return wanted.map((each) =>
+      failed.has(each) ? null : target.subarray(each.at, each.at + each.length),
+    );
   }
 
   async append(entries: Uint8Array): Promise<EntryLocation> {

@@ -47,7 +47,7 @@ export interface ValueLog {
   readIfFast(location: EntryLocation): Buffer | null;
   /** Like `readNow`, without blocking the event loop. */
   read(location: EntryLocation): Promise<Buffer>;
-  /** Reads entries that are sorted by location. The result is null for a corrupt entry. */
+  /** Reads entries in few system calls. The result is null for a corrupt entry. */
   readMany(locations: readonly EntryLocation[]): Promise<(Buffer | null)[]>;
   /**
    * Reads any range of a file without verifying it, and resolves to the number of bytes read.
