@@ -14,6 +14,8 @@ import type { Fleet } from "./fleet.ts";
 const SHARDS_MAX = 7;
 const TARGETS_MAX = 3;
 const EVERY_MS: readonly [number, number] = [100, 4_000];
+/** The interval until the first split is requested, so that short runs have one too. */
+const FIRST_MS: readonly [number, number] = [10, 200];
 /** The source's slots are cut into up to this many pieces, which go to random shards. */
 const PIECES_MAX = 6;
 /** The probability that the source keeps no slots. */
@@ -26,6 +28,7 @@ export class Splitter {
   readonly #random: SimRandom;
   readonly #onAction: (text: string) => void;
   #isRunning = false;
+  #hasRequested = false;
 
   constructor(fleet: Fleet, seed: number, onAction: (text: string) => void) {
     this.#fleet = fleet;
@@ -50,12 +53,14 @@ export class Splitter {
   split(random: SimRandom): void {
     const node = this.#fleet.leader?.server?.cluster.node;
     if (node === undefined || !node.level.supports("shardSplits")) return;
+    this.#hasRequested = true;
     // A failure is not a finding, because the faults may cause it.
     node.sharding.change((plan) => this.#withRandomSplit(plan, random)).catch(() => {});
   }
 
   #scheduleNext(): void {
-    this.#fleet.world.schedule(this.#random.between(...EVERY_MS), () => {
+    const [min, max] = this.#hasRequested ? EVERY_MS : FIRST_MS;
+    this.#fleet.world.schedule(this.#random.between(min, max), () => {
       if (!this.#isRunning) return;
       this.split(this.#random.fork());
       this.#scheduleNext();

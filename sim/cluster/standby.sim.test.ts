@@ -275,3 +275,31 @@ test.each([1, 2])(
     expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
   },
 );
+
+test("splits and leader failures in both clusters lose nothing", async () => {
+  changeLimits({ followBatchBytes: 200 });
+  const regions = await Regions.of([3, 1], [3, 1]);
+  const { primary, standby } = regions;
+  // The second split in each cluster divides a target of the first.
+  for (const shard of [1, 2]) {
+    for (const site of [primary, standby]) {
+      const slots = shard === 1 ? "3000-9999" : "7000-7999";
+      const reply = await site.send("KV.SHARD", "SPLIT", `${shard}`, "SLOTS", slots);
+      expect(reply).toContain("to split off in place");
+      await site.poll("the split is applied", async () => {
+        await regions.write(3);
+        return leaderOf(site, shard + 1) !== undefined;
+      });
+      const killed = leaderOf(site, shard + 1);
+      killed.powerCut();
+      await regions.write(10);
+      await regions.replicateMarker();
+      const [one, other] = await regions.lengths();
+      expect(one).toBe(other);
+      killed.start();
+      await site.poll("it is back", async () => site.fleet.isCaughtUp(killed));
+    }
+  }
+  expect(await regions.promote()).toMatchObject({ isCaughtUp: true, newerKeys: 0 });
+  expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+});

@@ -141,6 +141,10 @@ export const injectedBugs = {
   splitOmitsStoredReplies: false,
   /** The source of a split saves or replaces its state before the targets have saved theirs. */
   splitSourceNotProtected: false,
+  /** The empty replicas of a split's target have initial voters, like those of other new shards. */
+  splitTargetStartsEmpty: false,
+  /** A split gives a target its first state although the target already has a state. */
+  splitReplacesTargetState: false,
   /** A split takes slots under an older placement plan than the one that brought them. */
   splitUnderStalePlan: false,
   /** The leader of a split's source keeps serving reads after it has proposed the split. */

@@ -28,6 +28,8 @@ export type ScriptedBug =
   | "splitOmitsTokens"
   | "splitOmitsStoredReplies"
   | "splitSourceNotProtected"
+  | "splitTargetStartsEmpty"
+  | "splitReplacesTargetState"
   | "splitUnderStalePlan"
   | "splitSourceKeepsServing"
   | "migrationInSameMs"

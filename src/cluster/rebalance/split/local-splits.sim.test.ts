@@ -2,67 +2,12 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import type { NodeOpenOptions } from "../../node-environment.ts";
-import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
-import { pendingSplitsOf, withSplit } from "../shard-plan.ts";
-
-const KEYS = 600;
-const valueOf = (number: number): string => `${number}:`.padEnd(300, "v");
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
-const THIRDS = [[[0, 5000]], [[5001, 11_000]]] as const;
+import { MACHINES } from "../../testing/sharded-cluster.ts";
+import { bulk, KEYS, SplitCluster, valueOf } from "../../testing/split-cluster.ts";
 
 afterEach(() => {
   failpoints.reached = null;
 });
-
-class SplitCluster extends ShardedCluster {
-  options: Partial<NodeOpenOptions> = {};
-
-  static async filled(seed: number, engine: "memory" | "disk"): Promise<SplitCluster> {
-    const cluster = new SplitCluster(seed);
-    const disk = { cacheBytes: 300_000, snapshotLogBytes: 64 * 1024 };
-    cluster.options = { engine, ...(engine === "disk" && disk) };
-    await cluster.form(3, 3, cluster.options);
-    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMigrate = true;
-    const client = cluster.client(cluster.leader());
-    const writes = Array.from({ length: KEYS }, (_, at) =>
-      client.run("SET", `k${at}`, valueOf(at)),
-    );
-    await cluster.world.settle(Promise.all(writes));
-    await cluster.untilConverged();
-    return cluster;
-  }
-
-  async restart(number: number): Promise<void> {
-    const machine = this.boot(number, { join: [1], node: this.options });
-    await this.until("the node has started", () => machine.node !== null);
-    this.nodeOf(number).sharding.mayMigrate = true;
-  }
-
-  split(): Promise<void> {
-    return this.changePlan((plan) => withSplit(plan, 1, THIRDS));
-  }
-
-  async untilSplit(machines: readonly number[] = MACHINES): Promise<void> {
-    await this.until(
-      "the split is complete",
-      () =>
-        machines.every((number) => {
-          const { shardSet, splits, shards } = this.nodeOf(number);
-          const isSaved = splits.areAllSaved && (shards.get(3)?.snapshots.index ?? 0) > 0;
-          const hasSlots = this.slotsAt(number, 2) === 5001 && this.slotsAt(number, 3) === 6000;
-          return hasSlots && isSaved && pendingSplitsOf(shardSet.plan).length === 0;
-        }),
-      60_000,
-    );
-  }
-
-  get hasSentSnapshot(): boolean {
-    return MACHINES.some((number) =>
-      this.machine(number).lines.some(({ message }) => message === "snapshot sent"),
-    );
-  }
-}
 
 async function expectAllKeys(cluster: SplitCluster, number: number): Promise<void> {
   const client = cluster.client(number);

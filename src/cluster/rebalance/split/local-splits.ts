@@ -90,8 +90,12 @@ export class LocalSplits {
   /** Returns whether a shard's replica may be deleted, or its state be replaced by a snapshot. */
   mayDiscardState({ id, replica }: SplitShard): boolean {
     if (replica.applier.keyspace.store.adoption !== null) return false;
-    if (injectedBugs.splitSourceNotProtected) return true;
-    return this.#targetsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
+    return this.#dependentsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
+  }
+
+  /** Returns the replicas that a restart could recover only by replaying a split of this shard. */
+  #dependentsOf(id: number): NewReplica[] {
+    return injectedBugs.splitSourceNotProtected ? [] : this.#targetsOf(id);
   }
 
   /**
@@ -138,7 +142,8 @@ export class LocalSplits {
     const target = this.#node.shards.get(id);
     if (target?.origin.splitFrom !== source.id || target.origin.wasDropped === true) return null;
     const { applier, raft } = target.replica;
-    if (applier.appliedIndex > 0 || !raft.canInitialize(index)) return null;
+    const isEmpty = applier.appliedIndex === 0 && raft.canInitialize(index);
+    if (!isEmpty && !injectedBugs.splitReplacesTargetState) return null;
     return target.values?.canBorrowFrom(source.values!) === false ? null : applier;
   }
 
@@ -204,7 +209,7 @@ export class LocalSplits {
     const own = this.#created.get(shard.id);
     const isShared = applier.keyspace.store.adoption !== null || shard.values?.isBorrowing === true;
     if (own !== undefined && isShared) return this.#makeIndependent(own);
-    const [target] = injectedBugs.splitSourceNotProtected ? [] : this.#targetsOf(shard.id);
+    const [target] = this.#dependentsOf(shard.id);
     return target === undefined ? null : this.#saveFirstSnapshot(target);
   }
 
