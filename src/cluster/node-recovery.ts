@@ -3,7 +3,6 @@
 import { removeValueFiles } from "../storage/disk/value-files.ts";
 import { type ClockReading, readClock } from "../platform/clock.ts";
 import type { DiskLock } from "../platform/disk.ts";
-import { SPLIT_TERM } from "../replica/apply/split-state.ts";
 import { HybridClock } from "../replica/hybrid-clock.ts";
 import { KeySignals } from "../storage/key-signals.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
@@ -23,8 +22,9 @@ import {
   snapshotStoreOf,
 } from "./data-dir/load-shard.ts";
 import { openLog } from "./data-dir/log-opening.ts";
-import { WalRecovery } from "./data-dir/wal-recovery.ts";
-import { originOf, loadShards, type ShardOrigin } from "./data-dir/shard-list.ts";
+import { unsavedTargetsOf } from "./data-dir/unsaved-targets.ts";
+import { type RecoveredShard, WalRecovery } from "./data-dir/wal-recovery.ts";
+import { originOf, loadShards } from "./data-dir/shard-list.ts";
 import { lockDirectory } from "./data-dir/lock-directory.ts";
 import { readLastRun, LogTrust } from "./data-dir/log-trust.ts";
 import { FeatureLevel } from "./feature-level.ts";
@@ -158,7 +158,9 @@ async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promi
   const ids = [...recovery.shards.keys()].filter((id) => id !== SYSTEM_SHARD);
   const listed = ids.length === 0 ? [] : await loadShards(environment.disk, options.directory);
   const others = ids.map((id) => originOf(id, listed, options.directory));
-  for (const origin of others) commitSplitOf(origin, recovery);
+  for (const [id, source] of await unsavedTargetsOf(environment, options.directory, recovery)) {
+    commitSplit(recovery.shards.get(source)!, recovery.shards.get(id)!.snapshotIndex);
+  }
   // A removal that was interrupted leaves links, which would keep shared files on the disk forever.
   for (const { id, wasDropped } of listed) {
     if (options.engine !== "disk" || wasDropped !== true || recovery.shards.has(id)) continue;
@@ -172,13 +174,11 @@ async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promi
 }
 
 /**
- * If a replica's log starts at a split, marks that split as committed in the source's log, which
- * may not have recorded this. The source then replays the split even if it has no leader.
+ * Marks the split that created an unsaved target as committed in the source's log, which may not
+ * have recorded this. The source then replays the split even if it has no leader. A target with a
+ * snapshot proves nothing about the local log, because its leader may have sent that snapshot.
  */
-function commitSplitOf({ id, splitFrom }: ShardOrigin, { shards }: WalRecovery): void {
-  const { snapshotIndex: index, snapshotTerm } = shards.get(id)!;
-  const source = splitFrom === undefined ? undefined : shards.get(splitFrom);
-  if (snapshotTerm !== SPLIT_TERM || !source?.entries.some((entry) => entry.index === index))
-    return;
+function commitSplit(source: RecoveredShard, index: number): void {
+  if (!source.entries.some((entry) => entry.index === index)) return;
   source.hardState = { ...source.hardState, commit: Math.max(source.hardState.commit, index) };
 }

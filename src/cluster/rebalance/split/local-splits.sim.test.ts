@@ -1,12 +1,19 @@
 // Tests shard splits on three simulated nodes, with replicas that are down and with power failures.
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
+import { changeLimits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { MACHINES } from "../../testing/sharded-cluster.ts";
+import { CommandId } from "../../../commands/ids.ts";
+import { encodedOperation } from "../../../commands/internal/operation.ts";
+import { SPLIT_TERM } from "../../../replica/apply/split-state.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
+import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
 import { bulk, KEYS, SplitCluster, valueOf } from "../../testing/split-cluster.ts";
+import { withSplit } from "../shard-plan.ts";
 
 afterEach(() => {
   failpoints.reached = null;
+  changeLimits({});
 });
 
 async function expectAllKeys(cluster: SplitCluster, number: number): Promise<void> {
@@ -122,4 +129,40 @@ test("a split copies the value log files if the file system has no hard links", 
   for (const number of MACHINES) await cluster.restart(number);
   await expectAllKeys(cluster, 2);
   await expectEqualReplicas(cluster);
+});
+
+test("a first state from the target's leader commits nothing in the source's stale log", async () => {
+  changeLimits({ splitSourceStallMsMax: 100 });
+  const cluster = await ShardedCluster.of(1, 2);
+  const stale = MACHINES.find((number) => number !== cluster.leader())!;
+  const others = MACHINES.filter((number) => number !== stale);
+  await cluster.transferLeadership(2, stale);
+  // Only the source's messages are lost, while its deposed leader appends entries.
+  const old = cluster.replicaAt(stale, 2);
+  for (const number of MACHINES) {
+    const replica = cluster.replicaAt(number, 2);
+    const onMessage = replica.onMessage.bind(replica);
+    replica.onMessage = (message) => {
+      if (number !== stale && message.from !== old.raft.id) onMessage(message);
+    };
+  }
+  const { commitIndex } = old.raft;
+  for (let count = 0; count < 20; count++) {
+    const operation = encodedOperation(CommandId.incr, 0, argsOf(["INCR", cluster.keyIn(2)]));
+    expect(old.proposer.proposeAlone(operation)).toBe(true);
+  }
+  await cluster.until("another leader", () => others.includes(cluster.leaderOf(2)));
+  // The target's leader can commit nothing before it has sent its first state to the stale node.
+  const silent = others.find((number) => number !== cluster.leaderOf(2))!;
+  cluster.nodeOf(silent).splits.waiting.tryHold = ({ id }) => id === 3;
+  await cluster.changePlan((plan) => withSplit(plan, 2, [[[16_000, 16_383]]]));
+  await cluster.until("the target serves", () => cluster.leaderOf(3) !== 0);
+  const target = cluster.nodeOf(stale).shards.get(3)!;
+  await cluster.until("the snapshot is durable", () => target.snapshots.index > 0);
+  expect(target.replica.raft.termAt(target.snapshots.index)).toBe(SPLIT_TERM);
+  expect(old.raft.lastIndex).toBeGreaterThan(target.snapshots.index);
+  for (const number of MACHINES) cluster.kill(number);
+  cluster.boot(stale, { join: [1] });
+  await cluster.until("the node has started", () => cluster.machine(stale).node !== null);
+  expect(cluster.replicaAt(stale, 2).raft.commitIndex).toBeLessThanOrEqual(commitIndex);
 });
