@@ -9,7 +9,6 @@ import { injectBug } from "../../../base/testing/inject-bug.ts";
 import { splitIn } from "../../../replica/apply/split-state.ts";
 import type { SplitRequest } from "../../../replica/operations/split-gate.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
 import { bulk, KEYS, keyNumberFor, SplitCluster, valueOf } from "../../testing/split-cluster.ts";
 import { withSlotsAt, withSplit } from "../shard-plan.ts";
@@ -83,7 +82,6 @@ async function electAmongLaggingReplicas(): Promise<string> {
   changeLimits({ splitSourceStallMsMax: 1_000 });
   const cluster = await SplitCluster.filled(1, "memory");
   const leader = cluster.leader();
-  overrideFeatures(cluster.nodeOf(leader).level, { replicaPlacement: true });
   for (const number of MACHINES) {
     if (number !== leader) cluster.replicaAt(number, 1).mayApply = isNoSplit;
   }
