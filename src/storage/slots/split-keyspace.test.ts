@@ -217,3 +217,11 @@ describe.each([
     checkStore(source.store);
   });
 });
+
+test("a split without slots keeps the epoch, which a snapshot would not restore", () => {
+  const source = new MemoryKeyspace(SEEDS);
+  splitKeyspace(source.store, [{ shard: 2, slots: [], target: null }], 7);
+  expect(source.ownership).toMatchObject({ isInitial: true, epoch: 0 });
+  splitKeyspace(source.store, [{ shard: 3, slots: [1], target: null }], 8);
+  expect(source.ownership).toMatchObject({ isInitial: false, epoch: 1 });
+});

@@ -32,11 +32,12 @@ export function splitKeyspace(
   source.freePending();
   source.adoption?.step(Infinity);
   source.detached?.finishAdoption();
-  ownership.epoch++;
+  const leaving = parts.flatMap(({ slots }) => slots);
+  // A snapshot omits the epoch until a slot has changed owners, so it must not change before that.
+  if (leaving.length > 0) ownership.epoch++;
   for (const { shard, slots } of parts) {
     for (const slot of slots) ownership.setOwner(slot, shard, ownerVersion);
   }
-  const leaving = parts.flatMap(({ slots }) => slots);
   if (leaving.length > 0) (source.detached ??= new DetachedSlots(source)).detach(leaving);
   for (const { slots, target } of parts) {
     if (target !== null) initializeTarget(source, target, slots);
