@@ -246,7 +246,7 @@ class SplitModel {
 }
 
 /**
- * Plays one random schedule with faults, and then one without. Returns the first violation, or null.
+ * Plays one random schedule with faults, and then one without. Returns the first violation.
  *
  * @param without The rule that the nodes ignore.
  */

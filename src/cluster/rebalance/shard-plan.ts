@@ -1,6 +1,7 @@
 // The placement plan: the desired shards, with their hash slots and nodes. It is stored as JSON in
 // the system shard, so its field names are fixed. The shard leaders work toward it, but only the
 // Raft logs of the shards determine the actual owner of a slot.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
@@ -271,10 +272,11 @@ export function withSplit(
     }
   }
   const inherited = whole.density === undefined ? {} : { density: whole.density };
+  const voters = injectedBugs.splitTargetStartsEmpty ? whole.voters : [];
   const added = parts.map((_, at): PlannedShard => {
     const id = lastId + 1 + at;
     const slots = rangesOf(owners, id);
-    return { id, voters: [], slots, splitFrom: source, isPending: true, ...inherited };
+    return { id, voters, slots, splitFrom: source, isPending: true, ...inherited };
   });
   const rest = shards.with(shards.indexOf(whole), { ...whole, slots: rangesOf(owners, source) });
   return { ...plan, lastId: lastId + parts.length, shards: [...rest, ...added] };

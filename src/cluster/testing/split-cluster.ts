@@ -5,7 +5,7 @@ import type { NodeOpenOptions } from "../node-environment.ts";
 import { pendingSplitsOf, withSplit } from "../rebalance/shard-plan.ts";
 import { MACHINES, ShardedCluster } from "./sharded-cluster.ts";
 
-/** The cluster has the keys `k0`, `k1` and so on, each with the value {@link valueOf} its number. */
+/** The number of keys. They are `k0`, `k1` and so on, and their values are {@link valueOf}. */
 export const KEYS = 600;
 export const valueOf = (number: number): string => `${number}:`.padEnd(300, "v");
 export const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;

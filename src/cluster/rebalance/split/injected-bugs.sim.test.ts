@@ -80,16 +80,16 @@ async function losePowerAfterSourceSnapshot(): Promise<string> {
 
 async function electAmongLaggingReplicas(): Promise<string> {
   changeLimits({ splitSourceStallMsMax: 1_000 });
-  const cluster = await SplitCluster.filled(1, "memory");
-  const leader = cluster.leader();
+  const cluster = await ShardedCluster.of(1, 2);
+  const leader = cluster.leaderOf(2);
   for (const number of MACHINES) {
-    if (number !== leader) cluster.replicaAt(number, 1).mayApply = isNoSplit;
+    if (number !== leader) cluster.replicaAt(number, 2).mayApply = isNoSplit;
   }
-  await cluster.split();
-  await cluster.until("the leader has split", () => cluster.slotsAt(leader, 2) > 0);
+  await cluster.changePlan((plan) => withSplit(plan, 2, [[[16_000, 16_383]]]));
+  await cluster.until("the leader has split", () => cluster.slotsAt(leader, 3) > 0);
   cluster.kill(leader);
-  if (!(await cluster.world.runUntil(() => cluster.leaderOf(2) !== 0, 8_000))) return "no leader";
-  return `a leader with ${cluster.replicaAt(cluster.leaderOf(2), 2).applier.keyspace.size(0)} keys`;
+  if (!(await cluster.world.runUntil(() => cluster.leaderOf(3) !== 0, 8_000))) return "no leader";
+  return `a leader with ${cluster.slotsAt(cluster.leaderOf(3), 3)} slots`;
 }
 
 async function replayAfterFirstSnapshot(): Promise<string> {
@@ -152,7 +152,7 @@ const SCHEDULES: readonly [InjectedBug, () => Promise<unknown>, unknown, unknown
   ["splitSlotUsedBeforeAdoption", readDuringAdoption, "the value", "$-1\r\n"],
   ["splitOmitsStoredReplies", resendAfterSplit, ":1\r\n", ":2\r\n"],
   ["splitSourceNotProtected", losePowerAfterSourceSnapshot, VALUE, "no leader"],
-  ["splitTargetStartsEmpty", electAmongLaggingReplicas, "no leader", "a leader with 0 keys"],
+  ["splitTargetStartsEmpty", electAmongLaggingReplicas, "no leader", "a leader with 0 slots"],
   [
     "splitReplacesTargetState",
     replayAfterFirstSnapshot,

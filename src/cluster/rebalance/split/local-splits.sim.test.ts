@@ -131,7 +131,7 @@ test("a split copies the value log files if the file system has no hard links", 
   await expectEqualReplicas(cluster);
 });
 
-test("a first state from the target's leader commits nothing in the source's stale log", async () => {
+test("a first state from a leader commits nothing in the source's stale log", async () => {
   changeLimits({ splitSourceStallMsMax: 100 });
   const cluster = await ShardedCluster.of(1, 2);
   const stale = MACHINES.find((number) => number !== cluster.leader())!;
