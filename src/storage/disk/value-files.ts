@@ -20,7 +20,7 @@ import {
 } from "./value-file.ts";
 import { gatherEntries } from "./gather-entries.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
-import { type EntryLocation, isEntryValid, type ValueLog } from "./value-log.ts";
+import { type EntryLocation, type ValueLog } from "./value-log.ts";
 
 /** A new file is started when the current one exceeds 1/`FILES_WANTED` of the total size. */
 const FILES_WANTED = 64;
