@@ -70,8 +70,13 @@ type SimulatedBug = Exclude<
  * and, for rules, invariants/names.ts.
  */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
-  voteNotPersisted: { ...byFault("forgotten vote", 2), rule: "one leader in a term" },
-  oldTermCommittedByCount: { seed: 3, commands: 600, fault: "old tail", rule: LEADER_COMPLETENESS },
+  voteNotPersisted: { ...byFault("forgotten vote", 3), rule: "one leader in a term" },
+  oldTermCommittedByCount: {
+    seed: 11,
+    commands: 600,
+    fault: "old tail",
+    rule: LEADER_COMPLETENESS,
+  },
   acknowledgedBeforeSync: {
     ...byFault("power cut", 2, { nodes: 1 }),
     commands: 200,
@@ -134,7 +139,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("slow succession", 134, {
+    ...byFault("slow succession", 5, {
       ...SLOW_LINKS,
       clients: 8,
       replyTimeoutMs: 5_000,
@@ -189,7 +194,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "locks and limits hold",
   },
   subscribeConfirmedEarly: {
-    seed: 1,
+    seed: 3,
     commands: 200,
     load: "channel",
     tuning: { ...UNEVEN_LINKS, nodes: 3 },
@@ -243,7 +248,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   earlierStepAttemptsIgnored: byScenario("unknown decision", 3, EXACTLY_ONCE),
   uncertainPipelineRetried: byScenario("unknown decision", 3, EXACTLY_ONCE),
   txnRetriedWithoutRecord: {
-    ...byScenario("unheard decisions", 2, EXACTLY_ONCE),
+    ...byScenario("unheard decisions", 1, EXACTLY_ONCE),
     limits: { repliesOfSessionMax: 4 },
   },
   pipelineReadsNotValidated: byScenario("ordered reads", 1, SESSION_ORDER),
@@ -252,7 +257,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   discardedReplyWriteRerun: byScenario("full tables", 1, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 6, "a wrong clock stays in its shards"),
   replyWithoutHlc: {
-    seed: 9,
+    seed: 24,
     commands: 150,
     load: "backup",
     fault: "skew",
