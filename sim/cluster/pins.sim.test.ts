@@ -50,9 +50,9 @@ class FileReader {
   }
 }
 
-/** Makes every access to a machine's snapshot files take one second. */
-function slowDown({ host }: Machine): void {
-  const paths = (path: string): boolean => path.includes(".snap");
+/** Makes every access to a machine's files with one of these extensions take one second. */
+function slowDown({ host }: Machine, ...extensions: string[]): void {
+  const paths = (path: string): boolean => extensions.some((each) => path.includes(each));
   host.storage.faults = { slowChance: 1, slowMs: { min: 1_000, max: 1_000 }, paths };
 }
 
@@ -73,7 +73,8 @@ async function start(onDisk: "none" | "all") {
   const join = (): Machine => {
     const machine = site.fleet.add();
     machine.join = [first.name];
-    slowDown(machine);
+    // The disk engine writes an incoming snapshot to its value log.
+    slowDown(machine, ".snap", ".values");
     machine.start();
     return machine;
   };
@@ -102,7 +103,7 @@ test.each(["none", "all"] as const)(
     expect(syncPhases()).toEqual(["wait_bgsave", "wait_bgsave"]);
 
     // The node's own snapshot does not count toward the limit, and a backup needs no pin.
-    slowDown(first);
+    slowDown(first, ".snap");
     const saved = site.clientAt(first).call("SAVE");
     await site.until(() => pins.count === snapshotsMax + 1);
     first.host.storage.faults = {};
