@@ -158,6 +158,9 @@ export class Shard implements ShardEndpoint {
    */
   get isIdle(): boolean {
     if (this.id === SYSTEM_SHARD || !this.maintenance.isIdle || !this.replica.isIdle) return false;
+    // Adoption can add delayed entries, and ticks are what frees detached slots.
+    const { adoption, detached } = this.replica.applier.keyspace.store;
+    if (adoption !== null || detached !== null) return false;
     if (this.valueMaintenance?.isIdle === false || !this.#releaser.isIdle) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
   }

@@ -451,7 +451,8 @@ export class ValueFiles implements ValueLog {
   async #sync(): Promise<void> {
     try {
       for (const each of [...this.#files.values()]) {
-        if (!each.isDirty) continue;
+        // A file may have been deleted and closed while an earlier one was being synced.
+        if (!each.isDirty || this.#files.get(each.number) !== each) continue;
         each.isDirty = false;
         await this.#track(() => syncFile(each.file));
       }

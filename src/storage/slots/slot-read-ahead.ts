@@ -21,7 +21,7 @@ export function readLeavesAhead(
   slots: readonly number[],
   from: number,
 ): Promise<void> | null {
-  if (store.tableGrowth.coldLeaves === 0) return null;
+  if (!mayHaveColdData(store)) return null;
   const cold: OwnedEntry[] = [];
   let bytes = 0;
   for (let at = from; at < slots.length && bytes < BATCH_BYTES; at++) {
@@ -43,7 +43,7 @@ export function readSlotsAhead(
   store: KeyspaceStore,
   slots: readonly number[],
 ): Promise<void> | null {
-  if (store.tableGrowth.coldLeaves === 0 && store.arena.logUsage.coldRecords === 0) return null;
+  if (!mayHaveColdData(store)) return null;
   const loadValues = (): Promise<void> | null => {
     const values = slots.flatMap((slot) => coldEntriesOf(store, slot, true));
     if (values.length === 0) return null;
@@ -112,4 +112,10 @@ function isStillCold(store: KeyspaceStore, owned: OwnedEntry): boolean {
     isFound ||= byLocation(locationOf(arena, ref), owned.location) === 0;
   });
   return isFound;
+}
+
+/** Slots that the target of a split has yet to adopt may be cold too. */
+function mayHaveColdData({ adoption, arena, residency, tableGrowth }: KeyspaceStore): boolean {
+  if (adoption !== null) return residency !== null;
+  return tableGrowth.coldLeaves > 0 || arena.logUsage.coldRecords > 0;
 }

@@ -1,5 +1,6 @@
 // The source side of slot migrations. On the source shard's leader, it locks a group of the slots
 // that a target shard requests, and replies with their data. See docs/internals/slot-migration.md.
+import { isValueCorruption } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
@@ -240,10 +241,15 @@ export class MigrationSource {
     const left = outgoing.length > LEFT_SLOTS_MAX ? [] : outgoing;
     const oversized: number[] = [];
     this.#isMeasuring = true;
-    for (const slot of left) {
-      if (this.#canRead(applier)) await readLeavesAhead(applier.keyspace.store, [slot], 0);
-      if (this.#canRead(applier) && slotExportBytesOf(applier, slot) > limits.slotBytesMax)
-        oversized.push(slot);
+    try {
+      for (const slot of left) {
+        if (this.#canRead(applier)) await readLeavesAhead(applier.keyspace.store, [slot], 0);
+        if (this.#canRead(applier) && slotExportBytesOf(applier, slot) > limits.slotBytesMax)
+          oversized.push(slot);
+      }
+    } catch (error) {
+      // The read has reported the entry for repair, and the next measurement includes its slot.
+      if (!isValueCorruption(error)) throw error;
     }
     this.#isMeasuring = false;
     if (!this.#replica.serving) this.oversizedSlots = oversized;

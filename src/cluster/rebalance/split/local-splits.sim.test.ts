@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
 import { changeLimits } from "../../../base/limits/limits.ts";
+import { changeLimits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { CommandId } from "../../../commands/ids.ts";
 import { encodedOperation } from "../../../commands/internal/operation.ts";
@@ -13,6 +14,7 @@ import { withSplit } from "../shard-plan.ts";
 
 afterEach(() => {
   failpoints.reached = null;
+  changeLimits({});
   changeLimits({});
 });
 
@@ -165,4 +167,26 @@ test("a first state from a leader commits nothing in the source's stale log", as
   cluster.boot(stale, { join: [1] });
   await cluster.until("the node has started", () => cluster.machine(stale).node !== null);
   expect(cluster.replicaAt(stale, 2).raft.commitIndex).toBeLessThanOrEqual(commitIndex);
+});
+
+test("the shards of a single node are not idle while a slow split moves their data", async () => {
+  changeLimits({ splitStepBytes: 1 });
+  const cluster = new SplitCluster(6);
+  await cluster.form(1, 1);
+  const node = cluster.nodeOf(1);
+  node.sharding.mayMigrate = true;
+  const client = cluster.client(1);
+  const writes = Array.from({ length: KEYS }, (_, at) => client.run("SET", `k${at}`, valueOf(at)));
+  await cluster.world.settle(Promise.all(writes));
+  cluster.iterationMs = 10;
+  await cluster.split();
+  await cluster.until("a target serves", () => node.shards.get(3)?.replica.serving === true);
+  const { store } = cluster.replicaAt(1, 3).applier.keyspace;
+  let wasIdle = false;
+  await cluster.until("all slots are adopted", () => {
+    wasIdle ||= store.adoption !== null && node.shards.get(3)!.isIdle;
+    return store.adoption === null;
+  });
+  expect(wasIdle).toBe(false);
+  await cluster.untilSplit([1]);
 });
