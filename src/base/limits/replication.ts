@@ -87,7 +87,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     simulatedRange: [5, 100],
   },
   transferPacedBytesMin: {
-    value: 12 * MIB,
+    value: 8 * MIB,
     unit: "bytes",
     description:
       "Bytes per second to which a node slows its snapshot transfers at most, so that they " +

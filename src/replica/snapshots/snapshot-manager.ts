@@ -20,7 +20,7 @@ import {
 } from "./snapshot-file.ts";
 import type { SnapshotPace } from "./snapshot-pace.ts";
 import type { SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
-import { ReplicaSnapshotStream } from "./snapshot-stream.ts";
+import { ReplicaSnapshotStream, StreamAborted } from "./snapshot-stream.ts";
 
 /** The WAL operations that snapshots need. */
 export interface SnapshotLog {
@@ -29,6 +29,12 @@ export interface SnapshotLog {
   setFloor(shard: number, index: number): void;
   /** Resolves when the appended records are durable. Returns false if the node stops first. */
   sync(): Promise<boolean>;
+}
+
+/** A snapshot file, and the value log files that can be deleted once it is the newest one. */
+interface SavedSnapshot {
+  readonly file: SnapshotFile;
+  readonly unused: readonly number[];
 }
 
 /** The status of the running save, and statistics of earlier ones. */
@@ -138,6 +144,8 @@ export class SnapshotManager {
   #running: Promise<SnapshotFile> | null = null;
   /** The pace of the running save, or null if it is not paced. */
   #pace: SnapshotPace | null = null;
+  /** The stream of the running save. */
+  #writing: ReplicaSnapshotStream | null = null;
   #newest: SnapshotFile | null;
   #isClosed = false;
   /**
@@ -253,6 +261,11 @@ export class SnapshotManager {
     this.#appendedIndex = index;
   }
 
+  /** Makes the running save, if there is one, give up its state and start again with a later one. */
+  restart(): void {
+    this.#writing?.abort();
+  }
+
   /** Lets the running save finish at full speed. */
   expedite(): void {
     if (this.#pace !== null) this.#pace.isUrgent = true;
@@ -313,22 +326,14 @@ export class SnapshotManager {
   async #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
     this.#startedMs = this.#clock.monotonicMs();
     try {
-      for (let work = this.beforeSave(); work !== null; work = this.beforeSave()) await work;
-      const values = this.#values;
-      const unused = values?.unused() ?? [];
-      // A small data set that is rewritten often is better kept in the snapshot than in the value
-      // log.
-      const stream = this.stream(values !== null, this.isIncremental);
-      const { shard, index } = stream.meta;
-      if (injectedBugs.snapshotMissesTail) this.#log.setFloor(shard, index);
-      const changesDurable = this.#replica.applier.changes?.makeDurable();
-      const makeDurable = (): Promise<void> => {
-        const synced = values?.sync() ?? Promise.resolve();
-        return changesDurable === undefined ? synced : synced.then(() => changesDurable);
-      };
-      const file = await this.#store.save(stream, makeDurable, pace);
+      let saved: SavedSnapshot | null = null;
+      while (saved === null) {
+        for (let work = this.beforeSave(); work !== null; work = this.beforeSave()) await work;
+        saved = await this.#write(pace);
+      }
+      const { file, unused } = saved;
       await this.#makeNewest(file);
-      if (!this.#isClosed) await values?.remove(unused);
+      if (!this.#isClosed) await this.#values?.remove(unused);
       this.#lastSavedMs = this.#clock.wallMs();
       this.#lastDurationMs = this.#clock.monotonicMs() - this.#startedMs;
       this.#lastBytes = file.bytes;
@@ -338,6 +343,30 @@ export class SnapshotManager {
     } catch (error) {
       this.#lastOk = false;
       throw error;
+    }
+  }
+
+  /** Writes the current state to a file. Resolves to null if the save must start again. */
+  async #write(pace: SnapshotPace | null): Promise<SavedSnapshot | null> {
+    const values = this.#values;
+    const unused = values?.unused() ?? [];
+    // A small data set that is rewritten often is better kept in the snapshot than in the value log.
+    const stream = this.stream(values !== null, this.isIncremental);
+    const { shard, index } = stream.meta;
+    if (injectedBugs.snapshotMissesTail) this.#log.setFloor(shard, index);
+    const changesDurable = this.#replica.applier.changes?.makeDurable();
+    const makeDurable = (): Promise<void> => {
+      const synced = values?.sync() ?? Promise.resolve();
+      return changesDurable === undefined ? synced : synced.then(() => changesDurable);
+    };
+    this.#writing = stream;
+    try {
+      return { file: await this.#store.save(stream, makeDurable, pace), unused };
+    } catch (error) {
+      if (error instanceof StreamAborted) return null;
+      throw error;
+    } finally {
+      this.#writing = null;
     }
   }
 

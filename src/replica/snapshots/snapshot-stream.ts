@@ -26,6 +26,9 @@ export function newChunkBuffer(): Uint8Array {
   return Buffer.allocUnsafeSlow(SECTION_HEADER_BYTES + SNAPSHOT_CHUNK_BYTES);
 }
 
+/** The error with which an aborted stream ends. */
+export class StreamAborted extends Error {}
+
 /**
  * A snapshot of the state at the time of construction. Call `next` until it returns null. Always
  * call `release`, because the keyspace keeps old versions of records until then.
@@ -38,6 +41,7 @@ export class ReplicaSnapshotStream {
   #sections: number;
   #ended = false;
   #released = false;
+  #isAborted = false;
 
   /**
    * @param isLocal The snapshot is only for this node, so it may refer to the node's value log.
@@ -75,6 +79,7 @@ export class ReplicaSnapshotStream {
     const head = this.#head.shift();
     if (head !== undefined) return head;
     if (this.#ended) return null;
+    if (this.#isAborted) throw new StreamAborted("the snapshot was aborted");
     const payload = buffer.subarray(SECTION_HEADER_BYTES);
     const leafBytes = this.#keyspace.exporter?.take(payload) ?? 0;
     const length = leafBytes > 0 ? leafBytes : this.#keyspace.next(payload);
@@ -93,6 +98,11 @@ export class ReplicaSnapshotStream {
     );
     this.#sections++;
     return buffer.subarray(0, SECTION_HEADER_BYTES + length);
+  }
+
+  /** Makes `next` throw {@link StreamAborted}, unless the whole keyspace has been read. */
+  abort(): void {
+    this.#isAborted = true;
   }
 
   release(): void {

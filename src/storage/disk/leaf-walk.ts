@@ -130,7 +130,8 @@ export class LeafWalk {
     let left = budget;
     for (; this.#database < DATABASE_COUNT; this.#database++, this.#slot = 0) {
       const db = databases[this.#database]!;
-      if (db.keys === 0) continue;
+      // Detached tables do not count as keys, but they use the cache.
+      if (db.keys === 0 && this.#store.detached === null) continue;
       for (; this.#slot < SLOT_COUNT; this.#slot++, this.#hash = 0) {
         while (this.#hash < 2 ** 32) {
           const root = db.roots[this.#slot]!;

@@ -183,6 +183,19 @@ describe.each([
     for (const { keyspace } of lazy.testers) checkStore(keyspace.store);
   });
 
+  test("can offload the slots of a source that has no keys left", () => {
+    const split = new SplitKeyspaces(isCold).fill(6);
+    const { source } = split;
+    const slots = [0, 1, 2].flatMap(slotsOf);
+    const digest = source.digest();
+    const { keyspace } = split.testers[1]!;
+    splitKeyspace(source.store, [{ shard: 2, slots, target: keyspace.store }], 7);
+    const before = source.store.arena.liveUnits;
+    split.offload();
+    expect(source.store.arena.liveUnits < before / 2).toBe(isCold);
+    expect(keyspace.digest()).toBe(digest);
+  });
+
   test("keeps the source from expiring or evicting keys that have left", () => {
     const split = new SplitKeyspaces(isCold).fill(4);
     split.split();

@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../../base/failpoints.ts";
 import { changeLimits } from "../../../base/limits/limits.ts";
-import { changeLimits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { CommandId } from "../../../commands/ids.ts";
 import { encodedOperation } from "../../../commands/internal/operation.ts";
@@ -189,4 +188,18 @@ test("the shards of a single node are not idle while a slow split moves their da
   });
   expect(wasIdle).toBe(false);
   await cluster.untilSplit([1]);
+});
+
+test("a snapshot that the source is saving starts again after the split", async () => {
+  const cluster = await SplitCluster.filled(7, "memory");
+  const { storage } = cluster.world.host("n1");
+  const paths = (path: string): boolean => path.includes("snapshots/shard-1/");
+  storage.faults = { slowChance: 1, slowMs: { min: 2000, max: 2000 }, paths };
+  const saving = cluster.nodeOf(1).system.snapshots.save();
+  const before = cluster.replicaAt(1, 1).appliedIndex;
+  await cluster.split();
+  await cluster.until("the split", () => cluster.slotsAt(1, 2) > 0);
+  storage.faults = {};
+  expect((await cluster.world.settle(saving)).index).toBeGreaterThan(before);
+  expect(cluster.nodeOf(1).splits.areAllSaved).toBe(true);
 });

@@ -153,6 +153,8 @@ export class LocalSplits {
     const { adoption } = keyspace.store;
     if (adoption !== null) adoption.beforeCopy = () => values?.borrowFrom(source.values!);
     snapshots.startAfter(index);
+    // A running snapshot would keep the source from freeing the slots, which doubles their memory.
+    source.snapshots.restart();
     this.#node.shardSet.walRetention.onSplit(source.id, shard.id, index);
     replica.raft.initialize({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
     const adopted = this.#adoptions.then(() => this.#adopt(source, shard));
