@@ -109,6 +109,7 @@ export class SnapshotSender {
       notifiedMs: Number.NEGATIVE_INFINITY,
       isResumable: this.#owner.versionOf(to) >= RESUMABLE_VERSION,
       kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
+      shard: replica.options.shard,
       // A new node can do nothing without the system shard, which is small once it has no slots.
       isSmall:
         replica.options.shard === SYSTEM_SHARD && replica.applier.keyspace.ownership.count === 0,

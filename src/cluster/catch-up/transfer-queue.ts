@@ -15,7 +15,9 @@ export interface QueuedTransfer {
   readonly kind: keyof typeof RANKS;
   /** The receiving node. Absent if the receiver is a client. */
   readonly to?: number;
-  /** Whether the transfer is so short that it starts without waiting for others. */
+  /** The shard that is sent. Absent if the transfer may pin any shard. */
+  readonly shard?: number;
+  /** Whether the transfer is so short that it does not wait for those of other shards. */
   readonly isSmall?: boolean;
   /** Whether the transfer is running and not paced, but uses little of this node's capacity. */
   readonly isSlow: boolean;
@@ -31,10 +33,6 @@ export class TransferQueue {
   /** Queues a transfer. Its `begin` is called during this call or in a later tick. */
   enqueue(transfer: QueuedTransfer): void {
     invariant(!this.#running.has(transfer), "a running transfer is not queued again");
-    if (transfer.isSmall === true) {
-      transfer.begin();
-      return;
-    }
     this.#waiting.add(transfer);
     this.tick();
   }
@@ -47,17 +45,30 @@ export class TransferQueue {
 
   /** Starts the next transfer if that is allowed. Called on every tick of the node. */
   tick(): void {
-    if (this.#waiting.size === 0 || !this.#mayStartNext) return;
+    if (this.#waiting.size === 0) return;
+    for (const transfer of this.#waiting) {
+      if (transfer.isSmall === true && this.#mayPin(transfer)) this.#start(transfer);
+    }
+    if (!this.#mayStartNext) return;
     // A receiver that is slow, or that paces its transfers, would not take two any faster.
     const receivers = new Set([...this.#running].map(({ to }) => to));
     const [next] = [...this.#waiting]
       .filter(({ to }) => to === undefined || !receivers.has(to))
       .toSorted((one, other) => RANKS[one.kind] - RANKS[other.kind]);
-    if (next === undefined) return;
-    this.#waiting.delete(next);
-    invariant(!this.#running.has(next), "a transfer starts only once");
-    this.#running.add(next);
-    next.begin();
+    if (next !== undefined) this.#start(next);
+  }
+
+  #start(transfer: QueuedTransfer): void {
+    this.#waiting.delete(transfer);
+    invariant(!this.#running.has(transfer), "a transfer starts only once");
+    this.#running.add(transfer);
+    transfer.begin();
+  }
+
+  /** Returns whether the transfer's shard can have one more pinned snapshot. */
+  #mayPin({ shard }: QueuedTransfer): boolean {
+    const others = [...this.#running].filter((other) => (other.shard ?? shard) === shard);
+    return others.length < limits.snapshotsMax;
   }
 
   /**
@@ -66,6 +77,9 @@ export class TransferQueue {
    */
   get #mayStartNext(): boolean {
     const running = [...this.#running];
-    return running.length < limits.snapshotsMax && running.every(({ isSlow }) => isSlow);
+    return (
+      running.length < limits.snapshotsMax &&
+      running.every(({ isSlow, isSmall }) => isSlow || isSmall === true)
+    );
   }
 }
