@@ -40,8 +40,9 @@ class Sender {
 
   /** @param version The protocol version of the other nodes. */
   constructor(version = 7) {
+    const applier = { appliedIndex: 10, keyspace: { ownership: { count: 1 } } };
     const owner = {
-      replica: { raft: this.raft, options: { shard: 1 }, applier: { appliedIndex: 10 } },
+      replica: { raft: this.raft, options: { shard: 1 }, applier },
       clock: { monotonicMs: () => this.nowMs },
       nodeId: 1,
       counterBase: 0,
