@@ -128,7 +128,10 @@ export class FirstStates {
   async #save(source: OfflineShard, target: OfflineShard): Promise<void> {
     const { applier, values } = target;
     const { store: keys, ownership } = applier.keyspace;
-    if (keys.adoption !== null) keys.adoption.beforeCopy = () => values?.borrowFrom(source.values!);
+    const borrow = (): void => values?.borrowFrom(source.values!);
+    // The slots that have tokens are already adopted.
+    borrow();
+    if (keys.adoption !== null) keys.adoption.beforeCopy = borrow;
     while (keys.adoption !== null) {
       keys.adoption.step(STEP_BYTES);
       await source.freeMemory();

@@ -203,3 +203,18 @@ test("a snapshot that the source is saving starts again after the split", async 
   expect((await cluster.world.settle(saving)).index).toBeGreaterThan(before);
   expect(cluster.nodeOf(1).splits.areAllSaved).toBe(true);
 });
+
+test("a target can read the source's value log files as soon as it exists", async () => {
+  const cluster = await SplitCluster.filled(8, "disk");
+  const borrowers = () =>
+    MACHINES.flatMap((number) => [...cluster.nodeOf(number).shards.values()]).filter(
+      ({ values }) => values?.isBorrowing === true,
+    );
+  const counts: number[] = [];
+  failpoints.reached = (name) => {
+    if (name === "split.target.created") counts.push(borrowers().length);
+  };
+  await cluster.split();
+  await cluster.until("two targets exist", () => counts.length >= 2);
+  expect(counts.slice(0, 2)).toEqual([1, 2]);
+});

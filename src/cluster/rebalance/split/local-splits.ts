@@ -151,7 +151,10 @@ export class LocalSplits {
     const { replica, values, snapshots } = shard;
     const { appliedIndex: index, keyspace } = replica.applier;
     const { adoption } = keyspace.store;
-    if (adoption !== null) adoption.beforeCopy = () => values?.borrowFrom(source.values!);
+    const borrow = (): void => values?.borrowFrom(source.values!);
+    // The slots that have tokens are already adopted.
+    borrow();
+    if (adoption !== null) adoption.beforeCopy = borrow;
     snapshots.startAfter(index);
     // A running snapshot would keep the source from freeing the slots, which doubles their memory.
     source.snapshots.restart();
