@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
 import { type QueuedTransfer, TransferQueue } from "./transfer-queue.ts";
 
-test("small transfers pass a large one, but pin no more snapshots of a shard than it allows", () => {
+test("small transfers pass a large one, but pin no more snapshots than the limit allows", () => {
   const queue = new TransferQueue();
   const started: number[] = [];
   const transferTo = (to: number, shard: number): QueuedTransfer => ({

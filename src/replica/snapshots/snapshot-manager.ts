@@ -261,7 +261,7 @@ export class SnapshotManager {
     this.#appendedIndex = index;
   }
 
-  /** Makes the running save, if there is one, give up its state and start again with a later one. */
+  /** Makes a running save release its state and start again with a later one. */
   restart(): void {
     this.#writing?.abort();
   }
@@ -350,7 +350,7 @@ export class SnapshotManager {
   async #write(pace: SnapshotPace | null): Promise<SavedSnapshot | null> {
     const values = this.#values;
     const unused = values?.unused() ?? [];
-    // A small data set that is rewritten often is better kept in the snapshot than in the value log.
+    // A small data set that is rewritten often belongs in the snapshot, not in the value log.
     const stream = this.stream(values !== null, this.isIncremental);
     const { shard, index } = stream.meta;
     if (injectedBugs.snapshotMissesTail) this.#log.setFloor(shard, index);

@@ -207,7 +207,7 @@ test("a snapshot that the source is saving starts again after the split", async 
 test("a target can read the source's value log files as soon as it exists", async () => {
   const cluster = await SplitCluster.filled(8, "disk");
   const borrowers = () =>
-    MACHINES.flatMap((number) => [...cluster.nodeOf(number).shards.values()]).filter(
+    MACHINES.flatMap((number) => Array.from(cluster.nodeOf(number).shards.values())).filter(
       ({ values }) => values?.isBorrowing === true,
     );
   const counts: number[] = [];
