@@ -23,7 +23,9 @@ test("an idle node sends one heartbeat per peer, plus Raft messages for its repl
   const sumOf = (kind: string, what: "messages" | "bytes"): number =>
     rates.get(kind)!.reduce((sum, rate) => sum + rate[what], 0);
   const pairs = NODES * (NODES - 1);
-  expect(sumOf("nodeHeartbeat", "messages")).toBe(pairs);
+  // A heartbeat is sent on the first tick after a second has passed, which can add 50 ms.
+  expect(sumOf("nodeHeartbeat", "messages")).toBeLessThanOrEqual(pairs);
+  expect(sumOf("nodeHeartbeat", "messages")).toBeGreaterThanOrEqual(pairs / 1.05);
   // A heartbeat would have 90 bytes if it reported the lag of all members to every peer.
   expect(sumOf("nodeHeartbeat", "bytes") / pairs).toBeLessThan(70);
   // Each follower receives ten heartbeats per second and responds to each.
