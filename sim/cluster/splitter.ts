@@ -86,12 +86,12 @@ function randomParts(plan: ShardPlan, source: number, random: SimRandom): SlotRa
   const pieces = random.between(2, PIECES_MAX);
   // The targets are numbered from 1 here, and 0 stands for the source.
   const least = random.chance(EMPTIED_CHANCE) ? 1 : 0;
-  const takers = Array.from({ length: pieces }, (_, at) =>
+  const targetShards = Array.from({ length: pieces }, (_, at) =>
     at === 0 ? 1 : random.between(least, targets),
   );
   const owners = new Uint32Array(planned.length);
   for (const [at, slot] of slots.entries()) {
-    owners[slot] = takers[Math.floor((at * pieces) / slots.length)]!;
+    owners[slot] = targetShards[Math.floor((at * pieces) / slots.length)]!;
   }
   const parts = Array.from({ length: targets }, (_, at) => rangesOf(owners, at + 1));
   return parts.filter((ranges) => ranges.length > 0);
