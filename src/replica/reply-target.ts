@@ -71,8 +71,10 @@ export interface ReplyTarget {
   isGone?(sequence: number): boolean;
   /**
    * Returns the error for a read whose reply has `bytes` bytes, or null if that size is accepted.
+   *
+   * @param earlierBytes The size of the earlier replies that will be delivered together with it.
    */
-  longReplyError?(bytes: number): string | null;
+  longReplyError?(bytes: number, earlierBytes?: number): string | null;
   /**
    * Whether the client has disconnected or half-closed its connection, which cannot be
    * distinguished. If so, an operation that had to wait for a leader is not run, because the client

@@ -107,6 +107,30 @@ describe("Applier", () => {
     expect(leader.context.random32()).toBe(follower.context.random32());
   });
 
+  test("replies that wait for a confirmation of the leader are limited per client", () => {
+    const applier = newApplier();
+    const limited = () =>
+      Object.assign(new Target(), {
+        longReplyError: (bytes: number, earlier = 0) => (earlier + bytes > 20 ? "ERR large" : null),
+      });
+    const [first, second] = [limited(), limited()];
+    const [write, reads] = [new Batch(), new Batch()];
+    write.add(LOGGED, appliedCommands.byName("set")!.id, 0, argsOf(["set", "a", "abc"]), first, 0);
+    applier.apply(1, 1, write.seal({ ...emptyHeader(), timeMs: 5 }), null);
+    for (const [sequence, target] of [first, first, second, first].entries()) {
+      reads.add(
+        LOCAL,
+        appliedCommands.byName("get")!.id,
+        0,
+        argsOf(["get", "a"]),
+        target,
+        sequence,
+      );
+    }
+    const replies = applier.captureLocal(reads, 5).map((reply) => Buffer.from(reply).toString());
+    expect(replies).toEqual([...Array(3).fill("$3\r\nabc\r\n"), "-ERR large\r\n"]);
+  });
+
   test("a read before the first write of an entry is ordered before that entry", () => {
     const applier = newApplier();
     const header = { ...emptyHeader(), timeMs: 5 };

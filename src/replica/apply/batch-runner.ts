@@ -66,6 +66,7 @@ export class BatchRunner {
     const runner = this.#runner;
     const { capture } = runner;
     const replies: Uint8Array[] = [];
+    const capturedBytes = new Map<ReplyTarget, number>();
     let at = 0;
     replyTargets.forEach((_kind, target) => {
       capture.protocol = target.protocol;
@@ -76,6 +77,13 @@ export class BatchRunner {
         capture.length = 0;
         capture.error(CORRUPT_VALUE_ERROR);
       }
+      const earlierBytes = capturedBytes.get(target) ?? 0;
+      const rejection = target.longReplyError?.(capture.length, earlierBytes) ?? null;
+      if (rejection !== null) {
+        capture.length = 0;
+        capture.error(rejection);
+      }
+      capturedBytes.set(target, earlierBytes + capture.length);
       at += operationLength(view, at);
       replies.push(capture.take());
     });

@@ -155,3 +155,15 @@ test("the idle timeout does not close a client that waits for a long read", asyn
   tester.answer();
   expect(client.replies()).toBe(THRICE("a"));
 });
+
+test("rejects the reads behind a write once their replies exceed the output limit", async () => {
+  const { tester, client } = await start();
+  const value = "x".repeat(1000);
+  tester.options.outputBufferBytesMax = 2500;
+  client.send(`put a\r\n${`see ${value}\r\n`.repeat(4)}see b\r\n`);
+  while (tester.backend.open.length > 0) tester.backend.answer(0);
+  tester.settle();
+  const rejection = /-ERR the replies to this pipeline are larger [^]+? raise the limit/g;
+  const replies = client.replies().replaceAll(value, "x").replaceAll(rejection, "rejected");
+  expect(replies).toBe("$1 a $1000 x $1000 x rejected rejected $1 b");
+});

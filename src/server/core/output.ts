@@ -16,6 +16,8 @@ const JOINED_BYTES_MAX = 16 * 1024;
 export const INPUT_BATCH_REPLY_BYTES_MAX: number = 1024 * 1024;
 /** A client may always leave this many bytes unread before its input is paused. */
 const UNREAD_BYTES_MIN = 1024 * 1024;
+/** Replacing a reply of at most this size with an error would save no memory. */
+const SHORT_REPLY_BYTES = 256;
 
 /** The queue of one session's outgoing bytes, with the enforcement of its output buffer limits. */
 export class SessionOutput {
@@ -91,23 +93,29 @@ export class SessionOutput {
   /**
    * Returns the error for a read whose reply exceeds the output buffer limit, or null. Otherwise
    * the connection would be closed in the middle of the reply.
+   *
+   * @param earlierBytes The size of the earlier replies that will be sent together with this one.
    */
-  lengthErrorOf(replyBytes: number): string | null {
+  lengthErrorOf(replyBytes: number, earlierBytes = 0): string | null {
     const { outputBufferBytesMax } = this.#session.server.options;
-    if (replyBytes <= outputBufferBytesMax) return null;
+    const bytes = replyBytes > SHORT_REPLY_BYTES ? earlierBytes + replyBytes : replyBytes;
+    if (bytes <= outputBufferBytesMax) return null;
     const limit = `client-output-buffer-limit allows (${outputBufferBytesMax})`;
-    return (
-      `ERR the reply is ${replyBytes} bytes, which is more than ${limit}. Read the data in ` +
-      "smaller parts, or raise the limit"
-    );
+    return replyBytes > outputBufferBytesMax
+      ? `ERR the reply is ${replyBytes} bytes, which is more than ${limit}. Read the data in ` +
+          "smaller parts, or raise the limit"
+      : `ERR the replies to this pipeline are larger than ${limit}. Send fewer large reads at ` +
+          "once, or raise the limit";
   }
 
   /**
    * Replaces the reply that starts at offset `from` in the writer with an error if it is too long.
+   *
+   * @param earlierBytes See {@link lengthErrorOf}.
    */
-  rejectIfTooLong(from: number): void {
+  rejectIfTooLong(from: number, earlierBytes = 0): void {
     const { writer } = this.#session.server;
-    const rejection = this.lengthErrorOf(writer.length - from);
+    const rejection = this.lengthErrorOf(writer.length - from, earlierBytes);
     if (rejection === null) return;
     writer.length = from;
     writer.error(rejection);

@@ -364,7 +364,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   closeReply(sequence: number, isRead = false): void {
-    if (isRead) this.output.rejectIfTooLong(this.order.replyStart);
+    // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
+    if (isRead) this.output.rejectIfTooLong(this.order.replyStart, this.order.replyStart);
     const isInOrder = this.order.end(sequence, this.server.writer);
     if (isInOrder && this.holds.paused && !this.holds.hasYielded)
       this.server.replies.resumeSoon(this);
@@ -377,8 +378,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     this.closeReply(sequence);
   }
 
-  longReplyError(bytes: number): string | null {
-    return this.output.lengthErrorOf(bytes);
+  longReplyError(bytes: number, earlierBytes?: number): string | null {
+    return this.output.lengthErrorOf(bytes, earlierBytes);
   }
 
   longReply(sequence: number, pieces: readonly Buffer[]): void {
