@@ -23,10 +23,9 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the transfers panel"
       browser,
       `http://127.0.0.1:${server.port + HTTP_PORT_DISTANCE}/#/cluster`,
     );
-    await KvorumServer.start(lab, {
-      ...SINGLE_NODE,
-      flags: ["--join", `127.0.0.1:${server.peerPort}`],
-    });
+    const flags = ["--join", `127.0.0.1:${server.peerPort}`];
+    // Do not wait for the new node, because it is ready only after the transfer.
+    (await KvorumServer.prepare(lab, { ...SINGLE_NODE, flags })).launch();
     await page.getByText(/^1 running, 0 queued; [\d.]+ MiB left, about \d+/).waitFor();
     const row = page.getByRole("row").filter({ has: page.getByRole("progressbar") });
     expect((await row.getByRole("cell").allInnerTexts()).join("|")).toMatch(
