@@ -68,6 +68,22 @@ function spareReplicas({ nodes, shards }: StateReport["cluster"]): number {
   return Math.min(...spares);
 }
 
+/** Explains why a cluster whose nodes are all up cannot tolerate a failure. */
+function noFailoverAlert(nodes: StateReport["cluster"]["nodes"]): Alert {
+  const eligible = nodes.filter(({ isReplica }) => !isReplica);
+  const hosts = new Set(eligible.map(({ id, hostLabel }) => hostLabel || id)).size;
+  if (hosts >= 3) {
+    const voters = pluralize(nodes.filter(({ isVoter }) => isVoter).length, "voter");
+    const advice =
+      "New nodes become voters once they have caught up, unless the replication factor is 1.";
+    return { level: "hint", title: `No failover: the cluster has only ${voters}`, advice };
+  }
+  const noun = hosts === eligible.length ? "node" : "host";
+  const title = `No failover: the cluster has only ${pluralize(hosts, noun)}`;
+  const advice = `Three ${noun}s tolerate one failure. To add one, start it with --join HOST:PORT.`;
+  return { level: "hint", title, advice };
+}
+
 function nodeAlerts({ cluster }: StateReport): Alert[] {
   const { nodes } = cluster;
   const alerts: Alert[] = [];
@@ -94,14 +110,7 @@ function nodeAlerts({ cluster }: StateReport): Alert[] {
       advice,
     });
   }
-  if (offline.length === 0 && spare <= 0) {
-    const eligible = nodes.filter(({ isReplica }) => !isReplica);
-    const hosts = new Set(eligible.map(({ id, hostLabel }) => hostLabel || id)).size;
-    const noun = hosts === eligible.length ? "node" : "host";
-    const title = `No failover: the cluster has only ${pluralize(hosts, noun)}`;
-    const advice = `Three ${noun}s tolerate one failure. To add one, start it with --join HOST:PORT.`;
-    alerts.push({ level: "hint", title, advice });
-  }
+  if (offline.length === 0 && spare <= 0) alerts.push(noFailoverAlert(nodes));
   for (const { id, host, port } of nodes.filter(({ isLogFull }) => isLogFull)) {
     const advice = "The node is falling behind. Free up disk space, and it resumes automatically.";
     alerts.push({
@@ -181,6 +190,7 @@ function localNodeAlerts({ snapshot, memory, loopBusyRatio, writeRefusal }: Stat
   }
   if (
     writeRefusal === null &&
+    !memory.isCache &&
     memory.maxBytes > 0 &&
     memory.dataBytes > memory.maxBytes * MEMORY_RATIO_MAX
   ) {

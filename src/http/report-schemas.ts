@@ -144,6 +144,7 @@ export const stateSchema: z.ZodType<StateReport> = z
       dataBytes: z.number(),
       maxBytes: z.number().describe("The memory limit, or 0 if there is none"),
       systemBytes: z.number(),
+      isCache: z.boolean().describe("Whether maxBytes limits the cache of the disk engine"),
     }),
     log: z.object({
       bytes: z.number(),

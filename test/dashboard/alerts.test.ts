@@ -84,6 +84,14 @@ test.each([
     ],
   },
   {
+    name: "does not ask for more nodes while new ones catch up",
+    nodes: [node(1), node(2, { isVoter: false }), node(3, { isVoter: false })],
+    says: [
+      "No failover: the cluster has only 1 voter. " +
+        "New nodes become voters once they have caught up, unless the replication factor is 1.",
+    ],
+  },
+  {
     name: "alerts when there is no quorum",
     nodes: [node(1, { leads: [] }), node(2, { isOnline: false }), node(3, { isOnline: false })],
     says: [
@@ -130,4 +138,13 @@ test.each<[Partial<StandbyReport>, string[]]>([
   const following: StandbyReport = { ...well, state: "following", ...facts };
   const alerts = alertsOf({ ...stateOf(node(1), node(2), node(3)), following });
   expect(alerts.map(({ level, title }) => `${level}: ${title}`)).toEqual(says);
+});
+
+test.each([
+  [false, ["Memory is nearly full: 95 B of 100 B"]],
+  [true, []],
+])("nearly full memory is an alert unless it is a cache: %s", (isCache, titles) => {
+  const state = stateOf(node(1), node(2), node(3));
+  const memory = { ...state.memory, dataBytes: 95, maxBytes: 100, isCache };
+  expect(alertsOf({ ...state, memory }).map(({ title }) => title)).toEqual(titles);
 });

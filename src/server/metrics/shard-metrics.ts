@@ -97,8 +97,8 @@ const transferMetrics = labeledMetrics(
   [
     [
       "kvorum_transfer_bytes",
-      "Progress of a snapshot transfer (full resync): the bytes that `node` has received, or " +
-        "has loaded once it has received all of them. Reported by the sender.",
+      "Progress of a snapshot transfer (full resync): the bytes that `node` has received. If it " +
+        "loads a snapshot file afterward, the bytes that it has loaded. Reported by the sender.",
       ({ bytes }) => bytes,
     ],
     [

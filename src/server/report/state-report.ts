@@ -155,6 +155,7 @@ export function stateReport(server: RespServer): StateReport {
       dataBytes: keyspace.liveBytes,
       maxBytes: node.settings.maxMemoryBytes,
       systemBytes: process.systemBytes,
+      isCache: node.values() !== null,
     },
     log: {
       bytes: log.bytes,

@@ -388,7 +388,10 @@ export interface StateReport extends Pick<
   readonly writeRefusal: string | null;
   readonly loopStallMs: number;
   readonly memory: Readonly<
-    Record<"residentBytes" | "heapBytes" | "dataBytes" | "maxBytes" | "systemBytes", number>
+    Record<"residentBytes" | "heapBytes" | "dataBytes" | "maxBytes" | "systemBytes", number> & {
+      /** True with the disk engine, whose `maxBytes` limits a cache that is normally full. */
+      isCache: boolean;
+    }
   >;
   readonly log: Readonly<
     Record<"bytes" | "segments" | "writes" | "writtenBytes", number> & { isHealthy: boolean }
