@@ -101,3 +101,16 @@ test("of three new nodes, only the one that replaces a lost voter gets all data"
   await site.advance(6_000);
   expect(added.map(keysOf).toSorted((left, right) => left - right)).toEqual([0, 0, KEYS.length]);
 });
+
+test("a cluster that has sharded itself still grows after a manual split", async () => {
+  const site = await filledCluster();
+  const { machines } = site.fleet;
+  for (let count = 0; count < 3; count++) site.join();
+  await untilSpread(site, machines);
+  await site.command("KV.SHARD SPLIT 2");
+  await site.waitFor(() => site.isSettled && site.shardingReport.shards.length === 8);
+  const added = [site.join(), site.join(), site.join()];
+  await site.waitFor(() => site.isSettled && site.shardingReport.shards.length > 9);
+  await site.waitFor(() => added.every((machine) => keysOf(machine) > KEYS.length / 4));
+  expect(nodeOf(machines[0]!).shardSet.plan.isOwn).toBe(true);
+});

@@ -8,6 +8,7 @@ import {
   isNearCapacity,
   distributedPlan,
 } from "../cluster/rebalance/planner/size-recommendations.ts";
+import { isDistributed } from "../cluster/rebalance/planner/load-recommendations.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { newShardRejection, drainRejection } from "../cluster/membership/quorum-checks.ts";
 import { placeReplicas } from "../cluster/rebalance/placement/place-replicas.ts";
@@ -248,6 +249,8 @@ export class ClusterSharding {
       effect = "nodeId" in request ? this.#effectOnNode(request) : this.#effectOf(plan, changed);
       if (request.kind === "copies") effect = `${this.#effectOnRedundancy(changed)}; ${effect}`;
       if (request.kind === "copies" || "nodeId" in request) return changed;
+      // The balancer would not undo this split, so it stays in charge of growth.
+      if (request.kind === "split" && isDistributed(plan)) return changed;
       // Mark the layout as the operator's choice, so that the balancer does not undo it.
       return { ...changed, isOwn: false };
     };
@@ -303,8 +306,7 @@ export class ClusterSharding {
 
   /** Returns the ID of the owning shard for each slot. */
   #owners(): Uint32Array {
-    const { map } = this.#cluster.node.router;
-    return Uint32Array.from({ length: SLOT_COUNT }, (_, slot) => map.ownerOf(slot));
+    return this.#cluster.node.router.map.table.slice();
   }
 
   /**

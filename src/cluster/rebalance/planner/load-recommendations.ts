@@ -125,8 +125,7 @@ export function recommendByLoad(view: BalanceView): PlanRecommendation | string 
   }
   const busiest = busiestOf(nodes);
   const isSingleShard = present === 1;
-  const mayMerge =
-    !isSingleShard && plan.isOwn === true && !isSystemShardEmpty(plan) && !hasPlacedReplicas(plan);
+  const mayMerge = !isSingleShard && plan.isOwn === true && !isDistributed(plan);
   if (busiest.busyPermille < IDLE_PERMILLE && mayMerge) {
     const reason = `no node has been more than ${percent(busiest.busyPermille)} busy`;
     return { kind: "join", reason, plan: { ...reshardedPlan(plan, 1, []), isOwn: true } };
@@ -265,8 +264,9 @@ function isSystemShardEmpty({ shards }: ShardPlan): boolean {
   return plannedSlotCount(shards[0]!) === 0;
 }
 
-function hasPlacedReplicas({ shards }: ShardPlan): boolean {
-  return shards.some(({ nodes }) => nodes !== undefined);
+/** Whether the shards exist for more hosts or workers, so that the balancer never merges them. */
+export function isDistributed(plan: ShardPlan): boolean {
+  return isSystemShardEmpty(plan) || plan.shards.some(({ nodes }) => nodes !== undefined);
 }
 
 function busiestOf(nodes: readonly NodeLoadStats[]): NodeLoadStats {
