@@ -1,5 +1,6 @@
 // The sender's state for one snapshot transfer: it splits the snapshot into chunks, limits the
 // unacknowledged chunks to a window, keeps them for retransmission, and tracks progress.
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
@@ -78,7 +79,7 @@ export class OutgoingSnapshot {
       this.#next === this.ackedChunks + this.#unacked.length,
       "chunks are created with consecutive sequence numbers",
     );
-    const piece = this.#remainder ?? this.stream.next();
+    const piece = this.#remainder ?? this.#nextPiece();
     const { meta } = this.stream;
     const { id, term, indexMin, totalBytes } = this.info;
     const isFirst = this.#next === 0;
@@ -101,6 +102,14 @@ export class OutgoingSnapshot {
     return chunk;
   }
 
+  /** Reads the stream into a pooled buffer, because new ones cause frequent garbage collections. */
+  #nextPiece(): Uint8Array | null {
+    const buffer = bufferPool.acquire(CHUNK_BYTES).subarray(0, CHUNK_BYTES);
+    const piece = this.stream.next(buffer);
+    if (piece?.buffer !== buffer.buffer) bufferPool.release(buffer);
+    return piece;
+  }
+
   /** Records that the chunk from {@link next} has been sent. */
   onSent(): void {
     invariant(
@@ -114,7 +123,10 @@ export class OutgoingSnapshot {
   acknowledge(count: number): boolean {
     if (count <= this.ackedChunks || count > this.ackedChunks + this.#unacked.length) return false;
     const ackedChunks = this.#unacked.splice(0, count - this.ackedChunks);
-    for (const { data } of ackedChunks) this.ackedBytes += data.length;
+    for (const { data } of ackedChunks) {
+      this.ackedBytes += data.length;
+      bufferPool.release(data);
+    }
     this.ackedChunks = count;
     this.#next = Math.max(this.#next, count);
     return true;

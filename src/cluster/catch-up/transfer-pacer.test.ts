@@ -47,6 +47,23 @@ class Model {
     });
   }
 
+  /** Copies slots in steps of 5 ms, and returns the fraction of the time that they took. */
+  copy(seconds: number): number {
+    const [startMs, endMs] = [this.#nowMs, this.#nowMs + seconds * 1000];
+    let [steps, tickMs] = [0, startMs];
+    for (; this.#nowMs < endMs; steps++) {
+      this.#nowMs += 5;
+      void this.pacer.onCopied(5);
+      this.#nowMs = Math.max(this.#nowMs, this.#resumeMs);
+      if (this.#nowMs < tickMs + TICK_MS) continue;
+      tickMs = this.#nowMs;
+      if (this.hasWrites) this.#applier.appliedIndex++;
+      this.#longestMs = this.writeMs(0);
+      this.pacer.tick();
+    }
+    return (steps * 5) / (this.#nowMs - startMs);
+  }
+
   /** Lets time pass, and returns the mean transfer rate in MiB/s. */
   run(seconds: number, isTransferring = true): number {
     this.#transfers.isIdle = !isTransferring;
@@ -126,6 +143,20 @@ test("the maximum rate applies to an idle node, and also below the floor", () =>
   model.pacer.rateMax = 0;
   model.run(1);
   expect(model.run(1)).toBe(FULL_SPEED);
+});
+
+test("the copying of slots starts slowly, and pauses only while it delays clients", () => {
+  const model = new Model();
+  model.run(2.05, false);
+  expect(model.copy(0.4)).toBeCloseTo(0.2, 2);
+  model.copy(10);
+  expect(model.copy(1)).toBe(1);
+  model.writeMs = () => 1_000;
+  model.copy(5);
+  expect(model.copy(5)).toBeCloseTo(0.2, 2);
+  model.hasWrites = false;
+  model.copy(2);
+  expect(model.copy(1)).toBe(1);
 });
 
 test("a slow receiver gets no second transfer, but another node does", () => {

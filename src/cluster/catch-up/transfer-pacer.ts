@@ -1,7 +1,8 @@
 // Paces the snapshot transfers of a node by the latency that its clients see. The rate drops while
-// that latency is well above its level without transfers, and rises again otherwise.
+// that latency is well above its level without transfers, and rises again otherwise. The copying
+// of slots after a split is paced in the same way.
 import { limits } from "../../base/limits/limits.ts";
-import { type Clock, type Scheduler, sleep } from "../../platform/clock.ts";
+import { type Clock, type Scheduler, sleep, yieldToLoop } from "../../platform/clock.ts";
 import { TICK_MS } from "../node-environment.ts";
 import { SPEED_WINDOW_MS } from "./transfer-view.ts";
 
@@ -16,6 +17,10 @@ const BASELINE_WEIGHT = 0.1;
 const COMMANDS_PER_SECOND_MIN = 10;
 /** How much unused time a transfer may make up for, so that late timers do not lower its rate. */
 const BURST_MS = 50;
+/** The smallest fraction of the time that the copying of slots gets, so that it finishes. */
+const COPY_FRACTION_MIN = 0.2;
+/** Timers cannot wait for less than this. */
+const PAUSE_MS_MIN = 1;
 
 /** What the pacer needs from the node. */
 export interface TransferPacerOwner {
@@ -51,6 +56,9 @@ export class TransferPacer {
   readonly #incoming = newFlow();
   /** The bytes per second that the latency allows. */
   #rate = Infinity;
+  /** The fraction of the time that the latency allows for copying slots. */
+  #copyFraction = 1;
+  #hasCopied = false;
   /** The usual highest latency of an interval without transfers. */
   #baselineMs = 0;
   #intervalStartMs: number | null = null;
@@ -78,6 +86,14 @@ export class TransferPacer {
     return this.#charge(this.#incoming, bytes);
   }
 
+  /** Returns the pause after a step in which slots were copied for `stepMs` milliseconds. */
+  onCopied(stepMs: number): Promise<void> {
+    const { scheduler } = this.#node.environment;
+    const pauseMs = stepMs / this.#copyFraction - stepMs;
+    this.#hasCopied = true;
+    return pauseMs < PAUSE_MS_MIN ? yieldToLoop(scheduler) : sleep(scheduler, pauseMs);
+  }
+
   #charge(flow: Flow, bytes: number): Promise<void> | null {
     const { clock, scheduler } = this.#node.environment;
     const nowMs = clock.monotonicMs();
@@ -98,6 +114,7 @@ export class TransferPacer {
     if (nowMs - this.#intervalStartMs < INTERVAL_MS) return;
     this.#adjust(nowMs - this.#intervalStartMs);
     this.#intervalStartMs = nowMs;
+    this.#hasCopied = false;
     this.#loopDelayMs = this.#outgoing.bytes = this.#incoming.bytes = 0;
   }
 
@@ -105,27 +122,35 @@ export class TransferPacer {
     const bytes = Math.max(this.#outgoing.bytes, this.#incoming.bytes);
     // Reads, forwarded commands and a follower's acknowledgments all wait for the event loop.
     let latencyMs = this.#loopDelayMs;
-    let isTransferring = bytes > 0;
+    let isTransferring = bytes > 0 || this.#hasCopied;
     let applied = 0;
     for (const { replica, transfers } of this.#node.shards.values()) {
       latencyMs = Math.max(latencyMs, replica.operations.times.takeLongestMs());
       isTransferring ||= !transfers.isIdle;
       applied += replica.applier.appliedIndex;
     }
-    const hasWrites = applied !== this.#applied;
+    const hasClients = applied !== this.#applied || this.#hasCommands;
     this.#applied = applied;
     const allowedMs = this.#baselineMs + Math.max(this.#baselineMs, limits.transferAddedLatencyMs);
+    this.#copyFraction = hasClients ? this.#nextCopyFraction(latencyMs <= allowedMs) : 1;
     if (!isTransferring) {
       // The cap keeps a single pause, such as an election, from raising the baseline much.
       this.#baselineMs += (Math.min(latencyMs, allowedMs) - this.#baselineMs) * BASELINE_WEIGHT;
       this.#rate *= INCREASE;
-    } else if (!hasWrites && !this.#hasCommands) this.#rate = Infinity;
+    } else if (!hasClients) this.#rate = Infinity;
     else if (latencyMs <= allowedMs) this.#rate *= INCREASE;
     else if (bytes > 0) {
       // The allowed rate may be far above the one that caused the latency.
       const usedRate = Math.min(this.#rate, (bytes * 1000) / elapsedMs);
       this.#rate = Math.max(limits.transferPacedBytesMin, usedRate * DECREASE);
     }
+  }
+
+  #nextCopyFraction(isFast: boolean): number {
+    // Copying starts slowly, because the first elections of the new shards run at the same time.
+    if (!this.#hasCopied) return COPY_FRACTION_MIN;
+    const fraction = this.#copyFraction * (isFast ? INCREASE : DECREASE);
+    return Math.min(1, Math.max(COPY_FRACTION_MIN, fraction));
   }
 
   get #hasCommands(): boolean {

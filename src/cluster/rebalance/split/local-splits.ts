@@ -7,7 +7,6 @@ import { injectedBugs } from "../../../base/injected-bugs.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { ShardSplit } from "../../../commands/command.ts";
 import { isSplitPossible } from "../../../commands/internal/split-shard.ts";
-import { yieldToLoop } from "../../../platform/clock.ts";
 import { EMPTY_CONF, isSoleVoter } from "../../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Applier } from "../../../replica/apply/applier.ts";
@@ -40,6 +39,7 @@ export interface LocalSplitsOwner {
   readonly shards: ReadonlyMap<number, SplitShard>;
   readonly shardSet: {
     readonly walRetention: { onSplit(source: number, target: number, index: number): void };
+    readonly transferPacer: { onCopied(stepMs: number): Promise<void> };
     prepareSplitTargets(origins: readonly ShardOrigin[]): boolean;
   };
   scheduleIteration(replica?: Replica): void;
@@ -194,9 +194,13 @@ export class LocalSplits {
   async #adopt(source: SplitShard, { replica }: SplitShard): Promise<void> {
     const { keyspace } = source.replica.applier;
     const { store } = replica.applier.keyspace;
+    const { environment, shardSet } = this.#node;
+    const { clock } = environment;
+    let startedMs = clock.monotonicMs();
     while (store.adoption !== null) {
-      await yieldToLoop(this.#node.environment.scheduler);
+      await shardSet.transferPacer.onCopied(clock.monotonicMs() - startedMs);
       if (this.#isClosed) return;
+      startedMs = clock.monotonicMs();
       // Copy only as fast as the source releases its memory, or the node would need twice as much.
       if (keyspace.needsCleaning && keyspace.cleanStep(CLEANING_MS)) continue;
       store.adoption?.step(limits.splitStepBytes);
