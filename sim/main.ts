@@ -58,7 +58,11 @@ async function runSeeds(options: SimOptions): Promise<number> {
     summary.add(result.report);
     for (const text of result.report.undecided)
       print(`seed ${result.report.seed} undecided: ${text}`);
-    if (result.report.findings.length > 0) failures.push(result.report);
+    if (result.report.findings.length > 0) {
+      failures.push(result.report);
+      // The details follow at the end, which can be hours away.
+      process.stderr.write(`seed ${result.report.seed}: ${result.report.findings[0]!.rule}\n`);
+    }
     if (performance.now() - lastProgressMs > PROGRESS_EVERY_MS && process.stderr.isTTY) {
       lastProgressMs = performance.now();
       process.stderr.write(`\r${summary.seeds} seeds, ${summary.failed + broken} failed `);

@@ -23,6 +23,8 @@ export class SeedSummary {
   seeds = 0;
   failed = 0;
   undecided = 0;
+  /** The number of runs in which a shard was split. */
+  splits = 0;
   commands = 0;
   events = 0;
   simulatedMs = 0;
@@ -43,6 +45,8 @@ export class SeedSummary {
     this.seeds++;
     if (report.findings.length > 0) this.failed++;
     this.undecided += report.undecided.length;
+    if (report.failpoints.some(([name, hits]) => name === "split.target.created" && hits > 0))
+      this.splits++;
     this.commands += report.commands;
     this.events += report.events;
     this.simulatedMs += report.simulatedMs;
@@ -68,6 +72,7 @@ export class SeedSummary {
       `speed        ${perSecond.toFixed(1)} seeds a second and core, ` +
         `${each(this.commands)} commands and ${each(this.events)} events each`,
       ...this.#faultLines(),
+      `splits       in ${this.splits} seeds`,
       `trials       ${[...this.trials].map(([name, count]) => `${name} ${count}`).join(", ")}`,
       `small limits ${[...this.limits].map(([name, count]) => `${name} ${count}`).join(", ")}`,
       ...this.#failpointLines(),
