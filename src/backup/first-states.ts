@@ -128,10 +128,7 @@ export class FirstStates {
   async #save(source: OfflineShard, target: OfflineShard): Promise<void> {
     const { applier, values } = target;
     const { store: keys, ownership } = applier.keyspace;
-    const borrow = (): void => values?.borrowFrom(source.values!);
-    // The slots that have tokens are already adopted.
-    borrow();
-    if (keys.adoption !== null) keys.adoption.beforeCopy = borrow;
+    values?.borrowWhileAdopting(source.values!, keys.adoption);
     while (keys.adoption !== null) {
       keys.adoption.step(STEP_BYTES);
       await source.freeMemory();

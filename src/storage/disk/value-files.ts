@@ -367,8 +367,18 @@ export class ValueFiles implements ValueLog {
     return source.#current.number + SPLIT_NUMBER_GAP / 2 < Math.min(...this.#files.keys());
   }
 
-  /** Makes the source's files readable, and prevents their deletion until `linkBorrowed` ends. */
-  borrowFrom(source: ValueFiles): void {
+  /**
+   * Makes the source's files readable, and prevents their deletion until `linkBorrowed` ends.
+   *
+   * @param adoption The slots that have yet to be adopted. They may refer to later files too.
+   */
+  borrowWhileAdopting(source: ValueFiles, adoption: { beforeCopy: () => void } | null): void {
+    // The slots that have tokens are already adopted.
+    this.#borrow(source);
+    if (adoption !== null) adoption.beforeCopy = () => this.#borrow(source);
+  }
+
+  #borrow(source: ValueFiles): void {
     if (this.#borrowed.has(source.#current.number)) return;
     for (const [number, file] of source.#files) {
       if (this.#borrowed.has(number)) continue;

@@ -122,13 +122,16 @@ export class JoiningNodes {
     const { system, shardSet, loadStats, failureDomainOf } = this.#node;
     const { raft, applier } = system.replica;
     if (!raft.conf.learners.includes(id) || failureDomainOf(id).isReplica === true) return false;
-    if (applier.keyspace.ownership.count === 0) return this.#hasOnlyLongLog;
-    if (loadStats.sizeOf(SYSTEM_SHARD).bytes <= limits.joinCopyBytesMax) return false;
     const { plan } = shardSet;
+    const isSplitting = pendingSplitsOf(plan).some(({ splitFrom }) => splitFrom === SYSTEM_SHARD);
+    if (applier.keyspace.ownership.count === 0) {
+      // Snapshots and membership changes would delay the first elections of the new shards.
+      const isEarly = isSplitting && this.#waiting.has(id) && !this.#neededLearners().includes(id);
+      return isEarly || this.#hasOnlyLongLog;
+    }
+    if (loadStats.sizeOf(SYSTEM_SHARD).bytes <= limits.joinCopyBytesMax) return false;
     const isBeingEmptied =
-      plan.shards[0]!.slots.length === 0
-        ? pendingSplitsOf(plan).some(({ splitFrom }) => splitFrom === SYSTEM_SHARD)
-        : this.#balancer.distributesData;
+      plan.shards[0]!.slots.length === 0 ? isSplitting : this.#balancer.distributesData;
     return isBeingEmptied && !this.#neededLearners().includes(id);
   }
 

@@ -7,6 +7,7 @@ import { injectedBugs } from "../../../base/injected-bugs.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { ShardSplit } from "../../../commands/command.ts";
 import { isSplitPossible } from "../../../commands/internal/split-shard.ts";
+import { sleep } from "../../../platform/clock.ts";
 import { EMPTY_CONF, isSoleVoter } from "../../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Applier } from "../../../replica/apply/applier.ts";
@@ -15,11 +16,13 @@ import type { Replica } from "../../../replica/replica.ts";
 import type { SnapshotManager } from "../../../replica/snapshots/snapshot-manager.ts";
 import type { ValueFiles } from "../../../storage/disk/value-files.ts";
 import type { ShardOrigin } from "../../data-dir/shard-list.ts";
-import type { NodeEnvironment } from "../../node-environment.ts";
+import { type NodeEnvironment, TICK_MS } from "../../node-environment.ts";
 import { WaitingTargets } from "./waiting-targets.ts";
 
 /** The time for freeing the source's memory after each step of adoption. */
 const CLEANING_MS = 1;
+/** The longest time for which adoption waits for the first elections of the targets. */
+const ELECTION_MS_MAX = 2_000;
 /** The delay before a target's first snapshot is tried again. */
 const RETRY_MS = 1_000;
 
@@ -150,17 +153,14 @@ export class LocalSplits {
   #onCreated(source: SplitShard, shard: SplitShard, { voters }: ShardSplit): void {
     const { replica, values, snapshots } = shard;
     const { appliedIndex: index, keyspace } = replica.applier;
-    const { adoption } = keyspace.store;
-    const borrow = (): void => values?.borrowFrom(source.values!);
-    // The slots that have tokens are already adopted.
-    borrow();
-    if (adoption !== null) adoption.beforeCopy = borrow;
+    values?.borrowWhileAdopting(source.values!, keyspace.store.adoption);
     snapshots.startAfter(index);
     // A running snapshot would keep the source from freeing the slots, which doubles their memory.
     source.snapshots.restart();
     this.#node.shardSet.walRetention.onSplit(source.id, shard.id, index);
     replica.raft.initialize({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
-    const adopted = this.#adoptions.then(() => this.#adopt(source, shard));
+    const fromMs = this.#node.environment.clock.monotonicMs() + ELECTION_MS_MAX;
+    const adopted = this.#adoptions.then(() => this.#adopt(source, shard, fromMs));
     this.#adoptions = adopted.catch(this.#node.environment.onFatal);
     const campaigns = source.replica.isLeader || isSoleVoter(replica.raft.conf, replica.raft.id);
     this.#created.set(shard.id, { shard, source, index, adopted, isInstalling: true, campaigns });
@@ -191,11 +191,16 @@ export class LocalSplits {
 
   // ---- adoption and first snapshots
 
-  async #adopt(source: SplitShard, { replica }: SplitShard): Promise<void> {
+  /** @param fromMs The time from which adoption no longer waits for the first elections. */
+  async #adopt(source: SplitShard, { replica }: SplitShard, fromMs: number): Promise<void> {
     const { keyspace } = source.replica.applier;
     const { store } = replica.applier.keyspace;
     const { environment, shardSet } = this.#node;
-    const { clock } = environment;
+    const { clock, scheduler } = environment;
+    // Clients are waiting for these elections, and each of their messages would wait for a step.
+    while (!this.#isClosed && clock.monotonicMs() < fromMs && this.#isElecting(source)) {
+      await sleep(scheduler, TICK_MS);
+    }
     let startedMs = clock.monotonicMs();
     while (store.adoption !== null) {
       await shardSet.transferPacer.onCopied(clock.monotonicMs() - startedMs);
@@ -206,6 +211,13 @@ export class LocalSplits {
       store.adoption?.step(limits.splitStepBytes);
       failpoints.reached?.("split.slots.adopted");
     }
+  }
+
+  /** Returns whether a target of a source has yet to apply the first entry of a leader. */
+  #isElecting({ id }: SplitShard): boolean {
+    return this.#targetsOf(id).some(
+      ({ shard }) => shard.replica.applier.appliedTerm === SPLIT_TERM,
+    );
   }
 
   /**
