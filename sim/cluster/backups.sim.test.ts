@@ -211,6 +211,24 @@ describe("an incremental backup", () => {
     expect(await site.periods()).toHaveLength(1);
   });
 
+  test("continues on another replica if its node no longer has the log", async () => {
+    const site = await Site.of(3, SHORT_LOG);
+    await site.fill(0, 10, "a");
+    const first = await site.backUp();
+    await site.fill(0, 30, "b");
+    await site.advance(100);
+    const betweenMs = site.nowMs - 50;
+    const nodes = site.fleet.machines.map(({ server }) => server!.cluster.node);
+    const used = nodes.find(({ identity }) => identity.nodeId === first.shards[0]!.nodeId)!;
+    used.replicas.log.readEntries = () => Promise.resolve(null);
+    await site.fill(0, 1, "c");
+    const [shard] = (await site.backUp()).shards;
+    expect(shard).toMatchObject({ isContinued: true, base: null });
+    expect(shard!.nodeId).not.toBe(first.shards[0]!.nodeId);
+    expect(await site.queryRestored(betweenMs, "GETRANGE", "k0", "0", "0")).toBe("b");
+    expect(await site.periods()).toHaveLength(1);
+  });
+
   test("reuses value files, and reports the gap if the log was truncated", async () => {
     const site = await Site.of(1, { ...ON_DISK, ...SHORT_LOG });
     await site.fill(0, 400, "a");

@@ -19,6 +19,7 @@ import {
   type ConnectToNode,
   isTransientError,
   transientError,
+  type SourceNode,
   SourceNodes,
 } from "./source-nodes.ts";
 import { ShardFetcher, type PreviousShardBackup } from "./shard-fetcher.ts";
@@ -373,11 +374,9 @@ export class Backup {
         const sharesValues = needsBase && base?.values !== null;
         const wanted = (sharesValues ? base : previous?.backup)?.nodeId ?? source?.node.id ?? 0;
         const node = await this.#nodes.nodeWithReplica(end, this.directory.label.name, wanted);
-        const { directory } = this;
-        fetcher = new ShardFetcher(
-          { directory, number: draft.number, shard, previous, onBytes: this.#onBytes },
-          node,
-        );
+        const [{ directory }, { number }] = [this, draft];
+        const callbacks = { onBytes: this.#onBytes, otherReplicas: this.#otherReplicas };
+        fetcher = new ShardFetcher({ directory, number, shard, previous, ...callbacks }, node);
         draft.fetchers.set(shard, fetcher);
         const isDerived = previous === null && source && (await fetcher.deriveFrom(source));
         if (needsBase && isDerived !== true) {
@@ -418,6 +417,9 @@ export class Backup {
     const logBytesMax = Math.max(limits.backupLogBytesMin, base.snapshot?.bytes ?? 0);
     return isOld || bytesOf(entries.slice(1)) > logBytesMax;
   }
+
+  readonly #otherReplicas = (end: ShardEnd, except: number): AsyncIterable<SourceNode> =>
+    this.#nodes.otherReplicas(end, this.directory.label.name, except);
 
   readonly #onBytes = (expectedBytes: number, fetchedBytes: number): void => {
     this.#allBytes += expectedBytes;

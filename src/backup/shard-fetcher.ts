@@ -2,6 +2,7 @@
 // base snapshot. A cut is the timestamp up to which all shards are backed up. See
 // docs/internals/backups.md.
 import { viewOf } from "../base/bytes.ts";
+import type { DbError } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
 import type { HeldFiles, ShardEnd } from "../cluster/backup/backup-types.ts";
 import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frames.ts";
@@ -12,7 +13,7 @@ import { splitIn } from "../replica/apply/split-state.ts";
 import { type BaseRequest, fetchBase, type FetchedBase } from "./fetch-base.ts";
 import { type BackupDirectory, fileName } from "./backup-directory.ts";
 import type { BaseSnapshot, ShardBackup } from "./recovery-point.ts";
-import { transientError, type SourceNode } from "./source-nodes.ts";
+import { isTransientError, transientError, type SourceNode } from "./source-nodes.ts";
 import { StoredWriter } from "./stored-file.ts";
 
 /** What the backup already has of a shard. */
@@ -29,6 +30,8 @@ export interface ShardFetchOptions extends Pick<
 > {
   /** Null if the backup has nothing to continue from. */
   readonly previous: PreviousShardBackup | null;
+  /** Connects to each reachable node with a replica of the shard, except the given one. */
+  readonly otherReplicas: (end: ShardEnd, except: number) => AsyncIterable<SourceNode>;
 }
 
 const header = emptyHeader();
@@ -135,11 +138,15 @@ export class ShardFetcher {
    * Appends the entries through `end`, an entry of the shard that follows the cut. Returns false if
    * the node no longer has them, or if its log differs from what the backup or the cut recorded.
    */
-  async fetchEntries({ shard, index: last, orderMs }: ShardEnd): Promise<boolean> {
+  async fetchEntries(end: ShardEnd): Promise<boolean> {
+    const { shard, index: last, orderMs } = end;
     const known = this.#isContinued ? this.#options.previous?.backup : undefined;
     if (last < Math.max(this.#index, known?.lastIndex ?? 0)) return false;
-    while (this.#index <= last) {
-      const bytes = await this.node.entries(shard, this.#index, last);
+    for (let isFirst = true; this.#index <= last; isFirst = false) {
+      // Only the last entry proves that a node's log is right, so all pieces come from one node.
+      const bytes = await (isFirst && !this.needsNode
+        ? this.#entriesFromAnyReplica(end)
+        : this.node.entries(shard, this.#index, last));
       if (bytes === null) return false;
       const reader = new EntryFrameReader(`the data sent by node ${this.node.id}`);
       for (const frame of reader.add(bytes)) {
@@ -156,6 +163,29 @@ export class ShardFetcher {
       this.#options.onBytes(bytes.length, bytes.length);
     }
     return true;
+  }
+
+  /**
+   * Returns the next entries. If the node no longer has them, for example because its replica has
+   * moved, the backup continues on a node that does. This avoids a new base snapshot and a gap.
+   */
+  async #entriesFromAnyReplica(end: ShardEnd): Promise<Buffer | null> {
+    const { shard, index: last } = end;
+    const ask = (node: SourceNode): Promise<Buffer | null | DbError> =>
+      node.entries(shard, this.#index, last).catch(asTransientResult);
+    const own = await ask(this.node);
+    if (Buffer.isBuffer(own)) return own;
+    for await (const other of this.#options.otherReplicas(end, this.node.id)) {
+      const bytes = await ask(other);
+      if (!Buffer.isBuffer(bytes)) continue;
+      // A node that cannot be reached ends the retention by itself.
+      if (this.node.isOpen) await this.retainLog(false).catch(asTransientResult);
+      this.node = other;
+      await other.retainLog(shard, this.#index);
+      return bytes;
+    }
+    if (own !== null) throw own;
+    return null;
   }
 
   /** Makes the node retain its Raft log for the next fetch, or stop retaining it. */
@@ -228,4 +258,10 @@ export class ShardFetcher {
     if (hlcMs === 0) this.#hasAllTimestamps = false;
     else this.#firstTimestampMs = hlcMs;
   }
+}
+
+/** Returns an error that is worth retrying, and throws any other. */
+function asTransientResult(error: unknown): DbError {
+  if (!isTransientError(error)) throw error;
+  return error;
 }

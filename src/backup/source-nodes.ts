@@ -195,6 +195,22 @@ export class SourceNodes {
     throw failure;
   }
 
+  /** Yields a started connection to each reachable node with a replica, except for one node. */
+  async *otherReplicas(
+    { nodes }: ShardEnd,
+    name: string,
+    except: number,
+  ): AsyncGenerator<SourceNode> {
+    for (const id of nodes.filter((each) => each !== except)) {
+      const node = await this.#connectAndBegin(id, name).catch((error: unknown) => {
+        if (!isTransientError(error)) throw error;
+        this.recordFailure(id);
+        return null;
+      });
+      if (node !== null) yield node;
+    }
+  }
+
   /** Reports a recovery point to the node that made the last cut. */
   report(name: string, timeMs: number, where: string, isContinuous: boolean): Promise<void> {
     return this.#entryNode!.reportBackup(name, timeMs, where, isContinuous);

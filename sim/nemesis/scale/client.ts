@@ -73,7 +73,7 @@ export class RetryingClient {
         .catch(() => null);
       const error = replies?.find(({ kind }) => kind === "error")?.text;
       if (replies !== null && error === undefined) return replies;
-      this.#tally.count(`retries after ${error?.split(" ")[0] ?? "a lost connection"}`);
+      this.#tally.countRetry(error);
       this.close();
       if (performance.now() > endMs) throw new Error(`not served in ${RETRY_MS_MAX} ms: ${error}`);
       await pause(RETRY_MS);

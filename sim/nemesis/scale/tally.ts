@@ -19,6 +19,13 @@ export class Tally {
     this.#counts.set(name, (this.#counts.get(name) ?? 0) + amount);
   }
 
+  /** Counts the retry of a request, and prints the first error with each code. */
+  countRetry(error: string | undefined): void {
+    const name = `retries after ${error?.split(" ")[0] ?? "a lost connection"}`;
+    if (error !== undefined && !this.#counts.has(name)) this.print(`retrying after ${error}`);
+    this.count(name);
+  }
+
   reportViolation(text: string): void {
     if (this.violations++ < FINDINGS_SHOWN) this.print(`VIOLATION: ${text}`);
   }
