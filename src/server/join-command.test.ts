@@ -11,12 +11,18 @@ test("includes the address and TLS flags that the existing nodes require", () =>
   const peers = ["10.0.0.1:16379"];
   const clients = certificate("clients", "a.pem");
   const lineFor = (...certificates: CertificateView[]): string =>
-    joinCommand(peers, peerTlsOf(certificates));
+    joinCommand(peers, peerTlsOf(certificates), false);
   expect(lineFor()).toBe(
     "kvorum server --data ./data --bind 0.0.0.0 --announce NODE-ADDRESS --join 10.0.0.1:16379",
   );
   const shared = lineFor(clients, certificate("nodes", "a.pem"));
   expect(shared).toContain("--tls-cert-file NODE.pem --tls-key-file NODE.key --tls-ca-cert-file ");
   expect(lineFor(clients, certificate("nodes", "b.pem"))).toContain("--tls-peer-cert-file ");
-  expect(joinCommand(["127.0.0.1:17000"], "none")).not.toContain("--announce");
+  expect(joinCommand(["127.0.0.1:17000"], "none", false)).not.toContain("--announce");
+});
+
+test("gives a new node the disk engine if the cluster uses it", () => {
+  expect(joinCommand(["127.0.0.1:17000"], "none", true)).toBe(
+    "kvorum server --data ./data --engine disk --join 127.0.0.1:17000",
+  );
 });

@@ -27,10 +27,12 @@ export function peerTlsOf(certificates: readonly CertificateView[]): PeerTls {
  * secret, which are better passed in the environment.
  *
  * @param peers The `HOST:PORT` addresses of the existing nodes, with their peer ports.
+ * @param isOnDisk Whether the cluster uses the disk engine, so that its data may not fit in memory.
  */
-export function joinCommand(peers: readonly string[], tls: PeerTls): string {
+export function joinCommand(peers: readonly string[], tls: PeerTls, isOnDisk: boolean): string {
   const isLocalCluster = peers.every((peer) => isLoopback(peer.slice(0, peer.lastIndexOf(":"))));
   const addressFlags = isLocalCluster ? [] : ["--bind 0.0.0.0 --announce NODE-ADDRESS"];
-  const parts = ["kvorum server --data ./data", ...addressFlags, ...TLS_FLAGS[tls]];
+  const engineFlags = isOnDisk ? ["--engine disk"] : [];
+  const parts = ["kvorum server --data ./data", ...engineFlags, ...addressFlags, ...TLS_FLAGS[tls]];
   return [...parts, `--join ${peers.join(",")}`].join(" ");
 }

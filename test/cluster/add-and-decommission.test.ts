@@ -19,13 +19,14 @@ function run(...words: string[]): Program {
 
 test("a node is added, is decommissioned, and rejoins with its old directory", async () => {
   const flags = ["--requirepass", "word", "--cluster-secret", "secret"];
-  const first = await KvorumServer.start(lab, { flags, shards: 1, nodes: 1 });
+  const first = await KvorumServer.start(lab, { flags, shards: 1, nodes: 1, engine: "disk" });
   const [port, data] = [`${await freePort([0, 10_000])}`, lab.freshDirectory("added")];
   const own = ["--port", port, "--data", data, "--http", "no", "--rejoin", "yes"];
   const add = (): Program => run("node", "add", "-p", `${first.port}`, "--start", "--", ...own);
   const added = add();
   await added.waitFor(/ready on .*\(node 2 of/);
-  expect(added.output).toContain(`--join 127.0.0.1:${first.peerPort}`);
+  expect(added.output).toContain(`--join 127.0.0.1:${first.peerPort} --engine disk`);
+  expect(existsSync(join(data, "values"))).toBe(true);
 
   const leave = run("node", "leave", "--yes", "-p", port);
   expect([await leave.waitForExit(), leave.output]).toEqual([

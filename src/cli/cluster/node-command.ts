@@ -171,13 +171,13 @@ async function add(serverFlags: readonly string[], flags: AddFlags): Promise<voi
   if (serverFlags.length > 0) {
     throw new DbError("BAD_CONFIG", `the server flags "${serverFlags.join(" ")}" require --start`);
   }
-  const [members, { peerTls }] = await withClient(flags, async (client) => {
+  const [members, { peerTls, diskBytes }] = await withClient(flags, async (client) => {
     return [await readPeers(client), await readRunningStatus(client)] as const;
   });
   const peers = members.flatMap(({ host, peerPort }) => (host === "" ? [] : `${host}:${peerPort}`));
   // Older nodes do not report their peer TLS mode. Usually it is the same as for clients.
   const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
-  const command = joinCommand(peers, tls);
+  const command = joinCommand(peers, tls, diskBytes !== null);
   const text =
     "Run this on the new host. Set KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET to the\n" +
     "cluster's password and secret first (see kvorum server --help):\n\n" +

@@ -1,12 +1,16 @@
 // `kvorum node add --start`: runs a node on this host. Settings that the user has not given are
 // derived from an existing member of the cluster.
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { Command } from "commander";
+import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
+import { DEFAULT_DATA_DIRECTORY } from "../../daemon/config/settings.ts";
 import { isLoopback } from "../../server/loopback.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
 import { serve } from "../server-command.ts";
 import type { SettingValue } from "../../daemon/config/setting.ts";
 import { addServerFlags, type GivenSettings } from "../../daemon/config/setting-sources.ts";
-import { readPeers } from "./cluster-status.ts";
+import { readPeers, readRunningStatus } from "./cluster-status.ts";
 
 const SOURCE = "kvorum node add";
 
@@ -25,8 +29,8 @@ async function fillInSettings(
   given: GivenSettingValues,
   flags: ConnectFlags,
 ): Promise<GivenSettingValues> {
-  const [peers, localHost] = await withClient(flags, async (client) => {
-    return [await readPeers(client), client.localHost] as const;
+  const [peers, { diskBytes }, localHost] = await withClient(flags, async (client) => {
+    return [await readPeers(client), await readRunningStatus(client), client.localHost] as const;
   });
   const join = peers.map(({ host, peerPort }) => {
     // The queried node may not know its own host name.
@@ -34,6 +38,9 @@ async function fillInSettings(
     return `${name.includes(":") ? `[${name}]` : name}:${peerPort}`;
   });
   const found = new Map<string, SettingValue>([["join", join]]);
+  // The data may not fit in memory. An existing directory keeps its own engine.
+  const data = String(given.get("data")?.value ?? DEFAULT_DATA_DIRECTORY);
+  if (diskBytes !== null && !existsSync(resolve(data, IDENTITY_FILE))) found.set("engine", "disk");
   // Also bind to 127.0.0.1, which local tools connect to by default.
   if (!isLoopback(localHost)) found.set("bind", [localHost, "127.0.0.1"]);
   if (!isLoopback(localHost) && given.has("bind")) found.set("announce", localHost);

@@ -16,6 +16,9 @@ import {
   type ServerSetting,
 } from "./setting.ts";
 
+/** The default of the setting `data`. */
+export const DEFAULT_DATA_DIRECTORY = "./data";
+
 /** With more workers, their port ranges would overlap. */
 const WORKERS_MAX = 64;
 const MIB = 1024 * 1024;
@@ -104,7 +107,7 @@ export const serverSettings: readonly ServerSetting[] = [
     value: "dir",
     text: "data directory of this node; created if it does not exist",
     group: "Data",
-    defaultValue: "./data",
+    defaultValue: DEFAULT_DATA_DIRECTORY,
     parse: parseText,
   },
   {

@@ -68,7 +68,7 @@ const join = route({
   run: ({ context }) => {
     const { node } = context.server;
     const peers = node.report.nodes().map(({ host, peerPort }) => `${host}:${peerPort}`);
-    return { command: joinCommand(peers, peerTlsOf(node.certificates())) };
+    return { command: joinCommand(peers, peerTlsOf(node.certificates()), node.values() !== null) };
   },
 });
 
