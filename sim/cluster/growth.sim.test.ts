@@ -114,3 +114,25 @@ test("a cluster that has sharded itself still grows after a manual split", async
   await site.waitFor(() => added.every((machine) => keysOf(machine) > KEYS.length / 4));
   expect(nodeOf(machines[0]!).shardSet.plan.isOwn).toBe(true);
 });
+
+test("replicas that are moving are reported with their size, and not as lag", async () => {
+  const site = await filledCluster();
+  for (const machine of site.fleet.machines) {
+    const { transferPacer } = nodeOf(machine).shardSet;
+    transferPacer.rateMax = DATA_BYTES / 100;
+    // The new shards adopt only the slots that they send.
+    transferPacer.onCopied = () => new Promise(() => {});
+  }
+  for (let count = 0; count < 3; count++) site.join();
+  const { report } = site.fleet.machines[0]!.server!.resp.node;
+  const moving = () =>
+    site.fleet.machines
+      .flatMap(({ server }) => server?.resp.node.report.transfers() ?? [])
+      .filter(({ shard, totalBytes }) => shard > 1 && totalBytes > 0);
+  await site.waitFor(() => moving().length > 0);
+  await site.advance(5_000);
+  const queued = moving().filter(({ phase }) => phase === "waits");
+  expect(Math.min(...queued.map(({ totalBytes }) => totalBytes))).toBeGreaterThan(DATA_BYTES / 4);
+  expect(queued.length).toBeGreaterThan(0);
+  expect(report.nodes().map(({ isBehind }) => isBehind)).toEqual(Array(6).fill(false));
+});

@@ -199,7 +199,11 @@ export class KvorumNode {
       isShuttingDown: () => this.isEnding,
       isLeader: () => this.#ledShards().length > 0,
       isServing: () => this.system.replica.serving,
-      lags: () => combineLags(this.#ledShards().map(({ lags }) => lags.list(this.members()))),
+      lags: () => {
+        const isReadReplica = (id: number): boolean => this.failureDomainOf(id).isReplica === true;
+        const [led, members] = [this.#ledShards(), this.members()];
+        return combineLags(led.map(({ lags }) => lags.listForNodes(members, isReadReplica)));
+      },
       stepDownForClock: (offsetMs) => stepDownForClock(this, offsetMs),
       stepDownForDisk: () => stepDownForDisk(this),
       warn: (text, details) => environment.report("warn", text, details),

@@ -303,7 +303,7 @@ export class Shard implements ShardEndpoint {
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,
       mayInstall: () => node.splits.mayDiscardState(this),
       expectsSplit: () => node.splits.waiting.expectsSplit(this),
-      stateBytes: () => this.memory.storedBytes,
+      stateBytes: () => this.memory.storedBytes + node.splits.unadoptedBytesOf(this),
       versionOf: (id) => node.versionOf(id),
       newApplier: () => this.#connect(newApplier(node, this.id, this.values)),
       release: (applier) => this.#release(applier),

@@ -104,7 +104,8 @@ function SplitDialog({
   shards: readonly PlannedShardReport[];
   onClose: () => void;
 }) {
-  const [largest] = shards.toSorted((left, right) => right.bytes - left.bytes);
+  const divisible = shards.filter(({ slotCount }) => slotCount > 1);
+  const [largest] = divisible.toSorted((left, right) => right.bytes - left.bytes);
   const [id, setId] = useState(largest?.id ?? 1);
   const [parts, setParts] = useState(2);
   const path = `/v1/cluster/shards/split?shard=${id}&parts=${parts}`;

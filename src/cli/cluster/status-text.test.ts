@@ -7,6 +7,7 @@ import type {
 } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
 import { adviceOn, isServing, statusJson, statusText } from "./status-text.ts";
+import { transferLines } from "./transfer-text.ts";
 
 function node(
   nodeId: number,
@@ -595,5 +596,14 @@ test("long lines wrap between words at the width of the terminal", () => {
   expect(statusText(status, 50).split("\n").slice(3)).toEqual([
     "  single node: no replication and no failover. Add",
     "    two nodes with kvorum server --join",
+  ]);
+});
+
+test("a queued transfer does not blame other transfers if there are none", () => {
+  const sizes = { bytes: 0, totalBytes: 0, bytesPerSecond: -1, leftMs: -1 };
+  const queued = { shard: 1, from: 1, to: 4, phase: "waits", attempt: 0, ...sizes } as const;
+  expect(transferLines([queued], false)).toEqual([
+    "node 4 is waiting for a snapshot: " +
+      "node 1 has not started it, for example because a split comes first",
   ]);
 });

@@ -14,9 +14,10 @@ const QUEUED_SHOWN = 8;
 export function transferLines(reports: readonly TransferReport[], isSharded: boolean): string[] {
   const transfers = uniqueTransfers(reports);
   const { running, queued, leftBytes, leftMs } = summarizeTransfers(transfers);
+  const senders = new Set(transfers.flatMap(({ from, phase }) => (phase === "waits" ? [] : from)));
   const lines = transfers
     .slice(0, running + QUEUED_SHOWN)
-    .map((transfer) => transferText(transfer, isSharded));
+    .map((transfer) => transferText(transfer, isSharded, senders.has(transfer.from)));
   if (transfers.length <= 1) return lines;
   const time = leftMs < 0 ? "" : `, about ${durationText(leftMs)}`;
   const left = `${bytesText(leftBytes)} left${time}`;
@@ -27,13 +28,15 @@ export function transferLines(reports: readonly TransferReport[], isSharded: boo
  * Returns text such as `node 4 is receiving a snapshot from node 1: 1.2 GiB of 4.0 GiB, 35.0 MiB/s,
  * 80 s left`.
  */
-function transferText(transfer: TransferReport, isSharded: boolean): string {
+function transferText(transfer: TransferReport, isSharded: boolean, isSenderBusy: boolean): string {
   const { shard, from, to, phase, bytes, totalBytes, attempt } = transfer;
   const what = isSharded ? `a snapshot of shard ${shard}` : "a snapshot";
   const again = attempt > 1 ? ` (attempt ${attempt})` : "";
   if (phase === "waits") {
     const size = totalBytes > 0 ? ` (${bytesText(totalBytes)})` : "";
-    const reason = `node ${from} is sending other snapshots first`;
+    const reason = isSenderBusy
+      ? `node ${from} is sending other snapshots first`
+      : `node ${from} has not started it, for example because a split comes first`;
     return `node ${to} is waiting for ${what}${size}: ${reason}${again}`;
   }
   const amount = totalBytes > 0 ? `${bytesText(bytes)} of ${bytesText(totalBytes)}` : "";

@@ -2,7 +2,9 @@
 // is not a useful measure, because one entry can hold a single write or thousands.
 import { invariant } from "../../base/invariant.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { membersOf } from "../../raft/conf-change.ts";
 import type { Replica } from "../../replica/replica.ts";
+import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 
 /**
  * The maximum lag with which a member can still take over as a voter or leader without delaying
@@ -101,22 +103,38 @@ export class MemberLags {
   /**
    * Returns the lag of each other member of the shard. A member that has not responded to this
    * leader yet is omitted. Empty if this replica is not the leader.
-   *
-   * @param others Additional nodes to list. Those without a replica get a lag of zero, so that
-   *   {@link combineLags} does not omit them.
    */
-  list(others: readonly number[] = []): readonly MemberLag[] {
+  list(): readonly MemberLag[] {
     const { raft, isLeader } = this.#replica;
     if (!isLeader) return [];
     this.tick();
     const { voters, votersOutgoing, learners } = raft.conf;
     const ids = new Set([...voters, ...votersOutgoing, ...learners]);
-    const outside = others.filter((id) => !ids.has(id));
-    const lags = [...ids].flatMap((nodeId) => {
+    return [...ids].flatMap((nodeId) => {
       const progress = nodeId === raft.id ? null : raft.progress(nodeId);
       const isKnown = progress !== null && (progress.match > 0 || progress.state !== "probe");
       return isKnown ? [{ nodeId, ...this.#lagAt(progress.match) }] : [];
     });
+  }
+
+  /**
+   * Like {@link list}, for {@link combineLags}, which omits a node that any list lacks. A node
+   * without a replica has no lag. Neither has a node to which a replica is still moving, because no
+   * quorum depends on that replica, and reports show it as a transfer.
+   */
+  listForNodes(
+    nodes: readonly number[],
+    isReadReplica: (id: number) => boolean,
+  ): readonly MemberLag[] {
+    const { raft, options } = this.#replica;
+    const members = new Set(membersOf(raft.conf));
+    const isArriving = (id: number): boolean =>
+      options.shard !== SYSTEM_SHARD &&
+      raft.conf.learners.includes(id) &&
+      raft.progress(id)?.match === 0 &&
+      !isReadReplica(id);
+    const outside = nodes.filter((id) => !members.has(id) || isArriving(id));
+    const lags = this.list().filter(({ nodeId }) => !outside.includes(nodeId));
     return [...lags, ...outside.map((nodeId) => ({ nodeId, bytes: 0, ms: 0 }))];
   }
 

@@ -187,7 +187,7 @@ function readRanges(args: Args, start: number, end: number): ReportedSlotRange[]
     if (range === null)
       return (
         `ERR invalid slot or slot range '${echoed(args, at)}'. Slots are numbered from 0 to ` +
-        `${SLOT_COUNT - 1}`
+        `${SLOT_COUNT - 1}. Separate them with spaces, and write a range as FIRST-LAST`
       );
     slots.push(range);
   }

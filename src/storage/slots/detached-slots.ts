@@ -60,6 +60,11 @@ export class DetachedSlots {
     table.changes++;
   }
 
+  /** The number of slots whose tables are in the keyspace, whether they are detached or not. */
+  get storedSlotCount(): number {
+    return this.#count + this.#store.ownership.count;
+  }
+
   has(slot: number): boolean {
     return this.#states[slot] !== ATTACHED;
   }

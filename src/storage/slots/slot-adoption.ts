@@ -49,6 +49,11 @@ export class SlotAdoption {
     this.mayHaveExpiries = this.#pairs.some(([from]) => from.hasExpiries);
   }
 
+  /** The slots that have yet to be adopted, as a fraction of those in the source's memory. */
+  get pendingFractionOfSource(): number {
+    return this.#pendingCount / this.#detached.storedSlotCount;
+  }
+
   /** Sets the function that is called when a single slot takes long to copy. */
   set onLongWork(onLongWork: (() => void) | null) {
     this.#copier.onLongWork = onLongWork;

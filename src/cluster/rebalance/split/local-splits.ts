@@ -32,6 +32,7 @@ export interface SplitShard {
   readonly origin: ShardOrigin;
   readonly replica: Replica;
   readonly values: ValueFiles | null;
+  readonly memory: { readonly storedBytes: number };
   readonly snapshots: SnapshotManager;
   readonly maintenance: { save(): Promise<unknown>; saveInBackground(): void };
 }
@@ -88,6 +89,14 @@ export class LocalSplits {
   /** Returns whether a shard's replica is neither the source nor a target of an unsaved split. */
   isSettled(id: number): boolean {
     return !this.#created.has(id) && this.#targetsOf(id).length === 0;
+  }
+
+  /** Estimates the size of the slots that a target has yet to adopt, from its source's size. */
+  unadoptedBytesOf({ id, replica }: SplitShard): number {
+    const source = this.#created.get(id)?.source;
+    const { adoption } = replica.applier.keyspace.store;
+    if (source === undefined || adoption === null) return 0;
+    return Math.round(source.memory.storedBytes * adoption.pendingFractionOfSource);
   }
 
   /** Returns whether a shard's replica may be deleted, or its state be replaced by a snapshot. */
