@@ -34,7 +34,6 @@ export class ScaleCluster {
   readonly #processes: { port: number; program: Program }[] = [];
   readonly #killed = new WeakSet<Program>();
   #hosts = 0;
-  #isShardedByHand = false;
 
   constructor(lab: Lab, random: SimRandom, tally: Tally) {
     this.#lab = lab;
@@ -61,8 +60,6 @@ export class ScaleCluster {
       extraNodes.map((node) => retryUntilDone("a node joins", () => idOf(node), STEP_MS_MAX)),
     );
     this.#tally.print(`nodes ${ids.join(" ")} have joined`);
-    // The balancer grows the cluster only until an operator has changed its shards.
-    if (this.#isShardedByHand) await this.#reshard();
     const haveReplicas = async (): Promise<true | null> => {
       const shards = await this.#shards();
       const voters = new Set(shards.flatMap((each) => (each.slotCount > 0 ? each.voters : [])));
@@ -130,19 +127,12 @@ export class ScaleCluster {
     return shardsIn(await this.#admin.call(["KV.SHARD", "LIST"]));
   }
 
-  async #reshard(): Promise<void> {
-    const count = Math.min(SHARDS_MAX, (await this.#shards()).length + 1);
-    const { text } = await this.#admin.call(["KV.SHARD", "SPREAD", count, "COPIES", 3]);
-    this.#tally.print(`KV.SHARD SPREAD ${count}: ${text}`);
-  }
-
   /** Requests a split of the largest shard once. The cluster may reject it, or be unreachable. */
   async #splitByHand(): Promise<void> {
     await pause(this.#random.between(...SPLIT_DELAY_MS));
     const shards = await this.#shards();
     if (shards.length >= SHARDS_MAX) return;
     const { id } = shards.reduce((most, each) => (each.slotCount > most.slotCount ? each : most));
-    this.#isShardedByHand = true;
     const reply = await this.#permanentNode()
       .with((connection) => connection.call("KV.SHARD", "SPLIT", id))
       .catch((error: unknown) => ({ kind: "error", text: String(error) }));

@@ -1,5 +1,5 @@
 // The writers of `npm run nemesis:scale`: values, counters, and cross-shard transfers between
-// accounts. Every write has an idempotency token, so each reply and the final data are predictable.
+// accounts. Their writes have idempotency tokens, so each reply and the final data are predictable.
 import { setTimeout as pause } from "node:timers/promises";
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
 import type { Reply } from "../../../test/support/reply.ts";
@@ -50,8 +50,8 @@ export class Writers {
   async fill(): Promise<void> {
     const client = this.#context.newClient();
     const store = async (entries: readonly (readonly [string, string])[]): Promise<void> => {
-      // The tokens keep a delayed first attempt from overwriting a later write.
-      await client.pipeline(entries.map((entry) => this.#once("SET", ...entry)));
+      // No node is killed yet. Tokens for all keys would use up the memory that tokens may have.
+      await client.pipeline(entries.map((entry) => ["SET", ...entry]));
       for (const [key, value] of entries) {
         this.#context.history.initial.set(key, fingerprintOf(value));
       }
