@@ -8,11 +8,12 @@ import { invariant } from "../../base/invariant.ts";
 import { NO_EXPIRY, type Ref } from "../keyspace.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { PlainReader } from "../collections/plain-reader.ts";
-import { locationFlagsOf, plainValueBytes } from "../collections/tree-roots.ts";
+import { plainValueBytes } from "../collections/tree-roots.ts";
 import { collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-loader.ts";
 import type { StoredDatabase } from "../tables/database.ts";
-import { FLAG_USED, TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
+import { FLAG_USED } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { copyVersion, createColdRecord } from "./cold-record.ts";
 import { EntryReader } from "./entry-reader.ts";
 import { LeafResidency, type CacheStats } from "./leaf-residency.ts";
 import {
@@ -269,7 +270,7 @@ export class Residency {
       arena.expireAt(ref),
       true,
     );
-    copyVersion(store, ref, made);
+    copyVersion(arena, ref, arena, made);
     setLocation(arena, made, locationOf(arena, ref), flags);
     arena.logUsage.add(arena, made);
     if (isTree) {
@@ -314,13 +315,8 @@ export class Residency {
     invariant(!store.isTentative, "no value is offloaded during tentative writes");
     store.freePending();
     const isTree = arena.isTree(ref);
-    const keyLength = arena.keyLength(ref);
     const expireAt = arena.expireAt(ref);
-    const made = allocateRecord(arena, db.id, TYPE_COLD, keyLength, 0, expireAt, true);
-    copyVersion(store, ref, made);
-    setLocation(arena, made, location ?? locationOf(arena, ref), locationFlagsOf(arena, ref));
-    arena.logUsage.add(arena, made);
-    arena.bytes[made >>> 16]!.set(keyOf(arena, ref), arena.keyOffset(made));
+    const made = createColdRecord(arena, ref, location ?? locationOf(arena, ref), arena, db);
     store.locateKeyOf(db, ref);
     table.replace(made);
     if (expireAt !== NO_EXPIRY) expiry.replace(ref, made);
@@ -328,15 +324,6 @@ export class Residency {
     if (isTree) store.freeTreesLater(ref);
     arena.retire(ref);
   }
-}
-
-/** Copies the version of a record, without marking the target as used. */
-function copyVersion({ arena }: KeyspaceStore, from: Ref, to: Ref): void {
-  const source = arena.words[from >>> 16]!;
-  const target = arena.words[to >>> 16]!;
-  const [fromBase, toBase] = [(from & 0xffff) << 2, (to & 0xffff) << 2];
-  target[toBase + WORD_VERSION_LOW] = source[fromBase + WORD_VERSION_LOW]!;
-  target[toBase + WORD_VERSION_HIGH] = source[fromBase + WORD_VERSION_HIGH]!;
 }
 
 /**

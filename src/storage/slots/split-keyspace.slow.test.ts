@@ -238,3 +238,20 @@ test("a split without slots keeps the epoch, which a snapshot would not restore"
   splitKeyspace(source.store, [{ shard: 3, slots: [1], target: null }], 8);
   expect(source.ownership).toMatchObject({ isInitial: false, epoch: 1 });
 });
+
+test.each([false, true])("a large list is copied only if it has changed: %s", (isChanged) => {
+  const split = new SplitKeyspaces(true);
+  const key = TAGS.find((tag) => partOf(slotOfKey(tag)) === 1)!;
+  const [source, target] = [split.testers[0]!, split.testers[1]!];
+  source.run("rpush", key, ...Array.from({ length: 2_000 }, (_, at) => `${at}`.padEnd(1_000)));
+  source.run("pexpire", key, 1e9);
+  split.offload();
+  source.run("lindex", key, 0);
+  if (isChanged) source.run("rpush", key, "last");
+  const expected = [source.run("dump", key), source.run("pexpiretime", key)];
+  split.split();
+  split.finish();
+  expect(target.keyspace.stats().liveBytes > 2_000_000).toBe(isChanged);
+  checkStore(target.keyspace.store);
+  expect([target.run("dump", key), target.run("pexpiretime", key)]).toEqual(expected);
+});

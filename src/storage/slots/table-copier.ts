@@ -1,10 +1,14 @@
 // Copies the hash table of a slot from one keyspace to another, page by page, for a shard split.
 // It reads nothing from disk: references to the value log are copied as they are, so the target
 // must have access to the source's value log files.
+import { limits } from "../../base/limits/limits.ts";
 import type { Ref } from "../keyspace.ts";
 import { CHILD_REF } from "../collections/tree.ts";
 import { CHILD_WORDS } from "../collections/tree-nodes.ts";
 import { eachRoot, setRoot } from "../collections/tree-roots.ts";
+import { createColdRecord } from "../disk/cold-record.ts";
+import { fitsInImage, hasLocation } from "../disk/leaf-image.ts";
+import { locationOf } from "../disk/value-log-usage.ts";
 import { linkExpiry } from "../expiry/expiry-links.ts";
 import {
   DATABASE_MASK,
@@ -115,6 +119,19 @@ export class TableCopier {
   }
 
   #copyRecord(ref: Ref, db: StoredDatabase): Ref {
+    const { arena } = this.#source;
+    // Copying a large collection would block the node, and the value log may already have it.
+    const isLogged = arena.isTree(ref) && hasLocation(arena, ref) && fitsInImage(arena, ref);
+    const location = isLogged ? locationOf(arena, ref) : null;
+    const isLarge = location !== null && location.plainLength >= limits.wholeValueEntryBytesMax;
+    const made = isLarge
+      ? createColdRecord(arena, ref, location, this.#target.arena, db)
+      : this.#copyWithValue(ref, db);
+    linkExpiry(this.#target, db, made);
+    return made;
+  }
+
+  #copyWithValue(ref: Ref, db: StoredDatabase): Ref {
     const target = this.#target;
     const { arena, nodes } = target;
     const units = this.#source.arena.unitsOf(ref);
@@ -136,7 +153,6 @@ export class TableCopier {
         ),
       );
     }
-    linkExpiry(target, db, made);
     return made;
   }
 
