@@ -158,12 +158,15 @@ test("the idle timeout does not close a client that waits for a long read", asyn
 
 test("rejects the reads behind a write once their replies exceed the output limit", async () => {
   const { tester, client } = await start();
-  const value = "x".repeat(1000);
-  tester.options.outputBufferBytesMax = 2500;
-  client.send(`put a\r\n${`see ${value}\r\n`.repeat(4)}see b\r\n`);
+  tester.options.outputBufferBytesMax = 20 * MIB;
+  client.send("put a\r\n");
+  for (let read = 0; read < 4; read++) client.command("see", "x".repeat(8 * MIB));
+  client.send("see b\r\n");
   while (tester.backend.open.length > 0) tester.backend.answer(0);
   tester.settle();
-  const rejection = /-ERR the replies to this pipeline are larger [^]+? raise the limit/g;
-  const replies = client.replies().replaceAll(value, "x").replaceAll(rejection, "rejected");
-  expect(replies).toBe("$1 a $1000 x $1000 x rejected rejected $1 b");
+  const replies = client.connection.takeOutput().toString().split("\r\n");
+  const [large, rejected] = [["$8388608", "x".repeat(16)], "-ERR the replies"];
+  expect(replies.map((line) => line.slice(0, 16))).toEqual(
+    ["$1", "a", large, large, rejected, rejected, "$1", "b", ""].flat(),
+  );
 });

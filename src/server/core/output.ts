@@ -18,6 +18,8 @@ export const INPUT_BATCH_REPLY_BYTES_MAX: number = 1024 * 1024;
 const UNREAD_BYTES_MIN = 1024 * 1024;
 /** Replacing a reply of at most this size with an error would save no memory. */
 const SHORT_REPLY_BYTES = 256;
+/** Replies of this total size are not rejected together, because the kernel may accept them. */
+const BURST_BYTES_MIN = 16 * 1024 * 1024;
 
 /** The queue of one session's outgoing bytes, with the enforcement of its output buffer limits. */
 export class SessionOutput {
@@ -98,8 +100,9 @@ export class SessionOutput {
    */
   lengthErrorOf(replyBytes: number, earlierBytes = 0): string | null {
     const { outputBufferBytesMax } = this.#session.server.options;
-    const bytes = replyBytes > SHORT_REPLY_BYTES ? earlierBytes + replyBytes : replyBytes;
-    if (bytes <= outputBufferBytesMax) return null;
+    const bytes = earlierBytes + replyBytes;
+    const isBurst = replyBytes > SHORT_REPLY_BYTES && bytes > BURST_BYTES_MIN;
+    if ((isBurst ? bytes : replyBytes) <= outputBufferBytesMax) return null;
     const limit = `client-output-buffer-limit allows (${outputBufferBytesMax})`;
     return replyBytes > outputBufferBytesMax
       ? `ERR the reply is ${replyBytes} bytes, which is more than ${limit}. Read the data in ` +
