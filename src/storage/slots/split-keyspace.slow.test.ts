@@ -1,6 +1,7 @@
 // Tests splitting a keyspace, and that commands and pins cannot see when slots are adopted.
 import { describe, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
+import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
@@ -245,7 +246,10 @@ test.each([false, true])("a large list is copied only if it has changed: %s", (i
   const [source, target] = [split.testers[0]!, split.testers[1]!];
   source.run("rpush", key, ...Array.from({ length: 2_000 }, (_, at) => `${at}`.padEnd(1_000)));
   source.run("pexpire", key, 1e9);
+  // The test's keyspace offloads only values that are written in one piece.
+  changeLimits({ wholeValueEntryBytesMax: 4_000_000 });
   split.offload();
+  changeLimits({});
   source.run("lindex", key, 0);
   if (isChanged) source.run("rpush", key, "last");
   const expected = [source.run("dump", key), source.run("pexpiretime", key)];
