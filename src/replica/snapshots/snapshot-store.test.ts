@@ -54,3 +54,10 @@ test("syncs a large file as it grows, and reports a failed sync", async () => {
   await writer.write(Buffer.from("123"));
   await expect(writer.finish()).rejects.toThrow("EIO");
 });
+
+test("releases the state if the file cannot be created", async () => {
+  vi.spyOn(store, "createWriter").mockRejectedValueOnce(new Error("EMFILE"));
+  const stream = { meta: { index: 7, term: 1 }, release: vi.fn<() => void>() };
+  await expect(store.save(stream as never)).rejects.toThrow("EMFILE");
+  expect(stream.release).toHaveBeenCalledOnce();
+});

@@ -101,11 +101,12 @@ export class SnapshotStore {
     makeDurable: () => Promise<void> = async () => {},
     pace: SnapshotPace | null = null,
   ): Promise<SnapshotFile> {
-    const writer = await this.createWriter(stream.meta.index, stream.meta.term);
-    failpoints.reached?.("snapshot.save.begun");
+    let writer: SnapshotWriter | null = null;
     // All chunks share this buffer, because each is written before the next is produced.
     const buffer = newChunkBuffer();
     try {
+      writer = await this.createWriter(stream.meta.index, stream.meta.term);
+      failpoints.reached?.("snapshot.save.begun");
       for (;;) {
         await this.yieldToLoop();
         while (pace?.isAhead(writer.bytesWritten) === true) await this.#pause();
@@ -118,7 +119,7 @@ export class SnapshotStore {
       await makeDurable();
       return await writer.finish();
     } catch (error) {
-      await writer.discard();
+      await writer?.discard();
       throw error;
     } finally {
       stream.release();
