@@ -259,3 +259,19 @@ test.each([false, true])("a large list is copied only if it has changed: %s", (i
   checkStore(target.keyspace.store);
   expect([target.run("dump", key), target.run("pexpiretime", key)]).toEqual(expected);
 });
+
+test("a target keeps its writes to keys that the source offloaded after the split", () => {
+  const split = new SplitKeyspaces(true);
+  const [leaving, staying] = [1, 0].map((part) =>
+    TAGS.find((tag) => partOf(slotOfKey(tag)) === part)!,
+  );
+  const [source, target] = [split.testers[0]!, split.testers[1]!];
+  source.run("set", leaving!, "old");
+  split.split();
+  // The source's versions run ahead of those that the target will assign.
+  for (let count = 0; count < 5; count++) source.run("incr", staying!);
+  split.offload();
+  target.run("set", leaving!, "new");
+  split.offload();
+  expect(target.run("get", leaving!)).toBe("new");
+});

@@ -22,7 +22,7 @@ import { OWN_BUFFER_CLASS, PAGE_BYTES } from "../records/pages.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
 import type { KeyspaceStore } from "../store.ts";
 import type { StoredDatabase } from "../tables/database.ts";
-import { countFileUsage, IMAGE_PENDING } from "../tables/cold-page.ts";
+import { countFileUsage, IMAGE_PENDING, imageIndexOf, setImageIndex } from "../tables/cold-page.ts";
 import {
   CLASS_SHIFT,
   DEPTH_MASK,
@@ -51,8 +51,11 @@ export class TableCopier {
   longBytes: number = Infinity;
   readonly #source: KeyspaceStore;
   readonly #target: KeyspaceStore;
+  /** The version of the split. No copied record has a later one. */
+  readonly #splitIndex: number;
 
   constructor(source: KeyspaceStore, target: KeyspaceStore) {
+    this.#splitIndex = source.writeIndex;
     this.#source = source;
     this.#target = target;
   }
@@ -74,6 +77,9 @@ export class TableCopier {
     }
     // An image that is still being written belongs to the source's leaf alone.
     if (words[base + WORD_IMAGE_FILE]! >>> 0 === IMAGE_PENDING) words[base + WORD_IMAGE_FILE] = 0;
+    // An image that the source wrote after the split has a version from the source's later log. It
+    // would seem to include the target's next writes, which would then never be written to disk.
+    if (imageIndexOf(words, base) > this.#splitIndex) setImageIndex(words, base, this.#splitIndex);
     arena.logUsage.change(
       words[base + WORD_IMAGE_FILE]! >>> 0,
       words[base + WORD_IMAGE_LENGTH]! >>> 0,

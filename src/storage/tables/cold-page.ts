@@ -1,6 +1,6 @@
 // The small hash table page that represents a cold leaf, whose records are only in the value log.
 // The entry with those records is the leaf's image. The layout is in docs/internals/value-log.md.
-import { TWO_32 } from "../records/record.ts";
+import { POSITION_MAX, TWO_32 } from "../records/record.ts";
 import {
   PAGE_HEADER_WORDS,
   WORD_CAPACITY,
@@ -122,4 +122,10 @@ export function imageOf(words: Int32Array, base: number): EntryLocation {
 export function imageIndexOf(words: Int32Array, base: number): number {
   const high = words[base + WORD_IMAGE_VERSION + 1]! & 0xffff;
   return high * TWO_32 + (words[base + WORD_IMAGE_VERSION]! >>> 0);
+}
+
+/** Declares that a leaf's image reflects all writes of the log entries up to a version index. */
+export function setImageIndex(words: Int32Array, base: number, index: number): void {
+  words[base + WORD_IMAGE_VERSION] = index;
+  words[base + WORD_IMAGE_VERSION + 1] = Math.floor(index / TWO_32) | (POSITION_MAX << 16);
 }

@@ -101,7 +101,7 @@ function checkDatabase(store: KeyspaceStore, database: StoredDatabase, totals: S
     const inSlot = checkRoot(store, database, slot, root, totals);
     invariant(inSlot > 0, "a slot without keys has no pages");
     invariant(inSlot === countEntries(store.arena.words, root), "a table has its number of keys");
-    keys += inSlot;
+    if (store.detached?.hides(database, slot) !== true) keys += inSlot;
   }
   invariant(keys === database.keys, "the number of keys in a database matches its counter");
   invariant(
@@ -251,7 +251,7 @@ function checkRecord(
   if (arena.isCold(ref)) totals.cold++;
   const isListed = database.timetable.size > 0 && database.timetable.has(keyStringOf(store, ref));
   invariant(
-    isListed === arena.hasDelayed(ref),
+    isListed === (arena.hasDelayed(ref) && store.detached?.hides(database, slot) !== true),
     "the timetable has exactly the streams with delayed entries",
   );
   const hasTimedFields = arena.hasExpiringElements(ref);
