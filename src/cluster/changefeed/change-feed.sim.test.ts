@@ -3,7 +3,7 @@
 import { afterEach, assert, describe, expect, test, vi } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { reshardedPlan, withoutShard } from "../rebalance/shard-plan.ts";
+import { reshardedPlan, withoutShard, withSplit } from "../rebalance/shard-plan.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import type { ChangeReader } from "./change-reader.ts";
 import type { FeedEvent } from "./feed-types.ts";
@@ -47,10 +47,10 @@ class FeedFixture {
     node.retainedChanges.configure(keep);
   }
 
-  async restart(number: number): Promise<void> {
+  async restart(number: number, keep = MUCH): Promise<void> {
     this.cluster.boot(number);
     await this.cluster.until("it is up", () => this.cluster.machine(number).node !== null);
-    this.turnOn(number);
+    this.turnOn(number, keep);
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {
@@ -251,6 +251,25 @@ describe("shards that are added and removed while the timestamp does not advance
     const isComplete = expected.every((change) => actual.includes(change));
     expect(isComplete ? "reordered" : "incomplete").toBe(fault);
   });
+});
+
+test("a shard that was split off keeps the start of its changes across restarts", async () => {
+  const keep = { ...MUCH, ageMsMax: 3_600_000 };
+  const fixture = await FeedFixture.of(1, keep);
+  const { cluster } = fixture;
+  await fixture.write(1);
+  const from = await fixture.now();
+  fixture.written.length = 0;
+  await fixture.write(20);
+  await cluster.changePlan((plan) => withSplit(plan, 1, [[[0, 8191]]]));
+  await fixture.pass(8_000);
+  await fixture.write(20);
+  for (let round = 0; round < 2; round++) {
+    for (const number of MACHINES) cluster.kill(number);
+    for (const number of MACHINES) await fixture.restart(number, keep);
+    await fixture.pass(4_000);
+  }
+  await fixture.expectAll(1, from);
 });
 
 test.each([2, 3])(

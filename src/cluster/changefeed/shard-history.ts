@@ -205,6 +205,10 @@ export class ShardHistory implements ChangeSink {
   }
 
   #flushBlock(index: number): void {
+    // A shard that was just split off has a timestamp but no entry yet. Its block must end at that
+    // timestamp, because it would otherwise be deleted for its age.
+    const open = this.#open!;
+    open.until = later(open.until, { timeMs: this.#applier!.hlcMs, count: 0 });
     this.#endBlock(index, 0);
     if (this.files.last!.length >= this.fileBytes) this.endFile();
   }
