@@ -2,6 +2,7 @@
 // was lost, so resets alone must not cause long delays.
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import type { FaultScheduler } from "../faults/fault-scheduler.ts";
+import type { SimPlan } from "../run/plan.ts";
 import type { SendResult } from "../workloads/client.ts";
 
 /** No command may take this long if the only faults were connection resets. */
@@ -10,6 +11,15 @@ const LATENCY_MS_MAX = 3_000;
 export const PIPELINE_MAX = 20;
 /** A cluster may remain slow for this long after any other fault. */
 const RECOVERY_MS = 10_000;
+
+/**
+ * Returns whether the limit applies to a run. It does not if replication is slow by configuration:
+ * with one entry for each round trip, a follower outside the quorum falls behind without bound.
+ */
+export function isLatencyBounded({ bytesPerMs, hasCatchUpPhase, knobs }: SimPlan): boolean {
+  const isStopAndWait = knobs.entryBytesPerMessageMax === 1 && knobs.inflightMessagesMax === 1;
+  return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait;
+}
 
 /** Checks the latency of a request that has just completed. */
 export function checkLatency(

@@ -22,7 +22,7 @@ import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { checkMemoryBounds } from "../invariants/memory.ts";
 import { IdleMonitor } from "../invariants/idle.ts";
-import { checkLatency, PIPELINE_MAX } from "../invariants/latency.ts";
+import { checkLatency, isLatencyBounded, PIPELINE_MAX } from "../invariants/latency.ts";
 import { checkServerExit } from "../invariants/server-exits.ts";
 import { checkEngines } from "../invariants/engines.ts";
 import { ClusterMonitor } from "../invariants/cluster-monitor.ts";
@@ -343,7 +343,7 @@ export class SimRun {
     const process = this.#world.host(`client${number}`).start();
     const found = (text: string): void =>
       this.#reportFinding("a lost connection delays nobody", text);
-    const isQuick = this.#plan.bytesPerMs === null && !this.#plan.hasCatchUpPhase;
+    const isQuick = isLatencyBounded(this.#plan);
     return new WorkloadClient({
       process,
       random: new SimRandom(this.#plan.seed + Math.imul(number, 0x85ebca6b)),
