@@ -269,7 +269,7 @@ test("a shard that was split off keeps the start of its changes across restarts"
     for (const number of MACHINES) await fixture.restart(number, keep);
     await fixture.pass(4_000);
   }
-  await fixture.expectAll(1, from);
+  expect(await fixture.expectAll(1, from)).toHaveLength(40);
 });
 
 test.each([2, 3])(
