@@ -66,6 +66,8 @@ class BeyondMemoryScenario {
   readonly #enforced = new Set<Machine>();
   /** The sum of each machine's applied indexes at the last check. */
   readonly #applied = new Map<Machine, number>();
+  /** The number of each machine's replicas at the last check. */
+  readonly #replicas = new Map<Machine, number>();
   #isReading = false;
 
   constructor(run: ScenarioRun, clients: readonly WorkloadClient[]) {
@@ -210,10 +212,13 @@ class BeyondMemoryScenario {
     // meanwhile, so the cache may exceed the margin.
     const hasReadsInEntry = this.#isReading && applied !== this.#applied.get(machine);
     this.#applied.set(machine, applied);
+    // Each new replica adds the 128 KiB of its empty tables at once, which is a third of the cache.
+    const hasNewReplica = shards.size > (this.#replicas.get(machine) ?? Infinity);
+    this.#replicas.set(machine, shards.size);
     if (this.#areDisksFull || isMigrating) {
       for (const each of this.#onDisk) this.#enforced.delete(each);
     } else if (bytes <= CACHE_BYTES) this.#enforced.add(machine);
-    else if (hasReadsInEntry) this.#enforced.delete(machine);
+    else if (hasReadsInEntry || hasNewReplica) this.#enforced.delete(machine);
     else if (bytes > CACHE_BYTES * LIMIT_FACTOR + ENTRY_BYTES && this.#enforced.has(machine)) {
       const text = `${machine.name} has ${bytes} of ${CACHE_BYTES} bytes`;
       this.#reportFinding("a cache keeps its limit", text);
