@@ -204,9 +204,15 @@ function withEngines(plan: SimPlan, onDisk: "half" | "all"): SimPlan {
   return { ...plan, knobs: { ...plan.knobs, onDisk, compression: COMPRESSIONS[index]! } };
 }
 
+/** These limits are always lowered for such a plan, so that its collections have pages. */
+const PAGE_LIMITS = ["pagedValueBytesMin", "pageBytesMax"] as const;
+
 /** Returns the plan with the disk engine on all machines or on half of them. */
 export function withValuesOnDisk(plan: SimPlan): SimPlan {
-  return withEngines(plan, plan.seed % 2 === 0 ? "all" : "half");
+  const { pagedValueBytesMin, pageBytesMax } = pickLimits(plan.seed, PAGE_LIMITS);
+  const paged = hasInjectedBug() ? {} : { pagedValueBytesMin, pageBytesMax };
+  const limits = { ...plan.limits, ...paged } as LimitValues;
+  return withEngines({ ...plan, limits }, plan.seed % 2 === 0 ? "all" : "half");
 }
 
 /** Picks whether the cluster is resharded. */

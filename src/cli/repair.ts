@@ -42,9 +42,11 @@ export async function repair(directory: string, isJson: boolean): Promise<LostKe
   return all;
 }
 
-function lossText({ database, slot, count, keys, values }: LostKeys): string {
+function lossText({ database, slot, count, keys, values, elements }: LostKeys): string {
   const lines = keys.map((key, at) => {
     const line = `key ${JSON.stringify(String(key))} in database ${database}`;
+    if (elements === 0) return `nothing: an index of ${line} was rebuilt`;
+    if (elements !== undefined) return `${elements} of the elements of ${line}`;
     const value = values[at]!;
     if (value === null) return line;
     const shown = JSON.stringify(value.toString("utf8", 0, SHOWN_BYTES_MAX));

@@ -52,7 +52,7 @@ export const LEVEL_QUEUES_AND_JSON = 10;
 /** From this level on, a lost shard can be abandoned, and JSON behaves like RedisJSON 8. */
 export const LEVEL_RECOVERY_AND_JSON_8 = 11;
 
-/** From this level on, a shard can be split in place. */
+/** From this level on, a shard can be split in place, and large collections are stored in pages. */
 export const LEVEL_SHARD_SPLITS = 12;
 
 /**
@@ -77,7 +77,8 @@ export type ClusterFeature =
   | "successors"
   | "readPipelines"
   | "replicationFactor"
-  | "shardSplits";
+  | "shardSplits"
+  | "pagedCollections";
 
 /**
  * The lowest level at which each feature may be used. Features that only the server layer uses are
@@ -102,6 +103,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   replicationFactor: LEVEL_REPLICATION_FACTOR,
   /** A shard can be split in place. */
   shardSplits: LEVEL_SHARD_SPLITS,
+  /** The disk engine writes pages, which prevents a rollback to an earlier release. */
+  pagedCollections: LEVEL_SHARD_SPLITS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

@@ -110,6 +110,7 @@ export async function recoverNode(
     environment,
     identity,
     isLogTrusted: trust.trusted,
+    level,
     retainedChanges,
     options,
     signals,

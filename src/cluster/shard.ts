@@ -116,6 +116,7 @@ export class Shard implements ShardEndpoint {
       valuesBytesMin,
     );
     this.snapshots.beforeSave = () => node.splits.beforeSave(this);
+    this.snapshots.flushPages = () => this.valueMaintenance?.flushPages() ?? null;
     this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
     this.valueMaintenance = values === null ? null : new ValueLogMaintenance(values, this, node);

@@ -6,7 +6,7 @@ import type { PinnedValue, ValuePool } from "../storage/collections/value-pool.t
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import { integerArgument, readKey } from "./arguments.ts";
-import type { LongReadSpec, LongRead } from "./command.ts";
+import type { CommandContext, LongReadSpec, LongRead } from "./command.ts";
 import { LONG_READ_KEYS, STEP_BYTES, STEP_KEYS } from "./long-reads.ts";
 import type { ElementReply } from "./random-choice.ts";
 
@@ -67,11 +67,10 @@ export function longElements<Value extends CollectionValue>(
       open(value, database, args, ref);
       return value.count > LONG_READ_KEYS && (rangeOf(value, args)?.count ?? 0) > LONG_READ_KEYS;
     },
-    begin(context, args) {
-      const pinned = poolOf(context.keyspace).pin();
-      open(pinned.value, context.database, args, readKey(context, args, 1));
-      return beginElements(pinned, rangeOf(pinned.value, args)!);
-    },
+    begin: (context, args) =>
+      beginPinned(poolOf(context.keyspace), context, args, (pinned) =>
+        beginElements(pinned, rangeOf(pinned.value, args)!),
+      ),
   };
 }
 
@@ -104,24 +103,42 @@ export function longLookups<Value extends CollectionValue>(
       open(value, database, args, ref);
       return value.count > LONG_READ_KEYS;
     },
-    begin(context, args) {
-      const pinned = poolOf(context.keyspace).pin();
-      open(pinned.value, context.database, args, readKey(context, args, 1));
-      command.prepare?.(pinned.value);
-      let next = 2;
-      return {
-        step(reply) {
-          const end = Math.min(next + STEP_KEYS, args.count);
-          for (let budget = STEP_BYTES; next < end && budget > 0; next++) {
-            budget -= replyFor(pinned.value, args, next, reply);
-          }
-          return next < args.count;
-        },
-        head: (reply) => reply.array(args.count - 2),
-        release: () => pinned.release(),
-      };
-    },
+    begin: (context, args) =>
+      beginPinned(poolOf(context.keyspace), context, args, (pinned) => {
+        command.prepare?.(pinned.value);
+        let next = 2;
+        return {
+          step(reply) {
+            const end = Math.min(next + STEP_KEYS, args.count);
+            for (let budget = STEP_BYTES; next < end && budget > 0; next++) {
+              budget -= replyFor(pinned.value, args, next, reply);
+            }
+            return next < args.count;
+          },
+          head: (reply) => reply.array(args.count - 2),
+          release: () => pinned.release(),
+        };
+      }),
   };
+}
+
+/**
+ * Pins and opens the value in argument 1 for a read. If the read cannot start, it releases the pin.
+ */
+function beginPinned<Value extends CollectionValue>(
+  pool: ValuePool<Value>,
+  context: CommandContext,
+  args: Args,
+  begin: (pinned: PinnedValue<Value>) => LongRead,
+): LongRead {
+  const pinned = pool.pin();
+  try {
+    open(pinned.value, context.database, args, readKey(context, args, 1));
+    return begin(pinned);
+  } catch (error) {
+    pinned.release();
+    throw error;
+  }
 }
 
 function open(value: CollectionValue, database: number, args: Args, ref: Ref): void {
@@ -137,6 +154,7 @@ function beginElements<Value extends CollectionValue>(
   let left = count;
   value.seekIndex(first);
   return {
+    prepare: () => value.readAhead(isBackward ? -1 : 1),
     step(reply) {
       const end = Math.max(0, left - STEP_KEYS);
       for (let budget = STEP_BYTES; left > end && budget > 0; left--) {

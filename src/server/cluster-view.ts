@@ -24,6 +24,7 @@ import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
 import { DataStats } from "./report/data-stats.ts";
 import { ClusterReporter, type ClusterReports } from "./report/cluster-report.ts";
 import type { LatencyHistogram } from "../telemetry/latency-histogram.ts";
+import { limits } from "../base/limits/limits.ts";
 
 /** Ordered from the least to the most durable. */
 const FSYNC_BY_SAFETY = ["no", "everysec", "always"] as const;
@@ -128,6 +129,7 @@ export class ClusterView {
       ...this.#data.values(),
       limitBytes: cache.limitBytes,
       cacheWaits: cache.waits,
+      busy: { count: cache.busy.count, countMax: limits.busyValuesMax, bytes: cache.busy.bytes },
       scrub: {
         doneRatio,
         lateMs,

@@ -1,6 +1,6 @@
 // The plain data that server commands (INFO, ROLE, CONFIG, SHUTDOWN) read about the node they run
 // on. The types for cluster members and shards are in `report/`.
-import type { ScrubReport } from "./report/types.ts";
+import type { BusyValuesReport, ScrubReport } from "./report/types.ts";
 import type { EvictionSettings } from "../replica/expiry/eviction-policy.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
@@ -118,6 +118,7 @@ export interface ValuesView {
   readonly diskBytes: number;
   readonly liveDiskBytes: number;
   readonly scrub: ScrubReport;
+  readonly busy: BusyValuesReport;
 }
 
 /** Statistics of the write-ahead log (WAL). */

@@ -1,5 +1,6 @@
 // The interface through which commands find, create, change and scan the records of a shard. A
 // record stores one key and its value. See docs/internals/keyspace.md.
+import type { PageAccess } from "./page-access.ts";
 import type { KeySignals } from "./key-signals.ts";
 import type { TxnKeys } from "./slots/txn-keys.ts";
 import type { SlotOwnership } from "./ownership.ts";
@@ -172,6 +173,8 @@ export interface Keyspace {
    * Whether any keys or values are cold, which means that they are only in the value log on disk.
    */
   readonly hasColdValues: boolean;
+  /** Null with the memory engine. */
+  readonly pages: PageAccess | null;
   /** Estimates the bytes to read from disk for a key. Returns 0 if it is in memory or missing. */
   coldBytesOf(
     database: number,

@@ -53,6 +53,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   readonly prefetch: KeyPrefetch;
   /** Offloads data to the value log. Null with the memory engine. */
   readonly offloader: Offloader | null;
+  readonly pages: Keyspace["pages"];
   readonly #cleaner: Cleaner;
 
   constructor(options: MemoryKeyspaceOptions) {
@@ -63,6 +64,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     this.slotMigrator = new SlotMigrator(store);
     this.txnKeys = new TxnKeys(store, () => this.access);
     this.prefetch = store.prefetcher;
+    this.pages = store.residency?.pager ?? null;
     this.#cleaner = new Cleaner(store);
     this.offloader = store.residency === null ? null : new Offloader(store, store.residency);
   }
@@ -120,9 +122,9 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   }
 
   get hasColdValues(): boolean {
-    const { adoption, arena, residency, tableGrowth } = this.store;
+    const { adoption, arena, nodes, residency, tableGrowth } = this.store;
     if (adoption !== null) return residency !== null;
-    return arena.logUsage.coldRecords > 0 || tableGrowth.coldLeaves > 0;
+    return arena.logUsage.coldRecords > 0 || tableGrowth.coldLeaves > 0 || nodes.handles.count > 0;
   }
 
   fetch(

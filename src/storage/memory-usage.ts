@@ -4,9 +4,8 @@ import { recordUnits } from "./records/arena.ts";
 import { SHARED_UNITS_MAX } from "./records/record.ts";
 import { bufferBytes, UNIT_BYTES } from "./records/segments.ts";
 import type { KeyspaceStore } from "./store.ts";
-import { CHILD_WORDS } from "./collections/tree-nodes.ts";
+import { CHILD_REF, CHILD_WORDS } from "./collections/tree-nodes.ts";
 import { eachRoot, entriesBytes } from "./collections/tree-roots.ts";
-import { CHILD_REF } from "./collections/tree.ts";
 
 /** The size of a hash table entry, including its share of the table's gaps. */
 const TABLE_ENTRY_BYTES = 10;
@@ -40,7 +39,7 @@ export function bytesOfKey(store: KeyspaceStore, ref: Ref, samples: number): num
 function treeBytes(store: KeyspaceStore, node: Ref, height: number, samples: number): number {
   const { arena, nodes } = store;
   const own = nodes.pageBytes(node);
-  if (height === 0) return own;
+  if (height === 0) return nodes.isHandle(node) ? own + nodes.usedBytes(node) : own;
   const words = arena.words[node >>> 16]!;
   const from = (nodes.bodyAt(node) >>> 2) + CHILD_REF;
   const count = (nodes.usedBytes(node) >>> 2) / CHILD_WORDS;

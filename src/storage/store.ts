@@ -189,6 +189,11 @@ export class KeyspaceStore {
     if (this.signals.watchCount > 0) this.signals.signalAll();
   }
 
+  /** Increases whenever a record may have changed, so that an open collection must be reopened. */
+  get changeCount(): number {
+    return this.writeCount + this.nodes.layoutChanges;
+  }
+
   hashOf(view: DataView, offset: number, length: number): number {
     return this.#hash(view, offset, length, this.#seed0, this.#seed1);
   }

@@ -20,6 +20,8 @@ type EngineOnly =
   | "loadEntry"
   | "endLoad"
   | "isInOrder"
+  | "rebuildSecondary"
+  | "tree"
   | keyof SecondaryTrees;
 
 export type CollectionValue = Omit<TypedCollection, EngineOnly>;

@@ -18,6 +18,12 @@ export type DataLimit =
   | "jsonMadeBytesMax"
   | "valueEntryBytesMax"
   | "wholeValueEntryBytesMax"
+  | "pagedValueBytesMin"
+  | "pageBytesMax"
+  | "pageWaitsMax"
+  | "formerPagesMax"
+  | "busyValuesMax"
+  | "busyValueIdleMs"
   | "valueFileBytesMax"
   | "formerRecordBytesMax"
   | "mendBytesMax"
@@ -153,6 +159,50 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "bytes",
     description: "Size of a value that is written to disk without yielding to other clients.",
     whenExceeded: "The value is written in chunks, with other work in between.",
+  },
+  pagedValueBytesMin: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "Size of a collection that the disk engine reads and writes as a whole.",
+    whenExceeded: "The collection is stored in pages. Its index of pages stays in memory.",
+    simulatedRange: [512, 4 * KIB],
+  },
+  pageBytesMax: {
+    value: 8 * KIB,
+    unit: "bytes",
+    description:
+      "Size of a page of a collection. The pages of lists and streams are twice as large.",
+    whenExceeded: "The page is split, unless it has only one element.",
+    simulatedRange: [64, KIB],
+  },
+  pageWaitsMax: {
+    value: 64,
+    unit: "number",
+    description: "Pages that one command or Raft log entry waits for, one after the other.",
+    whenExceeded: "Its other pages are read while it runs, which blocks the node.",
+    simulatedRange: [1, 4],
+  },
+  formerPagesMax: {
+    value: 16_384,
+    unit: "number",
+    description: "Recently replaced pages whose locations a shard keeps, to repair other replicas.",
+    whenExceeded: "The oldest are dropped. A corrupt replica that needs one gets a full resync.",
+    simulatedRange: [1, 64],
+  },
+  busyValuesMax: {
+    value: 4,
+    unit: "number",
+    description:
+      "Values without pages, each above a quarter of the cache, that stay in memory in addition " +
+      "to the cache while they are in use.",
+    whenExceeded:
+      "Further values are read from disk for each command, and `kvorum status` reports it.",
+  },
+  busyValueIdleMs: {
+    value: 5_000,
+    unit: "ms",
+    description: "Time for which such a value stays in memory after its last use.",
+    whenExceeded: "The value is offloaded.",
   },
   valueFileBytesMax: {
     // File offsets have 32 bits, and the last value in a file may have the maximum size.

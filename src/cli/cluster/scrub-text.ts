@@ -1,7 +1,8 @@
-// The lines of `kvorum status` about the value log, in which the disk engine stores values: corrupt
-// entries, and the progress of the scrub, a background pass that verifies its checksums.
+// The lines of `kvorum status` about the disk engine: corrupt entries, values that exceed its
+// cache, and the progress of the scrub, a background pass that verifies checksums.
 import type { ScrubReport } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
+import { bytesText } from "../../base/sizes.ts";
 import { durationText } from "./transfer-text.ts";
 
 /** A scrub is shown as overdue after this long. The alert rule has the same threshold. */
@@ -36,4 +37,18 @@ export function corruptionLines(nodes: readonly QueriedNode[]): string[] {
       ];
     },
   );
+}
+
+/** Returns one line for each node that keeps values in memory that are too large for its cache. */
+export function busyValueLines(nodes: readonly QueriedNode[]): string[] {
+  return nodes.flatMap(({ report }) => {
+    if (report?.busyValues === undefined) return [];
+    const { count, countMax, bytes } = report.busyValues;
+    const what = count === 1 ? "a value that is" : `${count} values that are`;
+    const rest = count < countMax ? "" : ", and reads any further ones from disk for each command";
+    return [
+      `node ${report.nodeId} uses ${bytesText(bytes)} of extra memory for ${what} too large for ` +
+        `its cache${rest}. Raise maxmemory, or split the values`,
+    ];
+  });
 }

@@ -233,6 +233,21 @@ test.each([
     ],
   },
   {
+    name: "values that are too large for the cache",
+    status: cluster(
+      LEADER,
+      node(2, "follower", { busyValues: { count: 1, countMax: 4, bytes: 2 ** 26 } }),
+      node(3, "follower", { busyValues: { count: 4, countMax: 4, bytes: 2 ** 28 } }),
+    ),
+    says: [
+      "healthy: 3 voters, tolerates 1 failure",
+      "node 2 uses 64.0 MiB of extra memory for a value that is too large for its cache. " +
+        "Raise maxmemory, or split the values",
+      "node 3 uses 256.0 MiB of extra memory for 4 values that are too large for its cache, and " +
+        "reads any further ones from disk for each command. Raise maxmemory, or split the values",
+    ],
+  },
+  {
     name: "a follower with a full disk",
     status: cluster(LEADER, node(2, "follower", { isLogFull: true }), node(3, "follower")),
     says: [

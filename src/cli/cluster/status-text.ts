@@ -8,7 +8,7 @@ import type {
 } from "../../server/report/types.ts";
 import { type QueriedNode, startupText } from "./cluster-status.ts";
 import { standbyText } from "./standby-text.ts";
-import { corruptionLines, scrubLines } from "./scrub-text.ts";
+import { busyValueLines, corruptionLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
 import { durationText, transferLines } from "./transfer-text.ts";
 import { RUNBOOK } from "../../base/runbook.ts";
@@ -264,6 +264,7 @@ function adviceOnMembers(nodes: QueriedNodes): string[] {
     ...downLines(down),
     ...unresponsive.filter(({ isUpIndirectly }) => isUpIndirectly).map(unreachableText),
     ...nodes.flatMap(diskSpaceLines),
+    ...busyValueLines(nodes),
     ...certificateLines(nodes),
     ...startingLines(nodes),
     ...transferLines(transfers, leader.shards.length > 0),

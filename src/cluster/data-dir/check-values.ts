@@ -13,6 +13,7 @@ import {
   corruptValue,
   type EntryLocation,
   isEntryValid,
+  isValueCorruption,
   type ValueLog,
 } from "../../storage/disk/value-log.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -22,14 +23,21 @@ import {
   nameOfKey,
   ValueFileCheck,
 } from "./check-value-file.ts";
+import type { StoredPage } from "../../storage/collections/page-handles.ts";
+import { isPaged } from "../../storage/collections/tree-roots.ts";
+import { pageIn } from "../../storage/disk/page-entry.ts";
+import { PageWalk, recordsAt } from "../../storage/disk/page-walk.ts";
 
 /** The number of keys in one batch. */
 const KEYS_MAX = 262_144;
 /** The number of hash table leaves that are read together. */
 const LEAVES_MAX = 64;
 
-/** A value log entry is either a value or a hash table leaf with its keys. */
+/**
+ * A value log entry is a value, a page of a large collection, or a hash table leaf with its keys.
+ */
 const VALUE: EntryKindName = ["a value", "values"];
+const PAGE: EntryKindName = ["a page of a collection", "pages of collections"];
 const LEAF: EntryKindName = ["a group of keys", "groups of keys"];
 
 /** The location of a value that was dropped from memory without being written. */
@@ -67,6 +75,10 @@ export class ReadOnlyValueLog implements ValueLog {
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
     this.#directory = directory;
+  }
+
+  allowsPages(): boolean {
+    return false;
   }
 
   pathOf(file: number): string {
@@ -197,6 +209,7 @@ class ShardCheck {
   /** By file number. */
   readonly #corruptLeaves = new Map<number, CorruptEntryList>();
   readonly #corruptValues = new Map<number, CorruptEntryList>();
+  readonly #corruptPages = new Map<number, CorruptEntryList>();
   #doneBytes = 0;
   #count = 0;
 
@@ -225,12 +238,13 @@ class ShardCheck {
       for (const [file, records] of this.#recordsByFile(leaves)) {
         await this.#readValues(file, records);
       }
+      await this.#readPages(leaves);
       const { residency } = this.#keyspace.store;
       for (const place of cold) {
         residency!.leaves.offload(place.db, leafAt(this.#keyspace.store, place));
       }
     }
-    for (const byFile of [this.#corruptLeaves, this.#corruptValues]) {
+    for (const byFile of [this.#corruptLeaves, this.#corruptValues, this.#corruptPages]) {
       for (const [file, corrupt] of [...byFile].toSorted(([left], [right]) => left - right)) {
         corrupt.report(this.#observer, (await this.#log.open(file)) === null);
       }
@@ -263,6 +277,38 @@ class ShardCheck {
     }
     for (const place of cold.filter(isCold)) this.#addCorruptLeaf(place);
     return cold.filter((place) => !isCold(place));
+  }
+
+  /** Verifies the pages of the large collections in some leaves. */
+  async #readPages(places: readonly TablePosition[]): Promise<void> {
+    const { store } = this.#keyspace;
+    const { arena, nodes } = store;
+    const walk = new PageWalk(store, (ref) => isPaged(arena, ref));
+    for (const place of places) {
+      eachEntry(arena, leafAt(store, place), (ref) => {
+        if (walk.add(ref)) this.#count++;
+      });
+    }
+    while (walk.isActive) {
+      const reads: Promise<void>[] = [];
+      walk.run(LEAVES_MAX, (leaf, position) => {
+        const isStored = nodes.isHandle(leaf) && nodes.handles.fileOf(leaf) !== 0;
+        if (isStored) reads.push(this.#readPage(nodes.handles.storedOf(leaf), position));
+        return true;
+      });
+      await Promise.all(reads);
+    }
+  }
+
+  async #readPage(stored: StoredPage, position: TablePosition): Promise<void> {
+    const entry = await this.#log.read(stored).catch((error: unknown) => {
+      if (!isValueCorruption(error)) throw error;
+      return null;
+    });
+    this.#onRead(stored.length);
+    if (entry !== null && pageIn(entry, stored.checksum) !== null) return;
+    const name = nameOfKey(this.#keyspace, recordsAt(this.#keyspace.store, position)[0]!);
+    this.#entriesOf(this.#corruptPages, PAGE, stored.file).add(name, stored.offset);
   }
 
   #addCorruptLeaf({ db, slot, hash }: TablePosition): void {

@@ -20,6 +20,7 @@ import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import type { Identity } from "./identity.ts";
 import { RecoveredShard } from "./wal-recovery.ts";
 import type { ShardOrigin } from "./shard-list.ts";
+import type { FeatureSupport } from "../feature-level.ts";
 
 /** The most entry data that is applied without yielding, which takes some tens of milliseconds. */
 const APPLYING_BYTES_MAX = 2 * 1024 * 1024;
@@ -29,6 +30,7 @@ export interface ShardLoadOwner {
   readonly environment: NodeEnvironment;
   readonly identity: Identity;
   readonly isLogTrusted: boolean;
+  readonly level: FeatureSupport<"pagedCollections">;
   readonly retainedChanges: { onReplicaCreated(shard: number, applier: Applier): Promise<void> };
   readonly options: NodeOptions;
   readonly signals: KeySignals;
@@ -151,7 +153,7 @@ function newRaft(
  * @param source The shard whose split may give this replica its first state.
  */
 async function openValues(
-  { environment, options, wal }: ShardLoadOwner,
+  { environment, level, options, wal }: ShardLoadOwner,
   shard: number,
   source: number | undefined,
 ): Promise<ValueFiles | null> {
@@ -165,6 +167,7 @@ async function openValues(
     source === undefined ? null : directoryOf(source),
   );
   files.compression = options.compression;
+  files.allowsPages = () => level.supports("pagedCollections");
   return files;
 }
 

@@ -93,7 +93,7 @@ async function repairShard(
     for (const entry of corruptEntries) {
       const lost = discardCorruptKeys(store, entry, await bytesAt(host, shardDir, entry));
       const database = store.databases.indexOf(entry.db);
-      if (lost.count > 0) host.onLoss({ ...lost, database, slot: entry.slot });
+      if (lost.keys.length + lost.count > 0) host.onLoss({ ...lost, database, slot: entry.slot });
       const excessBytes = keyspace.stats().liveBytes - cacheBytes;
       if (excessBytes > 0) await keyspace.offloader!.offload(excessBytes);
     }

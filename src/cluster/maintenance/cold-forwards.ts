@@ -63,8 +63,8 @@ export class ColdForwards {
   }
 
   /**
-   * Starts loading the keys of a read. Returns null if there is nothing to wait for. Writes need
-   * not wait here, because their keys are prefetched while their entry becomes durable.
+   * Starts loading the keys of a read. Returns null if there is nothing to wait for. A write waits
+   * only for pages from a slow disk, because its keys are prefetched while it becomes durable.
    */
   #loadKeys(shard: LocalShard, { operation: bytes }: Forward): Promise<unknown> | null {
     const { applier, isLeader } = shard.replica;
@@ -73,7 +73,9 @@ export class ColdForwards {
     const view = viewOf(bytes);
     const command = appliedCommands.byId(operationCommandId(view, 0));
     if (command === undefined) return null;
-    if (!command.flags.includes("readonly") && command.loadDerivedKeys === undefined) return null;
+    const { hasPages, isDiskSlow } = applier.keyspace.pages!;
+    const isRead = command.flags.includes("readonly") || command.loadDerivedKeys !== undefined;
+    if (!isRead && !(hasPages && isDiskSlow)) return null;
     decodeOperation(bytes, view, 0, this.#args);
     return awaitKeys(shard, command, operationDatabase(bytes, 0), this.#args);
   }

@@ -199,7 +199,9 @@ export class EntryRepair {
       isReported: false,
     };
     this.#repairs.set(corruptEntry.error, repair);
-    if (!this.#sendRequests(repair)) scheduler.soon(() => this.#step(repair));
+    // The tree that has a corrupt page may be half changed until the command has ended.
+    if (corruptEntry.page !== undefined || !this.#sendRequests(repair))
+      scheduler.soon(() => this.#step(repair));
     this.#node.scheduleIteration(this.#shard.replica);
     if (this.#others.length === 0) return null;
     scheduler.after(limits.mendWaitMsMax, release);

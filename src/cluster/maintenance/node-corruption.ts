@@ -28,6 +28,7 @@ export interface NodeCorruptionShard extends RepairReplyShard {
     readonly isTorn: boolean;
     readonly corruptEntries: number;
     blockApplyOn(error: DbError): void;
+    loadPages(entry: Entry): boolean;
     onRepairReply(from: number, reply: RepairReply): void;
     salvageFor(error: DbError): boolean;
   } | null;
@@ -73,12 +74,10 @@ export class NodeCorruption {
   /**
    * Called before each Raft log entry is applied. If any peer uses the disk engine, it retains the
    * records that the entry may change, which lagging replicas may need for repairs. Returns false
-   * if the entry needs corrupt data and must wait, which never happens on a shard's only replica.
+   * if the entry must wait for pages from disk, or for a repair by another replica.
    */
-  mayApply(
-    { replica, valueMaintenance }: NodeCorruptionShard,
-    { type, data, index }: Entry,
-  ): boolean {
+  mayApply({ replica, valueMaintenance }: NodeCorruptionShard, entry: Entry): boolean {
+    const { type, data, index } = entry;
     const { applier, raft } = replica;
     const { keyspace } = applier;
     const { heartbeats, environment } = this.#node;
@@ -93,13 +92,13 @@ export class NodeCorruption {
       while (error !== null && valueMaintenance!.salvageFor(error)) {
         error = loadEntryKeys(applier, data, null);
       }
-      return true;
+      return valueMaintenance?.loadPages(entry) ?? true;
     }
     const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
     const keep = keeps ? this.#replacedRecords.beginEntry(keyspace.store, applied, nowMs) : null;
     const error = loadEntryKeys(applier, data, keep);
     if (error !== null) valueMaintenance!.blockApplyOn(error);
-    return error === null;
+    return error === null && (valueMaintenance?.loadPages(entry) ?? true);
   }
 
   nextRequest(): number {

@@ -15,6 +15,7 @@ import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.t
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import { pageIn } from "../../storage/disk/page-entry.ts";
 
 const KEY_TEXT_MAX = 100;
 
@@ -87,7 +88,8 @@ export class OnlyReplica {
     this.#discardedEntries++;
     this.#outdated = { snapshot: snapshots.newest };
     const what = { database: store.databases.indexOf(db), slot, count: lost.count };
-    const fields = { shard, ...what, keys: formatKeys(lost.keys), ...error.facts };
+    const part = lost.elements === undefined ? {} : { elements: lost.elements };
+    const fields = { shard, ...what, ...part, keys: formatKeys(lost.keys), ...error.facts };
     const text = "corrupt data: keys discarded so that a new node can join";
     this.#node.environment.report("error", text, fields);
     return true;
@@ -95,6 +97,11 @@ export class OnlyReplica {
 }
 
 function isReadableAgain(store: KeyspaceStore, corruptEntry: CorruptEntry): boolean {
+  const { location, page } = corruptEntry;
+  if (page !== undefined) {
+    const entry = unlessCorrupt(() => store.residency!.reader.log.readNow(location));
+    return entry !== null && pageIn(entry, store.nodes.handles.storedOf(page).checksum) !== null;
+  }
   const { leaf, ref } = referrerOf(store, corruptEntry)!;
   const read = (): unknown =>
     ref === 0 ? store.table.loadLeaf(leaf) : store.residency!.entryOf(ref);

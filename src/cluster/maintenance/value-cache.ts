@@ -10,6 +10,9 @@ import type { Replica } from "../../replica/replica.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import type { MemorySettings } from "../resources/memory-limit.ts";
+import type { TablePosition } from "../../storage/disk/leaf-walk.ts";
+import type { KeyspaceStore } from "../../storage/store.ts";
+import { BusyValues } from "./busy-values.ts";
 
 /**
  * Offloading continues until usage is this fraction below the limit, so that not every write
@@ -40,6 +43,9 @@ const STUCK_MS_MAX = 2_000;
  * scan frees nothing, the rest cannot be offloaded.
  */
 const FUTILE_SCANS_MAX = 3;
+/** A value can become busy if it exceeds this fraction of the limit. See `BusyValues`. */
+const BUSY_FRACTION = 1 / 4;
+const BUSY_CHECK_MS = 1_000;
 
 /** The progress of offloading one shard since the cache exceeded its limit. */
 interface OffloadProgress {
@@ -81,6 +87,7 @@ export class ValueCache implements CacheLimit {
   isFull = false;
   /** How many times a load has had to wait since the node started. */
   waits = 0;
+  readonly busy: BusyValues;
   readonly #node: ValueCacheOwner;
   readonly #waiters: CacheWaiter[] = [];
   /**
@@ -104,6 +111,7 @@ export class ValueCache implements CacheLimit {
 
   constructor(node: ValueCacheOwner) {
     this.#node = node;
+    this.busy = new BusyValues(node.environment.clock);
   }
 
   get limitBytes(): number {
@@ -129,7 +137,7 @@ export class ValueCache implements CacheLimit {
   }
 
   get #usedBytes(): number {
-    let bytes = 0;
+    let bytes = this.busy.count === 0 ? 0 : -this.busy.bytes;
     for (const { memory, replica } of this.#node.shards.values()) {
       bytes += memory.dataBytes + replica.applier.keyspace.store.residency!.reader.inFlightBytes;
     }
@@ -164,6 +172,21 @@ export class ValueCache implements CacheLimit {
     this.#uncheckedBytes += bytes;
     if (!this.#isRunning || this.#uncheckedBytes > this.#marginBytes * RECHECK_FRACTION)
       this.#checkUsage();
+  }
+
+  onLongLoad(store: KeyspaceStore, position: TablePosition, bytes: number): void {
+    if (bytes < this.limitBytes * BUSY_FRACTION) return;
+    if (this.busy.isEmpty) this.#expireBusyLater();
+    this.busy.onLoad(store, position);
+  }
+
+  #expireBusyLater(): void {
+    this.#node.environment.scheduler.after(BUSY_CHECK_MS, () => {
+      if ([...this.#node.shards.values()].every(({ values }) => values!.isClosed)) return;
+      this.busy.expire();
+      if (!this.busy.isEmpty) this.#expireBusyLater();
+      this.check();
+    });
   }
 
   /**
@@ -290,8 +313,13 @@ export class ValueCache implements CacheLimit {
     const progress = all.get(offloader)!;
     const includesUsed = offloader.scanCount - progress.scan >= FUTILE_SCANS_MAX;
     const writes = clock.monotonicMs() >= this.#writesFromMs;
+    const kept = this.busy.recordsIn(shard.replica.applier.keyspace.store);
     try {
-      const { freedBytes, writtenBytes } = await offloader.offload(bytes, { includesUsed, writes });
+      const { freedBytes, writtenBytes } = await offloader.offload(bytes, {
+        includesUsed,
+        writes,
+        kept,
+      });
       if (writtenBytes > 0) this.#recordWriteOutcome(null);
       if (freedBytes > 0) {
         progress.scan = offloader.scanCount;

@@ -8,6 +8,11 @@ import type { RepairReply } from "../../transport/peer-message.ts";
 import { EntryRepair, type EntryRepairOwner, type EntryRepairShard } from "./entry-repair.ts";
 import { ResyncRepair, type ResyncRepairOwner, type ResyncRepairShard } from "./resync-repair.ts";
 import { ValueLogGc, type ValueLogGcOwner, type ValueLogGcShard } from "./value-log-gc.ts";
+import { flushPages } from "./flush-pages.ts";
+import { NeededPages } from "./needed-pages.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { Entry } from "../../raft/types.ts";
+import { isSoleVoter } from "../../raft/conf-change.ts";
 
 /** What value log maintenance needs from the node. */
 export interface ValueLogMaintenanceOwner
@@ -28,11 +33,16 @@ export class ValueLogMaintenance {
   readonly #gc: ValueLogGc;
   readonly #resync: ResyncRepair;
   readonly #entries: EntryRepair;
+  readonly #replica: Replica;
+  readonly #node: ValueLogMaintenanceOwner;
+  #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
     const { replica } = shard;
     this.startupIndex = replica.raft.lastIndex;
     this.#files = files;
+    this.#replica = replica;
+    this.#node = node;
     this.#gc = new ValueLogGc(files, shard, node);
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
@@ -46,6 +56,7 @@ export class ValueLogMaintenance {
   /** Switches to the replica's current keyspace, at startup or after a snapshot was installed. */
   attach({ store }: MemoryKeyspace): void {
     this.#resync.isTorn = false;
+    this.#neededPages = null;
     this.#entries.attach(store);
   }
 
@@ -69,6 +80,42 @@ export class ValueLogMaintenance {
    */
   blockApplyOn(error: DbError): void {
     this.#entries.blockApplyOn(error);
+  }
+
+  /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
+  loadPages(entry: Entry): boolean {
+    const replica = this.#replica;
+    const { applier, raft } = replica;
+    if (!applier.keyspace.pages!.hasPages) return true;
+    const needed = (this.#neededPages ??= new NeededPages(applier, this.#node.environment));
+    const isAlone = isSoleVoter(raft.conf, raft.id) && raft.conf.learners.length === 0;
+    // A leader does not wait for the disk. A follower could apply the entry first, and tell a
+    // client of a change that the leader's reads do not see yet.
+    const mayWait = isAlone || !replica.isLeader;
+    let result = needed.load(entry, mayWait);
+    const skipped = new Set<number>();
+    // Nothing can repair the only replica, so only the operations that need the page fail.
+    if (isAlone) {
+      while (result !== null && "at" in result) {
+        result = needed.load(entry, false, skipped.add(result.at));
+      }
+      if (skipped.size > 0) applier.skipOperations(skipped);
+    }
+    if (result === null) return true;
+    if ("error" in result) this.#entries.blockApplyOn(result.error);
+    else void result.then(() => this.#resumeApplying());
+    return false;
+  }
+
+  /** See {@link flushPages}. */
+  flushPages(): Promise<void> | null {
+    return flushPages(this.#node.environment.scheduler, this.#replica, this.#files);
+  }
+
+  #resumeApplying(): void {
+    if (this.#files.isClosed) return;
+    this.#replica.raft.resumeApplying();
+    this.#node.scheduleIteration(this.#replica);
   }
 
   /** See {@link EntryRepair.salvageFor}. */

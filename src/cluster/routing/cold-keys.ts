@@ -1,5 +1,6 @@
 // With the disk engine, loads the cold (offloaded) keys that a command needs before the command
 // runs, in whichever local shards they are.
+import { limits } from "../../base/limits/limits.ts";
 import { slotOf } from "../../base/slot.ts";
 import type { KeyRequirements } from "../../commands/command.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
@@ -9,6 +10,7 @@ import type { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import type { LocalShard } from "./local-shard.ts";
 import type { SlotMap } from "./slot-map.ts";
+import { fetchPage } from "./cold-pages.ts";
 
 /** The estimated memory for each key that a scan visits. */
 const SCANNED_KEY_BYTES = 128;
@@ -38,7 +40,9 @@ export function fetchKeys(
   const span = need.spanOf?.(args) ?? null;
   if (span !== null) return map.only?.replica.applier.keyspace.fetchSpan(database, span) ?? null;
   const arrival = fetchRound(map, need, database, args);
-  if (arrival === null || need.loadDerivedKeys === undefined) return arrival;
+  if (arrival === null) return null;
+  const hasPages = firstShardOf(map, need, args)?.replica.applier.keyspace.pages?.hasPages;
+  if (need.loadDerivedKeys === undefined && hasPages !== true) return arrival;
   return fetchRounds(arrival, map, need, database, args.copy());
 }
 
@@ -61,6 +65,9 @@ function fetchRound(
     fetchKey(args.view, args.offset(index), args.length(index));
     return true;
   });
+  const shard = arrivals.length === 0 ? firstShardOf(map, need, args) : null;
+  const page = shard === null ? null : fetchPage(shard.replica.applier, need, database, args);
+  if (page !== null) return page;
   if (need.loadDerivedKeys !== undefined && arrivals.length === 0 && map.only !== null) {
     const { memory, replica } = map.only;
     need.loadDerivedKeys(replica.localContext(database), args, (view, at, length) => {
@@ -71,7 +78,7 @@ function fetchRound(
   return arrivals.length === 0 ? null : Promise.all(arrivals);
 }
 
-/** Fetches in further rounds, because the values of one round determine the keys of the next. */
+/** Fetches in further rounds, because one round determines the keys or the page of the next. */
 async function fetchRounds(
   first: Promise<unknown>,
   map: ShardLookup,
@@ -80,7 +87,10 @@ async function fetchRounds(
   args: Args,
 ): Promise<void> {
   await first;
-  for (let round = 1; round < ROUNDS_MAX; round++) {
+  for (let round = 1; round < ROUNDS_MAX + limits.pageWaitsMax; round++) {
+    const shard = firstShardOf(map, need, args);
+    if (shard?.values?.isClosed === true) return;
+    if (round >= ROUNDS_MAX && shard?.replica.applier.keyspace.pages?.hasPages !== true) return;
     const arrival = unlessCorrupt(() => fetchRound(map, need, database, args));
     if (arrival === null) return;
     await arrival;
@@ -128,6 +138,15 @@ export function awaitKeys(
   if (space === null) return fetch(args);
   const copy = args.copy();
   return space.then(() => fetch(copy));
+}
+
+/** Returns the local shard of a command's first key. */
+function firstShardOf(map: ShardLookup, need: KeyRequirements, args: Args): LocalShard | null {
+  if (map.only !== null) return map.only;
+  const index = visitKeys(need.keys, args, () => false);
+  return index === 0
+    ? null
+    : map.shardAt(slotOf(args.view, args.offset(index), args.length(index)));
 }
 
 function applierOf(

@@ -22,7 +22,7 @@ const AT_MAX_DISK =
 const FULL_PERMILLE_MIN = 900;
 
 function residentMemoryHint(bytes: number): string {
-  const what = "the index of the keys on disk, and hashes with expiring fields";
+  const what = "the index of the data on disk, and small collections with expiring elements";
   return `The disk engine must keep ${bytesText(bytes)} in memory (${what}): raise maxmemory`;
 }
 

@@ -124,6 +124,7 @@ function hget(context: CommandContext, args: Args, reply: ReplyWriter): void {
 function hmget(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const hash = readHash(context, args, reply);
   if (hash === null) return;
+  hash.expectNames(args, 2);
   reply.array(args.count - 2);
   for (let index = 2; index < args.count; index++) replyFor(hash, args, index, reply);
 }

@@ -82,6 +82,7 @@ function setFields(context: CommandContext, args: Args, name: string, reply: Rep
   }
   const hash = openHash(context, args, reply);
   if (hash === null) return -1;
+  hash.expectNames(args, 2, 2);
   let added = 0;
   for (let index = 2; index < args.count; index += 2) {
     if (putField(hash, args, index, index + 1)) added++;
@@ -100,6 +101,7 @@ function hsetnx(context: CommandContext, args: Args, reply: ReplyWriter): void {
 function hdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const hash = openHash(context, args, reply);
   if (hash === null) return;
+  hash.expectNames(args, 2);
   let removed = 0;
   for (let index = 2; index < args.count; index++) {
     if (!findField(hash, args, index)) continue;

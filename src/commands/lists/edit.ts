@@ -155,20 +155,12 @@ function ltrim(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (count > 0 && from > to) {
     list.removeKey();
   } else if (count > 0) {
-    removeRange(list, to + 1, count - 1 - to);
-    removeRange(list, 0, from);
+    if (to < count - 1) list.removeRange(to + 1, count - 1 - to);
+    if (from > 0) list.removeRange(0, from);
     if (list.count === count) {
       // An LTRIM that removes nothing still triggers WATCH, so give the key a new version.
       setKeyExpiry(context, args, context.keyspace.expireAtOf(findKey(context, args, 1)));
     }
   }
   reply.ok();
-}
-
-/** Removes `count` elements, starting at `index`. The list must contain that many. */
-function removeRange(list: ListValue, index: number, count: number): void {
-  if (count === 0) return;
-  list.seekIndex(index);
-  // Reading `isAtEnd` also advances a cursor at the end of a leaf to the next element.
-  for (let left = count; left > 0 && !list.isAtEnd; left--) list.remove();
 }

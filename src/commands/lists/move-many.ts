@@ -146,6 +146,8 @@ function moveMany(context: CommandContext, args: Args, move: ListMove, reply: Re
   const count = Math.min(move.count, source.count);
   if (rejectExcessiveWork(context, count, reply)) return;
   const isSame = sameArguments(args, 1, 2);
+  // A command that was interrupted to wait for a page has left elements in the list.
+  popped.clear();
   for (let place = 0; place < count; place++) {
     seekFrom(source, from, isSame ? place : 0);
     popped.append(source.bytes, source.view, source.elementOffset, source.elementLength);

@@ -143,8 +143,14 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
   },
 ]);
 
-/** The scratch list for results. It is empty between commands. */
+/** The scratch list for results. Each command clears it at its end, which frees large buffers. */
 const list: MemberList = new MemberList();
+
+function collect(context: CommandContext, sources: SetSources, operation: MultiSetOperation): void {
+  // A command that was interrupted to wait for a page has left members in the list.
+  list.clear();
+  operation.collect(context, sources, list);
+}
 
 function replyResult(
   context: CommandContext,
@@ -154,7 +160,7 @@ function replyResult(
 ): void {
   const sources = SetSources.find(context, args, 1, args.count - 1, true, reply);
   if (sources === null || rejectExcessiveWork(context, operation.work(sources), reply)) return;
-  operation.collect(context, sources, list);
+  collect(context, sources, operation);
   sortIntegers(context, list);
   reply.set(list.count);
   replyList(list, reply);
@@ -170,7 +176,7 @@ function store(
 ): void {
   const sources = SetSources.find(context, args, 2, args.count - 2, false, reply);
   if (sources === null || rejectExcessiveWork(context, operation.work(sources), reply)) return;
-  operation.collect(context, sources, list);
+  collect(context, sources, operation);
   removeKey(context, args, 1);
   const set = openSetAt(context, 0, args, 1, 0);
   for (let index = 0; index < list.count; index++) {
@@ -215,7 +221,7 @@ function count(
     reply.integer(intersect(sources, null, most));
     return;
   }
-  operation.collect(context, sources, list);
+  collect(context, sources, operation);
   reply.integer(Math.min(list.count, most));
   list.clear();
 }

@@ -104,6 +104,7 @@ const MEMBERS: ElementReply<SetValue> = {
 function sadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = openSet(context, args, reply);
   if (set === null) return;
+  set.expectNames(args, 2);
   let added = 0;
   for (let index = 2; index < args.count; index++) {
     if (addMember(set, args, index)) added++;
@@ -114,6 +115,7 @@ function sadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
 function srem(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = openSet(context, args, reply);
   if (set === null) return;
+  set.expectNames(args, 2);
   let removed = 0;
   for (let index = 2; index < args.count; index++) {
     if (!findMember(set, args, index)) continue;
@@ -151,6 +153,7 @@ function sismember(context: CommandContext, args: Args, reply: ReplyWriter): voi
 function smismember(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = readSet(context, args, reply);
   if (set === null) return;
+  set.expectNames(args, 2);
   reply.array(args.count - 2);
   for (let index = 2; index < args.count; index++) {
     reply.integer(findMember(set, args, index) ? 1 : 0);

@@ -98,6 +98,7 @@ export function addMembers(
   }
   const { nx, xx, gt, lt, ch } = options;
   const isPlain = !nx && !xx && !gt && !lt && !ch;
+  set.expectNames(args, first, step);
   let changed = 0;
   for (let place = 0, index = first; place < count; place++, index += step) {
     const score = scores[place]!;

@@ -108,6 +108,7 @@ function zscore(context: CommandContext, args: Args, reply: ReplyWriter): void {
 function zmscore(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = readSortedSet(context, args, 1, reply);
   if (set === undefined) return;
+  set.expectNames(args, 2);
   reply.array(args.count - 2);
   for (let index = 2; index < args.count; index++) {
     if (findMember(set, args, index)) replyScore(set.score, reply);

@@ -60,6 +60,7 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
 function zrem(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = editSortedSet(context, args, 1, reply);
   if (set === undefined) return;
+  set.expectNames(args, 2);
   let removed = 0;
   for (let index = 2; index < args.count && set.count > 0; index++) {
     if (!findMember(set, args, index)) continue;

@@ -16,6 +16,10 @@ import type { StreamCursor } from "./stream-cursor.ts";
 
 /** The maximum number of entries that an approximate trim removes without LIMIT. */
 const LIMIT_DEFAULT = 10_000;
+/**
+ * This many entries are removed one by one, which is faster than finding the end of a short range.
+ */
+const SINGLY_MAX = 16;
 
 const CLASHING = "ERR syntax error, MAXLEN and MINID options at the same time are not compatible";
 const LIMIT_ALONE = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
@@ -224,6 +228,10 @@ export function trim(
   gaps.clear();
   let [removed, kept] = [0, 0];
   for (let more = stream.first(); more && removed < limit && isBeyond(stream, options);) {
+    if (!checksGroups && removed === SINGLY_MAX) {
+      removed += removeTogether(stream, options, limit - removed);
+      break;
+    }
     if (checksGroups) {
       stream.readId(id);
       if (policy === "ACKED" && references.isUndelivered(id)) break;
@@ -245,6 +253,22 @@ export function trim(
   if (removed > 0) stream.storeMetadata();
   if (checksGroups) context.recorder?.onEntriesDeleted(args, NO_IDS, references.acknowledged());
   return removed;
+}
+
+/** Removes the entries beyond the threshold without reading them, and returns their count. */
+function removeTogether(
+  stream: StreamCursor,
+  { maxLength, minId }: TrimOptions,
+  limit: number,
+): number {
+  const { value } = stream;
+  const first = value.count - stream.length;
+  const beyond =
+    maxLength >= 0 ? stream.length - maxLength : stream.key.entry(minId).rank(value) - first;
+  const count = Math.min(beyond, limit);
+  value.removeRange(first, count);
+  stream.length -= count;
+  return count;
 }
 
 /** Whether the current entry is beyond the MAXLEN or MINID threshold. */

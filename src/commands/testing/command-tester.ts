@@ -13,6 +13,7 @@ import { LATEST_SEMANTICS } from "../semantics.ts";
 import { decodeOperation, encodeOperation, OperationBuffer } from "../internal/operation.ts";
 import { addToWatchList, execCommand, type WatchedVersion } from "../internal/transaction.ts";
 import { WATCH_VERSION_BYTES, watchVersionsCommand } from "../internal/watch-versions.ts";
+import { runInterrupted } from "./interruptions.ts";
 import { ErrorText, type Recorded, ReplyRecorder } from "./reply-recorder.ts";
 
 /**
@@ -28,8 +29,14 @@ export interface WatchedKey extends WatchedVersion {
 
 const START_MS = 1_700_000_000_000;
 const SEEDS = { seed0: 1, seed1: 2 };
-/** With `KVORUM_TEST_ENGINE=disk`, all values are repeatedly offloaded from memory. */
-const Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? TaperingColdKeyspace : MemoryKeyspace;
+/**
+ * With `KVORUM_TEST_ENGINE=disk`, all values are repeatedly offloaded from memory, and each command
+ * first runs as a dry run that is interrupted.
+ */
+const IS_ON_DISK = process.env["KVORUM_TEST_ENGINE"] === "disk";
+const Engine = IS_ON_DISK ? TaperingColdKeyspace : MemoryKeyspace;
+/** The numbers of cursor moves after which successive commands are interrupted. */
+const INTERRUPTED_AFTER = [1, 2, 3, 5, 0, 4, 8];
 
 /** The data of one shard, with its own clock and log index. */
 export class CommandTester {
@@ -126,9 +133,20 @@ export class CommandTester {
       next === bytes.length,
       "a decoded operation has the length with which it was encoded",
     );
+    if (IS_ON_DISK && !this.keyspace.store.isTentative) this.#dryRun(command);
     applyObserved(command, this.context, this.#args, this.reply);
     this.context.position++;
     return this.reply.take();
+  }
+
+  #dryRun(command: DataCommand): void {
+    const { keyspace } = this;
+    const [random, context] = [this.#random, { ...this.context, observer: null }];
+    const moves = INTERRUPTED_AFTER[context.index % INTERRUPTED_AFTER.length]!;
+    runInterrupted(keyspace, moves, () => {
+      applyObserved(command, context, this.#args, new ReplyRecorder());
+    });
+    this.#random = random;
   }
 
   /** Stores a record of any type, with a value of zeros, in the selected database. */

@@ -161,6 +161,13 @@ export class Applier {
     if (context.length > 0) this.members = Buffer.from(context).toString();
   }
 
+  /**
+   * Makes the operations at these offsets of the next entry fail, because their data is corrupt.
+   */
+  skipOperations(offsets: ReadonlySet<number>): void {
+    this.#runner.skipped = offsets;
+  }
+
   /** Advances past an entry without operations. */
   skip(index: number, term: number): void {
     failpoints.reached?.("apply.skipped");
@@ -196,6 +203,7 @@ export class Applier {
       else this.#batches.run(data, view, batch);
       isComplete = true;
     } finally {
+      this.#runner.skipped = null;
       this.changes?.endEntry(index, isComplete);
     }
     keyspace.writeIndex = index;

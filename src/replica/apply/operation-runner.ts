@@ -28,6 +28,10 @@ import type { SessionTable } from "./session-table.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
+import { uncertainFailure } from "../outcome.ts";
+
+/** The write is in the Raft log, so a replay applies it if the page has become readable again. */
+const CORRUPT_PAGE = uncertainFailure("part of the key's value is corrupt on this node's disk");
 
 /** Runs single operations. Its callers iterate over entries and route the replies. */
 export class OperationRunner implements NonKeyspaceState {
@@ -57,6 +61,8 @@ export class OperationRunner implements NonKeyspaceState {
    * stored reply has been discarded.
    */
   isReplyDiscarded = false;
+  /** The offsets of the current entry's operations that need a corrupt page, or null. */
+  skipped: ReadonlySet<number> | null = null;
   /** The applier sets this. No split is ever run tentatively, because its leader waits for it. */
   split: (split: ShardSplit) => void = () => invariant(false, "only an applier splits a shard");
   readonly #commands: CommandTable<DataCommand>;
@@ -110,7 +116,8 @@ export class OperationRunner implements NonKeyspaceState {
     const command = this.#commandAt(view, at, args);
     context.beginWrite(operationDatabase(data, at));
     this.isReplyDiscarded = false;
-    if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
+    if (this.skipped?.has(at) === true) reply.error(CORRUPT_PAGE.error);
+    else if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
     else this.#runOnce(command, data, view, at, args, reply);
     context.position++;
     return next;
@@ -118,7 +125,7 @@ export class OperationRunner implements NonKeyspaceState {
 
   /** Whether the write at offset `at` may use the fast path, {@link runSeries}. */
   mayRunSeries(data: Uint8Array, at: number): boolean {
-    return this.context.observer === null && !hasOrigin(data, at);
+    return this.context.observer === null && this.skipped === null && !hasOrigin(data, at);
   }
 
   /**

@@ -8,6 +8,7 @@ import { PayloadWriter } from "../../commands/rdb/payload-writer.ts";
 import { type Keyspace, NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { type ChangeWriter, EVENT, ONLY_KEY } from "./change-format.ts";
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 
 /** A scratch buffer, which holds no state between calls. */
 const payload = new PayloadWriter();
@@ -95,7 +96,9 @@ function dump(context: CommandContext, { key, ref }: LiveKey, bytesMax: number):
     context.onLongWork?.();
   }
   payload.clear(bytesMax);
-  const version = writeLossless(context, argsOf(["", key]), ref, payload);
+  // A corrupt page must not fail the write, which does not need that page itself.
+  const version = unlessCorrupt(() => writeLossless(context, argsOf(["", key]), ref, payload));
+  if (version === null) return false;
   if (!payload.isFull) payload.end(version);
   return !payload.isFull;
 }

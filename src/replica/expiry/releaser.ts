@@ -16,6 +16,7 @@ import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 
 /** The dependencies of a {@link Releaser}. */
 export interface ReleaserOptions {
@@ -143,7 +144,11 @@ export class Releaser implements ReplyTarget {
     for (; this.#checksLeft > 0 && this.#hasBudget; this.#checksLeft--) {
       const due = timetable.first;
       if (due === undefined || due.atMs > nowMs) return;
-      timetable.set(due.key, this.#checkStream(database, due.key, nowMs));
+      timetable.set(
+        due.key,
+        unlessCorrupt(() => this.#checkStream(database, due.key, nowMs)) ??
+          nowMs + this.#options.tickMs,
+      );
     }
   }
 

@@ -14,7 +14,11 @@ import {
 import type { CommandTable } from "../../commands/table.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
-import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
+import {
+  CORRUPT_VALUE_ERROR,
+  isValueCorruption,
+  unlessCorrupt,
+} from "../../storage/disk/value-log.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { ReplyTarget } from "../reply-target.ts";
@@ -111,7 +115,9 @@ export class LongReads {
     const { isLeader, applier } = this.#host;
     const { keyspace } = applier;
     if (!long.isLong(args, isLeader ? keyspace.size(database) : Infinity)) return false;
-    return long.isValueLong === undefined || long.isValueLong(args, keyspace, database);
+    if (long.isValueLong === undefined) return true;
+    // If the value is corrupt, the ordinary read reports it.
+    return unlessCorrupt(() => long.isValueLong!(args, keyspace, database)) ?? false;
   }
 
   /**
@@ -214,8 +220,14 @@ export class LongReads {
       command.long !== undefined,
       "only commands that can run in steps are accepted as long reads",
     );
-    const read = command.long.begin(context, args);
-    this.#running.push({ ...waiting, read, chunks: [], tookMs: 0 });
+    const read = unlessCorrupt(() => command.long!.begin(context, args));
+    if (read !== null) {
+      this.#running.push({ ...waiting, read, chunks: [], tookMs: 0 });
+      return;
+    }
+    this.pendingBytes -= args.bytes.length;
+    target.failReply(sequence, notExecuted(CORRUPT_VALUE_ERROR));
+    host.onAnswered();
   }
 
   #advance(running: RunningRead): void {

@@ -46,7 +46,14 @@ import {
   takeError,
   rollbackError,
 } from "./atomic-failure.ts";
-import { diskAbortOf, replyAbort, type ScriptAbortReason, ScriptRun } from "./script-run.ts";
+import {
+  type DiskAbort,
+  diskAbortOf,
+  replyAbort,
+  runWithPages,
+  type ScriptAbortReason,
+  ScriptRun,
+} from "./script-run.ts";
 import type { ScriptRunner } from "./script-runner.ts";
 
 /** The engine and the limits for the scripts of one entry. */
@@ -191,8 +198,14 @@ export class EffectsRecorder implements ScriptRecorder {
     }
     if (this.#abortsForDisk(command, args)) return;
     const from = this.#reply.length;
-    if (this.#isDryRun) command.apply(writing, args, reply);
-    else this.#effects.run(this.#contexts, command, database, args, reply);
+    const run = (): void => {
+      if (this.#isDryRun) command.apply(writing, args, reply);
+      else this.#effects.run(this.#contexts, command, database, args, reply);
+    };
+    const { pages } = writing.keyspace;
+    if (pages?.hasPages !== true) run();
+    else if (this.#aborts(runWithPages(pages, this.#settings.yieldsForDisk === true, reply, run)))
+      return;
     const error = this.#isAtomic ? takeError(this.#reply, from) : null;
     if (error === null) return;
     this.#failure = { error, culprit: commandCulprit(command), position: this.#steps };
@@ -202,13 +215,11 @@ export class EffectsRecorder implements ScriptRecorder {
     const { writing } = this.#contexts;
     const { keyspace, database } = writing;
     if (!keyspace.hasColdValues || !needsValues(writing, command, args)) return false;
-    const found = diskAbortOf(
-      keyspace,
-      database,
-      command,
-      args,
-      this.#settings.yieldsForDisk === true,
-    );
+    const yields = this.#settings.yieldsForDisk === true;
+    return this.#aborts(diskAbortOf(keyspace, database, command, args, yields));
+  }
+
+  #aborts(found: DiskAbort | null): boolean {
     if (found === null) return false;
     this.#abortReason = found.end;
     this.diskRead = found.arrival;

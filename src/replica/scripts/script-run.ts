@@ -35,6 +35,8 @@ import {
   type ScriptContexts,
 } from "./effects.ts";
 import type { MissingPermission, ScriptServices } from "./script-services.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import type { PageAccess } from "../../storage/page-access.ts";
 
 const commands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 
@@ -104,6 +106,36 @@ export function replyAbort(reply: ReplyWriter, reason: ScriptAbortReason): void 
   else reply.raw(typeof reason === "number" ? Uint8Array.of(reason) : packUndeclared(reason));
 }
 
+/** Why a script is aborted because of the disk, and the read after which it can run again. */
+export interface DiskAbort {
+  readonly end: string;
+  readonly arrival: Promise<unknown> | null;
+}
+
+/**
+ * Runs a command that may need pages of a large collection. If it stops halfway, this discards its
+ * partial reply, and returns why its script must be aborted.
+ */
+export function runWithPages(
+  pages: PageAccess,
+  yieldsForDisk: boolean,
+  reply: ReplyWriter,
+  run: () => void,
+): DiskAbort | null {
+  const from = reply instanceof RespWriter ? reply.length : 0;
+  let abort: DiskAbort;
+  try {
+    const arrival = pages.attempt({ waits: yieldsForDisk, leavesMax: Infinity }, run);
+    if (arrival === null) return null;
+    abort = { end: NEEDS_DISK, arrival };
+  } catch (error) {
+    if (!isValueCorruption(error)) throw error;
+    abort = { end: CORRUPT_VALUE_ERROR, arrival: null };
+  }
+  if (reply instanceof RespWriter) reply.length = from;
+  return abort;
+}
+
 /**
  * Starts loading a command's values, and returns why its script must be aborted: they are corrupt,
  * or still being read. Returns null if they are in memory or will be read synchronously.
@@ -114,7 +146,7 @@ export function diskAbortOf(
   command: DataCommand,
   args: Args,
   yieldsForDisk: boolean,
-): { readonly end: string; readonly arrival: Promise<unknown> | null } | null {
+): DiskAbort | null {
   if (!keyspace.hasColdValues) return null;
   const arrivals: Promise<void>[] = [];
   try {
@@ -280,8 +312,19 @@ export class ScriptRun implements ScriptHost {
 
   #callData(command: DataCommand, args: Args, reply: ReplyWriter): void {
     const rejection = this.#rejectionOf(command, args) ?? this.#abortForDisk(command, args);
-    if (rejection === null) this.#effects.run(this.#contexts, command, this.#database, args, reply);
-    else reply.error(rejection);
+    const { pages } = this.#contexts.writing.keyspace;
+    if (rejection !== null) reply.error(rejection);
+    else if (pages?.hasPages === true) this.#callWithPages(pages, command, args, reply);
+    else this.#effects.run(this.#contexts, command, this.#database, args, reply);
+  }
+
+  #callWithPages(pages: PageAccess, command: DataCommand, args: Args, reply: ReplyWriter): void {
+    const found = runWithPages(pages, this.#options.yieldsForDisk, reply, () => {
+      this.#effects.run(this.#contexts, command, this.#database, args, reply);
+    });
+    if (found === null) return;
+    this.diskRead = found.arrival;
+    reply.error((this.abortReason = found.end));
   }
 
   #rejectionOf(command: DataCommand, args: Args): string | null {

@@ -173,6 +173,7 @@ export class ScriptRunner {
     entry.skip(ENTRY_HEADER_BYTES);
     const startMs = this.clock.monotonicMs();
     let [count, logged, scriptsLeft] = [0, 0, batch.scripts];
+    let isTorn = false;
     let stop = null as PassStop | "cut" | null;
     batch.forEach((kind, buffer, at, length, target) => {
       if (stop !== null) return;
@@ -182,7 +183,7 @@ export class ScriptRunner {
         const isLate = this.clock.monotonicMs() - startMs > ENTRY_MS_MAX;
         const isFull = entry.length + (isScript ? 0 : length) > limits.scriptedEntryBytesMax;
         speculative.discardedReply.protocol = target.protocol;
-        if (logged > 0 && (isFull || (isScript && isLate))) stop = "cut";
+        if (logged > 0 && (isTorn || isFull || (isScript && isLate))) stop = "cut";
         else if (isScript && pass.hasUndoneWrites && !speculative.redo(entry, logged)) stop = "cut";
         else if (isScript) {
           scriptsLeft--;
@@ -191,7 +192,7 @@ export class ScriptRunner {
           encodeWithOrigin(entry, bytes, view, at, length, null);
           // The write needs to run here only if a later script must see its effect.
           if (scriptsLeft > 0 && !pass.hasUndoneWrites)
-            speculative.run(bytes, view, at, speculative.discardedReply);
+            isTorn = !speculative.tryRun(bytes, view, at);
         }
         if (stop !== null) return;
         logged++;

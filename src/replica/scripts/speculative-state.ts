@@ -27,9 +27,11 @@ import {
   decodeOperation,
   type OperationBuffer,
   operationCommandId,
+  operationLength,
 } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
 import type { Batch } from "../operations/batch.ts";
+import { isValueCorruption } from "../../storage/disk/value-log.ts";
 
 /** The time limit for running the unapplied entries speculatively. */
 const SPECULATION_MS_MAX = 3;
@@ -135,9 +137,24 @@ export class SpeculativeState extends OperationRunner {
     keyspace.begin();
     if (!this.#open()) return false;
     for (let at = ENTRY_HEADER_BYTES, left = operations; left > 0; left--) {
-      at = this.run(bytes, view, at, this.discardedReply);
+      if (!this.tryRun(bytes, view, at)) return false;
+      at += operationLength(view, at);
     }
     return true;
+  }
+
+  /**
+   * Runs a write. Returns false if corrupt data has stopped it halfway, so that nothing may follow.
+   */
+  tryRun(data: Uint8Array, view: DataView, at: number): boolean {
+    try {
+      this.run(data, view, at, this.discardedReply);
+      return true;
+    } catch (error) {
+      if (!isValueCorruption(error)) throw error;
+      this.capture.length = 0;
+      return false;
+    }
   }
 
   #begin(header: EntryHeader, index: number): void {
@@ -161,7 +178,8 @@ export class SpeculativeState extends OperationRunner {
       for (let at = ENTRY_HEADER_BYTES, left = header.operations; left > 0; left--) {
         if (this.#clock.monotonicMs() > untilMs) return false;
         const [id, timeMs] = [operationCommandId(view, at), this.timeMs];
-        at = this.run(data, view, at, this.discardedReply);
+        if (!this.tryRun(data, view, at)) return false;
+        at += operationLength(view, at);
         // Whether this step takes effect, and so advances the clock, is known only when it is
         // applied.
         if (this.timeMs > timeMs && changesSlots(id)) return false;

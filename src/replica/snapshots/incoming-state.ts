@@ -74,6 +74,9 @@ export class IncomingState extends SnapshotInstaller {
     const offloader = keyspace.offloader!;
     const shareBytes = Math.max(cache.limitBytes * CACHE_FRACTION, limits.cacheMarginBytesMin);
     const before = this.memoryBytes;
+    const isLarge = keyspace.stats().liveBytes > this.#floorBytes + shareBytes;
+    const partial = isLarge ? this.loader.offloadPartial() : null;
+    if (partial !== null) await partial;
     this.memoryBytes = keyspace.stats().liveBytes;
     cache.onLoad(Math.max(0, this.memoryBytes - before));
     // While one large value is being loaded, there are no new records to offload.

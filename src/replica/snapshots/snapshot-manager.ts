@@ -96,21 +96,22 @@ export class SnapshotInstaller implements SectionSink {
   async betweenChunks(): Promise<void> {
     const { keyspace } = this.#applier;
     const { offloader } = keyspace;
-    // While one large value is being loaded, there are no new records to offload.
-    if (offloader === null || this.loader.loadedRecords === this.#checkedRecords) return;
-    this.#checkedRecords = this.loader.loadedRecords;
-    const from = offloader.scanCount;
-    for (;;) {
-      const excessBytes = keyspace.stats().liveBytes - this.#limitBytes;
-      if (excessBytes <= 0 || offloader.scanCount - from > 1 || !this.loader.tryMakeReadable())
-        return;
-      try {
-        await offloader.offload(excessBytes);
-      } catch (error) {
-        if (!isNoSpace(error)) throw error;
-        // Stop offloading, because a node with a full disk must still start.
-        this.#limitBytes = Infinity;
+    if (offloader === null) return;
+    const excessBytes = (): number => keyspace.stats().liveBytes - this.#limitBytes;
+    try {
+      const partial = excessBytes() > 0 ? this.loader.offloadPartial() : null;
+      if (partial !== null) await partial;
+      // While one large value is being loaded, there are no new records to offload.
+      if (this.loader.loadedRecords === this.#checkedRecords) return;
+      this.#checkedRecords = this.loader.loadedRecords;
+      const end = offloader.scanCount + 2;
+      while (excessBytes() > 0 && offloader.scanCount < end && this.loader.tryMakeReadable()) {
+        await offloader.offload(excessBytes());
       }
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      // Stop offloading, because a node with a full disk must still start.
+      this.#limitBytes = Infinity;
     }
   }
 
@@ -132,6 +133,8 @@ export class SnapshotInstaller implements SectionSink {
 export class SnapshotManager {
   /** Returns what must finish before a save starts, or null. It is called until it returns null. */
   beforeSave: () => Promise<void> | null = () => null;
+  /** Writes the changed pages of large collections. Returns null if there can be none. */
+  flushPages: () => Promise<void> | null = () => null;
   readonly #replica: Replica;
   readonly #store: SnapshotStore;
   /**
@@ -188,7 +191,10 @@ export class SnapshotManager {
   /** Whether a snapshot writes only the data that has changed since the last one. */
   get isIncremental(): boolean {
     if (this.#values === null) return false;
-    return this.#replica.applier.keyspace.stats().liveBytes >= this.#valuesBytesMin;
+    const { keyspace } = this.#replica.applier;
+    return (
+      keyspace.store.nodes.handles.count > 0 || keyspace.stats().liveBytes >= this.#valuesBytesMin
+    );
   }
 
   get saving(): boolean {
@@ -326,6 +332,8 @@ export class SnapshotManager {
   async #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
     this.#startedMs = this.#clock.monotonicMs();
     try {
+      const flushed = this.isIncremental ? this.flushPages() : null;
+      if (flushed !== null) await flushed;
       let saved: SavedSnapshot | null = null;
       while (saved === null) {
         for (let work = this.beforeSave(); work !== null; work = this.beforeSave()) await work;

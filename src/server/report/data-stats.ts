@@ -138,7 +138,7 @@ export class DataStats {
   }
 
   /** Returns the statistics of the disk engine. */
-  values(): Omit<ValuesView, "limitBytes" | "cacheWaits" | "scrub"> {
+  values(): Omit<ValuesView, "limitBytes" | "cacheWaits" | "scrub" | "busy"> {
     const { hits, fetched, awaited } = this.#valueUses.sum(this.#usesOfValues());
     let [waiting, liveDiskBytes] = [0, 0];
     for (const { replica } of this.#shards.values()) {

@@ -64,6 +64,7 @@ export function statusReport(server: RespServer): StatusReport {
     sharing: distributionReport(node),
     diskBytes: values?.diskBytes ?? null,
     ...(values !== null && { scrub: values.scrub }),
+    ...(values !== null && values.busy.count > 0 && { busyValues: values.busy }),
     keys: keyCount(node.keyspace()),
     writeRefusal: backend.writeRejection(true) ?? "",
     ...(server.removalError !== null && { isRemoved: true }),

@@ -155,6 +155,14 @@ export interface ScrubReport {
   readonly damagedEntries: number;
 }
 
+/** The values that are too large for the disk engine's cache, and stay in memory while in use. */
+export interface BusyValuesReport {
+  readonly count: number;
+  /** With this many, further such values are read from disk for each command. */
+  readonly countMax: number;
+  readonly bytes: number;
+}
+
 /** The disk space of the data directory. */
 export interface DiskSpaceReport {
   readonly freeBytes: number;
@@ -446,6 +454,8 @@ export interface StatusReport extends LogProgress {
   readonly sharing?: DistributionReport;
   /** Absent with the memory engine and in earlier releases. */
   readonly scrub?: ScrubReport;
+  /** Absent if there are none. */
+  readonly busyValues?: BusyValuesReport;
   readonly keys: number;
   /** The error that a write would receive, or empty if writes are accepted. */
   readonly writeRefusal: string;

@@ -70,6 +70,7 @@ export const fakeValues: ValuesView = {
   readBlocking: 3,
   waiting: 2,
   cacheWaits: 5,
+  busy: { count: 0, countMax: 4, bytes: 0 },
   limitBytes: 1_000_000,
   diskBytes: 50_000,
   liveDiskBytes: 40_000,

@@ -3,6 +3,7 @@
 // element. The data types wrap this class (typed-collection.ts).
 import { invariant } from "../../base/invariant.ts";
 import { NO_EXPIRY, type Ref } from "../keyspace.ts";
+import { positionOfKey } from "../disk/leaf-walk.ts";
 import { FLAG_EXPIRING_ELEMENTS, FLAG_TREE } from "../records/record.ts";
 import { EntryCursor, type EntryFormat } from "./entry-cursor.ts";
 import {
@@ -16,6 +17,7 @@ import {
   writeRoot,
   writeRootAt,
 } from "./tree-roots.ts";
+import { removeRange } from "./remove-range.ts";
 import { spliceValue } from "./splice.ts";
 import type { SearchKey } from "./search-key.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -34,6 +36,8 @@ export interface CollectionKind {
   readonly isInsertionOrdered: boolean;
   /** Whether the key still exists after its last entry is removed. */
   readonly allowsEmpty: boolean;
+  /** Whether entries are mostly added and read in order, so that larger pages cost nothing. */
+  readonly isSequential?: boolean;
 }
 
 /** The hooks of a type that maintains further trees with the same entries in a different order. */
@@ -45,6 +49,9 @@ export interface SecondaryTrees {
   /** Called to write the roots of the secondary trees into the record. */
   storeSecondary(): void;
 }
+
+/** The pages of a type with `isSequential` are this many times larger than those of others. */
+const SEQUENTIAL_PAGE_SCALE = 2;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 const NO_VIEW: DataView = new DataView(NO_BYTES.buffer);
@@ -67,8 +74,8 @@ export class CollectionCursor {
   ref: Ref = 0;
   count = 0;
   isTree = false;
-  /** The value of `KeyspaceStore.writeCount` when this object last matched the record. */
-  private writeCount = -1;
+  /** The value of `KeyspaceStore.changeCount` when this object last matched the record. */
+  private changeCount = -1;
   private readonly store: KeyspaceStore;
   private readonly extraBytes: number;
   private db: StoredDatabase;
@@ -83,6 +90,9 @@ export class CollectionCursor {
     this.extraBytes = extraBytesOf(kind.type);
     this.entries = new EntryCursor(kind.format);
     this.tree = new TreeEditor(store.arena, store.nodes, this.entries);
+    if (kind.isSequential === true) this.tree.pageScale = SEQUENTIAL_PAGE_SCALE;
+    this.tree.positionOf = () =>
+      positionOfKey(store, this.db, this.keyView, this.keyOffset, this.keyLength);
     this.db = store.databases[0]!;
   }
 
@@ -113,13 +123,13 @@ export class CollectionCursor {
    */
   #isStillOpen(ref: Ref): boolean {
     if (ref === 0 || ref !== this.ref || !this.isTree) return false;
-    return ref === this.store.prefetcher.repeated && this.writeCount === this.store.writeCount;
+    return ref === this.store.prefetcher.repeated && this.changeCount === this.store.changeCount;
   }
 
   /** Opens a record for reading only. */
   openRecord(ref: Ref): void {
     this.ref = ref;
-    this.writeCount = this.store.writeCount;
+    this.changeCount = this.store.changeCount;
     if (ref === 0) {
       this.count = 0;
       this.isTree = false;
@@ -290,7 +300,7 @@ export class CollectionCursor {
       return;
     }
     this.#splice(0, 0, 0);
-    this.writeCount = this.store.writeCount;
+    this.changeCount = this.store.changeCount;
   }
 
   /** Gives the key a new version and makes its packed entries writable. The cursor is preserved. */
@@ -348,6 +358,18 @@ export class CollectionCursor {
     this.#openPacked(distance);
     this.#storeCount(this.count - 1);
     if (!entries.isAtEnd) entries.read(entries.at);
+  }
+
+  /** Removes `count` entries from `index` on. The type must have no secondary tree. */
+  removeRange(index: number, count: number): void {
+    // The last entry is removed separately, because the tree may become empty.
+    const together = this.isTree ? count - 1 : 0;
+    if (together > 0) {
+      removeRange(this.store, this.tree, index, together);
+      this.#storeTree();
+    }
+    this.seekIndex(index);
+    for (let left = count - together; left > 0; left--) this.remove();
   }
 
   /** Creates a record without entries for a missing key. */
@@ -483,7 +505,7 @@ export class CollectionCursor {
     view.setUint32(valueAt, tree.count, true);
     writeRootAt(view, valueAt + COUNT_BYTES + this.extraBytes, tree);
     this.secondary?.storeSecondary();
-    this.writeCount = store.writeCount;
+    this.changeCount = store.changeCount;
   }
 
   /** Writes the roots of all trees into the record. */
@@ -514,6 +536,7 @@ export class CollectionCursor {
     const packed = new EntryCursor(this.kind.format);
     packed.setRun(bytes, entries.view, from, to);
     tree.begin();
+    tree.isPaged = false;
     tree.isInsertionOrdered = this.kind.isInsertionOrdered;
     for (let at = from; at < to; at = packed.next) {
       packed.read(at);

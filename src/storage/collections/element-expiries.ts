@@ -44,9 +44,7 @@ export class ElementExpiries extends TreeEditor {
   earliest(ref: Ref): number {
     if (this.arena.isTree(ref)) {
       this.openOf(ref);
-      if (this.count === 0) return NEVER;
-      this.first();
-      return this.expireAt;
+      return this.count === 0 ? NEVER : this.#firstTimeOfLeaf(false);
     }
     let earliest = NEVER;
     const packed = this.#openPacked(ref);
@@ -74,7 +72,7 @@ export class ElementExpiries extends TreeEditor {
   countExpired(ref: Ref, nowMs: number): number {
     if (this.arena.isTree(ref)) {
       this.openOf(ref);
-      if (this.count === 0) return 0;
+      if (this.count === 0 || this.#firstTimeOfLeaf(false) > nowMs) return 0;
       this.#setSearchKey(nowMs + 1);
       this.seek(this.#target);
       return this.index;
@@ -95,10 +93,22 @@ export class ElementExpiries extends TreeEditor {
     if (this.root === 0) return false;
     const fields = this.count;
     // Checking the last leaf is usually enough.
-    this.end();
-    if (this.entries.from === this.entries.to) return false;
-    this.entries.read(this.entries.from);
-    return this.expireAt <= nowMs && this.countExpired(ref, nowMs) === fields;
+    if (this.height === 0 && this.nodes.count(this.root) === 0) return false;
+    if (this.#firstTimeOfLeaf(true) > nowMs) return false;
+    this.openOf(ref);
+    return this.count === fields && this.countExpired(ref, nowMs) === fields;
+  }
+
+  /**
+   * Returns the earliest time in the first or the last leaf, without loading it if it is a page.
+   */
+  #firstTimeOfLeaf(isLast: boolean): number {
+    let node = this.root;
+    for (let depth = 0; depth < this.height; depth++) {
+      node = this.childRef(node, isLast ? this.childCount(node) - 1 : 0);
+    }
+    this.probeFirst(node);
+    return this.probe.view.getFloat64(this.probe.keyAt);
   }
 
   #arePackedExpired(ref: Ref, nowMs: number): boolean {

@@ -1,6 +1,6 @@
 // Reads, searches and writes a run of packed entries. An entry encodes one element of a collection,
 // and a run is the content of a small collection or of one tree leaf.
-import { compareBytes, copyBytes } from "../../base/bytes.ts";
+import { compareBytes, copyBytes, equalBytes } from "../../base/bytes.ts";
 import { ORDER_BIT, type SearchKey } from "./search-key.ts";
 
 /** The parts that the entries of a collection have. See docs/internals/collections.md. */
@@ -249,6 +249,19 @@ export class EntryCursor {
       }
     }
     return this.#compareTail(target);
+  }
+
+  /** Returns whether the target starts with the current key, which must cover its prefix words. */
+  isStartOf(target: SearchKey): boolean {
+    const { keyAt, view } = this;
+    const { prefixBytes } = target;
+    if (prefixBytes > 0 && (view.getInt32(keyAt) ^ ORDER_BIT) !== target.word0) return false;
+    if (prefixBytes > 4 && (view.getInt32(keyAt + 4) ^ ORDER_BIT) !== target.word1) return false;
+    const length = this.keyLength - prefixBytes;
+    return (
+      length <= target.length &&
+      equalBytes(this.bytes, keyAt + prefixBytes, target.bytes, target.offset, length)
+    );
   }
 
   #compareTail(target: SearchKey): number {

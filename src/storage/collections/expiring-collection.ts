@@ -8,6 +8,8 @@ import { EXPIRY_BYTES } from "./entry-cursor.ts";
 import { SearchKey } from "./search-key.ts";
 import { hasValidExpiry, ElementExpiries } from "./element-expiries.ts";
 import { TypedCollection } from "./typed-collection.ts";
+import type { NameList } from "./tree-nodes.ts";
+import type { Tree } from "./tree.ts";
 
 /** About this many entries can be scanned in the time of one lookup. */
 const ENTRIES_PER_SEEK = 32;
@@ -42,6 +44,21 @@ export abstract class ExpiringCollection extends TypedCollection implements Seco
 
   /** Moves to the field or member with a name. Returns false if there is none. */
   abstract find(bytes: Uint8Array, view: DataView, offset: number, length: number): boolean;
+
+  /**
+   * Announces that the command will look up every `step`-th name from `from` on. If it has to wait
+   * for a slow disk, their pages are then read together, and not one after the other.
+   */
+  expectNames(names: NameList, from: number, step = 1): void {
+    const { isTree, tree } = this.collection;
+    if (isTree && tree.isPaged)
+      this.store.nodes.source!.expectNames(this.nameTree, names, from, step);
+  }
+
+  /** The tree that is ordered by the hashes of the names. */
+  protected get nameTree(): Tree {
+    return this.collection.tree;
+  }
 
   override get count(): number {
     return this.collection.count - this.hidden;
@@ -99,6 +116,8 @@ export abstract class ExpiringCollection extends TypedCollection implements Seco
   protected override resetCache(): void {
     this.hidden = 0;
     this.#hiddenMs = 0;
+    // A command that could not read a page may have stopped halfway.
+    this.#isExpiryTreeChanged = false;
   }
 
   /**

@@ -10,6 +10,7 @@ export const LIST_KIND: CollectionKind = {
   format: { hasKeys: false, hasValues: true },
   isInsertionOrdered: false,
   allowsEmpty: false,
+  isSequential: true,
 };
 
 /** An open list, whose elements are addressed by index. */
@@ -35,6 +36,11 @@ export class ListCollection extends TypedCollection {
   insert(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
     this.collection.insertEntry(null, 0, length);
     this.#fill(bytes, view, offset, length);
+  }
+
+  /** Removes one or more existing elements from `index` on, without reading all of them. */
+  removeRange(index: number, count: number): void {
+    this.collection.removeRange(index, count);
   }
 
   /** Replaces the contents of the current element. */

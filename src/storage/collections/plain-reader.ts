@@ -23,6 +23,9 @@ export class PlainReader {
   #at = 0;
   #headEnd = 0;
   #rest = 0;
+  #isTree = false;
+  /** Whether the tree's cursor is positioned. A leaf is entered only when its bytes are needed. */
+  #isInLeaves = false;
   /** The key and value from the value log, if the value is only on disk. Otherwise null. */
   #logged: Uint8Array | null = null;
 
@@ -30,6 +33,7 @@ export class PlainReader {
     this.#store = store;
     this.#arena = store.arena;
     this.#tree = new Tree(store.arena, store.nodes, new EntryCursor(OPAQUE));
+    this.#tree.isDetached = true;
   }
 
   /** Starts to read a record, beginning with its key. */
@@ -44,15 +48,24 @@ export class PlainReader {
     if (arena.isCold(ref)) {
       this.#logged = bodyOf(this.#store.residency!.entryOf(ref));
     }
-    if (!arena.isTree(ref)) return;
+    this.#isTree = arena.isTree(ref);
+    if (!this.#isTree) return;
     this.#headEnd = keyLength + COUNT_BYTES + extraBytesOf(arena.typeOf(ref));
     readRoot(arena, ref, 0, this.#tree);
-    this.#tree.firstLeaf();
+    this.#isInLeaves = false;
+  }
+
+  /** Loads the pages that the next reads need. Returns null if they are in memory. */
+  readAhead(): Promise<void> | null {
+    if (this.#rest === 0 || !this.#isTree) return null;
+    const tree = this.#tree;
+    const pager = this.#store.residency?.pager;
+    return (this.#isInLeaves ? pager?.readAhead(tree, 1) : pager?.readFrom(tree, 0, 1)) ?? null;
   }
 
   /** Updates the reference after the record has moved. */
   moved(ref: Ref): void {
-    this.#ref = ref;
+    this.#ref = this.#tree.record = ref;
   }
 
   /** The number of bytes left to read. */
@@ -87,10 +100,12 @@ export class PlainReader {
 
   #readLeaf(target: Uint8Array, offset: number, length: number): number {
     const { entries } = this.#tree;
+    if (!this.#isInLeaves) this.#tree.firstLeaf();
+    else if (entries.isAtEnd) this.#tree.nextLeaf();
+    this.#isInLeaves = true;
     const count = Math.min(length, entries.to - entries.at);
     target.set(entries.bytes.subarray(entries.at, entries.at + count), offset);
     entries.at += count;
-    if (entries.isAtEnd) this.#tree.nextLeaf();
     return count;
   }
 }

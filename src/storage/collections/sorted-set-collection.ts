@@ -4,14 +4,14 @@ import { equalBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { EntryCursor } from "./entry-cursor.ts";
+import { EntryCursor, type EntryFormat } from "./entry-cursor.ts";
 import { NAME_HASH_BYTES } from "./hashed-collection.ts";
 import type { CollectionKind } from "./collection.ts";
 import { readRoot, writeRoot } from "./tree-roots.ts";
 import { SearchKey } from "./search-key.ts";
 import { ExpiringCollection } from "./expiring-collection.ts";
 import { TreeEditor } from "./tree-editor.ts";
-import type { Tree } from "./tree.ts";
+import { HashOrder } from "./hash-order.ts";
 
 export const SORTED_SET_KIND: CollectionKind = {
   type: RecordType.zset,
@@ -20,7 +20,8 @@ export const SORTED_SET_KIND: CollectionKind = {
   allowsEmpty: false,
 };
 
-const MEMBER_FORMAT = { hasKeys: true, hasValues: true };
+/** The entry format of the member tree. */
+export const MEMBER_FORMAT: EntryFormat = { hasKeys: true, hasValues: true };
 const SCORE_BYTES = 8;
 /** The size of a batch for bulk-loading the member tree, and the longest member in such a batch. */
 const BULK_BYTES = 64 * 1024;
@@ -49,6 +50,16 @@ export class SortedSetCollection extends ExpiringCollection {
   constructor(store: KeyspaceStore) {
     super(store, SORTED_SET_KIND, SCORE_BYTES);
     this.#members = new TreeEditor(store.arena, store.nodes, new EntryCursor(MEMBER_FORMAT));
+    this.#members.positionOf = this.collection.tree.positionOf;
+  }
+
+  protected override get nameTree(): TreeEditor {
+    return this.#members;
+  }
+
+  override detach(): void {
+    super.detach();
+    this.#members.isDetached = true;
   }
 
   override open(
@@ -313,8 +324,8 @@ export class SortedSetCollection extends ExpiringCollection {
   }
 
   /** Also rejects a member with two scores, which the member tree contains only once. */
-  override isInOrder(): boolean {
-    return super.isInOrder() && this.#members.count === this.collection.tree.count;
+  override isInOrder(from: number): boolean {
+    return super.isInOrder(from) && this.#members.count === this.collection.tree.count;
   }
 
   /** Fills the member tree in hash order, which is much faster than any other order. */
@@ -325,10 +336,12 @@ export class SortedSetCollection extends ExpiringCollection {
     made.setRun(bytes, viewOf(bytes), 0, bytes.length);
     let [at, last] = [0, -1];
     const flushBatch = (): void => {
-      invariant(
-        members.appendMany(bytes.subarray(0, at), 0) === at,
-        "every member of a batch fits into a leaf",
-      );
+      const batch = bytes.subarray(0, at);
+      // A member that is larger than a leaf ends a run.
+      for (let from = 0; (from = members.appendMany(batch, from)) < at; from = made.next) {
+        made.read(from);
+        members.append(batch, from, made.next - from);
+      }
       at = 0;
     };
     for (let index = 0; index < order.count && order.isValid; index++) {
@@ -498,64 +511,4 @@ function scoreOf(word0: number, word1: number): number {
   scoreView.setUint32(0, isNegative ? ~word0 : word0 - SIGN);
   scoreView.setUint32(4, isNegative ? ~word1 : word1);
   return scoreView.getFloat64(0);
-}
-
-/** A sort key has an entry's index in its lower bits, below this value, and the hash above them. */
-const INDEXES_MAX = 2 ** 21;
-
-/** The positions of a tree's entries, sorted by member hash. The tree must not change afterward. */
-class HashOrder {
-  readonly #order: Float64Array;
-  readonly #leaves: Uint32Array;
-  /**
-   * The offset of each entry in its leaf. 16 bits suffice, because a large entry is the only one in
-   * its leaf.
-   */
-  readonly #distances: Uint16Array;
-  /** Whether all keys are long enough to contain a member. */
-  readonly isValid: boolean;
-
-  /** @param prefixBytes The number of bytes before the member in each key. */
-  constructor(store: KeyspaceStore, tree: Tree, prefixBytes: number) {
-    const { count, entries } = tree;
-    this.#order = new Float64Array(count);
-    this.#leaves = new Uint32Array(count);
-    this.#distances = new Uint16Array(count);
-    let isValid = true;
-    let number = 0;
-    if (count > 0) tree.first();
-    for (let more = count > 0; more; more = tree.next()) {
-      const { at, from, view, keyAt, keyLength } = entries;
-      isValid = keyLength >= prefixBytes;
-      if (!isValid) break;
-      const hash = store.hashOf(view, keyAt + prefixBytes, keyLength - prefixBytes);
-      this.#order[number] = (hash >>> 0) * INDEXES_MAX + number;
-      this.#leaves[number] = tree.leaf;
-      this.#distances[number++] = at - from;
-    }
-    this.isValid = isValid;
-    this.#order.sort();
-  }
-
-  /** Returns whether the entry indexes of a tree fit into the sort keys. */
-  static supports({ count }: Tree): boolean {
-    return count <= INDEXES_MAX;
-  }
-
-  get count(): number {
-    return this.#order.length;
-  }
-
-  /** Reads the entry at an index of the hash order, and returns the hash of its member. */
-  read({ arena, nodes }: KeyspaceStore, index: number, entries: EntryCursor): number {
-    const key = this.#order[index]!;
-    const hash = Math.floor(key / INDEXES_MAX);
-    const number = key - hash * INDEXES_MAX;
-    const leaf = this.#leaves[number]!;
-    const from = nodes.bodyAt(leaf);
-    const [bytes, view] = [arena.bytes[leaf >>> 16]!, arena.views[leaf >>> 16]!];
-    entries.setRun(bytes, view, from, from + nodes.usedBytes(leaf));
-    entries.read(from + this.#distances[number]!);
-    return hash;
-  }
 }

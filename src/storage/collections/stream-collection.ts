@@ -12,6 +12,7 @@ export const STREAM_KIND: CollectionKind = {
   format: { hasKeys: true, hasValues: true },
   isInsertionOrdered: false,
   allowsEmpty: true,
+  isSequential: true,
 };
 
 /**
@@ -113,6 +114,12 @@ export class StreamCollection extends TypedCollection {
     this.#target.set(0, 0, bytes, view, 0, length);
     this.collection.seekEnd();
     this.insert(valueLength);
+  }
+
+  /** Removes one or more existing entries from `index` on, without reading all of them. */
+  removeRange(index: number, count: number): void {
+    this.#isPositioned = false;
+    this.collection.removeRange(index, count);
   }
 
   /**

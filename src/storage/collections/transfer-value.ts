@@ -1,13 +1,11 @@
 // Renames and copies keys with values of any type.
 import { invariant } from "../../base/invariant.ts";
-import type { Ref } from "../keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { relinkFields } from "../expiry/expiry-links.ts";
 import { FLAG_TREE } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { CHILD_WORDS } from "./tree-nodes.ts";
+import { copyTree } from "./copy-tree.ts";
 import { eachRoot, setRoot } from "./tree-roots.ts";
-import { CHILD_REF } from "./tree.ts";
 
 /** A key and its database. */
 export interface DatabaseKey {
@@ -51,22 +49,8 @@ export function transferValue(
     store.detachRecord(from.db, source);
   } else if (isTree) {
     eachRoot(arena, source, (root, height, index) => {
-      setRoot(arena, made, index, copyTree(store, root, height));
+      setRoot(arena, made, index, copyTree(store, store, root, height));
     });
   }
   if (arena.hasExpiringElements(made)) relinkFields(store, made);
-}
-
-/** Makes a deep copy of a tree, and returns its root. */
-function copyTree(store: KeyspaceStore, node: Ref, height: number): Ref {
-  const { arena, nodes } = store;
-  const made = nodes.copy(node, nodes.usedBytes(node));
-  if (height === 0) return made;
-  const words = arena.words[made >>> 16]!;
-  const from = nodes.bodyAt(made) >>> 2;
-  const end = from + (nodes.usedBytes(made) >>> 2);
-  for (let at = from + CHILD_REF; at < end; at += CHILD_WORDS) {
-    words[at] = copyTree(store, words[at]! >>> 0, height - 1);
-  }
-  return made;
 }

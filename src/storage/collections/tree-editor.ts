@@ -1,7 +1,7 @@
 // Changes a collection's B+ tree at its cursor: inserts, resizes and removes entries, and splits
 // and merges nodes.
-import { CHILD_BYTES, CHILD_WORDS } from "./tree-nodes.ts";
-import { CHILD_COUNT, CHILD_REF, CHILD_WORD1, Tree } from "./tree.ts";
+import { CHILD_BYTES, CHILD_COUNT, CHILD_REF, CHILD_WORD1, CHILD_WORDS } from "./tree-nodes.ts";
+import { Tree } from "./tree.ts";
 import { EntryRun } from "./entry-run.ts";
 import { leadingWord, ORDER_BIT, type SearchKey } from "./search-key.ts";
 
@@ -19,17 +19,32 @@ const SHRINK_FRACTION = 0.5;
 export const LEAF_BYTES_MAX = 1072;
 /** A leaf with more entries is split, because a leaf is searched linearly. */
 const LEAF_ENTRIES_MAX = 128;
-const CHILDREN_MAX = 128;
+/** The corresponding limit in a tree whose leaves are large enough to be pages. */
+const PAGE_ENTRIES_MAX = 512;
+export const CHILDREN_MAX = 128;
 export const INNER_BYTES_MAX: number = CHILDREN_MAX * CHILD_BYTES;
-
-/** Returns whether a leaf with this size and entry count must be split. */
-function isTooFull(bytes: number, entries: number): boolean {
-  return entries > LEAF_ENTRIES_MAX || (bytes > LEAF_BYTES_MAX && entries > 1);
-}
 
 /** A tree cursor that can also change the tree. */
 export class TreeEditor extends Tree {
+  /** The size of this tree's pages, as a multiple of `TreeNodes.largeLeafBytes`. */
+  pageScale = 1;
   #run: EntryRun | null = null;
+
+  get #leafBytesMax(): number {
+    const { nodes } = this;
+    return this.bytes < nodes.largeTreeBytes
+      ? LEAF_BYTES_MAX
+      : nodes.largeLeafBytes * this.pageScale;
+  }
+
+  get #leafEntriesMax(): number {
+    return this.bytes < this.nodes.largeTreeBytes ? LEAF_ENTRIES_MAX : PAGE_ENTRIES_MAX;
+  }
+
+  /** Returns whether a leaf with this size and entry count must be split. */
+  #isTooFull(bytes: number, entries: number): boolean {
+    return entries > this.#leafEntriesMax || (bytes > this.#leafBytesMax && entries > 1);
+  }
 
   /** Starts a new tree with one empty leaf. */
   begin(): void {
@@ -44,7 +59,7 @@ export class TreeEditor extends Tree {
     const size = entries.entryBytes(keyLength, valueLength);
     const fitsInLeaf =
       nodes.frozenGeneration === 0 &&
-      nodes.addEntry(this.leaf, size, LEAF_BYTES_MAX, LEAF_ENTRIES_MAX);
+      nodes.addEntry(this.leaf, size, this.#leafBytesMax, this.#leafEntriesMax);
     if (!fitsInLeaf) {
       this.#makeSpace(size);
       entries.write(entries.at, target, flag, valueLength);
@@ -82,10 +97,10 @@ export class TreeEditor extends Tree {
     let at = from;
     for (;;) {
       this.end();
-      const bytesLeft = LEAF_BYTES_MAX - nodes.usedBytes(this.leaf);
+      const bytesLeft = this.#leafBytesMax - nodes.usedBytes(this.leaf);
       const isFound =
-        run.find(bytes, at, bytesLeft, LEAF_ENTRIES_MAX - nodes.count(this.leaf)) ||
-        run.find(bytes, at, LEAF_BYTES_MAX, LEAF_ENTRIES_MAX);
+        run.find(bytes, at, bytesLeft, this.#leafEntriesMax - nodes.count(this.leaf)) ||
+        run.find(bytes, at, this.#leafBytesMax, this.#leafEntriesMax);
       if (!isFound) return at;
       this.#makeSpace(run.end - at, run.count);
       entries.bytes.set(bytes.subarray(at, run.end), entries.at);
@@ -128,18 +143,14 @@ export class TreeEditor extends Tree {
    * that leaf is full, the space is in a new leaf.
    */
   #makeSpace(size: number, count = 1): void {
-    this.makePathWritable();
     const { entries, nodes } = this;
     const used = nodes.usedBytes(this.leaf);
-    if (used > 0 && isTooFull(used + size, nodes.count(this.leaf) + count)) {
-      // A tree that grows at one end fills its leaves completely, so allocate the full size.
-      const capacity = Math.max(size, LEAF_BYTES_MAX);
-      if (entries.isAtEnd && this.isLastLeaf) {
-        this.#addLeaf(1, capacity);
-      } else if (entries.at === entries.from && this.isFirstLeaf) {
-        this.#addLeaf(0, capacity);
-      }
-    }
+    const isFull = used > 0 && this.#isTooFull(used + size, nodes.count(this.leaf) + count);
+    // A tree that grows at one end fills its leaves completely, so allocate the full size.
+    const capacity = Math.max(size, this.#leafBytesMax);
+    if (isFull && entries.isAtEnd && this.isLastLeaf) this.#addLeaf(1, capacity);
+    else if (isFull && entries.at === entries.from && this.isFirstLeaf) this.#addLeaf(0, capacity);
+    else this.makePathWritable();
     this.#reserve(size);
     entries.bytes.copyWithin(entries.at + size, entries.at, entries.to);
     this.#setLeafBytes(size);
@@ -148,6 +159,7 @@ export class TreeEditor extends Tree {
   /** Adds an empty leaf before (side 0) or after (side 1) the current leaf. */
   #addLeaf(side: 0 | 1, capacityBytes: number): void {
     const depth = this.height - 1;
+    this.unshare(depth);
     const branch = depth < 0 ? side : this.branches[depth]! + side;
     if (side === 0) {
       // The separator (the key prefix that the parent stores) of the first leaf may be that of a
@@ -173,6 +185,7 @@ export class TreeEditor extends Tree {
     this.nodes.setUsedBytes(this.leaf, used);
     this.entries.to = this.entries.from + used;
     this.bytes += more;
+    if (this.bytes >= this.nodes.largeTreeBytes) this.nodes.hasLargeTree = true;
   }
 
   #added(count = 1): void {
@@ -190,9 +203,10 @@ export class TreeEditor extends Tree {
     this.#countInParents(more);
   }
 
-  #countInParents(more: number): void {
+  /** Adds `more` to the entry counts on the path, in the nodes above a depth. */
+  #countInParents(more: number, below: number = this.height): void {
     const { path } = this;
-    for (let depth = this.height - 1; depth >= 0; depth--) {
+    for (let depth = below - 1; depth >= 0; depth--) {
       const node = path[depth]!;
       const at = this.childAt(node, this.branches[depth]!) + CHILD_COUNT;
       this.arena.words[node >>> 16]![at]! += more;
@@ -219,9 +233,9 @@ export class TreeEditor extends Tree {
   /** Splits the leaf until it is within its limits. The cursor stays on its entry. */
   #splitIfFull(): void {
     const { nodes } = this;
-    if (!isTooFull(nodes.usedBytes(this.leaf), nodes.count(this.leaf))) return;
+    if (!this.#isTooFull(nodes.usedBytes(this.leaf), nodes.count(this.leaf))) return;
     const { index } = this;
-    while (isTooFull(nodes.usedBytes(this.leaf), nodes.count(this.leaf))) {
+    while (this.#isTooFull(nodes.usedBytes(this.leaf), nodes.count(this.leaf))) {
       this.#splitLeaf();
       this.seekIndex(index);
     }
@@ -243,8 +257,8 @@ export class TreeEditor extends Tree {
       splitAt = entries.next;
       leftCount++;
     } while (splitAt < middle && leftCount < count - 1);
-    const left = this.#leafOf(from, splitAt, leftCount);
-    const right = this.#leafOf(splitAt, to, count - leftCount);
+    const left = nodes.allocateLeaf(entries.bytes.subarray(from, splitAt), leftCount);
+    const right = nodes.allocateLeaf(entries.bytes.subarray(splitAt, to), count - leftCount);
     entries.read(splitAt);
     const word0 = leadingWord(entries.view, entries.keyAt, entries.keyLength, 0);
     const word1 = leadingWord(entries.view, entries.keyAt, entries.keyLength, 4);
@@ -253,16 +267,6 @@ export class TreeEditor extends Tree {
     const branch = depth < 0 ? 0 : this.branches[depth]!;
     if (depth >= 0) this.#setChildCount(this.path[depth]!, branch, leftCount);
     this.#insertChild(depth, branch + 1, right, count - leftCount, word0, word1);
-  }
-
-  /** Creates a leaf with the entries between two offsets of the current leaf. */
-  #leafOf(from: number, to: number, count: number): number {
-    const leaf = this.nodes.allocate(to - from);
-    const target = this.arena.bytes[leaf >>> 16]!;
-    target.set(this.entries.bytes.subarray(from, to), this.nodes.bodyAt(leaf));
-    this.nodes.setUsedBytes(leaf, to - from);
-    this.nodes.setCount(leaf, count);
-    return leaf;
   }
 
   /**
@@ -377,16 +381,6 @@ export class TreeEditor extends Tree {
     this.arena.words[node >>> 16]![this.childAt(node, branch) + CHILD_COUNT] = count;
   }
 
-  /** Counts the entries below an inner node. */
-  protected entriesBelow(node: number): number {
-    const words = this.arena.words[node >>> 16]!;
-    const end = this.childAt(node, this.childCount(node));
-    let sum = 0;
-    for (let at = this.childAt(node, 0); at < end; at += CHILD_WORDS)
-      sum += words[at + CHILD_COUNT]!;
-    return sum;
-  }
-
   /**
    * Removes the current entry. The cursor is then before the next entry, possibly at the end of a
    * leaf. Removing the last entry of the tree leaves an empty root.
@@ -404,11 +398,23 @@ export class TreeEditor extends Tree {
       this.#dropLeaf();
     } else if (
       used < nodes.capacityBytes(this.leaf) * SHRINK_FRACTION ||
-      used < LEAF_BYTES_MAX * MERGE_FRACTION
+      used < this.#leafBytesMax * MERGE_FRACTION
     ) {
       this.#shrinkLeaf(used);
     }
     if (!entries.isAtEnd) entries.read(entries.at);
+  }
+
+  /**
+   * Detaches the child that the path selects in the node at `depth`, with all entries below it. The
+   * tree must have other entries. This invalidates the cursor, and the caller must free the child.
+   */
+  detachChild(depth: number, count: number, bytes: number): void {
+    this.unshare(depth);
+    this.#countInParents(-count, depth);
+    this.count -= count;
+    this.bytes -= bytes;
+    this.#dropChild(depth);
   }
 
   /** Removes the current leaf, which is empty, and any ancestors that have no other child. */
@@ -463,8 +469,12 @@ export class TreeEditor extends Tree {
   #shrinkLeaf(used: number): void {
     const { nodes } = this;
     const depth = this.height - 1;
-    const bytesMax = LEAF_BYTES_MAX * MERGED_FRACTION_MAX;
-    if (depth >= 0 && used < LEAF_BYTES_MAX * MERGE_FRACTION && this.#canMerge(depth, bytesMax)) {
+    const bytesMax = this.#leafBytesMax * MERGED_FRACTION_MAX;
+    if (
+      depth >= 0 &&
+      used < this.#leafBytesMax * MERGE_FRACTION &&
+      this.#canMerge(depth, bytesMax)
+    ) {
       const { index } = this;
       this.#merge(depth);
       this.#lowerRoot();
@@ -508,9 +518,8 @@ export class TreeEditor extends Tree {
     const right = this.childRef(node, leftIndex + 1);
     const leftBytes = nodes.usedBytes(left);
     const rightBytes = nodes.usedBytes(right);
-    const merged = nodes.copy(left, leftBytes + rightBytes);
-    const from = nodes.bodyAt(right);
-    const source = this.arena.bytes[right >>> 16]!.subarray(from, from + rightBytes);
+    const source = this.#bodyOf(right);
+    const merged = nodes.allocateLeaf(this.#bodyOf(left), 0, rightBytes);
     this.arena.bytes[merged >>> 16]!.set(source, nodes.bodyAt(merged) + leftBytes);
     nodes.setUsedBytes(merged, leftBytes + rightBytes);
     nodes.setCount(merged, nodes.count(left) + nodes.count(right));
@@ -521,6 +530,14 @@ export class TreeEditor extends Tree {
     words[leftAt + CHILD_REF] = merged;
     words[leftAt + CHILD_COUNT]! += words[this.childAt(node, leftIndex + 1) + CHILD_COUNT]!;
     this.#removeChildAt(node, leftIndex + 1);
+  }
+
+  /** Returns the contents of a node, which may be a page that is only on disk. */
+  #bodyOf(node: number): Uint8Array {
+    const { nodes, probe } = this;
+    if (!nodes.isHandle(node)) return nodes.bodyOf(node);
+    nodes.source!.open(node, probe, this);
+    return probe.bytes.subarray(probe.from, probe.to);
   }
 
   /** Moves to the entry with an index, or to the end if there is none. */

@@ -6,6 +6,7 @@ import type { KeyspaceStore } from "../store.ts";
 import { encodedSize } from "./entry-cursor.ts";
 import { HashCollection } from "./hash-collection.ts";
 import { JsonCollection } from "./json-collection.ts";
+import { LeafCursor } from "./leaf-cursor.ts";
 import { ListCollection } from "./list-collection.ts";
 import { COUNT_BYTES, extraBytesOf, rootBytesOf } from "./tree-roots.ts";
 import { SetCollection } from "./set-collection.ts";
@@ -56,6 +57,9 @@ export class TreeLoader {
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
   #wantedBytes = 0;
+  /** The number of entries that are in pages, and whether they are in order. */
+  #pagedCount = 0;
+  #isInOrder = true;
 
   /** @param ref The record, with its header filled in and a value length of `treeValueBytes`. */
   constructor(
@@ -130,6 +134,28 @@ export class TreeLoader {
 
   /** Verifies the order of entries from untrusted bytes, after `finish`. Takes O(entries). */
   isInOrder(): boolean {
-    return this.#collection.isInOrder();
+    return this.#isInOrder && this.#collection.isInOrder(Math.max(0, this.#pagedCount - 1));
+  }
+
+  /**
+   * Turns the leaves that are complete into pages, and returns their handles for the caller to
+   * write. A sorted set stays in memory, because its member tree is built at the end.
+   */
+  makePages(): number[] {
+    const { nodes, residency } = this.#store;
+    const { kind, tree } = this.#collection;
+    const isLarge = tree.bytes >= nodes.largeTreeBytes && tree.height > 0;
+    if (!isLarge || kind.type === RecordType.zset || !residency!.pager.isEnabled) return [];
+    // Check the order now, because the entries would have to be read again at the end.
+    this.#isInOrder = this.isInOrder();
+    const handles: number[] = [];
+    const cursor = new LeafCursor(this.#store);
+    cursor.open(tree.root, tree.height, this.#pagedCount);
+    for (; cursor.index + nodes.count(cursor.leaf) < tree.count; cursor.step()) {
+      if (!nodes.isHandle(cursor.leaf)) handles.push(cursor.makePage());
+    }
+    this.#pagedCount = cursor.index;
+    tree.isPaged = true;
+    return handles;
   }
 }

@@ -1,7 +1,11 @@
 // The nodes of the B+ trees of large collections: their layout, allocation, copy-on-write and
 // release.
+import { viewOf } from "../../base/bytes.ts";
 import type { Arena } from "../records/arena.ts";
 import { OWN_BUFFER_CLASS, PAGE_BYTES, pageClassOf, Pages } from "../records/pages.ts";
+import type { EntryCursor } from "./entry-cursor.ts";
+import { HANDLE_BYTES, HANDLE_CLASS, PageFlag, PageHandles } from "./page-handles.ts";
+import type { Tree } from "./tree.ts";
 
 /**
  * The size of a node's header, which has its used bytes, entry count, size class and generation.
@@ -15,6 +19,10 @@ export const CHILD_WORDS = 4;
 export const CHILD_BYTES: number = CHILD_WORDS * 4;
 /** Divides by `CHILD_BYTES` with a shift, which takes a twentieth of the time of a division. */
 export const CHILD_SHIFT: number = Math.log2(CHILD_BYTES);
+/** The word offsets within a child's slot in an inner node. */
+export const CHILD_WORD1 = 1;
+export const CHILD_REF = 2;
+export const CHILD_COUNT = 3;
 
 const WORD_USED = 0;
 const WORD_COUNT = 1;
@@ -22,6 +30,32 @@ const GENERATION_AT = 8;
 const COUNT_MASK = 0xff_ffff;
 const CLASS_SHIFT = 24;
 const HEIGHT_MAX = 12;
+const HANDLE_PAGE_CLASS = pageClassOf(HANDLE_BYTES);
+/** The generation of a leaf that only its handle refers to, so that no pin retains it. */
+const UNSHARED = Number.MAX_SAFE_INTEGER;
+
+/** Byte ranges of one buffer, such as the arguments of a command. */
+export interface NameList {
+  readonly count: number;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  offset(index: number): number;
+  length(index: number): number;
+}
+
+/** Provides the contents of pages, which may be only on disk. */
+export interface PageSource {
+  /** If `leaf` is a handle, points the cursor of `tree` at its page and returns true. */
+  enter(leaf: number, tree: Tree): boolean;
+  /** Points `entries` at the contents of a page of `tree`. */
+  open(handle: number, entries: EntryCursor, tree: Tree): void;
+  /** Loads the pages after (1) or before (-1) the cursor. Returns null if they are in memory. */
+  readAhead(tree: Tree, step: 1 | -1): Promise<void> | null;
+  /** See `ExpiringCollection.expectNames`. The keys of `tree` start with the hashes of names. */
+  expectNames(tree: Tree, names: NameList, from: number, step: number): void;
+  /** Called when a page has left its tree. */
+  onRemoved(handle: number): void;
+}
 
 /**
  * A pin, which keeps a past state readable for a snapshot or a long read, and retains its nodes.
@@ -62,6 +96,16 @@ export class TreeNodes {
   generation = 1;
   /** The size of the nodes that have left their trees and are retained for pinned states. */
   heldBytes = 0;
+  readonly handles: PageHandles;
+  /** Null with the memory engine. */
+  source: PageSource | null = null;
+  /** The size from which a tree has leaves of `largeLeafBytes`, which are suitable as pages. */
+  largeTreeBytes: number = Infinity;
+  largeLeafBytes = 0;
+  /** Whether any tree has ever reached `largeTreeBytes`. */
+  hasLargeTree = false;
+  /** Increases when the roots in records may have changed without a write. */
+  layoutChanges = 0;
   readonly #arena: Arena;
   readonly #holders: NodeHolder[] = [];
   readonly #detached: DetachedTree[] = [];
@@ -76,6 +120,7 @@ export class TreeNodes {
   constructor(arena: Arena) {
     this.#arena = arena;
     this.pages = new Pages(arena);
+    this.handles = new PageHandles(arena);
   }
 
   /** The maximum number of nodes on a path from the root to a leaf. */
@@ -83,6 +128,12 @@ export class TreeNodes {
 
   /** Allocates an empty node with at least `capacityBytes` of space after its header. */
   allocate(capacityBytes: number): number {
+    const ref = this.#allocate(capacityBytes, this.generation);
+    if (this.#tentativeGeneration !== -1) this.#tentativeCreated.push(ref);
+    return ref;
+  }
+
+  #allocate(capacityBytes: number, generation: number): number {
     const pageClass = pageClassOf(capacityBytes + NODE_HEADER_BYTES);
     const ref =
       pageClass === OWN_BUFFER_CLASS
@@ -92,9 +143,102 @@ export class TreeNodes {
     const base = (ref & 0xffff) << 2;
     this.#arena.words[number]![base + WORD_USED] = 0;
     this.#arena.words[number]![base + WORD_COUNT] = pageClass << CLASS_SHIFT;
-    this.#arena.views[number]!.setFloat64((base << 2) + GENERATION_AT, this.generation, true);
-    if (this.#tentativeGeneration !== -1) this.#tentativeCreated.push(ref);
+    this.#setGeneration(ref, generation);
     return ref;
+  }
+
+  /** Allocates a leaf with a copy of `count` encoded entries. */
+  allocateLeaf(entries: Uint8Array, count: number, spareBytes = 0): number {
+    return this.#fill(this.allocate(entries.length + spareBytes), entries, count);
+  }
+
+  #fill(leaf: number, entries: Uint8Array, count: number): number {
+    this.#arena.bytes[leaf >>> 16]!.set(entries, this.bodyAt(leaf));
+    this.setUsedBytes(leaf, entries.length);
+    this.setCount(leaf, count);
+    return leaf;
+  }
+
+  /** Returns the used bytes of a node that is not a handle. */
+  bodyOf(ref: number): Buffer {
+    const from = this.bodyAt(ref);
+    return this.#arena.bytes[ref >>> 16]!.subarray(from, from + this.usedBytes(ref));
+  }
+
+  /** Returns whether a child of a tree's lowest inner node is a handle, and not a leaf. */
+  isHandle(ref: number): boolean {
+    return this.#classOf(ref) === HANDLE_CLASS;
+  }
+
+  /** Allocates a handle for a page with these first bytes. The caller must set its location. */
+  allocateHandle(start: Uint8Array, usedBytes: number, count: number): number {
+    const handle = this.allocate(HANDLE_BYTES - NODE_HEADER_BYTES);
+    this.handles.initialize(handle, start, viewOf(start), 0, usedBytes);
+    return this.#asHandle(handle, usedBytes, count);
+  }
+
+  /**
+   * Turns a leaf into a page that has yet to be written, and returns its handle. The caller must
+   * put the handle in the leaf's place. It may do so in a parent that pins share, because the
+   * contents stay the same.
+   */
+  makePage(leaf: number): number {
+    const { bytes, views } = this.#arena;
+    const used = this.usedBytes(leaf);
+    const handle = this.#allocate(HANDLE_BYTES - NODE_HEADER_BYTES, this.#generationOf(leaf));
+    this.handles.initialize(
+      handle,
+      bytes[leaf >>> 16]!,
+      views[leaf >>> 16]!,
+      this.bodyAt(leaf),
+      used,
+    );
+    this.handles.setLeaf(handle, leaf);
+    // An old copy of the parent, which a pin retains, may still refer to the leaf itself.
+    if (this.isWritable(leaf)) this.#setGeneration(leaf, UNSHARED);
+    return this.#asHandle(handle, used, this.count(leaf));
+  }
+
+  #asHandle(ref: number, usedBytes: number, count: number): number {
+    this.setUsedBytes(ref, usedBytes);
+    this.#arena.words[ref >>> 16]![((ref & 0xffff) << 2) + WORD_COUNT] =
+      (HANDLE_CLASS << CLASS_SHIFT) | count;
+    return ref;
+  }
+
+  /** Puts the contents of a page into memory, and returns their leaf. A rollback keeps it. */
+  cachePage(handle: number, entries: Uint8Array): number {
+    const leaf = this.#fill(this.#allocate(entries.length, UNSHARED), entries, this.count(handle));
+    this.handles.setLeaf(handle, leaf);
+    return leaf;
+  }
+
+  /**
+   * Drops a page from memory, unless it is not on disk or is being read or written. Returns the
+   * size that it had. No cursor may be on the page.
+   */
+  dropPage(handle: number): number {
+    const { handles } = this;
+    return handles.fileOf(handle) === 0 || handles.isBusy(handle) ? 0 : this.#dropLeafOf(handle);
+  }
+
+  #dropLeafOf(handle: number): number {
+    const leaf = this.handles.leafOf(handle);
+    if (leaf === 0) return 0;
+    const bytes = this.pageBytes(leaf);
+    this.handles.setLeaf(handle, 0);
+    this.#freeOrRetain(leaf, this.generation);
+    return bytes;
+  }
+
+  /** Keeps a handle, and the file of its page, until {@link endIo} is called. */
+  beginIo(handle: number): void {
+    this.handles.countUser(handle, 1);
+  }
+
+  endIo(handle: number): void {
+    this.handles.countUser(handle, -1);
+    if (this.handles.has(handle, PageFlag.released)) this.#free(handle);
   }
 
   /** Returns the number of bytes in use after the header. */
@@ -128,7 +272,7 @@ export class TreeNodes {
     const count = words[base + WORD_COUNT]!;
     if (used > bytesMax || (count & COUNT_MASK) >= countMax) return false;
     const pageClass = count >>> CLASS_SHIFT;
-    if (pageClass === OWN_BUFFER_CLASS) return false;
+    if (pageClass === OWN_BUFFER_CLASS || pageClass === HANDLE_CLASS) return false;
     if (used > PAGE_BYTES[pageClass]! - NODE_HEADER_BYTES) return false;
     words[base + WORD_USED] = used;
     words[base + WORD_COUNT] = count + 1;
@@ -138,6 +282,7 @@ export class TreeNodes {
   /** Returns the size of a node's page, including the header. */
   pageBytes(ref: number): number {
     const pageClass = this.#classOf(ref);
+    if (pageClass === HANDLE_CLASS) return HANDLE_BYTES;
     return pageClass === OWN_BUFFER_CLASS ? this.pages.ownBytes(ref) : PAGE_BYTES[pageClass]!;
   }
 
@@ -151,7 +296,7 @@ export class TreeNodes {
     return ((ref & 0xffff) << 4) + NODE_HEADER_BYTES;
   }
 
-  /** Returns whether a node may be changed in place. */
+  /** Returns whether no pin or rollback needs a node as it is. */
   isWritable(ref: number): boolean {
     return this.frozenGeneration === 0 || this.#generationOf(ref) > this.frozenGeneration;
   }
@@ -257,7 +402,8 @@ export class TreeNodes {
   rollbackTentative(): void {
     this.#tentativeGeneration = -1;
     this.#updateFrozenGeneration();
-    for (const ref of this.#tentativeCreated) this.pages.free(ref, this.#classOf(ref));
+    this.layoutChanges++;
+    for (const ref of this.#tentativeCreated) this.#free(ref);
     this.#tentativeReleased.length = 0;
     this.#tentativeCreated.length = 0;
   }
@@ -271,6 +417,11 @@ export class TreeNodes {
 
   /** Frees a node that left its tree in generation `end`, or retains it for a pin that needs it. */
   #freeOrRetain(ref: number, end: number): void {
+    if (this.source !== null && this.isHandle(ref)) {
+      this.source.onRemoved(ref);
+      // The scan for data to offload does not reach the handles that only pins retain.
+      this.dropPage(ref);
+    }
     if (this.#holders.length > 0) {
       const made = this.#generationOf(ref);
       for (const holder of this.#holders) {
@@ -281,7 +432,20 @@ export class TreeNodes {
         return;
       }
     }
-    this.pages.free(ref, this.#classOf(ref));
+    this.#free(ref);
+  }
+
+  #free(ref: number): void {
+    const { handles } = this;
+    const pageClass = this.#classOf(ref);
+    if (pageClass !== HANDLE_CLASS) this.pages.free(ref, pageClass);
+    else if (handles.isBusy(ref)) handles.setFlag(ref, PageFlag.released, true);
+    else {
+      this.#dropLeafOf(ref);
+      handles.clearStored(ref);
+      handles.count--;
+      this.pages.free(ref, HANDLE_PAGE_CLASS);
+    }
   }
 
   #pushChildren(tree: DetachedTree, ref: number, height: number): void {
@@ -289,7 +453,7 @@ export class TreeNodes {
     const from = this.bodyAt(ref) >>> 2;
     const end = from + (this.usedBytes(ref) >>> 2);
     for (let at = from; at < end; at += CHILD_WORDS) {
-      tree.refs.push(words[at + 2]! >>> 0);
+      tree.refs.push(words[at + CHILD_REF]! >>> 0);
       tree.heights.push(height);
     }
   }
@@ -297,6 +461,11 @@ export class TreeNodes {
   #classOf(ref: number): number {
     const words = this.#arena.words[ref >>> 16]!;
     return words[((ref & 0xffff) << 2) + WORD_COUNT]! >>> CLASS_SHIFT;
+  }
+
+  #setGeneration(ref: number, generation: number): void {
+    const view = this.#arena.views[ref >>> 16]!;
+    view.setFloat64(((ref & 0xffff) << 4) + GENERATION_AT, generation, true);
   }
 
   #generationOf(ref: number): number {

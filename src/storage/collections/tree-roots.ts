@@ -16,12 +16,18 @@ const HEIGHT_AT = 4;
 const BYTES_AT = 5;
 /** A bit in the height byte that is set if the entries are in insertion order. */
 const INSERTION_ORDER_BIT = 0x80;
+/** A bit in the height byte of the primary tree that is set once any tree has had pages. */
+const PAGED_BIT = 0x40;
+const HEIGHT_MASK = 0x3f;
 /** The size of one tree's root reference, height and total entry bytes. */
 const ONE_ROOT_BYTES = 13;
 const TIMED_SORTED_SET: number = RecordType.zset | FLAG_EXPIRING_ELEMENTS;
 
 /** Selects a tree of a record. 0 is the primary tree, and the others are secondary trees. */
 export type RootIndex = 0 | 1 | 2;
+
+/** What a record stores of a tree. */
+export type TreeRoot = Pick<Tree, "root" | "height" | "bytes" | "isInsertionOrdered" | "isPaged">;
 
 /**
  * Returns the last root that a record of this kind has space for. A tree of expiration times always
@@ -48,25 +54,26 @@ export function readRoot(arena: Arena, ref: Ref, index: RootIndex, tree: Tree): 
   const height = view.getUint8(at + HEIGHT_AT);
   tree.open(
     view.getUint32(at + ROOT_AT, true),
-    height & ~INSERTION_ORDER_BIT,
+    height & HEIGHT_MASK,
     view.getUint32(arena.valueOffset(ref), true),
     view.getFloat64(at + BYTES_AT, true),
   );
   tree.isInsertionOrdered = height >= INSERTION_ORDER_BIT;
+  tree.isPaged = (height & PAGED_BIT) !== 0;
+  tree.record = ref;
 }
 
 /** Writes the current root, height and size of a tree into a record. */
-export function writeRoot(arena: Arena, ref: Ref, index: RootIndex, tree: Tree): void {
+export function writeRoot(arena: Arena, ref: Ref, index: RootIndex, tree: TreeRoot): void {
   writeRootAt(arena.views[ref >>> 16]!, rootAt(arena, ref, index), tree);
 }
 
 /** Like `writeRoot`, for a caller that has the offset of the root. */
-export function writeRootAt(view: DataView, at: number, tree: Tree): void {
+export function writeRootAt(view: DataView, at: number, tree: TreeRoot): void {
   view.setUint32(at + ROOT_AT, tree.root, true);
-  view.setUint8(
-    at + HEIGHT_AT,
-    tree.isInsertionOrdered ? tree.height | INSERTION_ORDER_BIT : tree.height,
-  );
+  const flags =
+    (tree.isInsertionOrdered ? INSERTION_ORDER_BIT : 0) | (tree.isPaged ? PAGED_BIT : 0);
+  view.setUint8(at + HEIGHT_AT, tree.height | flags);
   view.setFloat64(at + BYTES_AT, tree.bytes, true);
 }
 
@@ -124,8 +131,31 @@ export function eachRoot(
     if (index > last) return;
     const at = rootAt(arena, ref, index);
     const root = view.getUint32(at + ROOT_AT, true);
-    if (root !== 0) visit(root, view.getUint8(at + HEIGHT_AT) & ~INSERTION_ORDER_BIT, index);
+    if (root !== 0) visit(root, view.getUint8(at + HEIGHT_AT) & HEIGHT_MASK, index);
   }
+}
+
+/** Returns one root of a record, or 0 if it has no such tree. */
+export function rootOf(arena: Arena, ref: Ref, index: RootIndex): number {
+  if (index > lastRootOf(arena.kindOf(ref))) return 0;
+  return arena.views[ref >>> 16]!.getUint32(rootAt(arena, ref, index) + ROOT_AT, true);
+}
+
+/** Returns the height of a tree of a record, or 0 if it has no such tree. */
+export function heightOf(arena: Arena, ref: Ref, index: RootIndex): number {
+  if (rootOf(arena, ref, index) === 0) return 0;
+  return arena.views[ref >>> 16]!.getUint8(rootAt(arena, ref, index) + HEIGHT_AT) & HEIGHT_MASK;
+}
+
+/** Returns whether a record is a collection whose trees may contain pages. */
+export function isPaged(arena: Arena, ref: Ref): boolean {
+  if (!arena.isTree(ref)) return false;
+  return (arena.views[ref >>> 16]!.getUint8(rootAt(arena, ref, 0) + HEIGHT_AT) & PAGED_BIT) !== 0;
+}
+
+/** Makes {@link isPaged} true for a record with a tree. */
+export function markPaged(arena: Arena, ref: Ref): void {
+  arena.bytes[ref >>> 16]![rootAt(arena, ref, 0) + HEIGHT_AT]! |= PAGED_BIT;
 }
 
 /** Replaces one root of a record with a root of the same height. */

@@ -2,17 +2,23 @@
 // entries. For each child, an inner node stores a separator (the first 8 key bytes) and an entry
 // count, so ranks take O(log n).
 import { compareBytes } from "../../base/bytes.ts";
+import type { TablePosition } from "../disk/leaf-walk.ts";
 import type { Arena } from "../records/arena.ts";
 import { EntryCursor } from "./entry-cursor.ts";
-import { CHILD_SHIFT, CHILD_WORDS, TreeNodes } from "./tree-nodes.ts";
+import {
+  CHILD_COUNT,
+  CHILD_REF,
+  CHILD_SHIFT,
+  CHILD_WORD1,
+  CHILD_WORDS,
+  TreeNodes,
+} from "./tree-nodes.ts";
 import type { SearchKey } from "./search-key.ts";
 
-/** The word offsets within a child's slot in an inner node. */
-export const CHILD_WORD1 = 1;
-export const CHILD_REF = 2;
-export const CHILD_COUNT = 3;
 /** This many children on each side of the interpolated position are searched first. */
 const NEAR_CHILDREN = 4;
+/** The free space in the copy of a page, so that a short insertion needs no second copy. */
+const SPARE_BYTES = 256;
 
 /**
  * A tree with a cursor. The cursor is a path from the root to a leaf, and an entry in that leaf or
@@ -31,16 +37,24 @@ export class Tree {
   bytes = 0;
   /** Whether the entries are in insertion order although they have keys. See `find`. */
   isInsertionOrdered = false;
+  /** Whether the collection has or had pages. It is recorded with the root of the primary tree. */
+  isPaged = false;
+  /** Whether the cursor is used across commands, so that it needs its own copy of a page. */
+  isDetached = false;
+  /** The record that the root was read from. `positionOf` overrides it if it can become stale. */
+  record = 0;
+  positionOf: (() => TablePosition) | null = null;
   /** For each depth from the root, the node on the path and the index of the child that follows. */
   readonly path: Uint32Array = new Uint32Array(TreeNodes.heightMax);
   readonly branches: Int32Array = new Int32Array(TreeNodes.heightMax);
-  readonly #probe: EntryCursor;
+  /** A second cursor, for looking at a leaf that is not on the path. */
+  protected readonly probe: EntryCursor;
 
   constructor(arena: Arena, nodes: TreeNodes, entries: EntryCursor) {
     this.arena = arena;
     this.nodes = nodes;
     this.entries = entries;
-    this.#probe = new EntryCursor(entries.format);
+    this.probe = new EntryCursor(entries.format);
   }
 
   /** Selects a tree, without positioning the cursor. */
@@ -69,6 +83,16 @@ export class Tree {
     return this.arena.words[node >>> 16]![this.childAt(node, position) + CHILD_REF]! >>> 0;
   }
 
+  /** Counts the entries below an inner node. */
+  entriesBelow(node: number): number {
+    const words = this.arena.words[node >>> 16]!;
+    const end = this.childAt(node, this.childCount(node));
+    let sum = 0;
+    for (let at = this.childAt(node, 0); at < end; at += CHILD_WORDS)
+      sum += words[at + CHILD_COUNT]!;
+    return sum;
+  }
+
   /**
    * Moves to the position at which the target is or would be inserted, which may be the end of a
    * leaf. Returns whether the target exists.
@@ -85,6 +109,16 @@ export class Tree {
     }
     this.enterLeaf(node);
     return this.entries.search(target);
+  }
+
+  /** Returns the leaf or handle that most likely has the target, without moving or loading. */
+  likelyLeafOf(target: SearchKey): number {
+    let node = this.root;
+    for (let depth = 0; depth < this.height; depth++) {
+      const end = this.#childrenBefore(node, target.leading(0), target.leading(1), true);
+      node = this.childRef(node, Math.max(0, end - 1));
+    }
+    return node;
   }
 
   /**
@@ -182,9 +216,15 @@ export class Tree {
   get index(): number {
     const { entries } = this;
     const { at } = entries;
-    let index = entries.countBefore(at);
+    const index = entries.countBefore(at);
     if (at < entries.to) entries.read(at);
     else entries.at = at;
+    return index + this.leafIndex;
+  }
+
+  /** The number of entries before the current leaf. */
+  get leafIndex(): number {
+    let index = 0;
     for (let depth = 0; depth < this.height; depth++) {
       const node = this.path[depth]!;
       const words = this.arena.words[node >>> 16]!;
@@ -212,11 +252,11 @@ export class Tree {
     return found.map(({ whole }) => whole);
   }
 
-  /** Returns whether the keys are strictly ascending. This moves the cursor. */
-  isAscending(): boolean {
-    if (this.count < 2) return true;
+  /** Returns whether the keys from an index on are strictly ascending. This moves the cursor. */
+  isAscending(from: number): boolean {
+    if (this.count - from < 2) return true;
     const { entries } = this;
-    this.first();
+    this.seekIndex(from);
     for (;;) {
       const { bytes, keyAt, keyLength } = entries;
       if (!this.next()) return true;
@@ -235,6 +275,7 @@ export class Tree {
   /** Makes a leaf the end of the path, and points `entries` at it. */
   enterLeaf(leaf: number): void {
     this.path[this.height] = leaf;
+    if (this.nodes.source?.enter(leaf, this) === true) return;
     const number = leaf >>> 16;
     const from = this.nodes.bodyAt(leaf);
     this.entries.setRun(
@@ -343,19 +384,51 @@ export class Tree {
   #beginsAfter(node: number, below: number, target: SearchKey): boolean {
     let leaf = node;
     for (let depth = below; depth > 0; depth--) leaf = this.childRef(leaf, 0);
-    const number = leaf >>> 16;
-    const probe = this.#probe;
-    const at = this.nodes.bodyAt(leaf);
-    probe.setRun(this.arena.bytes[number]!, this.arena.views[number]!, at, at + 1);
-    probe.read(at);
+    const { probe } = this;
+    this.probeFirst(leaf);
+    if (probe.valueAt <= probe.to) return probe.compare(target) > 0;
+    // A handle has only the start of this key, which decides unless the target starts like it.
+    probe.keyLength = probe.to - probe.keyAt;
+    if (probe.compare(target) >= 0) return true;
+    if (!probe.isStartOf(target)) return false;
+    this.nodes.source!.open(leaf, probe, this);
+    probe.read(probe.from);
     return probe.compare(target) > 0;
   }
 
-  /** Makes the path writable, by copying the nodes that a snapshot, long read or rollback needs. */
+  /**
+   * Points `probe` at the first entry of a leaf that is not empty. For a page, only the first bytes
+   * are available, and nothing is read from disk.
+   */
+  protected probeFirst(leaf: number): void {
+    const { nodes, probe } = this;
+    if (nodes.isHandle(leaf)) {
+      nodes.handles.readStart(leaf, probe);
+      return;
+    }
+    const [number, at] = [leaf >>> 16, nodes.bodyAt(leaf)];
+    const to = at + nodes.usedBytes(leaf);
+    probe.setRun(this.arena.bytes[number]!, this.arena.views[number]!, at, to);
+    probe.read(at);
+  }
+
+  /**
+   * Makes the path writable, by copying the nodes that a snapshot, long read or rollback needs. A
+   * page is replaced with an ordinary leaf.
+   */
   makePathWritable(): void {
+    const { entries, height, leaf, nodes } = this;
+    const isPage = nodes.source !== null && nodes.isHandle(leaf);
+    if (nodes.frozenGeneration !== 0) this.unshare(isPage ? height - 1 : height);
+    if (!isPage) return;
+    const body = entries.bytes.subarray(entries.from, entries.to);
+    this.replace(height, nodes.allocateLeaf(body, nodes.count(leaf), SPARE_BYTES));
+  }
+
+  /** Copies the nodes of the path, down to a depth, that a pin or a rollback needs as they are. */
+  protected unshare(lastDepth: number): void {
     const { nodes, path } = this;
-    if (nodes.frozenGeneration === 0) return;
-    for (let depth = 0; depth <= this.height; depth++) {
+    for (let depth = 0; depth <= lastDepth; depth++) {
       const node = path[depth]!;
       if (!nodes.isWritable(node)) this.replace(depth, nodes.copy(node, nodes.capacityBytes(node)));
     }
@@ -373,13 +446,13 @@ export class Tree {
       const at = this.childAt(parent, this.branches[depth - 1]!) + CHILD_REF;
       this.arena.words[parent >>> 16]![at] = node;
     }
-    if (depth === this.height) this.#moveEntries(old, node);
+    if (depth === this.height) this.#moveEntries(node);
   }
 
   /** Moves the cursor to the same offsets in the node that has replaced its leaf. */
-  #moveEntries(old: number, node: number): void {
+  #moveEntries(node: number): void {
     const { entries } = this;
-    const from = this.nodes.bodyAt(old);
+    const { from } = entries;
     const distance = entries.at - from;
     const shift = this.nodes.bodyAt(node) - from;
     const { keyAt, valueAt, next } = entries;

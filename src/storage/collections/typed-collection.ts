@@ -4,6 +4,7 @@ import type { Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { CollectionCursor, type CollectionKind } from "./collection.ts";
 import type { EntryCursor } from "./entry-cursor.ts";
+import type { Tree } from "./tree.ts";
 
 /**
  * The open value of a key, with a cursor that is at an element or at the end.
@@ -137,10 +138,37 @@ export class TypedCollection {
     return this.collection.endLoad(ref);
   }
 
-  /** Returns whether the entries of the loaded tree are in the order that searches rely on. */
-  isInOrder(): boolean {
+  /** The primary tree. */
+  get tree(): Tree {
+    return this.collection.tree;
+  }
+
+  /** Returns whether the loaded entries from an index on are in the order that searches rely on. */
+  isInOrder(from: number): boolean {
     const { tree } = this.collection;
     if (tree.isInsertionOrdered) return this.kind.isInsertionOrdered;
-    return !this.kind.format.hasKeys || tree.isAscending();
+    return !this.kind.format.hasKeys || tree.isAscending(from);
+  }
+
+  /** Prepares this object for reading one value across commands. */
+  detach(): void {
+    this.collection.tree.isDetached = true;
+  }
+
+  /**
+   * Loads the pages that follow the cursor in a direction, without blocking the event loop. Returns
+   * null if they are in memory.
+   */
+  readAhead(step: 1 | -1): Promise<void> | null {
+    const { isTree, tree } = this.collection;
+    return isTree ? (this.store.nodes.source?.readAhead(tree, step) ?? null) : null;
+  }
+
+  /** Builds the secondary trees of a record that has none, without giving it a new version. */
+  rebuildSecondary(ref: Ref): void {
+    const { collection } = this;
+    collection.openRecord(ref);
+    collection.secondary?.buildSecondary();
+    collection.storeRoots();
   }
 }

@@ -12,13 +12,17 @@ export interface PinnedValue<Value> {
   release(): void;
 }
 
+interface Detachable {
+  detach(): void;
+}
+
 /** Numbered objects for open collections, so that a command can have several open at once. */
 export class ValuePool<Value> {
   readonly #values: Value[] = [];
   readonly #nodes: TreeNodes;
-  readonly #make: () => Value;
+  readonly #make: () => Value & Detachable;
 
-  constructor(nodes: TreeNodes, make: () => Value) {
+  constructor(nodes: TreeNodes, make: () => Value & Detachable) {
     this.#nodes = nodes;
     this.#make = make;
   }
@@ -39,6 +43,8 @@ export class ValuePool<Value> {
     const nodes = this.#nodes;
     const holder: NodeHolder = { generation: nodes.generation, nodes: new HeldNodes() };
     nodes.hold(holder);
-    return { value: this.#make(), release: () => nodes.drop(holder) };
+    const value = this.#make();
+    value.detach();
+    return { value, release: () => nodes.drop(holder) };
   }
 }

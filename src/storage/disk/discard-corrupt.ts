@@ -9,6 +9,7 @@ import { unlinkExpiry } from "../expiry/expiry-links.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { discardPage } from "./discard-page.ts";
 import type { CorruptEntry } from "./entry-reader.ts";
 import { eachRowOf, type StringInImage } from "./leaf-image.ts";
 import { locationOf, setLocation } from "./value-log-usage.ts";
@@ -31,6 +32,8 @@ export interface DiscardedKeys {
   readonly keys: readonly Buffer[];
   /** The string value found for each key, which may be corrupt. Null if none could be read. */
   readonly values: readonly (Buffer | null)[];
+  /** If only a page was discarded, the number of elements that the one key in `keys` has lost. */
+  readonly elements?: number;
 }
 
 /** A key of a corrupt leaf that still matches its stored hash. */
@@ -51,6 +54,7 @@ export function discardCorruptKeys(
   bytes: Uint8Array,
 ): DiscardedKeys {
   if (repairLocally(store, corruption) !== "needed") return { count: 0, keys: [], values: [] };
+  if (corruption.page !== undefined) return discardPage(store, corruption);
   const { arena, residency, table, tableGrowth } = store;
   const { db, slot } = corruption;
   const { leaf, ref } = referrerOf(store, corruption)!;

@@ -22,6 +22,8 @@ export type EntryCheck = (entry: Buffer) => boolean;
  */
 export interface OwnedEntry extends TablePosition {
   readonly location: EntryLocation;
+  /** For a page of a collection, its handle. It may have been freed since. */
+  readonly page?: number;
 }
 
 /** An entry that is corrupt or cannot be read. */

@@ -17,6 +17,13 @@ import type { CorruptEntry } from "./entry-reader.ts";
 import type { ReplacedRecords } from "./replaced-records.ts";
 import { eachEntry, hasLocation } from "./leaf-image.ts";
 import { leafAt, positionOfRecord } from "./leaf-walk.ts";
+import {
+  findContents,
+  findPage,
+  installPage,
+  type PageRequest,
+  pageRequestFor,
+} from "./page-repair.ts";
 import { locationOf } from "./value-log-usage.ts";
 import { byLocation, isValueCorruption, keyOf } from "./value-log.ts";
 
@@ -38,6 +45,8 @@ export interface RepairRequest {
   /** The requester's applied version, and the version of its last flush or swap of a database. */
   readonly requesterVersion: number;
   readonly flushVersion: number;
+  /** If set, only this page of the collection in the hash range is requested, at any version. */
+  readonly page: PageRequest | undefined;
 }
 
 /**
@@ -94,6 +103,12 @@ export function repairLocally(
   const { arena, table, tableGrowth } = store;
   if (isDetached(store, corruption)) return "unused";
   store.freePending();
+  if (corruption.page !== undefined) {
+    if (findPage(store, corruption) === null) return "unused";
+    if (store.nodes.handles.leafOf(corruption.page) === 0) return "needed";
+    store.nodes.handles.clearStored(corruption.page);
+    return "mended";
+  }
   const leaf = leafAt(store, corruption);
   const isOffloaded =
     leaf !== 0 && isColdLeaf(arena.words, leaf) && referrerOf(store, corruption) === null;
@@ -108,7 +123,7 @@ export function repairLocally(
 
 /**
  * Builds the repair request, or returns null if {@link repairLocally} must run first. It changes
- * nothing, so it may run during a command.
+ * nothing, so it may run during a command, except for a page, whose tree may be half changed.
  *
  * @param applied The version of the last fully applied log entry.
  */
@@ -117,14 +132,21 @@ export function repairRequestFor(
   corruption: CorruptEntry,
   applied: number,
 ): RepairRequest | null {
+  const { arena, databases, lastFlushIndex: flushVersion } = store;
+  const database = databases.indexOf(corruption.db);
+  const { slot } = corruption;
+  const shared = { database, slot, requesterVersion: applied, flushVersion, page: undefined };
+  const hashFrom = corruption.hash >>> 0;
+  if (corruption.page !== undefined) {
+    const found = findPage(store, corruption);
+    if (found === null) return null;
+    const page = pageRequestFor(store, found);
+    return { ...shared, hashFrom, hashEnd: hashFrom + 1, version: 0, count: 1, page };
+  }
   const referrer = referrerOf(store, corruption);
   if (referrer === null || isInMemory(store, referrer)) return null;
-  const { arena, databases, lastFlushIndex: flushVersion } = store;
   const { leaf, ref } = referrer;
-  const database = databases.indexOf(corruption.db);
-  const shared = { database, slot: corruption.slot, requesterVersion: applied, flushVersion };
   if (ref !== 0) {
-    const hashFrom = corruption.hash >>> 0;
     const version = arena.versionIndex(ref);
     return { ...shared, hashFrom, hashEnd: hashFrom + 1, version, count: 1 };
   }
@@ -139,8 +161,8 @@ export function repairRequestFor(
 }
 
 /**
- * Answers a repair request with a snapshot chunk. It works with either storage engine, and must be
- * called between commands.
+ * Answers a repair request with a snapshot chunk, or with the contents of a page. It works with
+ * either storage engine, and must be called between commands.
  *
  * @param applied The version of the last log entry that this replica has applied.
  * @throws DbError `VALUE_CORRUPT` if this replica's own records are corrupt.
@@ -151,6 +173,7 @@ export function answerRepairRequest(
   request: RepairRequest,
   applied: number,
 ): Uint8Array | RepairRejection {
+  if (request.page !== undefined) return answerPageRequest(store, request, request.page, applied);
   const isBehind = applied < request.version && !injectedBugs.repairFromLaggingReplica;
   // After a swap of databases, the same number refers to different keys.
   if (isBehind || applied < request.flushVersion) return "behind";
@@ -173,6 +196,24 @@ export function answerRepairRequest(
   } finally {
     discard(store, detached);
   }
+}
+
+function answerPageRequest(
+  store: KeyspaceStore,
+  request: RepairRequest,
+  page: PageRequest,
+  applied: number,
+): Uint8Array | RepairRejection {
+  if (page.bytes > limits.mendBytesMax) return "tooLong";
+  const db = store.databases[request.database]!;
+  const refs = unchangedRecords(store, { ...request, version: Infinity }).map((ref) => {
+    if (!store.arena.isCold(ref)) return ref;
+    store.locateKeyOf(db, ref);
+    return store.withValue(db, ref);
+  });
+  return (
+    findContents(store, refs, page) ?? (applied < request.requesterVersion ? "behind" : "changed")
+  );
 }
 
 function chunkOf(
@@ -251,6 +292,9 @@ export function applyRepair(
   chunk: Uint8Array,
 ): boolean {
   store.freePending();
+  if (corruption.page !== undefined) {
+    return findPage(store, corruption) !== null && installPage(store, corruption.page, chunk);
+  }
   const referrer = referrerOf(store, corruption);
   if (referrer === null || isInMemory(store, referrer)) return false;
   if (store.databases[request.database] !== corruption.db) return false;

@@ -9,6 +9,7 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../keyspace.ts";
 import { TWO_32 } from "../records/record.ts";
 import type { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
+import { type Parser, StreamParser } from "../snapshots/stream-parser.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { EntryAppender } from "./entry-appender.ts";
 import { type ImageRows, rowsOf } from "./image-rows.ts";
@@ -29,19 +30,12 @@ import {
 /** A large value is appended in pieces of this size. */
 const PIECE_BYTES = 64 * 1024;
 
-/** A parser that yields how many bytes it needs next. They are valid until it yields again. */
-type Parser<T> = Generator<number, T, Uint8Array>;
-
 export class LeafImporter {
   readonly #store: KeyspaceStore;
   readonly #loader: SnapshotLoader;
   readonly #log: ValueLog;
   readonly #appender: EntryAppender;
-  readonly #parser: Parser<never>;
-  #wantedBytes: number;
-  /** The start of the wanted bytes, if they span several calls of `add`. */
-  #parts: Uint8Array[] = [];
-  #partBytes = 0;
+  readonly #parser: StreamParser;
 
   /** @param loader The loader of the snapshot's chunks, which fills the keyspace of `store`. */
   constructor(store: KeyspaceStore, loader: SnapshotLoader) {
@@ -49,8 +43,7 @@ export class LeafImporter {
     this.#loader = loader;
     this.#log = store.residency!.reader.log;
     this.#appender = new EntryAppender(this.#log, store.arena.logUsage);
-    this.#parser = this.#parse();
-    this.#wantedBytes = this.#parser.next().value;
+    this.#parser = new StreamParser(this.#parse());
   }
 
   /**
@@ -60,20 +53,7 @@ export class LeafImporter {
    * @throws DbError `SNAPSHOT_CORRUPT` if the bytes are malformed.
    */
   add(bytes: Uint8Array): void {
-    let at = 0;
-    while (this.#partBytes + bytes.length - at >= this.#wantedBytes) {
-      const end = at + this.#wantedBytes - this.#partBytes;
-      let wanted = bytes.subarray(at, end);
-      if (this.#partBytes > 0) {
-        wanted = Buffer.concat([...this.#parts, wanted]);
-        [this.#parts, this.#partBytes] = [[], 0];
-      }
-      this.#wantedBytes = this.#parser.next(wanted).value;
-      at = end;
-    }
-    if (at === bytes.length) return;
-    this.#parts.push(Buffer.from(bytes.subarray(at)));
-    this.#partBytes += bytes.length - at;
+    this.#parser.add(bytes);
   }
 
   /** Writes the entries that have arrived. Rejects with the disk's error. */

@@ -4,54 +4,13 @@ import type { Compression } from "../../base/compression.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { RecordType } from "../keyspace.ts";
-import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { ColdKeyspace } from "../testing/cold-keyspace.ts";
-import { load, push, save, SEEDS } from "../testing/cold-snapshots.ts";
+import { load, push, save, SEEDS, transfer } from "../testing/cold-snapshots.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
-import { LeafImporter } from "./leaf-importer.ts";
 import { compressionOf } from "./value-log.ts";
 
 afterEach(() => changeLimits({}));
-
-interface TransferOptions {
-  readonly target?: ColdKeyspace;
-  readonly afterPiece?: () => void;
-  readonly pieceBytes?: number;
-}
-
-/** Sends the current state. Returns the new keyspace, the stream of leaves, and the total size. */
-async function transfer(
-  source: ColdKeyspace,
-  { target = new ColdKeyspace(SEEDS), afterPiece, pieceBytes = 4096 }: TransferOptions = {},
-): Promise<{ target: ColdKeyspace; leaves: Buffer; bytes: number }> {
-  const stream = source.pin(false, true);
-  const loader = new SnapshotLoader(target);
-  const importer = new LeafImporter(target.store, loader);
-  const [buffer, leaves] = [Buffer.alloc(pieceBytes), [] as Buffer[]];
-  let bytes = 0;
-  try {
-    for (;;) {
-      await stream.prepare();
-      const leafBytes = stream.exporter!.take(buffer);
-      const piece = buffer.subarray(0, leafBytes || stream.next(buffer));
-      if (piece.length === 0) break;
-      bytes += piece.length;
-      if (leafBytes === 0) loader.add(piece);
-      else {
-        leaves.push(Buffer.from(piece));
-        importer.add(piece);
-      }
-      await importer.flush();
-      afterPiece?.();
-    }
-    loader.finish();
-  } finally {
-    stream.release();
-    importer.release();
-  }
-  return { target, leaves: Buffer.concat(leaves), bytes };
-}
 
 function filled(keys: number, valueBytes: number, compression: Compression = "no"): ColdKeyspace {
   const keyspace = new ColdKeyspace(SEEDS);
@@ -132,8 +91,9 @@ test.each([
   }
 });
 
-test("a large list on disk is read and written in pieces", async () => {
+test("a large list without pages is read and written in pieces", async () => {
   const source = new ColdKeyspace(SEEDS);
+  source.log.allowsPages = () => false;
   push(source, 0, "list", Buffer.alloc(1_000, "e"), 3_500);
   const cold = load(source, await save(source));
   const read = vi.spyOn(cold.log, "readRange");

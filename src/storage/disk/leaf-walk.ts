@@ -50,7 +50,17 @@ export function positionOfLeaf({ arena, byId }: KeyspaceStore, leaf: number): Ta
 export function positionOfRecord(store: KeyspaceStore, ref: Ref): TablePosition {
   const { arena, byId } = store;
   const [view, at, length] = [arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref)];
-  const db = byId[arena.databaseOf(ref)]!;
+  return positionOfKey(store, byId[arena.databaseOf(ref)]!, view, at, length);
+}
+
+/** Returns the position of a key, whether or not it exists. */
+export function positionOfKey(
+  store: KeyspaceStore,
+  db: StoredDatabase,
+  view: DataView,
+  at: number,
+  length: number,
+): TablePosition {
   return { db, slot: slotOf(view, at, length), hash: store.hashOf(view, at, length) };
 }
 

@@ -1,4 +1,5 @@
-// Tests writing small and very large collections to the value log.
+// Tests writing small and very large collections to the value log as whole values, as a node does
+// until the feature level allows pages.
 import { expect, onTestFinished, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { checkStore } from "../testing/check-store.ts";
@@ -10,10 +11,16 @@ import { bytesOf, load, push, save, SEEDS } from "../testing/cold-snapshots.ts";
 const MIB = 1024 * 1024;
 const SCANS = 4;
 
-/** Creates a keyspace with many short strings, and lists that are large enough to be trees. */
-function fill(lists: number, elements: number, elementBytes: number): ColdKeyspace {
+function withoutPages(): ColdKeyspace {
   const keyspace = new ColdKeyspace(SEEDS);
   keyspace.offloadsAutomatically = false;
+  keyspace.log.allowsPages = () => false;
+  return keyspace;
+}
+
+/** Creates a keyspace with many short strings, and lists that are large enough to be trees. */
+function fill(lists: number, elements: number, elementBytes: number): ColdKeyspace {
+  const keyspace = withoutPages();
   const tester = new KeyspaceTester(keyspace);
   const element = Buffer.alloc(elementBytes, "e");
   for (let key = 0; key < 1_000; key++) tester.put(0, `{t}${key}`, "short");
@@ -134,8 +141,7 @@ test.each([
 ])(
   "a snapshot of $size collections that fails after $writes writes leaves no reservation",
   async ({ elementBytes, writes }) => {
-    const keyspace = new ColdKeyspace(SEEDS);
-    keyspace.offloadsAutomatically = false;
+    const keyspace = withoutPages();
     const element = Buffer.alloc(elementBytes, "e");
     for (let list = 0; list < 5; list++) push(keyspace, 0, `{t}list${list}`, element, 50);
     keyspace.writeIndex = 1;
@@ -164,8 +170,7 @@ test("a snapshot that is released before its writes leaves no reservation", () =
 });
 
 test("a snapshot that is released during a large write leaves no reservation", async () => {
-  const keyspace = new ColdKeyspace(SEEDS);
-  keyspace.offloadsAutomatically = false;
+  const keyspace = withoutPages();
   push(keyspace, 0, "list", Buffer.alloc(100_000, "e"), 50);
   keyspace.writeIndex = 1;
   const stream = keyspace.pin(true, true);

@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../keyspace.ts";
+import type { StoredPage } from "../collections/page-handles.ts";
 import { PlainReader } from "../collections/plain-reader.ts";
 import { locationFlagsOf } from "../collections/tree-roots.ts";
 import type { Pin } from "../snapshots/pins.ts";
@@ -22,12 +23,32 @@ export async function writeLongEntry(
   store: KeyspaceStore,
   pin: Pin,
 ): Promise<ValueLocation | null> {
-  const { arena } = store;
-  const { log } = store.residency!.reader;
   const reader = new PlainReader(store);
   reader.open(pin.partial);
   const length = ENTRY_HEAD_BYTES + reader.rest;
-  const header = new EntryHeaderBuilder(length, arena.keyLength(pin.partial));
+  const stored = await writeInPieces(store, length, store.arena.keyLength(pin.partial), (piece) => {
+    if (pin.isReleased) return false;
+    reader.moved(pin.partial);
+    reader.read(piece, 0, piece.length);
+    return true;
+  });
+  if (stored === null || pin.isReleased) return null;
+  return { file: stored.file, offset: stored.offset, length, plainLength: length };
+}
+
+/**
+ * Writes an uncompressed entry in pieces. Rejects with the disk's error.
+ *
+ * @param fill Fills in the next piece after the header, or returns false to cancel the write.
+ */
+export async function writeInPieces(
+  { arena, residency }: KeyspaceStore,
+  length: number,
+  keyLength: number,
+  fill: (piece: Buffer) => boolean,
+): Promise<StoredPage | null> {
+  const { log } = residency!.reader;
+  const header = new EntryHeaderBuilder(length, keyLength);
   const location = log.reserve(length);
   // Count the bytes so that the file is not deleted, although no record refers to them yet.
   arena.logUsage.change(location.file, length);
@@ -37,12 +58,10 @@ export async function writeLongEntry(
     const buffer = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, length));
     while (at < length) {
       const piece = buffer.subarray(0, Math.min(buffer.length, length - at));
-      reader.moved(pin.partial);
-      reader.read(piece, 0, piece.length);
+      if (!fill(piece)) return null;
       header.add(piece);
       await log.write(piece, { ...location, offset: location.offset + at, length: piece.length });
       at += piece.length;
-      if (pin.isReleased) return null;
     }
     await log.write(header.head, { ...location, length: ENTRY_HEAD_BYTES });
     isComplete = true;
@@ -53,7 +72,7 @@ export async function writeLongEntry(
     }
     arena.logUsage.change(location.file, -length);
   }
-  return pin.isReleased ? null : { ...location, plainLength: length };
+  return { ...location, checksum: header.head.readUInt32LE(0) };
 }
 
 /** Writes a large value, and drops it from memory unless it was used during the write. */

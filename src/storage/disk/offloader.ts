@@ -1,8 +1,9 @@
 // Offloads data that was not used since the previous scan to the value log, like the CLOCK
-// algorithm. It offloads batches of values and whole hash table leaves while the keyspace continues
-// to change.
+// algorithm. It offloads batches of values, pages of large collections and whole hash table leaves
+// while the keyspace continues to change.
 import { limits } from "../../base/limits/limits.ts";
 import type { Ref } from "../keyspace.ts";
+import { HANDLE_BYTES, PageFlag } from "../collections/page-handles.ts";
 import { entriesBytes } from "../collections/tree-roots.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { FLAG_LOCATION, FLAG_EXPIRING_ELEMENTS, FLAG_TREE, FLAG_USED } from "../records/record.ts";
@@ -13,6 +14,8 @@ import { LeafBatch, hasImage } from "./leaf-batch.ts";
 import { hasLocation, fitsInImage } from "./leaf-image.ts";
 import { LeafWalk } from "./leaf-walk.ts";
 import { offloadLongValue } from "./long-entry.ts";
+import { PageWalk } from "./page-walk.ts";
+import { PageWrites } from "./page-writes.ts";
 import type { Residency } from "./residency.ts";
 import {
   BATCH_BYTES,
@@ -34,6 +37,8 @@ export interface OffloadOptions {
    * Whether writes are allowed. If false, only data that is already in the value log is dropped.
    */
   readonly writes: boolean;
+  /** Records that must stay in memory. Their flag of use is left as it is. */
+  readonly kept?: readonly Ref[];
 }
 
 const DEFAULT_OPTIONS: OffloadOptions = { includesUsed: false, writes: true };
@@ -44,6 +49,8 @@ export interface OffloadPlan {
   readonly batches: readonly LogBatch[];
   /** A record whose large value must first be written in pieces, or 0. */
   readonly long: Ref;
+  /** The selected pages. The short ones are among the batches. */
+  readonly pages: PageWrites;
   /** The memory that will be freed when all of the data has been offloaded. */
   readonly freedBytes: number;
 }
@@ -61,6 +68,8 @@ export class Offloader {
   readonly #store: KeyspaceStore;
   readonly #residency: Residency;
   readonly #walk: LeafWalk;
+  /** The large collections that the scan has reached. It finishes them before it continues. */
+  readonly #pageWalk: PageWalk;
   /** The size of the values offloaded in the current scan. */
   #freedInScan = 0;
   #scan = 0;
@@ -70,6 +79,7 @@ export class Offloader {
     this.#store = store;
     this.#residency = residency;
     this.#walk = new LeafWalk(store);
+    this.#pageWalk = new PageWalk(store, (ref) => residency.pager.usesPages(ref));
   }
 
   /** The number of completed scans over all records. */
@@ -82,12 +92,14 @@ export class Offloader {
    * rejects with the disk's error, and the unwritten data stays in memory.
    */
   async offload(bytes: number, options: OffloadOptions = DEFAULT_OPTIONS): Promise<OffloadResult> {
-    const { batches, freedBytes, long } = this.select(bytes, options);
+    const { batches, freedBytes, long, pages } = this.select(bytes, options);
     let writtenBytes = long === 0 ? 0 : this.#residency.entryBytesOf(long);
     for (const { entries } of batches) writtenBytes += entries.length;
     // Start before the first `await`, because another command could move the record.
     const left = long === 0 ? null : offloadLongValue(this.#store, long);
-    await Promise.all([writeBatches(this.#residency.reader.log, batches), left]);
+    const page = pages.writeLong();
+    if (page !== null) writtenBytes += pages.bytes;
+    await Promise.all([writeBatches(this.#residency.reader.log, batches), left, page]);
     return { freedBytes, writtenBytes };
   }
 
@@ -97,20 +109,29 @@ export class Offloader {
     // Free any record that has just left its table, because it is indistinguishable from a live
     // one.
     store.freePending();
-    const selection = new OffloadSelection(store, this.#residency, options, this.#canOffloadKeys);
-    this.#walk.runInMemory(EXAMINED_RECORDS_MAX, (db, leaf, slot) => {
+    const pageWalk = this.#pageWalk;
+    const selection = new OffloadSelection(store, pageWalk, options, this.#canOffloadKeys);
+    const isDone = (): boolean => selection.isFull || selection.freedBytes >= bytes;
+    const visitPage = (leaf: number): boolean => {
+      selection.addPage(leaf);
+      return !isDone();
+    };
+    const visitLeaf = (db: StoredDatabase, leaf: number, slot: number): number => {
       if (store.ownership.isLocked(slot)) return 1;
-      const examined = selection.add(db, leaf);
-      return selection.isFull || selection.freedBytes >= bytes ? Infinity : examined;
-    });
+      let examined = selection.add(db, leaf);
+      if (pageWalk.isActive && !isDone()) examined += pageWalk.run(EXAMINED_RECORDS_MAX, visitPage);
+      return pageWalk.isActive || isDone() ? Infinity : examined;
+    };
+    if (pageWalk.isActive) pageWalk.run(EXAMINED_RECORDS_MAX, visitPage);
+    if (!pageWalk.isActive && !isDone()) this.#walk.runInMemory(EXAMINED_RECORDS_MAX, visitLeaf);
     this.#freedInScan += selection.valueBytes;
     if (this.#walk.scanCount !== this.#scan) {
       this.#scan = this.#walk.scanCount;
       this.#hasOffloadedValues = this.#freedInScan > 0;
       this.#freedInScan = 0;
     }
-    const { batches, freedBytes, long } = selection;
-    return { batches, freedBytes, long };
+    const { batches, freedBytes, long, pages } = selection;
+    return { batches, freedBytes, long, pages };
   }
 
   /**
@@ -132,9 +153,12 @@ class OffloadSelection {
   /** The part of `freedBytes` from values whose keys stay in memory. */
   valueBytes = 0;
   long: Ref = 0;
+  readonly pages: PageWrites;
   readonly #store: KeyspaceStore;
   readonly #residency: Residency;
+  readonly #pageWalk: PageWalk;
   readonly #writes: boolean;
+  readonly #kept: readonly Ref[];
   /** The record flags that prevent offloading. */
   readonly #retainFlags: number;
   readonly #canOffloadKeys: boolean;
@@ -144,26 +168,29 @@ class OffloadSelection {
 
   constructor(
     store: KeyspaceStore,
-    residency: Residency,
+    pageWalk: PageWalk,
     options: OffloadOptions,
     canOffloadKeys: boolean,
   ) {
     this.#store = store;
-    this.#residency = residency;
+    this.#residency = store.residency!;
+    this.#pageWalk = pageWalk;
+    this.pages = new PageWrites(store, true);
     this.#writes = options.writes;
+    this.#kept = options.kept ?? [];
     this.#retainFlags = FLAG_EXPIRING_ELEMENTS | (options.includesUsed ? 0 : FLAG_USED);
     this.#canOffloadKeys = canOffloadKeys;
   }
 
   get isFull(): boolean {
     const isFull = this.#values.length >= BATCH_RECORDS || this.#entryBytes >= BATCH_BYTES;
-    return isFull || this.long !== 0;
+    return isFull || this.long !== 0 || this.pages.isFull;
   }
 
   /** The batches that must be written to the value log. */
   get batches(): LogBatch[] {
     const [store, residency] = [this.#store, this.#residency];
-    const batches: LogBatch[] = [];
+    const batches = this.pages.takeBatches();
     if (this.#values.length > 0) {
       batches.push(
         new ValueBatch(store, this.#values, (db, ref, location) => {
@@ -197,10 +224,15 @@ class OffloadSelection {
       const ref = page[at + 1]! >>> 0;
       if (ref === 0) continue;
       examined++;
+      if (this.#kept.length > 0 && this.#kept.includes(ref)) {
+        isWhole = false;
+        continue;
+      }
       const words = arena.words[ref >>> 16]!;
       const head = words[(ref & 0xffff) << 2]!;
       if ((head & FLAG_USED) !== 0) words[(ref & 0xffff) << 2] = head & ~FLAG_USED;
-      if ((head & this.#retainFlags) !== 0 || pins.isBeingWritten(ref)) {
+      const usesPages = (head & FLAG_TREE) !== 0 && this.#pageWalk.add(ref);
+      if (usesPages || (head & this.#retainFlags) !== 0 || pins.isBeingWritten(ref)) {
         isWhole = false;
         continue;
       }
@@ -216,6 +248,28 @@ class OffloadSelection {
     const isSelected = examined > 0 && isWhole && this.#selectLeaf(db, leaf, leafBytes);
     if (!isSelected && unused !== null) this.#selectValues(db, unused);
     return Math.max(1, examined);
+  }
+
+  /**
+   * Examines a leaf or page of a large collection. A changed leaf is offloaded even if it is in
+   * use, because reading it again costs little, and happens at most once per scan.
+   */
+  addPage(leaf: number): void {
+    const { nodes } = this.#store;
+    const { handles } = nodes;
+    let bytes = 0;
+    if (!this.pages.isUnwritten(leaf)) {
+      if (handles.leafOf(leaf) === 0) return;
+      const isKept = (this.#retainFlags & FLAG_USED) !== 0 && handles.has(leaf, PageFlag.used);
+      handles.setFlag(leaf, PageFlag.used, false);
+      if (!isKept) bytes = nodes.dropPage(leaf);
+    } else if (this.#writes) {
+      const handle = nodes.isHandle(leaf) ? leaf : this.#pageWalk.makePage();
+      this.pages.add(handle);
+      bytes = Math.max(0, nodes.pageBytes(handles.leafOf(handle)) - HANDLE_BYTES);
+    }
+    this.freedBytes += bytes;
+    this.valueBytes += bytes;
   }
 
   #selectValues(db: StoredDatabase, unused: readonly Ref[]): void {

@@ -2,6 +2,7 @@
 // memory is copied, and what is on disk is only located. See docs/internals/snapshot-format.md.
 import { Buffer } from "node:buffer";
 import { limits } from "../../base/limits/limits.ts";
+import { isPaged } from "../collections/tree-roots.ts";
 import type { Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { imageIndexOf, readColdInfo } from "../tables/cold-page.ts";
@@ -108,7 +109,7 @@ export function captureLeaf(
 
 function canBeCaptured({ arena, residency }: KeyspaceStore, ref: Ref): boolean {
   if (fitsInImage(arena, ref)) return true;
-  if (arena.hasExpiringElements(ref) || arena.hasDelayed(ref)) return false;
+  if (arena.hasExpiringElements(ref) || arena.hasDelayed(ref) || isPaged(arena, ref)) return false;
   return residency!.entryBytesOf(ref) < limits.wholeValueEntryBytesMax;
 }
 

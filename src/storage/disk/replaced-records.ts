@@ -4,6 +4,7 @@
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { isPaged } from "../collections/tree-roots.ts";
 import type { Ref } from "../keyspace.ts";
 import { FIELD_BYTES } from "../records/record.ts";
 import { RecordWriter, STARTED } from "../snapshots/record-writer.ts";
@@ -97,6 +98,8 @@ export class ReplacedRecords {
     database: number,
     ref: Ref,
   ): void {
+    // Pages are repaired individually.
+    if (isPaged(store.arena, ref)) return;
     const isLogged = hasLocation(store.arena, ref);
     const length = isLogged ? writer.keyOnlyBytesOf(ref) + FIELD_BYTES : writer.bytesOf(ref);
     const block = length > ITEM_BYTES_MAX ? null : this.#blockFor(HEAD_BYTES + length);

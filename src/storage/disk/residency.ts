@@ -1,21 +1,23 @@
 // Moves values between memory and the value log: loads cold values (those that are only on disk)
-// when they are needed, and drops values that the log has. It also finds cold keys that have
-// expired.
+// when they are needed, and drops values that the log has.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { NO_EXPIRY, type Ref } from "../keyspace.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { PlainReader } from "../collections/plain-reader.ts";
-import { plainValueBytes } from "../collections/tree-roots.ts";
+import { isPaged, plainValueBytes } from "../collections/tree-roots.ts";
 import { collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-loader.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { FLAG_USED } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { ColdExpiry } from "./cold-expiry.ts";
 import { copyVersion, createColdRecord } from "./cold-record.ts";
 import { EntryReader } from "./entry-reader.ts";
 import { LeafResidency, type CacheStats } from "./leaf-residency.ts";
+import { Pager } from "./pager.ts";
 import {
   ENTRY_IS_INSERTION_ORDERED,
   ENTRY_IS_TREE,
@@ -35,9 +37,7 @@ import {
   type ValueLog,
   type ValueLocation,
 } from "./value-log.ts";
-import { dueSecondsOf } from "../tables/cold-page.ts";
-import { PageKind } from "../tables/table-page.ts";
-import { LeafWalk, positionOfRecord } from "./leaf-walk.ts";
+import { positionOfRecord } from "./leaf-walk.ts";
 
 export type { ValueLog };
 
@@ -45,6 +45,7 @@ export class Residency {
   readonly stats: CacheStats = { hits: 0, fetched: 0, awaited: 0 };
   readonly reader: EntryReader;
   readonly leaves: LeafResidency;
+  readonly pager: Pager;
   readonly coldExpiry: ColdExpiry;
   readonly #store: KeyspaceStore;
   readonly #reader: PlainReader;
@@ -53,6 +54,7 @@ export class Residency {
     this.#store = store;
     this.reader = new EntryReader(log);
     this.leaves = new LeafResidency(store, this.reader, this.stats);
+    this.pager = new Pager(store, this.reader, this.stats);
     this.coldExpiry = new ColdExpiry(store, this.leaves);
     this.#reader = new PlainReader(store);
   }
@@ -97,7 +99,11 @@ export class Residency {
     if (arena.expireAt(ref) !== NO_EXPIRY) expiry.replace(ref, made);
     pins.moved(ref, made);
     arena.retire(ref);
-    this.reader.cache.onLoad(locationOf(arena, made).plainLength);
+    const [{ cache }, { plainLength }] = [this.reader, locationOf(arena, made)];
+    if (plainLength >= limits.wholeValueEntryBytesMax) {
+      cache.onLongLoad?.(this.#store, { db, slot, hash: keyHash }, plainLength);
+    }
+    cache.onLoad(plainLength);
     return made;
   }
 
@@ -200,6 +206,7 @@ export class Residency {
       return this.leaves.bytesOf(cold) + (withValue ? valueBytes / count : 0);
     }
     const ref = withValue ? table.find(db.roots[slot]!, hash, view, offset, length) : 0;
+    if (ref !== 0 && isPaged(arena, ref)) return this.#store.nodes.largeLeafBytes;
     return ref !== 0 && arena.isCold(ref) ? locationOf(arena, ref).plainLength : 0;
   }
 
@@ -275,6 +282,8 @@ export class Residency {
     arena.logUsage.add(arena, made);
     if (isTree) {
       arena.setTree(made, true);
+      // The record may have the address of an earlier one, on which a cursor is still open.
+      nodes.layoutChanges++;
       const isInsertionOrdered = (flags & ENTRY_IS_INSERTION_ORDERED) !== 0;
       const isValid = nodes.createAsShared(() => {
         const loader = new TreeLoader(store, made, collectionOf(store, type)!, isInsertionOrdered);
@@ -323,62 +332,5 @@ export class Residency {
     pins.moved(ref, made);
     if (isTree) store.freeTreesLater(ref);
     arena.retire(ref);
-  }
-}
-
-/**
- * Each call of `ColdExpiry.step` scans 1/`STEPS_PER_SCAN` of the cold leaves, within these bounds,
- * and takes at most 1 to 2 ms. An expired key is found a few seconds late, plus one minute for
- * every 500 million keys.
- */
-const STEPS_PER_SCAN = 64;
-const LEAVES_MIN = 1024;
-const LEAVES_MAX = 32_768;
-/** The maximum number of leaves that are loaded concurrently. */
-const FETCHED_MAX = 256;
-
-/**
- * Finds cold leaves with expired keys and loads them. The expiration index covers only records in
- * memory, so it finds those keys afterward.
- */
-export class ColdExpiry {
-  readonly #store: KeyspaceStore;
-  readonly #leaves: LeafResidency;
-  readonly #walk: LeafWalk;
-  #hasMany = false;
-
-  constructor(store: KeyspaceStore, leaves: LeafResidency) {
-    this.#store = store;
-    this.#leaves = leaves;
-    this.#walk = new LeafWalk(store);
-  }
-
-  /**
-   * Scans the next leaves. Returns true if many are due, so the next step should follow
-   * immediately.
-   */
-  step(nowMs: number): boolean {
-    const { arena, residency, tableGrowth } = this.#store;
-    const { coldLeaves } = tableGrowth;
-    const { reader } = residency!;
-    if (coldLeaves === 0) return false;
-    if (reader.cache.isFull || reader.inFlightCount >= FETCHED_MAX) return this.#hasMany;
-    const { scanCount } = this.#walk;
-    let fetched = 0;
-    const leaves = Math.min(LEAVES_MAX, Math.max(LEAVES_MIN, coldLeaves / STEPS_PER_SCAN));
-    this.#walk.run(leaves, (db, leaf, slot, hash) => {
-      const words = arena.words[leaf >>> 16]!;
-      const base = (leaf & 0xffff) << 2;
-      if ((words[base]! & 0xff) !== PageKind.cold) return 1;
-      const dueSeconds = dueSecondsOf(words, base);
-      if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;
-      void this.#leaves.fetch(db, slot, hash | 0);
-      return ++fetched < FETCHED_MAX && !reader.cache.isFull ? 1 : Infinity;
-    });
-    // Do not request an immediate step after the scan has wrapped around. Keys that are locked, or
-    // that expire later in this second, may have been offloaded again and would be found forever.
-    const isStoppedEarly = fetched === FETCHED_MAX || (fetched > 0 && reader.cache.isFull);
-    this.#hasMany = isStoppedEarly && this.#walk.scanCount === scanCount;
-    return this.#hasMany;
   }
 }

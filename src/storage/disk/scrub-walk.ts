@@ -1,11 +1,13 @@
 // Scrubs one hash slot: reads every value log entry that its tables refer to, to verify the
 // checksums. Nothing is loaded into the keyspace. The `EntryReader` reports any corruption.
+import { isPaged } from "../collections/tree-roots.ts";
 import { DATABASE_COUNT } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { IMAGE_PENDING, imageOf } from "../tables/cold-page.ts";
 import { hashEndOf, isColdLeaf, leafOf } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry, eachLocationInImage, hasLocation } from "./leaf-image.ts";
+import { PageWalk } from "./page-walk.ts";
 import { locationOf } from "./value-log-usage.ts";
 import { byLocation } from "./value-log.ts";
 
@@ -16,6 +18,7 @@ const BYTES_MAX = 1024 * 1024;
 export class ScrubWalk {
   readonly #store: KeyspaceStore;
   readonly #slot: number;
+  readonly #pageWalk: PageWalk;
   /** The position at which the scan continues. */
   #database = 0;
   #hash = 0;
@@ -23,15 +26,33 @@ export class ScrubWalk {
   constructor(store: KeyspaceStore, slot: number) {
     this.#store = store;
     this.#slot = slot;
+    this.#pageWalk = new PageWalk(store, (ref) => isPaged(store.arena, ref));
   }
 
   /** Reads the entries of the next leaves, and resolves to their size. Returns null at the end. */
   step(): Promise<number> | null {
+    if (this.#pageWalk.isActive) return this.#readPages();
     const cold: OwnedEntry[] = [];
     const others: OwnedEntry[] = [];
     let left = LEAVES_MAX;
     while (left > 0 && this.#database < DATABASE_COUNT) if (this.#collectLeaf(cold, others)) left--;
     return left === LEAVES_MAX ? null : this.#read(cold, others);
+  }
+
+  async #readPages(): Promise<number> {
+    const { nodes } = this.#store;
+    const pages: (OwnedEntry & { readonly page: number })[] = [];
+    this.#pageWalk.run(LEAVES_MAX, (page, position) => {
+      if (!nodes.isHandle(page) || nodes.handles.fileOf(page) === 0) return true;
+      nodes.beginIo(page);
+      pages.push({ ...position, location: nodes.handles.storedOf(page), page });
+      return true;
+    });
+    try {
+      return await this.#readEach(pages, () => {});
+    } finally {
+      for (const { page } of pages) nodes.endIo(page);
+    }
   }
 
   /** Collects the entries of the next leaf. Returns false if it reached the end of a database. */
@@ -52,6 +73,7 @@ export class ScrubWalk {
       (isColdLeaf(arena.words, leaf) ? cold : others).push({ db, slot, hash, location: image });
     }
     eachEntry(arena, leaf, (ref, own) => {
+      this.#pageWalk.add(ref);
       if (hasLocation(arena, ref))
         others.push({ db, slot, hash: own, location: locationOf(arena, ref) });
     });

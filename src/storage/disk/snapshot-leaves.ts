@@ -204,6 +204,7 @@ export class SnapshotLeaves {
     const { arena, residency } = this.#store;
     if (fitsInImage(arena, ref)) return true;
     if (arena.hasExpiringElements(ref) || arena.hasDelayed(ref)) return false;
+    if (residency!.pager.usesPages(ref)) return false;
     return residency!.entryBytesOf(ref) <= limits.valueEntryBytesMax;
   }
 

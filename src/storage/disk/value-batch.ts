@@ -26,15 +26,24 @@ export interface LogBatch {
   readonly entries: Buffer;
   /** Called after the write, with the location of the first entry. */
   onWritten(first: EntryLocation): void;
+  /** Called instead if the batch is not written. */
+  onFailed?(): void;
 }
 
 /**
  * Writes batches in order. Rejects with the disk's error, and the failed batch then has no effect.
  */
 export async function writeBatches(log: ValueLog, batches: readonly LogBatch[]): Promise<void> {
-  for (const batch of batches) {
-    batch.onWritten(await log.append(batch.entries));
-    bufferPool.release(batch.entries);
+  let done = 0;
+  try {
+    for (const batch of batches) {
+      const first = await log.append(batch.entries);
+      done++;
+      batch.onWritten(first);
+      bufferPool.release(batch.entries);
+    }
+  } finally {
+    for (const batch of batches.slice(done)) batch.onFailed?.();
   }
 }
 

@@ -68,6 +68,7 @@ export interface ValueFileUsage {
 export class ValueFiles implements ValueLog {
   readonly directory: string;
   compression: Compression = "no";
+  allowsPages: () => boolean = () => true;
   /** The total size of all files, including those that other shards have links to. */
   diskBytes = 0;
   /** The part of `diskBytes` that is in inherited files. */

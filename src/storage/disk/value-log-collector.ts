@@ -4,6 +4,7 @@ import type { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { isPaged } from "../collections/tree-roots.ts";
 import type { Ref } from "../keyspace.ts";
 import { hasValuesIn, imageOf } from "../tables/cold-page.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -12,6 +13,7 @@ import { isColdLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry, hasLocation } from "./leaf-image.ts";
 import { leafAt, type TablePosition, LeafWalk } from "./leaf-walk.ts";
+import { PageWalk } from "./page-walk.ts";
 import { locationOf } from "./value-log-usage.ts";
 import { BATCH_BYTES } from "./value-batch.ts";
 import {
@@ -29,8 +31,10 @@ import {
 const STEP_RECORDS_MAX = 16_384;
 const COLD_LEAF_COST = 4;
 const FETCHES_MAX = 4;
+/** The size of the pages that are copied per step. */
+const STEP_PAGE_BYTES = 4 * BATCH_BYTES;
 
-/** An entry that is being copied to another file: a value, or the image (the records) of a leaf. */
+/** An entry that is being copied to another file: a value, a page or the image of a leaf. */
 interface Relocation extends OwnedEntry {
   readonly isImage: boolean;
 }
@@ -38,15 +42,17 @@ interface Relocation extends OwnedEntry {
 export class ValueLogCollector {
   readonly #store: KeyspaceStore;
   readonly #walk: LeafWalk;
+  readonly #pageWalk: PageWalk;
 
   constructor(store: KeyspaceStore) {
     this.#store = store;
     this.#walk = new LeafWalk(store);
+    this.#pageWalk = new PageWalk(store, (ref) => isPaged(store.arena, ref));
   }
 
-  /** The number of completed scans over all records. */
+  /** The number of completed scans over all records. It is 0 while pages are being visited. */
   get scanCount(): number {
-    return this.#walk.scanCount;
+    return this.#pageWalk.isActive ? 0 : this.#walk.scanCount;
   }
 
   /**
@@ -57,8 +63,34 @@ export class ValueLogCollector {
    * @throws The disk's error, in which case the remaining entries are not relocated.
    */
   async step(files: ReadonlySet<number>): Promise<void> {
+    const { nodes } = this.#store;
+    const collected = this.#pageWalk.isActive
+      ? this.#collectPages(files)
+      : await this.#collect(files);
+    try {
+      await this.#relocate(collected);
+    } finally {
+      for (const { page } of collected) if (page !== undefined) nodes.endIo(page);
+    }
+  }
+
+  /** Collects the next pages that are in the given files, and keeps their handles. */
+  #collectPages(files: ReadonlySet<number>): Relocation[] {
+    const { nodes } = this.#store;
+    const moving: Relocation[] = [];
+    let bytes = 0;
+    this.#pageWalk.run(STEP_RECORDS_MAX, (page, position) => {
+      if (!nodes.isHandle(page) || !files.has(nodes.handles.fileOf(page))) return true;
+      const location = nodes.handles.storedOf(page);
+      nodes.beginIo(page);
+      moving.push({ ...position, location, page, isImage: false });
+      return (bytes += location.length) < STEP_PAGE_BYTES;
+    });
+    return moving;
+  }
+
+  async #relocate(collected: Relocation[]): Promise<void> {
     const { log } = this.#store.residency!.reader;
-    const collected = await this.#collect(files);
     collected.sort((left, right) => byLocation(left.location, right.location));
     for (let from = 0; from < collected.length;) {
       let bytes = 0;
@@ -75,7 +107,9 @@ export class ValueLogCollector {
           if (entry === null) continue;
           const { length } = entry;
           const each = moving[number]!;
-          if (each.isImage) this.#relocateImage(each, { file, offset, length });
+          if (each.page !== undefined)
+            this.#relocatePage(each, each.page, { file, offset, length });
+          else if (each.isImage) this.#relocateImage(each, { file, offset, length });
           else this.#relocateValue(each, entry, { file, offset, length });
           offset += length;
         }
@@ -137,6 +171,7 @@ export class ValueLogCollector {
     let examined = 1;
     eachEntry(arena, leaf, (ref, hash) => {
       examined++;
+      this.#pageWalk.add(ref);
       if (!hasLocation(arena, ref)) return;
       const location = locationOf(arena, ref);
       if (!files.has(location.file)) return;
@@ -159,6 +194,13 @@ export class ValueLogCollector {
     if (byLocation(now, from) !== 0) return;
     tableGrowth.dropImage(leaf);
     tableGrowth.setImage(leaf, to);
+  }
+
+  /** Points a handle at the copy of its page, if it still refers to the original. */
+  #relocatePage({ location: from }: Relocation, page: number, to: EntryLocation): void {
+    const { handles } = this.#store.nodes;
+    const now = handles.storedOf(page);
+    if (byLocation(now, from) === 0) handles.setStored(page, to, now.checksum);
   }
 
   /** Points a record at the copy of its value, if it still refers to the original. */

@@ -8,6 +8,8 @@ import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
+import type { KeyspaceStore } from "../store.ts";
+import type { TablePosition } from "./leaf-walk.ts";
 
 /** The location of an entry. File numbers start at 1. */
 export interface EntryLocation {
@@ -31,6 +33,8 @@ export function byLocation(left: EntryLocation, right: EntryLocation): number {
 export interface ValueLog {
   /** The compression for new entries. Each entry records its own compression. */
   readonly compression: Compression;
+  /** Returns whether collections may be stored in pages, which earlier releases cannot read. */
+  allowsPages(): boolean;
   /**
    * Reads an entry synchronously, and verifies its checksum.
    *
@@ -75,6 +79,8 @@ export interface CacheLimit {
   waitForSpace(bytes: number): Promise<void> | null;
   /** Reports bytes that have been loaded or are being loaded. */
   onLoad(bytes: number): void;
+  /** Reports a value that has been loaded and is too long to be written in one piece. */
+  onLongLoad?(store: KeyspaceStore, position: TablePosition, bytes: number): void;
 }
 
 /** A cache without a limit, for callers that manage the memory themselves. */

@@ -1,5 +1,7 @@
 // Loads the cold leaves and values of slots in large asynchronous reads, so that measuring and
 // exporting the slots does not read the disk on the event loop.
+import { isPaged } from "../collections/tree-roots.ts";
+import { PageWalk } from "../disk/page-walk.ts";
 import type { OwnedEntry } from "../disk/entry-reader.ts";
 import { eachEntry } from "../disk/leaf-image.ts";
 import { eachLeafOfSlot, leafAt } from "../disk/leaf-walk.ts";
@@ -46,10 +48,12 @@ export function readSlotsAhead(
   if (!mayHaveColdData(store)) return null;
   const loadValues = (): Promise<void> | null => {
     const values = slots.flatMap((slot) => coldEntriesOf(store, slot, true));
-    if (values.length === 0) return null;
-    return load(store, values, ({ db, slot, hash, location }, entry) =>
+    const pages = loadPages(store, slots);
+    if (values.length === 0) return pages;
+    const loaded = load(store, values, ({ db, slot, hash, location }, entry) =>
       store.residency!.onValueRead(db, slot, hash | 0, location, entry),
     );
+    return pages === null ? loaded : Promise.all([pages, loaded]).then(() => undefined);
   };
   const leaves = slots.flatMap((slot) => coldEntriesOf(store, slot, false));
   if (leaves.length === 0) return loadValues();
@@ -74,6 +78,32 @@ function coldEntriesOf(store: KeyspaceStore, slot: number, isValues: boolean): O
     });
   }
   return found;
+}
+
+/** Loads the pages of the large collections in some slots. Returns null if there are none. */
+function loadPages(store: KeyspaceStore, slots: readonly number[]): Promise<void> | null {
+  const { arena, databases, nodes, residency } = store;
+  if (nodes.handles.count === 0) return null;
+  const walk = new PageWalk(store, (ref) => isPaged(arena, ref));
+  for (const db of databases.slice(0, DATABASE_COUNT)) {
+    for (const slot of slots) {
+      eachLeafOfSlot(store, db, slot, (leaf) =>
+        eachEntry(arena, leaf, (ref) => void walk.add(ref)),
+      );
+    }
+  }
+  const loadBatches = (): Promise<void> | null => {
+    const arrivals: Promise<void>[] = [];
+    let bytes = 0;
+    walk.run(Infinity, (leaf, position) => {
+      const arrival = nodes.isHandle(leaf) ? residency!.pager.fetch(leaf, position) : null;
+      if (arrival === null) return true;
+      arrivals.push(arrival);
+      return (bytes += nodes.usedBytes(leaf)) < BATCH_BYTES;
+    });
+    return bytes === 0 ? null : Promise.all(arrivals).then(() => loadBatches() ?? undefined);
+  };
+  return loadBatches();
 }
 
 function loadLeaves(store: KeyspaceStore, leaves: OwnedEntry[]): Promise<void> {
@@ -115,7 +145,8 @@ function isStillCold(store: KeyspaceStore, owned: OwnedEntry): boolean {
 }
 
 /** Slots that the target of a split has yet to adopt may be cold too. */
-function mayHaveColdData({ adoption, arena, residency, tableGrowth }: KeyspaceStore): boolean {
+function mayHaveColdData(store: KeyspaceStore): boolean {
+  const { adoption, arena, nodes, residency, tableGrowth } = store;
   if (adoption !== null) return residency !== null;
-  return tableGrowth.coldLeaves > 0 || arena.logUsage.coldRecords > 0;
+  return tableGrowth.coldLeaves > 0 || arena.logUsage.coldRecords > 0 || nodes.handles.count > 0;
 }

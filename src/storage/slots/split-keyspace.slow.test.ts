@@ -240,8 +240,9 @@ test("a split without slots keeps the epoch, which a snapshot would not restore"
   expect(source.ownership).toMatchObject({ isInitial: false, epoch: 1 });
 });
 
-test.each([false, true])("a large list is copied only if it has changed: %s", (isChanged) => {
+test.each([false, true])("a list without pages is copied only if changed: %s", (isChanged) => {
   const split = new SplitKeyspaces(true);
+  split.log.allowsPages = () => false;
   const key = TAGS.find((tag) => partOf(slotOfKey(tag)) === 1)!;
   const [source, target] = [split.testers[0]!, split.testers[1]!];
   source.run("rpush", key, ...Array.from({ length: 2_000 }, (_, at) => `${at}`.padEnd(1_000)));

@@ -3,8 +3,7 @@
 // must have access to the source's value log files.
 import { limits } from "../../base/limits/limits.ts";
 import type { Ref } from "../keyspace.ts";
-import { CHILD_REF } from "../collections/tree.ts";
-import { CHILD_WORDS } from "../collections/tree-nodes.ts";
+import { copyTree } from "../collections/copy-tree.ts";
 import { eachRoot, setRoot } from "../collections/tree-roots.ts";
 import { createColdRecord } from "../disk/cold-record.ts";
 import { fitsInImage, hasLocation } from "../disk/leaf-image.ts";
@@ -153,29 +152,12 @@ export class TableCopier {
     if ((head & FLAG_TIME) !== 0) words[base + WORD_NEXT] = words[base + WORD_PREVIOUS] = 0;
     if ((head & FLAG_LOCATION) !== 0) arena.logUsage.add(arena, made);
     if (arena.isTree(made)) {
+      const count = (size: number): void => this.#count(size);
       nodes.createAsShared(() =>
         eachRoot(arena, made, (root, height, index) =>
-          setRoot(arena, made, index, this.#copyTree(root, height)),
+          setRoot(arena, made, index, copyTree(this.#source, target, root, height, count)),
         ),
       );
-    }
-    return made;
-  }
-
-  #copyTree(node: number, height: number): number {
-    const [from, to] = [this.#source.nodes, this.#target.nodes];
-    const used = from.usedBytes(node);
-    this.#count(used);
-    const made = to.allocate(from.capacityBytes(node));
-    const { bytes, words } = this.#target.arena;
-    const [at, madeAt] = [from.bodyAt(node), to.bodyAt(made)];
-    this.#source.arena.bytes[node >>> 16]!.copy(bytes[made >>> 16]!, madeAt, at, at + used);
-    to.setUsedBytes(made, used);
-    to.setCount(made, from.count(node));
-    const children = words[made >>> 16]!;
-    const end = height === 0 ? 0 : (madeAt + used) >>> 2;
-    for (let child = (madeAt >>> 2) + CHILD_REF; child < end; child += CHILD_WORDS) {
-      children[child] = this.#copyTree(children[child]! >>> 0, height - 1);
     }
     return made;
   }

@@ -29,7 +29,7 @@ export const CHUNK_BYTES_MIN = 1024;
  * The first byte of an item. `start` and `tree` begin a record that is written in pieces, and
  * `tree` is for a large collection. `shard` and `slots` occur unless the system shard is in its
  * initial state. `logged` is a record whose value is in this node's value log, and `leaf` refers to
- * the records of a leaf in that log.
+ * the records of a leaf in that log. `paged` begins a collection that is written page by page.
  */
 export const ChunkItem = {
   head: 1,
@@ -43,6 +43,7 @@ export const ChunkItem = {
   slots: 9,
   logged: 10,
   leaf: 11,
+  paged: 12,
 } as const;
 
 /**
@@ -231,3 +232,12 @@ export function readLeaf(view: DataView, at: number): [LeafRange, ColdLeafInfo] 
   };
   return [range, info];
 }
+
+/**
+ * The first byte of each part of a `paged` item's trees. `stored` occurs only in local snapshots.
+ */
+export const PagePart = { endOfTree: 0, contents: 1, stored: 2 } as const;
+/** The size of the entry count and the size of the entries, which follow that byte. */
+export const PAGE_SIZES_BYTES = 8;
+/** The size of the file, offset, length and checksum of a stored page. Its first bytes follow. */
+export const PAGE_LOCATION_BYTES = 16;

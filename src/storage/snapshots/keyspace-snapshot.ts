@@ -116,6 +116,8 @@ export class KeyspaceSnapshot {
     this.#leaves = isLocal ? new SnapshotLeaves(store, this.#pin, writesLeaves) : null;
     this.#beforeImages = this.#leaves?.standalone ?? this.#pin.beforeImages;
     this.#out = new RecordWriter(store, isLocal);
+    this.#out.readsAhead = true;
+    this.#out.writesPages = isLocal || writesLeaves;
     this.exporter = writesLeaves && !isLocal ? new LeafExporter(store, this.#pin) : null;
     this.#ahead = isLocal || writesLeaves ? null : new KeyReadAhead(store, this.#pin, true);
     this.#removals = store.removals.slice();
@@ -133,8 +135,13 @@ export class KeyspaceSnapshot {
    */
   prepare(): Promise<void> | null {
     if (this.#isEnded || this.#pin.isReleased) return null;
-    if (this.exporter !== null) return this.exporter.prepare();
-    if (this.#leaves === null) return this.#ahead!.read();
+    if (this.#leaves === null) {
+      const { partial } = this.#pin;
+      const isDue = partial !== 0 && this.exporter?.wantsLeaves !== false;
+      const pages = isDue ? this.#out.readAhead(partial) : null;
+      const rest = this.exporter === null ? this.#ahead!.read() : this.exporter.prepare();
+      return pages === null ? rest : Promise.all([pages, rest]).then(() => undefined);
+    }
     const space = this.#hasFilledCache ? this.#store.residency!.reader.cache.waitForSpace(0) : null;
     this.#hasFilledCache = false;
     const written = this.#leaves.flush();

@@ -8,6 +8,7 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import { NO_EXPIRY, RecordType, type Ref, STORED_DATABASES } from "../keyspace.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { canBeTree, collectionOf, TreeLoader, treeValueBytes } from "../collections/tree-loader.ts";
+import type { TypedCollection } from "../collections/typed-collection.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { linkExpiry } from "../expiry/expiry-links.ts";
 import {
@@ -40,7 +41,9 @@ import {
   REMOVAL_BYTES,
   REMOVALS_HEADER_BYTES,
 } from "./format.ts";
+import { PagedLoader } from "./paged-loader.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { offloadPages } from "../disk/page-writes.ts";
 import { LOGGED_BYTES_MIN } from "../disk/value-log-usage.ts";
 import { TableFiller } from "../tables/table-filler.ts";
 
@@ -71,6 +74,7 @@ export class RecordLoader {
   #partialAt = 0;
   /** Builds the value of that record if it is a tree. */
   #tree: TreeLoader | null = null;
+  #paged: PagedLoader | null = null;
 
   constructor(store: KeyspaceStore) {
     this.store = store;
@@ -87,7 +91,16 @@ export class RecordLoader {
    * Whether the incomplete record is a tree. If not, it is only bytes that no table refers to yet.
    */
   protected get isInTree(): boolean {
-    return this.#tree !== null;
+    return this.#tree !== null || this.#paged !== null;
+  }
+
+  /**
+   * Offloads the part of a large collection that has been loaded so far. Returns null if there is
+   * none. No chunk may be added meanwhile. Rejects with the disk's error.
+   */
+  offloadPartial(): Promise<void> | null {
+    const handles = (this.#paged ?? this.#tree)?.makePages() ?? [];
+    return handles.length === 0 ? null : offloadPages(this.store, handles);
   }
 
   /** The number of complete records. */
@@ -121,6 +134,7 @@ export class RecordLoader {
       case ChunkItem.record:
       case ChunkItem.start:
       case ChunkItem.tree:
+      case ChunkItem.paged:
         return this.#loadRecord(at, kind);
       case ChunkItem.logged:
         return this.#loadLogged(at);
@@ -169,11 +183,13 @@ export class RecordLoader {
     const lengthAbove32 = view.getUint8(at + 3) >>> ITEM_LENGTH_SHIFT;
     const valueLength = view.getUint32(at + 8, true) + lengthAbove32 * TWO_32;
     const plain = type === DELAYED_STREAM_KIND ? RecordType.stream : type;
+    const isTree = kind === ChunkItem.tree || kind === ChunkItem.paged;
     const isValid =
+      (kind !== ChunkItem.paged || this.store.residency !== null) &&
       ((plain > RecordType.none && plain <= RecordType.json) || EXPIRING_KINDS.has(type)) &&
       !isColdRecord(type, valueLength) &&
       number < STORED_DATABASES &&
-      keyLength + (kind === ChunkItem.tree ? 0 : valueLength) <= this.#recordBytesMax;
+      keyLength + (isTree ? 0 : valueLength) <= this.#recordBytesMax;
     if (!isValid) {
       this.reject("has an invalid record", { type, number, keyLength, valueLength });
     }
@@ -183,8 +199,8 @@ export class RecordLoader {
     const end = kind !== ChunkItem.record ? bodyAt : this.requireBytes(bodyAt, bodyBytes);
     const { arena } = this.store;
     const db = this.store.databases[number]!;
-    const collection = kind === ChunkItem.tree ? collectionOf(this.store, type & TYPE_MASK) : null;
-    if (kind === ChunkItem.tree && (collection === null || !canBeTree(plain, valueLength))) {
+    const collection = isTree ? collectionOf(this.store, type & TYPE_MASK) : null;
+    if (isTree && (collection === null || !canBeTree(plain, valueLength))) {
       this.reject("has a tree for a data type that does not use trees", { type, valueLength });
     }
     const ownBytes = collection === null ? valueLength : treeValueBytes(plain);
@@ -198,11 +214,7 @@ export class RecordLoader {
       this.#partialDb = db;
       this.#partialRest = bodyBytes;
       this.#partialAt = arena.keyOffset(ref);
-      const isInsertionOrdered = (view.getUint8(at + 3) & ITEM_INSERTION_ORDERED) !== 0;
-      this.#tree =
-        collection === null
-          ? null
-          : new TreeLoader(this.store, ref, collection, isInsertionOrdered);
+      if (collection !== null) this.#beginTree(at, collection);
       return this.#loadPiece(end);
     }
     const target = arena.bytes[ref >>> 16]!;
@@ -211,6 +223,16 @@ export class RecordLoader {
     copyBytes(this.bytes, view, bodyAt, target, targetView, keyAt, bodyBytes);
     this.#finishRecord(db, ref);
     return end;
+  }
+
+  /** Starts to load the trees of the incomplete record, whose item is at an offset. */
+  #beginTree(at: number, collection: TypedCollection): void {
+    const isInsertionOrdered = (this.bytes[at + 3]! & ITEM_INSERTION_ORDERED) !== 0;
+    const reject = (): never => this.reject("has an invalid collection", {});
+    const [store, ref] = [this.store, this.#partial];
+    if (this.bytes[at] === ChunkItem.paged)
+      this.#paged = new PagedLoader(store, ref, isInsertionOrdered, reject);
+    else this.#tree = new TreeLoader(store, ref, collection, isInsertionOrdered);
   }
 
   /** Loads a record whose value stays in the value log until it is needed. */
@@ -262,22 +284,29 @@ export class RecordLoader {
     const from = this.requireBytes(at, PIECE_LENGTH_BYTES);
     const length = this.view.getUint32(at, true);
     const end = this.requireBytes(from, length);
-    if (length > this.#partialRest)
-      this.reject("has a record that exceeds its declared length", { length });
     const ref = this.#partial;
     const piece = this.bytes.subarray(from, end);
-    if (this.#tree === null) this.store.arena.bytes[ref >>> 16]!.set(piece, this.#partialAt);
-    else this.#tree.add(piece);
-    this.#partialAt += length;
-    this.#partialRest -= length;
-    if (this.#partialRest === 0) {
-      if (this.#tree?.finish() === false) this.reject("has an invalid collection", {});
-      if (this.#tree?.isInOrder() === false) this.reject("has elements out of order", {});
-      this.#tree = null;
+    if (this.#paged?.add(piece) ?? this.#addPlain(piece)) {
+      this.#tree = this.#paged = null;
       this.#partial = 0;
       this.#finishRecord(this.#partialDb, ref);
     }
     return end;
+  }
+
+  /** Adds a piece of a key and its plain value, and returns whether the record is complete. */
+  #addPlain(piece: Uint8Array): boolean {
+    const { length } = piece;
+    if (length > this.#partialRest)
+      this.reject("has a record that exceeds its declared length", { length });
+    if (this.#tree !== null) this.#tree.add(piece);
+    else this.store.arena.bytes[this.#partial >>> 16]!.set(piece, this.#partialAt);
+    this.#partialAt += length;
+    this.#partialRest -= length;
+    if (this.#partialRest > 0) return false;
+    if (this.#tree?.finish() === false) this.reject("has an invalid collection", {});
+    if (this.#tree?.isInOrder() === false) this.reject("has elements out of order", {});
+    return true;
   }
 
   #finishRecord(db: StoredDatabase, ref: Ref): void {

@@ -4,7 +4,7 @@ import { copyBytes, setUint53, viewOf } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 import { PlainReader } from "../collections/plain-reader.ts";
-import { isTreeInsertionOrdered, plainValueBytes } from "../collections/tree-roots.ts";
+import { isPaged, isTreeInsertionOrdered, plainValueBytes } from "../collections/tree-roots.ts";
 import {
   CHUNK_HEADER_BYTES,
   EXPIRY_BYTES,
@@ -15,6 +15,7 @@ import {
   PIECE_LENGTH_BYTES,
   RECORD_HEADER_BYTES,
 } from "./format.ts";
+import { PagedWriter } from "./paged-writer.ts";
 import { FIELD_BYTES, TWO_32 } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
 import {
@@ -35,12 +36,25 @@ export class RecordWriter {
   view: DataView = viewOf(this.target);
   /** The offset of the next item. */
   at = 0;
+  /**
+   * Whether the caller calls {@link readAhead} between pieces, and the records are pinned. A piece
+   * may then end before the chunk is full.
+   */
+  readsAhead = false;
+  /** Whether collections with pages are written page by page. It requires `readsAhead`. */
+  writesPages = false;
+  readonly #store: KeyspaceStore;
   readonly #arena: Arena;
   readonly #reader: PlainReader;
   readonly #isLocal: boolean;
+  /** The source of the started record's bytes if it is written page by page. */
+  #paged: PagedWriter | null = null;
+  /** Whether the next piece is the first of a collection whose pages have not been read ahead. */
+  #isUnread = false;
 
   /** @param isLocal Whether values that are in the value log are written as their locations. */
   constructor(store: KeyspaceStore, isLocal = false) {
+    this.#store = store;
     this.#arena = store.arena;
     this.#isLocal = isLocal;
     this.#reader = new PlainReader(store);
@@ -116,7 +130,9 @@ export class RecordWriter {
     const isInPieces = isTree || need > target.length - CHUNK_HEADER_BYTES;
     if (this.freeBytes < (isInPieces ? headerBytes + PIECE_LENGTH_BYTES + 1 : need))
       return NO_SPACE;
-    view.setUint8(at, isTree ? ChunkItem.tree : isInPieces ? ChunkItem.start : ChunkItem.record);
+    const isByPage = this.writesPages && isPaged(arena, ref);
+    const treeItem = isByPage ? ChunkItem.paged : ChunkItem.tree;
+    view.setUint8(at, isTree ? treeItem : isInPieces ? ChunkItem.start : ChunkItem.record);
     view.setUint8(at + 1, arena.kindOf(ref));
     view.setUint8(at + 2, number);
     const isInsertionOrdered = isTree && isStoredInInsertionOrder(arena, ref);
@@ -130,7 +146,9 @@ export class RecordWriter {
     if (expireAt !== 0) setUint53(view, at + RECORD_HEADER_BYTES, expireAt);
     this.at = at + headerBytes;
     if (isInPieces) {
-      this.#reader.open(ref);
+      this.#isUnread = this.readsAhead && !this.#isLocal && isPaged(arena, ref);
+      if (isByPage) this.#paged = new PagedWriter(this.#store, ref, this.#isLocal);
+      else this.#reader.open(ref);
       return STARTED;
     }
     if (arena.isCold(ref)) {
@@ -168,14 +186,27 @@ export class RecordWriter {
 
   /** Writes as much of a started record as fits. Returns false if some of it is left. */
   writePiece(ref: Ref): boolean {
-    const reader = this.#reader;
-    const length = Math.min(reader.rest, this.freeBytes - PIECE_LENGTH_BYTES);
+    const [paged, reader] = [this.#paged, this.#reader];
+    const from = this.at + PIECE_LENGTH_BYTES;
+    let length = this.#isUnread ? 0 : this.target.length - from;
+    this.#isUnread = false;
+    if (paged !== null) length = paged.read(this.target, from, length);
+    else {
+      length = Math.min(length, reader.rest);
+      reader.moved(ref);
+      reader.read(this.target, from, length);
+    }
     this.view.setUint32(this.at, length, true);
-    this.at += PIECE_LENGTH_BYTES;
-    reader.moved(ref);
-    reader.read(this.target, this.at, length);
-    this.at += length;
-    return reader.rest === 0;
+    this.at = from + length;
+    if (paged?.isDone === true) this.#paged = null;
+    return paged?.isDone ?? reader.rest === 0;
+  }
+
+  /** Loads the pages for the next piece of a started record. Returns null if they are in memory. */
+  readAhead(ref: Ref): Promise<void> | null {
+    if (this.#paged !== null) return this.#paged.readAhead();
+    this.#reader.moved(ref);
+    return this.#reader.readAhead();
   }
 }
 

@@ -1,37 +1,28 @@
 // Verifies the internal invariants of the B+ trees of large collections. For tests.
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
-import { RecordType, type Ref } from "../keyspace.ts";
+import type { Ref } from "../keyspace.ts";
 import { EntryCursor, type EntryFormat } from "../collections/entry-cursor.ts";
-import { HASH_KIND } from "../collections/hash-collection.ts";
-import { JSON_KIND } from "../collections/json-collection.ts";
-import { LIST_KIND } from "../collections/list-collection.ts";
 import { CHILD_WORDS } from "../collections/tree-nodes.ts";
-import { eachRoot, entriesBytes, isTreeInsertionOrdered } from "../collections/tree-roots.ts";
-import { SET_KIND } from "../collections/set-collection.ts";
-import { SORTED_SET_KIND } from "../collections/sorted-set-collection.ts";
-import { STREAM_KIND } from "../collections/stream-collection.ts";
+import {
+  eachRoot,
+  entriesBytes,
+  isPaged,
+  isTreeInsertionOrdered,
+} from "../collections/tree-roots.ts";
 import { leadingWord } from "../collections/search-key.ts";
 import { EXPIRY_TREE_FORMAT } from "../collections/element-expiries.ts";
-import { OWN_BUFFER_CLASS, PAGE_BYTES } from "../records/pages.ts";
+import { treeFormatOf } from "../collections/tree-formats.ts";
+import { pageIn } from "../disk/page-entry.ts";
+import { unlessCorrupt } from "../disk/value-log.ts";
 import type { KeyspaceStore } from "../store.ts";
-
-const FORMATS: ReadonlyMap<number, EntryFormat> = new Map(
-  [HASH_KIND, JSON_KIND, LIST_KIND, SET_KIND, SORTED_SET_KIND, STREAM_KIND].map(
-    ({ type, format }) => [type, format],
-  ),
-);
-const MEMBERS: EntryFormat = { hasKeys: true, hasValues: true };
-/** The entry formats of the second tree, by type. */
-const SECOND_FORMATS: ReadonlyMap<number, EntryFormat> = new Map([
-  [RecordType.zset, MEMBERS],
-  [RecordType.hash, EXPIRY_TREE_FORMAT],
-  [RecordType.set, EXPIRY_TREE_FORMAT],
-]);
 
 /** The state and the totals of a traversal of one tree. */
 interface TreeCheck {
   readonly store: KeyspaceStore;
+  readonly mayHavePages: boolean;
+  /** False if a page is corrupt, so that `flagged` may be too low. */
+  isReadable: boolean;
   readonly format: EntryFormat;
   /** Whether the entries must be in ascending key order. */
   readonly isSorted: boolean;
@@ -46,17 +37,17 @@ interface TreeCheck {
 export function checkCollection(store: KeyspaceStore, ref: Ref): number {
   const { arena } = store;
   const type = arena.typeOf(ref);
-  const format = FORMATS.get(type);
-  if (format === undefined) return 0;
   if (!arena.isTree(ref)) return 0;
   const count = arena.views[ref >>> 16]!.getUint32(arena.valueOffset(ref), true);
   let pageBytes = 0;
   /** The number of expiring entries in the primary tree, which the expiration tree must contain. */
   let timed = 0;
   eachRoot(arena, ref, (root, height, rootIndex) => {
-    const own = [format, SECOND_FORMATS.get(type)!, EXPIRY_TREE_FORMAT][rootIndex]!;
+    const own = treeFormatOf(type, rootIndex);
     const walk: TreeCheck = {
       store,
+      mayHavePages: isPaged(arena, ref),
+      isReadable: true,
       format: own,
       isSorted: own.hasKeys && !(rootIndex === 0 && isTreeInsertionOrdered(arena, ref)),
       previous: null,
@@ -67,9 +58,9 @@ export function checkCollection(store: KeyspaceStore, ref: Ref): number {
     };
     checkNode(walk, root, height);
     const expected = own === EXPIRY_TREE_FORMAT ? timed : count;
-    if (rootIndex === 0) timed = walk.flagged;
+    if (rootIndex === 0) timed = walk.isReadable ? walk.flagged : -1;
     invariant(
-      walk.count === expected,
+      expected === -1 || walk.count === expected,
       `a tree has the expected number of entries: ${walk.count}, ${expected}`,
     );
     if (rootIndex === 0) {
@@ -85,9 +76,10 @@ export function checkCollection(store: KeyspaceStore, ref: Ref): number {
 
 function checkNode(walk: TreeCheck, node: number, height: number): number {
   const { arena, nodes } = walk.store;
-  walk.pageBytes += pageBytesOf(walk.store, node);
+  walk.pageBytes += nodes.pageBytes(node);
+  if (nodes.isHandle(node)) return checkPage(walk, node);
   invariant(nodes.usedBytes(node) <= nodes.capacityBytes(node), "a node fits into its page");
-  if (height === 0) return checkLeaf(walk, node);
+  if (height === 0) return checkLeaf(walk, node, nodes.bodyOf(node));
   const words = arena.words[node >>> 16]!;
   const from = nodes.bodyAt(node) >>> 2;
   const end = from + (nodes.usedBytes(node) >>> 2);
@@ -138,16 +130,37 @@ function firstKey(walk: TreeCheck, node: number, height: number): Uint8Array {
   const entries = new EntryCursor(walk.format);
   const at = nodes.bodyAt(leaf);
   entries.setRun(arena.bytes[leaf >>> 16]!, arena.views[leaf >>> 16]!, at, at + 1);
-  entries.read(at);
+  if (nodes.isHandle(leaf)) nodes.handles.readStart(leaf, entries);
+  else entries.read(at);
   return entries.bytes.subarray(entries.keyAt, entries.keyAt + entries.keyLength);
 }
 
-function checkLeaf(walk: TreeCheck, leaf: number): number {
-  const { arena, nodes } = walk.store;
+/** Checks a page without loading it into the cache. */
+function checkPage(walk: TreeCheck, handle: number): number {
+  const { nodes, residency } = walk.store;
+  const [leaf, stored] = [nodes.handles.leafOf(handle), nodes.handles.storedOf(handle)];
+  invariant(walk.mayHavePages, "only a record that is marked as paged has pages");
+  invariant(leaf !== 0 || stored.file !== 0, "a page is in memory or on disk");
+  if (leaf !== 0) walk.pageBytes += nodes.pageBytes(leaf);
+  const entry = leaf === 0 ? unlessCorrupt(() => residency!.reader.log.readNow(stored)) : null;
+  const contents = leaf === 0 ? entry && pageIn(entry, stored.checksum) : nodes.bodyOf(leaf);
+  if (contents === null) {
+    walk.isReadable = false;
+    walk.count += nodes.count(handle);
+    walk.bytes += nodes.usedBytes(handle);
+    return nodes.count(handle);
+  }
+  const start = nodes.handles.startOf(handle).subarray(0, contents.length);
+  invariant(start.equals(contents.subarray(0, start.length)), "a handle has the start of its page");
+  return checkLeaf(walk, handle, contents);
+}
+
+function checkLeaf(walk: TreeCheck, leaf: number, contents: Uint8Array): number {
+  const { nodes } = walk.store;
   const entries = new EntryCursor(walk.format);
-  const from = nodes.bodyAt(leaf);
-  const to = from + nodes.usedBytes(leaf);
-  entries.setRun(arena.bytes[leaf >>> 16]!, arena.views[leaf >>> 16]!, from, to);
+  const [from, to] = [0, nodes.usedBytes(leaf)];
+  invariant(contents.length === to, "a page has the size that its handle states");
+  entries.setRun(contents, viewOf(contents), from, to);
   let count = 0;
   for (let at = from; at < to; at = entries.next) {
     entries.read(at);
@@ -167,10 +180,4 @@ function checkLeaf(walk: TreeCheck, leaf: number): number {
   walk.count += count;
   walk.bytes += to - from;
   return count;
-}
-
-function pageBytesOf(store: KeyspaceStore, node: number): number {
-  const words = store.arena.words[node >>> 16]!;
-  const pageClass = words[((node & 0xffff) << 2) + 1]! >>> 24;
-  return pageClass === OWN_BUFFER_CLASS ? store.nodes.pages.ownBytes(node) : PAGE_BYTES[pageClass]!;
 }

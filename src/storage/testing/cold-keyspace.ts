@@ -16,6 +16,7 @@ import { keyspaceFactoryOf } from "./memory-keyspace-factory.ts";
 /** A value log in memory, in which each write gets its own file. */
 export class MemoryValueLog implements ValueLog {
   compression: Compression = "no";
+  allowsPages = (): boolean => true;
   reads = 0;
   writtenBytes = 0;
   /** The reserved bytes that have been neither written nor canceled. */

@@ -1,4 +1,5 @@
 // Saves and loads local snapshots of keyspaces with a value log, as a node does. For tests.
+import { LeafImporter } from "../disk/leaf-importer.ts";
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
@@ -51,4 +52,44 @@ export function push(
     list.seekEnd();
     list.insert(element, viewOf(element), 0, element.length);
   }
+}
+
+interface TransferOptions {
+  readonly target?: ColdKeyspace;
+  readonly afterPiece?: () => void;
+  readonly pieceBytes?: number;
+}
+
+/** Sends the current state. Returns the new keyspace, the stream of leaves, and the total size. */
+export async function transfer(
+  source: ColdKeyspace,
+  { target = new ColdKeyspace(SEEDS), afterPiece, pieceBytes = 4096 }: TransferOptions = {},
+): Promise<{ target: ColdKeyspace; leaves: Buffer; bytes: number }> {
+  const stream = source.pin(false, true);
+  const loader = new SnapshotLoader(target);
+  const importer = new LeafImporter(target.store, loader);
+  const [buffer, leaves] = [Buffer.alloc(pieceBytes), [] as Buffer[]];
+  let bytes = 0;
+  try {
+    for (;;) {
+      await stream.prepare();
+      const leafBytes = stream.exporter!.take(buffer);
+      const piece = buffer.subarray(0, leafBytes || stream.next(buffer));
+      if (piece.length === 0) break;
+      bytes += piece.length;
+      if (leafBytes === 0) loader.add(piece);
+      else {
+        leaves.push(Buffer.from(piece));
+        importer.add(piece);
+      }
+      await importer.flush();
+      await loader.offloadPartial();
+      afterPiece?.();
+    }
+    loader.finish();
+  } finally {
+    stream.release();
+    importer.release();
+  }
+  return { target, leaves: Buffer.concat(leaves), bytes };
 }

@@ -1767,6 +1767,7 @@ export interface MendRequest {
   readonly count: number;
   readonly requesterVersion: number;
   readonly flushVersion: number;
+  readonly page: MendPage | undefined;
 }
 
 /** Decodes `MendRequest`. Missing fields are zero, empty or undefined. */
@@ -1782,6 +1783,7 @@ export function readMendRequest(pbf: PbfReader, end?: number): MendRequest {
     count: 0,
     requesterVersion: 0,
     flushVersion: 0,
+    page: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1795,6 +1797,7 @@ export function readMendRequest(pbf: PbfReader, end?: number): MendRequest {
     else if (field === 8) obj.count = pbf.readVarint();
     else if (field === 9) obj.requesterVersion = pbf.readVarint();
     else if (field === 10) obj.flushVersion = pbf.readVarint();
+    else if (field === 11) obj.page = readMendPage(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1811,6 +1814,53 @@ export function writeMendRequest(obj: MendRequest, pbf: PbfWriter): void {
   if (obj.count) pbf.writeVarintField(8, obj.count);
   if (obj.requesterVersion) pbf.writeVarintField(9, obj.requesterVersion);
   if (obj.flushVersion) pbf.writeVarintField(10, obj.flushVersion);
+  if (obj.page) pbf.writeMessage(11, writeMendPage, obj.page);
+}
+
+/** `MendPage` in proto/kvorum.proto. */
+export interface MendPage {
+  readonly tree: number;
+  readonly treeCount: number;
+  readonly index: number;
+  readonly count: number;
+  readonly bytes: number;
+  readonly checksum: number;
+  readonly start: Uint8Array | undefined;
+}
+
+/** Decodes `MendPage`. Missing fields are zero, empty or undefined. */
+export function readMendPage(pbf: PbfReader, end?: number): MendPage {
+  const obj: Filling<MendPage> = {
+    tree: 0,
+    treeCount: 0,
+    index: 0,
+    count: 0,
+    bytes: 0,
+    checksum: 0,
+    start: undefined,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.tree = pbf.readVarint();
+    else if (field === 2) obj.treeCount = pbf.readVarint();
+    else if (field === 3) obj.index = pbf.readVarint();
+    else if (field === 4) obj.count = pbf.readVarint();
+    else if (field === 5) obj.bytes = pbf.readVarint();
+    else if (field === 6) obj.checksum = pbf.readVarint();
+    else if (field === 7) obj.start = pbf.readBytes();
+  }
+  return obj;
+}
+
+/** Encodes `MendPage`, omitting zero and empty fields. */
+export function writeMendPage(obj: MendPage, pbf: PbfWriter): void {
+  if (obj.tree) pbf.writeVarintField(1, obj.tree);
+  if (obj.treeCount) pbf.writeVarintField(2, obj.treeCount);
+  if (obj.index) pbf.writeVarintField(3, obj.index);
+  if (obj.count) pbf.writeVarintField(4, obj.count);
+  if (obj.bytes) pbf.writeVarintField(5, obj.bytes);
+  if (obj.checksum) pbf.writeVarintField(6, obj.checksum);
+  if (obj.start != null) pbf.writeBytesField(7, obj.start);
 }
 
 /** `MendReply` in proto/kvorum.proto. */

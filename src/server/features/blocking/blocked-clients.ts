@@ -1,6 +1,6 @@
 // Manages the clients in blocking commands. They are woken, in order of arrival, by the log entries
 // that this node applies.
-import type { CommandContext, ReadTime } from "../../../commands/command.ts";
+import type { BlockingSpec, CommandContext, ReadTime } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import {
   readReadyIn,
@@ -25,6 +25,7 @@ import type { Session } from "../../core/session.ts";
 import { Alarm, TIMER_MS_MAX } from "./alarm.ts";
 import { Attempts, BlockedClient } from "./blocked-client.ts";
 import { errorCodeIn } from "../../../resp/error-replies.ts";
+import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 
 const TYPE = appliedCommands.byName("type")!;
 /** The first byte of a RESP error: `-`. */
@@ -255,7 +256,7 @@ export class BlockedClients implements FeaturePart {
     // The alarm may have fired for a key in another shard, which only an attempt can check.
     if (!hasFired || slots.size === 1) {
       const context = this.#server.backend.localContext(database, slot);
-      alarm.adjust(spec.readyAt!(context, args), context.nowMs, spec.postponesTimer === true);
+      alarm.adjust(readyAt(spec, context, args), context.nowMs, spec.postponesTimer === true);
     }
     if (alarm.hasFired) this.#due.add(slot);
     // Another client has consumed the data that the alarm fired for.
@@ -301,10 +302,10 @@ export class BlockedClients implements FeaturePart {
   /** Whether the command would find data in the locally applied state. */
   #isReady({ database, spec, args, slots }: BlockedClient): boolean {
     const { backend } = this.#server;
-    if (!backend.isSharded) return spec.isReady(backend.localContext(database), args);
+    if (!backend.isSharded) return isReady(spec, backend.localContext(database), args);
     for (const slot of slots) {
       if (!backend.hasReplica(slot)) continue;
-      if (spec.isReady(backend.localContext(database, slot), args)) return true;
+      if (isReady(spec, backend.localContext(database, slot), args)) return true;
     }
     return false;
   }
@@ -383,7 +384,7 @@ export class BlockedClients implements FeaturePart {
     const { backend } = this.#server;
     for (const slot of slots) {
       if (!backend.hasReplica(slot)) return true;
-      if (spec.readyAt!(backend.localContext(database, slot), args) !== Infinity) return true;
+      if (readyAt(spec, backend.localContext(database, slot), args) !== Infinity) return true;
     }
     return false;
   }
@@ -540,4 +541,13 @@ function isWrongType(reply: Uint8Array): boolean {
 /** Writes Redis's reply for a blocking command that has timed out. */
 function timeOut(reply: ReplyWriter): void {
   reply.nilArray();
+}
+
+/** If the data is corrupt, the client counts as ready, so that its next attempt gets the error. */
+function isReady(spec: BlockingSpec, context: CommandContext, args: Args): boolean {
+  return unlessCorrupt(() => spec.isReady(context, args)) ?? true;
+}
+
+function readyAt(spec: BlockingSpec, context: CommandContext, args: Args): number {
+  return unlessCorrupt(() => spec.readyAt!(context, args)) ?? context.nowMs;
 }

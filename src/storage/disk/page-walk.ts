@@ -1,0 +1,102 @@
+// Iterates incrementally over the leaves and pages of some collections while they change. It loads
+// nothing. A write that shifts elements between two steps can make it repeat or miss a page.
+import { Buffer } from "node:buffer";
+import { LeafCursor } from "../collections/leaf-cursor.ts";
+import { markPaged, type RootIndex, setRoot } from "../collections/tree-roots.ts";
+import type { Ref } from "../keyspace.ts";
+import type { KeyspaceStore } from "../store.ts";
+import { eachEntry } from "./leaf-image.ts";
+import { leafAt, positionOfRecord, type TablePosition } from "./leaf-walk.ts";
+import { keyOf } from "./value-log.ts";
+
+const LAST_TREE = 2;
+
+/** Called with a leaf or a handle. Returns false to stop after it. */
+export type PageVisitor = (leaf: number, position: TablePosition) => boolean;
+
+export class PageWalk {
+  readonly #store: KeyspaceStore;
+  readonly #isWanted: (ref: Ref) => boolean;
+  readonly #cursor: LeafCursor;
+  readonly #queue: { readonly key: Buffer; readonly position: TablePosition }[] = [];
+  /** The record of the first queued key during a step, and where the walk continues in it. */
+  #ref: Ref = 0;
+  #tree: RootIndex = 0;
+  #index = 0;
+  /** The number of its elements after the last step. */
+  #count = 0;
+
+  /** @param isWanted Selects the records to visit. It must accept only records with trees. */
+  constructor(store: KeyspaceStore, isWanted: (ref: Ref) => boolean) {
+    this.#store = store;
+    this.#isWanted = isWanted;
+    this.#cursor = new LeafCursor(store);
+  }
+
+  /** Whether any queued collection has not been visited completely. */
+  get isActive(): boolean {
+    return this.#queue.length > 0;
+  }
+
+  /** Queues a record that is in its table, if it is wanted. Returns whether it was. */
+  add(ref: Ref): boolean {
+    if (!this.#isWanted(ref)) return false;
+    const key = Buffer.from(keyOf(this.#store.arena, ref));
+    this.#queue.push({ key, position: positionOfRecord(this.#store, ref) });
+    return true;
+  }
+
+  /** Visits up to `limit` leaves, between commands. Returns how many it visited. */
+  run(limit: number, visit: PageVisitor): number {
+    const cursor = this.#cursor;
+    let done = 0;
+    for (; this.#queue.length > 0; this.#queue.shift(), this.#tree = 0, this.#index = 0) {
+      if (!this.#findRecord()) continue;
+      const { position } = this.#queue[0]!;
+      for (; this.#tree <= LAST_TREE; this.#tree++, this.#index = 0) {
+        let isAtLeaf = cursor.openOf(this.#ref, this.#tree, this.#index);
+        while (isAtLeaf) {
+          const continues = visit(cursor.leaf, position) && ++done < limit;
+          this.#index = cursor.index + this.#store.nodes.count(cursor.leaf);
+          if (!continues) return Math.max(1, done);
+          isAtLeaf = cursor.step();
+        }
+      }
+    }
+    return done;
+  }
+
+  /** Turns the leaf that is being visited into a page, and returns its handle. */
+  makePage(): number {
+    const { arena, nodes } = this.#store;
+    const handle = this.#cursor.makePage();
+    setRoot(arena, this.#ref, this.#tree, this.#cursor.root);
+    markPaged(arena, this.#ref);
+    nodes.layoutChanges++;
+    return handle;
+  }
+
+  #findRecord(): boolean {
+    const { arena } = this.#store;
+    const { key, position } = this.#queue[0]!;
+    const ref = recordsAt(this.#store, position).find((each) => key.equals(keyOf(arena, each)));
+    if (ref === undefined || !this.#isWanted(ref)) return false;
+    const count = arena.views[ref >>> 16]!.getUint32(arena.valueOffset(ref), true);
+    // Elements may have been removed before the position, as from the head of a queue.
+    if (count < this.#count) this.#index = Math.max(0, this.#index - (this.#count - count));
+    this.#ref = ref;
+    this.#count = count;
+    return true;
+  }
+}
+
+/** Returns the records in memory that have the hash of a position. */
+export function recordsAt(store: KeyspaceStore, position: TablePosition): Ref[] {
+  const leaf = leafAt(store, position);
+  const refs: Ref[] = [];
+  if (leaf === 0) return refs;
+  eachEntry(store.arena, leaf, (ref, hash) => {
+    if (hash === (position.hash | 0)) refs.push(ref);
+  });
+  return refs;
+}
