@@ -1,6 +1,7 @@
 // Compares the disk engine with the memory engine, raw file reads, lmdb and Kvrocks, and prints the
 // table for docs/reference/benchmarks.md. Run `npm run build && npx tsx bench/engines.ts [--small]
 // [--rows cached,reads]`.
+import { collectionRow, countElections } from "./engines/collections.ts";
 import { measureCached } from "./engines/cached.ts";
 import { measureCold } from "./engines/cold.ts";
 import { compareWithKvrocks } from "./engines/kvrocks.ts";
@@ -23,6 +24,11 @@ const rows: Readonly<Record<string, EnginesRow>> = {
   space: measureSpace,
   cold: measureCold,
   kvrocks: compareWithKvrocks,
+  list: collectionRow("list"),
+  stream: collectionRow("stream"),
+  hash: collectionRow("hash"),
+  zset: collectionRow("zset"),
+  elections: countElections,
 };
 
 const helpText = `Usage: npx tsx bench/engines.ts [options]
@@ -53,7 +59,9 @@ async function measure(names: readonly string[]): Promise<void> {
         new Map([["kvorum", kvorumVersion()]]),
         sizes,
       );
-      lines.push(...(await rows[name]!({ children, sizes })));
+      const measured = await rows[name]!({ children, sizes });
+      process.stderr.write(markdownTable(measured));
+      lines.push(...measured);
     } catch (error) {
       // Continue, so that the results of the other rows are still printed.
       process.exitCode = 1;

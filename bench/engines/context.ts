@@ -1,7 +1,8 @@
 // Helpers for the benchmarks of bench/engines.ts: they start a node with a given storage engine,
 // and run competing measurements in alternating rounds.
 import type { LoadResult } from "../load/result.ts";
-import { type Children, until } from "../servers/children.ts";
+import { cpuSeconds } from "../proc.ts";
+import { type Children, pause, until } from "../servers/children.ts";
 import { type KvorumProcess, startKvorumNode } from "../servers/kvorum.ts";
 import { respondsToPing } from "../servers/resp-control.ts";
 import { median } from "../stats.ts";
@@ -28,6 +29,24 @@ export async function startEngine(
   const node = await startKvorumNode({ children, standIn: null }, fsync, options);
   await until(`the ${engine} engine starts`, [node.child], () => respondsToPing(node.port));
   return node;
+}
+
+/** A server counts as idle if it uses less than this fraction of a core. */
+const IDLE_CORE_FRACTION = 0.1;
+const IDLE_POLL_MS = 1_000;
+
+/** Runs `work`, and returns the CPU time in µs that a server uses until it is idle again. */
+export async function cpuUsFor(
+  { roots }: { readonly roots: readonly number[] },
+  work: () => Promise<void>,
+): Promise<number> {
+  const before = cpuSeconds(roots);
+  await work();
+  for (let last = before; ; await pause(IDLE_POLL_MS)) {
+    const now = cpuSeconds(roots);
+    if (now - last < (IDLE_CORE_FRACTION * IDLE_POLL_MS) / 1000) return (now - before) * 1e6;
+    last = now;
+  }
 }
 
 /** Runs one round for one of the competitors. */

@@ -4,19 +4,14 @@
 import { fill, preload } from "../load/fill.ts";
 import { runGenerator } from "../load/child.ts";
 import { KEY_BYTES } from "../load/keys.ts";
-import { cpuSeconds } from "../proc.ts";
-import { pause } from "../servers/children.ts";
 import { startKvrocks } from "../servers/kvrocks.ts";
 import { median, pairedRatio } from "../stats.ts";
-import { type EnginesRow, rateOf, type EnginesContext, startEngine } from "./context.ts";
+import { cpuUsFor, type EnginesRow, rateOf, type EnginesContext, startEngine } from "./context.ts";
 import { formatNumber, type ResultLine } from "./table.ts";
 
 /** The ratio of the data size to the memory limit. */
 const DATA_PER_MEMORY = 8;
 const OVERWRITTEN_EVERY = 5;
-/** A server counts as idle if it uses less than this fraction of a core. */
-const IDLE_CORE_FRACTION = 0.1;
-const IDLE_POLL_MS = 1_000;
 const CLIENTS = 50;
 
 interface Server {
@@ -81,16 +76,6 @@ async function measure(
     fill({ ...some, valueBytes: [valueBytes, valueBytes] }),
   );
   return { load, overwrite: (usec * OVERWRITTEN_EVERY) / keys, gets: rateOf(gets) };
-}
-
-async function cpuUsFor({ roots }: Server, work: () => Promise<void>): Promise<number> {
-  const before = cpuSeconds(roots);
-  await work();
-  for (let last = before; ; await pause(IDLE_POLL_MS)) {
-    const now = cpuSeconds(roots);
-    if (now - last < (IDLE_CORE_FRACTION * IDLE_POLL_MS) / 1000) return (now - before) * 1e6;
-    last = now;
-  }
 }
 
 function lineOf(

@@ -19,6 +19,10 @@ const SIZES = {
   "cold-keys": [2_000_000, 40_000, "keys of 1,000 bytes of the row cold"],
   "cold-mb": [256, 8, "its --maxmemory"],
   "kvrocks-keys": [2_000_000, 200_000, "keys of the row kvrocks, which needs that program"],
+  "collection-mb": [2048, 16, "size of the rows list, stream, hash and zset, which need Kvrocks"],
+  "collection-cache-mb": [128, 4, "their --maxmemory"],
+  "element-bytes": [1_000, 1_000, "size of their elements"],
+  "elections-mb": [512, 16, "size of each collection of the row elections, with the same cache"],
 } as const;
 
 type SizeName = keyof typeof SIZES;
@@ -40,7 +44,7 @@ export interface EnginesOptions {
 export function sizesHelp(): string {
   const lines = sizeNames.map((name) => {
     const [usual, small, what] = SIZES[name];
-    return `  ${`--${name} N`.padEnd(18)} ${what} (${usual}; small: ${small})\n`;
+    return `  ${`--${name} N`.padEnd(24)} ${what} (${usual}; small: ${small})\n`;
   });
   return lines.join("");
 }

@@ -115,7 +115,7 @@ export function startMixedLoad(children: Children, node: SingleNode, keys: numbe
 /** Pings the server every millisecond while `work` runs. */
 export async function pingDuring(
   children: Children,
-  node: SingleNode,
+  node: Pick<SingleNode, "port">,
   work: () => Promise<void>,
 ): Promise<PingResult> {
   const args = programArgs("ping-load.ts", { port: node.port });
