@@ -120,13 +120,14 @@ export const countElections: EnginesRow = async ({ children, sizes }) => {
   const flags = ["--engine", "disk", "--maxmemory", `${cacheMb}mb`];
   const nodes = await startKvorumGroup(children, flags);
   const ports = nodes.map(({ port }) => port);
+  let port = 0;
   const isFormed = async (): Promise<boolean> => {
     const infos = await Promise.all(ports.map((each) => infoFields(each, "kvorum")));
+    port = await findLeaderPort(ports);
     return infos.every((info) => info.get("voters") === `${ports.length}`);
   };
   const processes = nodes.map(({ child }) => child);
   await until("three nodes form a cluster", processes, isFormed, { everyMs: 500 });
-  const port = await findLeaderPort(ports);
   const termOf = async (): Promise<number> =>
     Number((await infoFields(port, "kvorum")).get("term"));
   const firstTerm = await termOf();
