@@ -1,6 +1,7 @@
 // Tests long-running scripts from a client's perspective: the node stays responsive, and SCRIPT
 // KILL stops them.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -188,6 +189,19 @@ describe.each([
     for (const port of [first, second]) expect(await send(port, "GET", "runs")).toBe('"2"');
     await cluster.program.kill();
   });
+});
+
+test("SCRIPT KILL does not reply OK if the script can still run on another leader", async () => {
+  const cluster = await ProcessCluster.start(lab);
+  const leader = await cluster.leader();
+  const followers = cluster.nodes.filter((_, index) => index !== leader);
+  const [reply] = await startEndless(followers[0]!.port);
+  for (const { program } of followers) program.signal("SIGSTOP");
+  expect(await cluster.send(leader, "SCRIPT", "KILL")).toMatch(/^-(CLUSTERDOWN|UNCERTAIN) /);
+  await Promise.all([
+    expect(reply).rejects.toThrow(/closed|ECONNRESET/),
+    ...cluster.nodes.map(({ program }) => program.kill()),
+  ]);
 });
 
 test("SHUTDOWN stops a single node despite an endless script", async () => {

@@ -10,6 +10,7 @@ import type { MembershipLeader } from "./membership-leader.ts";
 import { memberOf } from "./member-list.ts";
 import type { Membership } from "./membership.ts";
 import type { Replica } from "../../replica/replica.ts";
+import type { LongScript } from "../../replica/scripts/long-script.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { RemoteShard } from "../routing/remote-shard.ts";
@@ -162,15 +163,45 @@ export class AdminOperations {
     );
   }
 
-  #killHere(isFunction: boolean): ActReply {
+  async #killHere(isFunction: boolean): Promise<ActReply> {
     const led = [...this.#node.shards.values()].filter(({ replica }) => replica.serving);
     if (led.length === 0) return reply(ActOutcome.actElsewhere);
-    const rejections = led.map(({ replica }) => replica.proposer.longScript?.kill(isFunction));
-    if (rejections.includes(null)) return reply(ActOutcome.actDone);
-    const rejection = rejections.find((each) => each !== undefined);
-    return typeof rejection === "string"
-      ? rejectedReply(rejection)
-      : reply(ActOutcome.actNotBusy, NOT_BUSY);
+    const kills: Promise<ActReply>[] = [];
+    let rejection: string | null = null;
+    for (const { replica } of led) {
+      const script = replica.proposer.longScript;
+      if (script === null || script.hasFinished) continue;
+      const error = script.kill(isFunction);
+      if (error === null) kills.push(this.#confirmKill(replica, script));
+      else rejection ??= error;
+    }
+    if (kills.length === 0) {
+      return rejection === null ? reply(ActOutcome.actNotBusy, NOT_BUSY) : rejectedReply(rejection);
+    }
+    const replies = await Promise.all(kills);
+    return replies.find(({ outcome }) => outcome !== ActOutcome.actDone) ?? replies[0]!;
+  }
+
+  /**
+   * Waits until the entry with the error of a killed script is committed. If the leader changes
+   * before that, the script runs again on the new leader, and must be killed there.
+   */
+  async #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<ActReply> {
+    const { term } = raft;
+    const isAbandoned = (): boolean =>
+      raft.term !== term ||
+      raft.leader !== raft.id ||
+      (script.entryIndex === 0 && proposer.longScript !== script);
+    const isCommitted = (): boolean =>
+      script.entryIndex !== 0 && raft.commitIndex >= script.entryIndex;
+    const isDecided = (): boolean => isAbandoned() || isCommitted();
+    if (await this.#membership.waitUntil(isDecided, OPERATION_MS_MAX)) {
+      return reply(isAbandoned() ? ActOutcome.actElsewhere : ActOutcome.actDone);
+    }
+    return uncertain(
+      "the script was stopped, but a quorum has not confirmed this yet. If the leader changes, " +
+        "the script runs again",
+    );
   }
 
   async #transferFromHere(to: number): Promise<ActReply> {

@@ -234,7 +234,8 @@ export class Proposer {
     this.longScript = null;
     longScript.end();
     batch.messages = sealed.messages;
-    return this.#proposeData(sealed.data);
+    longScript.entryIndex = this.#proposeData(sealed.data);
+    return longScript.entryIndex;
   }
 
   /**

@@ -41,6 +41,8 @@ class ReplayableRandom {
 export class LongScript {
   /** The batch, which has only this script's operation. */
   readonly batch: Batch;
+  /** The index of the entry with the script's result, or 0 until that entry is proposed. */
+  entryIndex = 0;
   readonly #runner: ScriptRunner;
   readonly #header: EntryHeader;
   readonly #random: ReplayableRandom;
@@ -89,6 +91,11 @@ export class LongScript {
   /** Whether `run` has work to do now. If not, an iteration is requested as soon as it has. */
   get hasWork(): boolean {
     return this.#sealed === null && (this.#killed !== null || this.#engine.hasWork);
+  }
+
+  /** Whether the script has run to its end, so that it is too late to kill it. */
+  get hasFinished(): boolean {
+    return this.#sealed !== null && this.#killed === null;
   }
 
   get isFunction(): boolean {
