@@ -47,9 +47,17 @@ const AGGREGATES: Readonly<Record<string, ReplyKind>> = {
   ">": "push",
 };
 
-/** Reads consecutive replies from one buffer. */
+/** An aggregate of which only the first items have arrived. */
+interface OpenAggregate extends Reply {
+  readonly items: Reply[];
+  readonly count: number;
+}
+
+/** Reads consecutive replies. A reply that arrives in parts is parsed only once. */
 export class ReplyReader {
-  readonly #bytes: Buffer;
+  #bytes: Buffer;
+  readonly #open: OpenAggregate[] = [];
+  /** The position after the last complete element. */
   at: number;
 
   constructor(bytes: Buffer, at = 0) {
@@ -58,18 +66,43 @@ export class ReplyReader {
   }
 
   /**
-   * Returns the next reply. If it is incomplete, returns null and leaves `at` unchanged.
+   * Returns the next reply, or null if it is incomplete.
    *
    * @throws Error if the bytes are not valid RESP.
    */
   next(): Reply | null {
-    const start = this.at;
-    const reply = this.#read();
-    if (reply === null) this.at = start;
-    return reply;
+    for (;;) {
+      const parent = this.#open.at(-1);
+      const start = this.at;
+      const isFull = parent !== undefined && parent.items.length === parent.count;
+      const element = isFull ? this.#close() : this.#read();
+      if (element === null) {
+        this.at = start;
+        return null;
+      }
+      if (element === "opened") continue;
+      if (this.#open.length === 0) return element;
+      this.#open.at(-1)!.items.push(element);
+    }
   }
 
-  #read(): Reply | null {
+  /** The number of bytes that have arrived but do not yet make a complete element. */
+  get unreadBytes(): number {
+    return this.#bytes.length - this.at;
+  }
+
+  /** Appends bytes to those that have not been read. */
+  append(chunks: readonly Buffer[]): void {
+    this.#bytes = Buffer.concat([this.#bytes.subarray(this.at), ...chunks]);
+    this.at = 0;
+  }
+
+  #close(): Reply {
+    const { kind, text, items } = this.#open.pop()!;
+    return { kind, text, items };
+  }
+
+  #read(): Reply | "opened" | null {
     const end = this.#bytes.indexOf(CR, this.at);
     if (end === -1 || end + 1 >= this.#bytes.length) return null;
     const line = this.#bytes.toString("latin1", this.at, end);
@@ -88,7 +121,8 @@ export class ReplyReader {
     if (bulkKind !== undefined) return this.#bulk(bulkKind, Number(rest));
     const kind = AGGREGATES[type];
     if (kind === undefined) throw notResp(line);
-    return this.#aggregate(kind, kind === "map" ? Number(rest) * 2 : Number(rest));
+    this.#open.push({ kind, text: "", items: [], count: Number(rest) * (kind === "map" ? 2 : 1) });
+    return "opened";
   }
 
   #bulk(kind: ReplyKind, length: number): Reply | null {
@@ -99,16 +133,6 @@ export class ReplyReader {
     const text = this.#bytes.toString("latin1", this.at, end);
     this.at = end + 2;
     return { kind, text, items: NO_ITEMS };
-  }
-
-  #aggregate(kind: ReplyKind, count: number): Reply | null {
-    const items: Reply[] = [];
-    for (let index = 0; index < count; index++) {
-      const item = this.#read();
-      if (item === null) return null;
-      items.push(item);
-    }
-    return { kind, text: "", items };
   }
 }
 

@@ -23,12 +23,10 @@ export class RespConnection {
   /** The replies, including pushes, that have arrived but have not been read yet. */
   readonly unread: Reply[] = [];
   readonly #waiters: ReplyWaiter[] = [];
-  /**
-   * The chunks of an incomplete reply, their total size, and their size at the last parse attempt.
-   */
+  readonly #reader = new ReplyReader(Buffer.alloc(0));
+  /** The chunks that the reader has not received yet, and their total size. */
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
-  #joinedBytes = 0;
   #failure: Error | null = null;
   readonly #closed: Promise<void>;
 
@@ -119,19 +117,18 @@ export class RespConnection {
   #onBytes(bytes: Buffer): void {
     this.#chunks.push(bytes);
     this.#chunkBytes += bytes.length;
-    // A large reply arrives in many chunks. Join them only if they have doubled or may be complete.
+    // A large string arrives in many chunks. Join them only if they have doubled or may be complete.
     const mayBeComplete = bytes[bytes.length - 1] === LF;
-    if (!mayBeComplete && this.#chunkBytes < 2 * this.#joinedBytes) return;
-    const all = Buffer.concat(this.#chunks);
-    const reader = new ReplyReader(all);
+    const reader = this.#reader;
+    if (!mayBeComplete && this.#chunkBytes < reader.unreadBytes) return;
+    reader.append(this.#chunks);
+    this.#chunks = [];
+    this.#chunkBytes = 0;
     for (let reply = reader.next(); reply !== null; reply = reader.next()) {
       const waiter = this.#waiters.shift();
       if (waiter === undefined) this.unread.push(reply);
       else waiter.resolve(reply);
     }
-    this.#chunks = [all.subarray(reader.at)];
-    this.#chunkBytes = all.length - reader.at;
-    this.#joinedBytes = this.#chunkBytes;
   }
 
   #fail(error: Error): void {
