@@ -1,6 +1,6 @@
 // Fans a request out to the HTTP ports of the other nodes, as the same user. Each node therefore
 // checks permissions itself, and nodes on earlier releases can respond too.
-import { z } from "zod";
+import * as z from "zod";
 import { limits } from "../base/limits/limits.ts";
 import { sleep } from "../platform/clock.ts";
 import { USERS_NOT_LOADED } from "../server/core/system-data.ts";

@@ -1,7 +1,7 @@
 // Converts RESP replies to JSON, and JSON to command arguments. Valid UTF-8 is a JSON string, and
 // other bytes are {"base64": "..."}.
 import { isUtf8 } from "node:buffer";
-import { z } from "zod";
+import * as z from "zod";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import { throwIfError, Problem } from "./problem.ts";
 

@@ -1,6 +1,6 @@
 // Merges the latencies and counts of several nodes. Percentiles are computed from the summed
 // histograms, because an average of percentiles is not a percentile.
-import { z } from "zod";
+import * as z from "zod";
 import { STAGES } from "../replica/operations/stage-histograms.ts";
 import { bytesSchema, type JsonBytes } from "./json-values.ts";
 import type { Bucket, CommandCounts, StageBuckets } from "../server/report/types.ts";

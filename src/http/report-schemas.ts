@@ -1,5 +1,5 @@
 // Schemas that describe the reports of `server/report/` in the OpenAPI document.
-import { z } from "zod";
+import * as z from "zod";
 import {
   type ClusterReport,
   type StateReport,

@@ -1,6 +1,6 @@
 // Administrative endpoints for INFO, the slow log, clients, settings and users. Each runs the
 // corresponding RESP command and requires its permission.
-import { z } from "zod";
+import * as z from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { isDisplayedRule } from "../../server/core/users.ts";
 import { itemsOf, jsonOf, textOf, argOf, argSchema } from "../json-values.ts";

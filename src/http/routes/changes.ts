@@ -1,5 +1,5 @@
 // The endpoint of the change feed, for change data capture (CDC).
-import { z } from "zod";
+import * as z from "zod";
 import { type HttpRoute, route } from "../route.ts";
 import { bytesInQuery, databaseSchema } from "./key-request.ts";
 

@@ -1,6 +1,6 @@
 // Pub/Sub endpoints: publishing to a channel and subscribing to it.
 import type { FastifyRequest } from "fastify";
-import { z } from "zod";
+import * as z from "zod";
 import { textOf } from "../json-values.ts";
 import { percentDecoded } from "./key-request.ts";
 import { throwIfError, Problem } from "../problem.ts";

@@ -1,6 +1,6 @@
 // Endpoints for the cluster's state and history, and for admin operations on nodes: removal,
 // leadership transfer and snapshots.
-import { z } from "zod";
+import * as z from "zod";
 import { clusterReport, stateReport } from "../../server/report/state-report.ts";
 import { clusterSchema, stateSchema } from "../report-schemas.ts";
 import { joinCommand, peerTlsOf } from "../../server/join-command.ts";

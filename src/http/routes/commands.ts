@@ -1,5 +1,5 @@
 // Endpoints that run arbitrary commands: a single command, a pipeline, or a transaction.
-import { z } from "zod";
+import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import { commandSchema, jsonReply, replySchema, argOf, argSchema } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";

@@ -1,5 +1,5 @@
 // Determines the read consistency of a request from its query and its `Consistency` header.
-import { z } from "zod";
+import * as z from "zod";
 import type { Consistency, ReadConsistency } from "../../server/core/session-state.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCall } from "../route.ts";

@@ -1,6 +1,6 @@
 // Liveness and readiness probes for load balancers and process managers. They require no
 // authentication.
-import { z } from "zod";
+import * as z from "zod";
 import { route, type HttpRoute } from "../route.ts";
 
 const state = z.object({ status: z.string() });

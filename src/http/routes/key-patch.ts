@@ -1,6 +1,6 @@
 // Validates the body of PATCH /v1/keys/{key} and converts it to commands. Each field of the body is
 // one change and becomes one command.
-import { z } from "zod";
+import * as z from "zod";
 import { argOf, argSchema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCommand } from "../run-command.ts";

@@ -1,7 +1,7 @@
 // Helpers for requests on keys: parsing the key from the URL, and running writes with version
 // preconditions and idempotency tokens.
 import type { FastifyRequest } from "fastify";
-import { z } from "zod";
+import * as z from "zod";
 import { encodeCommand } from "../../resp/command-encoder.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";

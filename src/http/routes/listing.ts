@@ -1,5 +1,5 @@
 // The endpoint that lists keys in pages, using SCAN.
-import { z } from "zod";
+import * as z from "zod";
 import { escapeGlob } from "../../base/escape-glob.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { causeOf } from "../../server/local-client.ts";

@@ -1,5 +1,5 @@
 // Endpoints that log in and out with session tokens, for browsers and tools.
-import { z } from "zod";
+import * as z from "zod";
 import { DEFAULT_USER } from "../../server/core/users.ts";
 import { remoteOf, displayUserName } from "../logins.ts";
 import { route, type HttpRoute } from "../route.ts";

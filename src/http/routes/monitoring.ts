@@ -1,5 +1,5 @@
 // Monitoring endpoints: Prometheus metrics and hot keys.
-import { z } from "zod";
+import * as z from "zod";
 import { METRICS_CONTENT_TYPE } from "../../telemetry/metrics-text.ts";
 import { serverMetricsText } from "../../server/metrics/metrics.ts";
 import { jsonBytes } from "../json-values.ts";

@@ -1,5 +1,5 @@
 // Generates the OpenAPI document from the same schemas that validate requests.
-import { z } from "zod";
+import * as z from "zod";
 import { responseHeaders, requestHeaders, route, type HttpRoute } from "../route.ts";
 import { problemStatuses } from "../problem.ts";
 

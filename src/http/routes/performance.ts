@@ -1,6 +1,6 @@
 // Cluster-wide performance endpoints. Each requires the same permission as its single-node
 // counterpart, and merges the results of the nodes that respond in time.
-import { z } from "zod";
+import * as z from "zod";
 import {
   commandCountsSchema,
   mergedCommands,

@@ -1,6 +1,6 @@
 // The endpoint for bulk operations on all keys with a prefix. Each request does a time-limited part
 // of the work.
-import { z } from "zod";
+import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import { type PrefixProgress, prefixSteps, type SendAll } from "../../recipes/prefix-scan.ts";
 import { argOf, argSchema } from "../json-values.ts";

@@ -1,5 +1,5 @@
 // Endpoints that inspect and manage job queues. They send the same commands as the client library.
-import { z } from "zod";
+import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import {
   isKeyPrefix,

@@ -1,6 +1,6 @@
 // Endpoints that list shards and change the placement plan (the desired shards with their slots and
 // nodes): resharding, splits, slot migration, the replication factor and draining.
-import { z } from "zod";
+import * as z from "zod";
 import { SHARDS_MAX } from "../../cluster/rebalance/shard-plan.ts";
 import { textOf } from "../json-values.ts";
 import { Problem } from "../problem.ts";

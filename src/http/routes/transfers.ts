@@ -1,5 +1,5 @@
 // The endpoint that lists the snapshot transfers of the whole cluster.
-import { z } from "zod";
+import * as z from "zod";
 import { summarizeTransfers, uniqueTransfers } from "../../server/report/transfer-summary.ts";
 import { coverageShape, gather } from "../fan-out.ts";
 import { transferSchema } from "../report-schemas.ts";
