@@ -136,3 +136,14 @@ function nullIfMissing(read: () => string): string | null {
     throw error;
   }
 }
+
+/**
+ * Returns the CPU seconds used so far by the running threads of some processes. Unlike
+ * {@link cpuSeconds}, it has a resolution below a microsecond, but omits threads that have exited.
+ */
+export function threadCpuSeconds(pids: readonly number[]): number {
+  const files = pids.flatMap((pid) =>
+    readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`),
+  );
+  return files.reduce((sum, file) => sum + Number.parseInt(readIfExists(file) ?? "0", 10), 0) / 1e9;
+}

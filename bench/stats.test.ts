@@ -1,6 +1,6 @@
 // Tests medians, quantiles and paired ratios against known values.
 import { describe, expect, test } from "vitest";
-import { median, pairedRatio, pairedRatios, quantile } from "./stats.ts";
+import { median, medianInterval, pairedRatio, pairedRatios, quantile } from "./stats.ts";
 
 describe("median", () => {
   test.each([
@@ -46,4 +46,17 @@ describe("pairedRatio", () => {
   });
 
   test("rejects an empty series", () => expect(() => pairedRatio([1], [])).toThrow(RangeError));
+});
+
+describe("medianInterval", () => {
+  // The ranks are those of the published tables for the sign test.
+  test.each([
+    { count: 1, ranks: [1, 1] },
+    { count: 6, ranks: [1, 6] },
+    { count: 10, ranks: [2, 9] },
+    { count: 20, ranks: [6, 15] },
+    { count: 100, ranks: [40, 61] },
+  ])("of $count values has the ranks $ranks", ({ count, ranks }) => {
+    expect(medianInterval(Array.from({ length: count }, (_, at) => count - at))).toEqual(ranks);
+  });
 });

@@ -42,3 +42,22 @@ export function pairedRatios(subject: readonly number[], peer: readonly number[]
   const rounds = Math.min(subject.length, peer.length);
   return Array.from({ length: rounds }, (_, round) => subject[round]! / peer[round]!);
 }
+
+/**
+ * Returns a 95% confidence interval for the median. It uses order statistics, and so assumes
+ * nothing about the distribution. With fewer than six values, it is their range and less certain.
+ */
+export function medianInterval(values: readonly number[]): readonly [low: number, high: number] {
+  const sorted = values.toSorted((left, right) => left - right);
+  const count = sorted.length;
+  // `tail` is the probability that at most `rank + 1` values are below the true median.
+  let term = 0.5 ** count;
+  let tail = term;
+  let rank = 0;
+  for (; ; rank++) {
+    term *= (count - rank) / (rank + 1);
+    tail += term;
+    if (tail > 0.025) break;
+  }
+  return [sorted[rank]!, sorted[count - 1 - rank]!];
+}

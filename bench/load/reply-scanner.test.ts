@@ -62,6 +62,11 @@ describe("ReplyScanner", () => {
     expect(scan([":0\r\n"], -1, 1)).toMatchObject({ errors: 1, firstError: "integer reply 0" });
   });
 
+  test("counts a nested array as one reply", () => {
+    const chunks = ["*2\r\n*2\r\n:1\r\n$1\r", "\na\r\n*0\r\n", "*0\r\n*2\r\n+OK\r\n"];
+    expect(scan(chunks)).toMatchObject({ errors: 0, replies: 2 });
+  });
+
   test("rejects input that is not a RESP reply", () => {
     expect(() => scan(["HTTP/1.1 400 Bad Request\r\n"])).toThrow(RangeError);
   });

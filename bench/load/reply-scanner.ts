@@ -9,6 +9,7 @@ const TYPE_STATUS = 43;
 const TYPE_ERROR = 45;
 const TYPE_INTEGER = 58;
 const TYPE_BULK = 36;
+const TYPE_ARRAY = 42;
 const ERROR_TEXT_MAX = 200;
 
 /** The wrong replies on all connections of one load generator. */
@@ -27,7 +28,9 @@ export interface Expectation {
   readonly integerMin: number;
 }
 
-/** Scans the replies of one connection: simple strings, errors, integers and bulk strings. */
+/**
+ * Scans the replies of one connection: simple strings, errors, integers, bulk strings and arrays.
+ */
 export class ReplyScanner {
   readonly #tally: ReplyErrors;
   readonly #expected: Expectation;
@@ -36,6 +39,8 @@ export class ReplyScanner {
   #isNegative = false;
   #errorText = "";
   #skipBytes = 0;
+  /** The number of elements that the current reply still needs, including nested ones. */
+  #missing = 1;
 
   constructor(tally: ReplyErrors, expected: Expectation) {
     this.#tally = tally;
@@ -55,12 +60,12 @@ export class ReplyScanner {
         const step = Math.min(this.#skipBytes, length - at);
         this.#skipBytes -= step;
         at += step;
-        if (this.#skipBytes === 0) completed++;
+        if (this.#skipBytes === 0) completed += this.#endElements(1);
         continue;
       }
       const byte = bytes[at++]!;
       if (this.#type === 0) this.#begin(byte);
-      else if (byte === LF) completed += this.#endLine();
+      else if (byte === LF) completed += this.#endElements(this.#endLine());
       else if (byte >= DIGIT_0 && byte <= DIGIT_9) this.#onDigit(byte);
       else if (byte === MINUS) this.#isNegative = true;
       if (this.#type === TYPE_ERROR && byte !== CR && this.#errorText.length < ERROR_TEXT_MAX) {
@@ -81,12 +86,25 @@ export class ReplyScanner {
     this.#number = this.#number * 10 + byte - DIGIT_0;
   }
 
-  /** Returns the number of replies that this line completes: 0 if a bulk string's body follows. */
+  /** Returns 1 if these elements complete a reply, and otherwise 0. */
+  #endElements(count: number): number {
+    this.#missing -= count;
+    if (this.#missing > 0) return 0;
+    this.#missing = 1;
+    return 1;
+  }
+
+  /** Returns the number of elements that this line completes: 0 if a bulk string's body follows. */
   #endLine(): number {
     const type = this.#type;
     this.#type = 0;
     if (type === TYPE_STATUS) return 1;
     if (type === TYPE_BULK) return this.#endBulkHeader();
+    if (type === TYPE_ARRAY) {
+      if (this.#isNegative) this.#recordError("missing value");
+      else this.#missing += this.#number;
+      return 1;
+    }
     if (type === TYPE_INTEGER) {
       if (this.#isNegative || this.#number < this.#expected.integerMin) {
         this.#recordError(`integer reply ${this.#isNegative ? "-" : ""}${this.#number}`);

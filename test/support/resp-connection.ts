@@ -117,7 +117,8 @@ export class RespConnection {
   #onBytes(bytes: Buffer): void {
     this.#chunks.push(bytes);
     this.#chunkBytes += bytes.length;
-    // A large string arrives in many chunks. Join them only if they have doubled or may be complete.
+    // A large string arrives in many chunks. Join them only if they have doubled or may be
+    // complete.
     const mayBeComplete = bytes[bytes.length - 1] === LF;
     const reader = this.#reader;
     if (!mayBeComplete && this.#chunkBytes < reader.unreadBytes) return;
