@@ -7,6 +7,8 @@ const SAMPLES = 16;
 interface SourceEntry<Value> {
   readonly source: Buffer;
   readonly value: Value;
+  /** An unchanging array that is known to equal `source`. */
+  shared: Uint8Array | null;
 }
 
 /** A map from script sources to values, in insertion order. */
@@ -20,14 +22,19 @@ export class BySource<Value> {
     return this.#order.size;
   }
 
-  get(source: Uint8Array): Value | undefined {
-    return this.#find(this.#buckets.get(sampleOf(source)), source)?.value;
+  /**
+   * @param isShared Whether the bytes of `source` never change, so that one comparison is enough.
+   */
+  get(source: Uint8Array, isShared = false): Value | undefined {
+    const entry = this.#find(this.#buckets.get(sampleOf(source)), source);
+    if (isShared && entry !== undefined) entry.shared = source;
+    return entry?.value;
   }
 
   /** Stores a value under a copy of `source`, replacing any existing entry. Returns the copy. */
   set(source: Uint8Array, value: Value): Uint8Array {
     this.delete(source);
-    const kept = { source: Buffer.from(source), value };
+    const kept = { source: Buffer.from(source), value, shared: null };
     const sample = sampleOf(source);
     const bucket = this.#buckets.get(sample);
     if (bucket === undefined) this.#buckets.set(sample, [kept]);
@@ -66,7 +73,7 @@ export class BySource<Value> {
     source: Uint8Array,
   ): SourceEntry<Value> | undefined {
     if (kept === undefined) return undefined;
-    for (const each of kept) if (each.source.equals(source)) return each;
+    for (const each of kept) if (each.shared === source || each.source.equals(source)) return each;
     return undefined;
   }
 }

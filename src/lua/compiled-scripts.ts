@@ -26,10 +26,12 @@ export class CompiledScripts {
   /**
    * Pushes a script's compiled function. Returns the error text if it does not compile, and
    * otherwise null.
+   *
+   * @param isShared Whether the bytes of `source` never change.
    */
-  push(state: Pointer, source: Uint8Array): string | null {
+  push(state: Pointer, source: Uint8Array, isShared = false): string | null {
     const { module } = this.#lua;
-    const known = this.#references.get(source);
+    const known = this.#references.get(source, isShared);
     if (known !== undefined) {
       module._lua_rawgeti(state, REGISTRY, known);
       return null;

@@ -119,7 +119,7 @@ export class LuaEngine implements FunctionEngine {
     const { lua } = this.#state;
     lua.module._lua_settop(state, 0);
     lua.module._lua_pushcclosure(state, this.#errors.handler, 0);
-    const problem = this.#scripts.push(state, call.source);
+    const problem = this.#scripts.push(state, call.source, call.isShared);
     if (problem !== null) {
       reply.error(problem);
       return;

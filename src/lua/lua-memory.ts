@@ -61,9 +61,12 @@ export class LuaMemory {
   /** Lua's shared dummy node, which tables without a hash part point to. */
   protected dummyNode: Pointer = 0;
   #view: DataView;
+  /** The memory that `#view` belongs to. Comparing it is faster than reading `buffer`. */
+  #viewed: Uint8Array;
 
   constructor(module: LuaModule) {
     this.module = module;
+    this.#viewed = module.HEAPU8;
     this.#view = viewOf(module.HEAPU8);
   }
 
@@ -74,7 +77,10 @@ export class LuaMemory {
 
   /** A view of {@link bytes}. */
   get view(): DataView {
-    if (this.#view.buffer !== this.module.HEAPU8.buffer) this.#view = viewOf(this.module.HEAPU8);
+    if (this.#viewed !== this.module.HEAPU8) {
+      this.#viewed = this.module.HEAPU8;
+      this.#view = viewOf(this.#viewed);
+    }
     return this.#view;
   }
 

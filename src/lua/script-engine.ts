@@ -41,6 +41,8 @@ export interface ScriptArgs {
 export interface ScriptCall extends ScriptArgs {
   /** The script's source, which may start with a shebang line. */
   readonly source: Uint8Array;
+  /** The source never changes, so the engine may recognize it by its identity. */
+  readonly isShared?: boolean;
 }
 
 /** A function as its library has registered it. */

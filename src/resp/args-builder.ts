@@ -53,26 +53,36 @@ export function argsFrom(args: Args, from: number): Args {
   return inner;
 }
 
-/** The size of the reusable buffer. A larger command gets a temporary buffer. */
+/** The default size of the reusable buffer. A larger command gets a temporary buffer. */
 const REUSED_BYTES_MAX = 64 * 1024;
 
 /** Builds the arguments of one command at a time, reusing its `Args` and its buffer. */
 export class ArgsBuilder {
   readonly args: Args = new Args();
-  readonly #buffer = Buffer.allocUnsafeSlow(REUSED_BYTES_MAX);
-  readonly #bufferView = viewOf(this.#buffer);
+  readonly #buffer: Buffer;
+  readonly #bufferView: DataView;
   #at = 0;
 
-  /** Starts the next command. `size` must be at least the total length of its arguments. */
-  begin(size: number): void {
+  /** @param buffer The reusable buffer. */
+  constructor(buffer: Buffer = Buffer.allocUnsafeSlow(REUSED_BYTES_MAX)) {
+    this.#buffer = buffer;
+    this.#bufferView = viewOf(buffer);
+  }
+
+  /**
+   * Starts the next command. `size` must be at least the total length of its arguments.
+   *
+   * @param at The offset of the first argument in the buffer.
+   */
+  begin(size: number, at = 0): void {
     const { args } = this;
-    if (size <= REUSED_BYTES_MAX) args.setMemory(this.#buffer, this.#bufferView);
+    if (at + size <= this.#buffer.length) args.setMemory(this.#buffer, this.#bufferView);
     else {
-      const bytes = Buffer.allocUnsafeSlow(size);
+      const bytes = Buffer.allocUnsafeSlow(at + size);
       args.setMemory(bytes, viewOf(bytes));
     }
     args.count = 0;
-    this.#at = 0;
+    this.#at = at;
   }
 
   /** Adds a short string, encoded as latin1. */
@@ -84,6 +94,11 @@ export class ArgsBuilder {
 
   addBytes(bytes: Uint8Array): void {
     this.args.bytes.set(bytes, this.#add(bytes.length));
+  }
+
+  /** Adds an argument whose bytes are already at the current offset of the buffer. */
+  addInPlace(length: number): void {
+    this.#add(length);
   }
 
   /** Adds a copy of an argument of another command. */

@@ -32,6 +32,9 @@ export const scriptCommand: DataCommand = internalCommand("scripting", {
   apply: byRecorder(CommandId.script),
 });
 
+/** The index of the source in the arguments of {@link scriptCommand}. */
+export const SOURCE_INDEX = 3;
+
 /**
  * The keys that a script declares. {@link scriptCommand} specifies none, because a script may use
  * other keys too.

@@ -14,6 +14,7 @@ import {
 } from "../../commands/internal/operation.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { isScripted, unscripted } from "../../commands/internal/script.ts";
+import { encodeScript, withSource } from "../../commands/internal/shared-source.ts";
 import { comesFromOtherShard, isSlotStep } from "../../commands/internal/proposal-checks.ts";
 import type { Args } from "../../resp/args.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
@@ -101,10 +102,14 @@ export class Batch {
   readonly families: Uint32Array = new Uint32Array(FAMILIES.length);
   /** The observers that trace this batch. It is usually empty. */
   readonly observers: BatchObserver[] = [];
+  /** The sources that scripts share instead of containing them, by their offset in `logged`. */
+  readonly #sources = new Map<number, Uint8Array>();
+  #sourceBytes = 0;
 
-  /** The size of all operations. */
+  /** The size of all operations in their complete form. */
   get bytes(): number {
-    return Math.max(0, this.logged.length - ENTRY_HEADER_BYTES) + this.local.length;
+    const loggedBytes = Math.max(0, this.logged.length - ENTRY_HEADER_BYTES);
+    return loggedBytes + this.#sourceBytes + this.local.length;
   }
 
   /** Whether no more operations should be added. */
@@ -124,7 +129,10 @@ export class Batch {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    encodeOperation(this.#bufferFor(kind), commandId, database, 0, args);
+    const buffer = this.#bufferFor(kind);
+    if (commandId === CommandId.script && kind === LOGGED) {
+      this.#noteSource(buffer.length, encodeScript(buffer, database, args));
+    } else encodeOperation(buffer, commandId, database, 0, args);
     this.families[familyOfCommand[commandId]!]!++;
     if (commandId >= CommandId.script) this.#countSpecial(commandId);
     this.#note(kind, target, sequence);
@@ -148,6 +156,17 @@ export class Batch {
     this.families[familyOfCommand[commandId]!]!++;
     if (commandId >= CommandId.script) this.#countSpecial(commandId);
     this.#note(kind, target, sequence);
+  }
+
+  #noteSource(at: number, source: Uint8Array | undefined): void {
+    if (source === undefined) return;
+    this.#sources.set(at, source);
+    this.#sourceBytes += source.length;
+  }
+
+  /** Returns the shared source of an operation that {@link forEachStored} visits, if it has one. */
+  sourceAt(buffer: OperationBuffer, at: number): Uint8Array | undefined {
+    return this.#sourceBytes > 0 && buffer === this.logged ? this.#sources.get(at) : undefined;
   }
 
   #countSpecial(commandId: number): void {
@@ -201,17 +220,21 @@ export class Batch {
     return copy;
   }
 
-  /** Visits each operation in order, with its kind, its buffer and its range in that buffer. */
-  forEach(
-    visit: (
-      kind: number,
-      buffer: OperationBuffer,
-      at: number,
-      length: number,
-      target: ReplyTarget,
-      sequence: number,
-    ) => void,
-  ): void {
+  /** Visits each operation in order, in its complete form. */
+  forEach(visit: OperationVisitor): void {
+    if (this.#sourceBytes === 0) {
+      this.forEachStored(visit);
+      return;
+    }
+    this.forEachStored((kind, stored, at, length, target, sequence) => {
+      const source = this.sourceAt(stored, at);
+      if (source === undefined) visit(kind, stored, at, length, target, sequence);
+      else visit(kind, withSource(stored, at, source), 0, length + source.length, target, sequence);
+    });
+  }
+
+  /** Like {@link forEach}, but a script may lack its source, which {@link sourceAt} returns. */
+  forEachStored(visit: OperationVisitor): void {
     let loggedAt = ENTRY_HEADER_BYTES;
     let localAt = 0;
     this.replyTargets.forEach((kind, target, sequence) => {
@@ -233,8 +256,9 @@ export class Batch {
       part.isLong = this.isLong;
     }
     others.observers.push(...this.observers);
-    this.forEach((kind, buffer, at, length, target, sequence) => {
+    this.forEachStored((kind, buffer, at, length, target, sequence) => {
       const to = isChosen(target, sequence, buffer, at) ? chosen : others;
+      to.#noteSource(to.#bufferFor(kind).length, this.sourceAt(buffer, at));
       to.addEncoded(kind, buffer.bytes, buffer.view, at, length, target, sequence);
     });
   }
@@ -247,7 +271,8 @@ export class Batch {
     }
     // Keep the older epoch. At worst, the newer operations are routed once more than necessary.
     this.epoch = Math.min(this.epoch, from.epoch);
-    from.forEach((kind, buffer, at, length, target, sequence) => {
+    from.forEachStored((kind, buffer, at, length, target, sequence) => {
+      this.#noteSource(this.#bufferFor(kind).length, from.sourceAt(buffer, at));
       this.addEncoded(kind, buffer.bytes, buffer.view, at, length, target, sequence);
     });
   }
@@ -278,7 +303,7 @@ export class Batch {
    * elsewhere.
    */
   #fail(failure: Failure, sentFailure: Failure, execFailure: Failure): void {
-    this.forEach((kind, { bytes, view }, at, _length, target, sequence) => {
+    this.forEachStored((kind, { bytes, view }, at, _length, target, sequence) => {
       // For a remote client, report only this attempt. Its node accounts for the other attempts.
       const wasSent = kind === LOGGED && hasOrigin(bytes, at) && target.isRemote !== true;
       const isExec = unscripted(operationCommandId(view, at)) === CommandId.exec;
@@ -317,6 +342,8 @@ export class Batch {
     this.readsAfter = null;
     this.families.fill(0);
     this.observers.length = 0;
+    if (this.#sourceBytes > 0) this.#sources.clear();
+    this.#sourceBytes = 0;
   }
 }
 
@@ -401,7 +428,19 @@ export class ReplyTargets {
   }
 }
 
-/** A predicate that is called for each operation of a batch, in order. */
+/** Receives an operation of a batch, with its kind, its buffer and its range in that buffer. */
+type OperationVisitor = (
+  kind: number,
+  buffer: OperationBuffer,
+  at: number,
+  length: number,
+  target: ReplyTarget,
+  sequence: number,
+) => void;
+
+/**
+ * A predicate that is called for each operation of a batch, in order. A script may lack its source.
+ */
 export type OperationPredicate = (
   target: ReplyTarget,
   sequence: number,

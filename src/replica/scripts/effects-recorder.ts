@@ -22,7 +22,7 @@ import {
   type OperationBuffer,
   operationDatabase,
 } from "../../commands/internal/operation.ts";
-import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
+import { ScriptFlag, SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
 import { hasScriptStep, runTransaction } from "../../commands/internal/transaction.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
@@ -101,6 +101,8 @@ export class EffectsRecorder implements ScriptRecorder {
   diskRead: Promise<unknown> | null = null;
   /** The tentative writes include changes that were undone, and so are not in the entry. */
   hasUndoneWrites = false;
+  /** The source of the operation's only script, if the operation does not contain it. */
+  sharedSource: Uint8Array | undefined = undefined;
   readonly #runner: ScriptRunner;
   readonly #settings: ScriptSettings;
   readonly #effects: Effects;
@@ -404,11 +406,13 @@ export class EffectsRecorder implements ScriptRecorder {
       yieldsForDisk,
     };
     const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, options, database);
-    const source = args.bytesAt(3);
+    const isShared = this.sharedSource !== undefined;
+    const source = this.sharedSource ?? args.bytesAt(SOURCE_INDEX);
     const argumentsFrom = KEYS_FROM + Number(args.text(4));
     const from = this.#reply.length;
     if (name === "") {
-      engine.run({ source, words: args, keysFrom: KEYS_FROM, argumentsFrom }, run, this.#reply);
+      const call = { source, isShared, words: args, keysFrom: KEYS_FROM, argumentsFrom };
+      engine.run(call, run, this.#reply);
     } else {
       const library = this.#runner.libraryOf(engine, source);
       if (typeof library === "string") this.#reply.error(library);

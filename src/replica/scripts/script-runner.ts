@@ -66,6 +66,7 @@ type Sealed = SealedEntry | LongScriptPosition | ScriptDiskWait | "void";
 
 /** The state of one pass over a batch. */
 interface BatchPass {
+  readonly batch: Batch;
   readonly settings: ScriptSettings;
   /** The scripts that were aborted in this pass or earlier ones, by their index in the batch. */
   readonly aborted: Map<number, AbortedScript>;
@@ -161,21 +162,21 @@ export class ScriptRunner {
     const aborted = new Map<number, AbortedScript>();
     for (;;) {
       const entry = new OperationBuffer(undefined, bufferPool);
-      const pass = { settings, aborted, entry, messages: [], hasUndoneWrites: false };
-      const run = (): Sealed => this.#run(speculative, batch, header, pass);
+      const pass = { batch, settings, aborted, entry, messages: [], hasUndoneWrites: false };
+      const run = (): Sealed => this.#run(speculative, header, pass);
       const sealed = speculative.runAt(header, index, unapplied, run);
       if (sealed !== "void") return sealed;
     }
   }
 
-  #run(speculative: SpeculativeState, batch: Batch, header: EntryHeader, pass: BatchPass): Sealed {
-    const { entry, messages } = pass;
+  #run(speculative: SpeculativeState, header: EntryHeader, pass: BatchPass): Sealed {
+    const { batch, entry, messages } = pass;
     entry.skip(ENTRY_HEADER_BYTES);
     const startMs = this.clock.monotonicMs();
     let [count, logged, scriptsLeft] = [0, 0, batch.scripts];
     let isTorn = false;
     let stop = null as PassStop | "cut" | null;
-    batch.forEach((kind, buffer, at, length, target) => {
+    batch.forEachStored((kind, buffer, at, length, target) => {
       if (stop !== null) return;
       if (kind === LOGGED) {
         const { bytes, view } = buffer;
@@ -210,11 +211,12 @@ export class ScriptRunner {
   /** Runs an operation with scripts, and appends its effects to the entry. */
   #record(
     speculative: SpeculativeState,
-    { bytes, view }: OperationBuffer,
+    buffer: OperationBuffer,
     at: number,
     position: number,
     pass: BatchPass,
   ): PassStop | null {
+    const { bytes, view } = buffer;
     const { settings, aborted, entry, messages } = pass;
     const { context: writing, reading } = speculative;
     const logged = hasOrigin(bytes, at) ? this.#logged : entry;
@@ -227,6 +229,7 @@ export class ScriptRunner {
       logged,
       aborted.get(position),
     );
+    recording.sharedSource = pass.batch.sourceAt(buffer, at);
     writing.scripts = recording;
     speculative.run(bytes, view, at, speculative.discardedReply);
     writing.scripts = null;

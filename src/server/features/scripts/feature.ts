@@ -43,13 +43,11 @@ function evaluate(
     if (source === null) return NO_SCRIPT;
     const declaredFlags = shebangFlags(source);
     if (isReadOnly && declaredFlags?.includes(NO_WRITES) === false) return MAY_WRITE;
-    const operation = scriptOperation(
-      session,
-      args,
-      source,
-      flagsOf(declaredFlags ?? [], isReadOnly),
-    );
-    if (!isBySha && typeof operation !== "string") session.server.get(ScriptStore).cache(source);
+    const store = session.server.get(ScriptStore);
+    const flags = flagsOf(declaredFlags ?? [], isReadOnly);
+    const templates = isBySha ? store.templates : null;
+    const operation = scriptOperation(session, args, source, flags, "", templates);
+    if (!isBySha && typeof operation !== "string") store.cache(source);
     return operation;
   };
 }

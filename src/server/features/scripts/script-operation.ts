@@ -9,6 +9,7 @@ import { LEVEL_SCRIPTS, LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-l
 import type { SessionOperation } from "../../core/command-entry.ts";
 import { runAdminOperation } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
+import { type ScriptTemplates, TEMPLATE_SOURCE_AT } from "./script-templates.ts";
 
 const BAD_KEY_COUNT = "ERR Bad number of keys provided";
 const TOO_MANY_KEYS = "ERR Number of keys can't be greater than number of args";
@@ -22,8 +23,6 @@ const LEVEL_TOO_LOW =
 /** The syntax of the arguments after the script or function name. */
 export const SCRIPT_SYNTAX = "numkeys:integer [key [key ...]] [arg [arg ...]]";
 
-/** The maximum length of the flags: one letter for each, and a colon. */
-const KIND_BYTES = Object.keys(ScriptFlag).length + 1;
 /** The names of the flags that scripts and functions declare. */
 export const NO_WRITES = "no-writes";
 const ALLOW_OOM = "allow-oom";
@@ -54,6 +53,7 @@ const argsBuilder = new ArgsBuilder();
  *
  * @param flags The flag letters from {@link flagsOf}.
  * @param name The function to call in the library `source`, or empty if `source` is a script.
+ * @param templates Pass them if `source` is cached and never changes, so that it is not copied.
  */
 export function scriptOperation(
   { server, state }: Session,
@@ -61,6 +61,7 @@ export function scriptOperation(
   source: Uint8Array,
   flags: string,
   name = "",
+  templates: ScriptTemplates | null = null,
 ): SessionOperation | string {
   if (!server.level.has(LEVEL_SCRIPTS)) return LEVEL_TOO_LOW;
   // Below feature level 10 (see docs/internals/feature-levels.md), the leader may run a release
@@ -72,14 +73,18 @@ export function scriptOperation(
   if (keys > args.count - 3) return TOO_MANY_KEYS;
   if (keys < 0) return NEGATIVE_KEYS;
   const user = state.user.isUnlimited ? "" : state.user.name;
-  argsBuilder.begin(source.length + args.span + user.length + name.length + KIND_BYTES);
-  argsBuilder.addText("");
-  argsBuilder.addText(user);
-  argsBuilder.addText(
-    `${flags}${state.isAtomic && !declaresAtomic ? ScriptFlag.isAtomic : ""}:${name}`,
-  );
-  argsBuilder.addBytes(source);
-  for (let at = 2; at < args.count; at++) argsBuilder.addArgument(args, at);
+  const kind = `${flags}${state.isAtomic && !declaresAtomic ? ScriptFlag.isAtomic : ""}:${name}`;
+  const headBytes = user.length + kind.length;
+  const template = templates?.find(source, headBytes, args.span) ?? null;
+  const builder = template ?? argsBuilder;
+  const at = template === null ? 0 : TEMPLATE_SOURCE_AT - headBytes;
+  builder.begin(headBytes + source.length + args.span, at);
+  builder.addText("");
+  builder.addText(user);
+  builder.addText(kind);
+  if (template === null) builder.addBytes(source);
+  else builder.addInPlace(source.length);
+  for (let index = 2; index < args.count; index++) builder.addArgument(args, index);
   const isReadOnly = flags.includes(ScriptFlag.onlyReads);
-  return { command: scriptCommand, args: argsBuilder.args, isReadOnly };
+  return { command: scriptCommand, args: builder.args, isReadOnly };
 }

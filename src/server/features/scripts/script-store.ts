@@ -7,6 +7,7 @@ import { BySource } from "../../../lua/by-source.ts";
 import { sha1Hex } from "../../../lua/sha1.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import { ScriptTemplates } from "./script-templates.ts";
 
 /** The prefix of script records in the system data, the map that is replicated to all nodes. */
 const PREFIX = "script:";
@@ -21,6 +22,7 @@ export function tooManyScripts(): string {
 const FLUSHES = "scripts-flushed";
 
 export class ScriptStore implements FeaturePart {
+  readonly templates: ScriptTemplates = new ScriptTemplates();
   readonly #server: RespServer;
   /** The scripts from EVAL, with the most recently used last. */
   readonly #evalCache = new Map<string, Uint8Array>();
@@ -133,5 +135,6 @@ export class ScriptStore implements FeaturePart {
     this.#flushes = flushes;
     this.#evalCache.clear();
     this.#digests.clear();
+    this.templates.clear();
   }
 }
