@@ -8,6 +8,7 @@ import { appendFileSync, cpSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { makeBindingsConstant } from "./constant-bindings.mjs";
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
@@ -36,7 +37,13 @@ export function build() {
   rmSync(dist, { recursive: true, force: true });
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   embedLua();
-  inlineDevDependencies(manifest, bundleModules(manifest));
+  const outputs = bundleModules(manifest);
+  const inlined = inlineDevDependencies(manifest, outputs);
+  // The code of other projects may rely on the hoisting of `var`.
+  const own = Object.keys(outputs).filter(
+    (file) => file.endsWith(".js") && !inlined.includes(file),
+  );
+  makeBindingsConstant(own.map((file) => join(root, file)));
   bundleCommonJs(manifest);
   copyDeclarations(manifest);
   if (!bundleDashboard()) return false;
@@ -49,7 +56,8 @@ export function build() {
  */
 function sourceStamp() {
   const hash = createHash("sha256").update(`${process.version} ${hasSourceMaps}`);
-  const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json", "tools/build.mjs"];
+  const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json"];
+  single.push("tools/build.mjs", "tools/constant-bindings.mjs");
   const files = [...single.map((name) => join(root, name)), ...filesUnder("src")];
   for (const file of [...files, ...filesUnder("dashboard")]) {
     if (!existsSync(file)) continue;
@@ -137,25 +145,26 @@ function bundleModules(manifest) {
  * Inlines fastify and zod into the chunk that imports them, because loading their hundreds of
  * modules would take a third of the startup time. This is a separate pass so that the `require`
  * shim they need stays out of the library's chunks, where it would break users' bundlers.
+ * Returns the files that it has rewritten.
  */
 function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
   const isInlined = ({ path }) => /^(?:@[^/]+\/)?[^/]*/.exec(path)[0] in devDependencies;
   const files = Object.keys(outputs);
-  const inputs = files
-    .filter((file) => outputs[file].imports.some(isInlined))
-    .flatMap((file) => {
-      const others = files.filter((other) => other !== file).map((other) => join(root, other));
-      const { metafile } = require("esbuild").buildSync({
-        ...ES_MODULE_OPTIONS,
-        entryPoints: [join(root, file)],
-        outfile: file,
-        allowOverwrite: true,
-        external: [...Object.keys(dependencies), ...others],
-        banner: { js: REQUIRE },
-      });
-      return Object.keys(metafile.inputs);
+  const importers = files.filter((file) => outputs[file].imports.some(isInlined));
+  const inputs = importers.flatMap((file) => {
+    const others = files.filter((other) => other !== file).map((other) => join(root, other));
+    const { metafile } = require("esbuild").buildSync({
+      ...ES_MODULE_OPTIONS,
+      entryPoints: [join(root, file)],
+      outfile: file,
+      allowOverwrite: true,
+      external: [...Object.keys(dependencies), ...others],
+      banner: { js: REQUIRE },
     });
+    return Object.keys(metafile.inputs);
+  });
   writeFileSync(join(dist, "command", "LICENSES.txt"), licensesOf(inputs));
+  return importers;
 }
 
 /** Replaces `import.meta.url` in CommonJS bundles, so that they find the script thread. */
@@ -183,6 +192,9 @@ function bundleCommonJs(manifest) {
     external: Object.keys(dependencies).filter((name) => !isModule(name) && name !== LUA_PACKAGE),
     // Jest does not support `import()`. The `require` that replaces it is just as lazy.
     supported: { "dynamic-import": false },
+    // This is a second copy of the library, so keep it small. Names stay, for stack traces.
+    minifyWhitespace: true,
+    lineLimit: 200,
     sourcemap: false,
     metafile: true,
     logLevel: "warning",
