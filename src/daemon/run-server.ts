@@ -38,7 +38,8 @@ const EXIT_FATAL = 70;
  */
 const EXIT_RESTART = 75;
 /**
- * HTTP starts after at most this delay, even without a leader, because it reports the node's state.
+ * HTTP starts at its first request to a ready node, or after this delay. It starts even without a
+ * leader, because it reports the node's state.
  */
 const HTTP_DELAY_MS_MAX = 1_000;
 /** The dashboard's directory. The path works both from this file and from the bundle. */
@@ -89,18 +90,20 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
   const isReady = cluster.membership.whenReady().then(() => server.level.whenRaised());
-  // Loading HTTP blocks the event loop for about 100 ms, so RESP clients are served first.
   stop.enableGraceful();
-  await Promise.race([isReady, stop.requested, pause(HTTP_DELAY_MS_MAX)]);
-  const parts = { server, cluster, network: networks.peers };
-  const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
-  const ready = isReady.then(() => {
+  const firstRequest = isReady.then(() => {
     // A node that is removed while it serves was removed on purpose, so it must not rejoin on its
     // own.
     removal.onMarkerWritten = () => {};
-    return announceReady(cluster, config, port);
+    const held = isStopping ? undefined : http?.holdRequests();
+    announceReady(cluster, config, port);
+    return held;
   });
-  await Promise.race([ready, stop.requested]);
+  // Loading HTTP takes a third of the startup time, so the node does not wait for it to be ready.
+  await Promise.race([firstRequest, stop.requested, pause(HTTP_DELAY_MS_MAX)]);
+  const parts = { server, cluster, network: networks.peers };
+  const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
+  await Promise.race([isReady, stop.requested]);
   await importScriptEngine();
   const save = await stop.requested;
   isStopping = true;
@@ -158,7 +161,6 @@ async function openWeb(
   config: ServerConfig & { readonly sources: SourcesByParameter },
   report: NodeLogReporter,
 ): Promise<HttpServer> {
-  // Imported lazily, because it takes as long as the rest of startup. RESP is being served by now.
   const { HttpServer } = await import("../http/http-server.ts");
   return HttpServer.open({
     ...parts,

@@ -5,7 +5,7 @@ import { clusterName } from "../cluster/names.ts";
 import { release } from "../base/release.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 
-/** `member` means that the node has its ID, and `ready` that all its ports are serving. */
+/** `member` means that the node has its ID, and `ready` that all its ports accept requests. */
 export type StartupMessage =
   | { readonly kind: "member" }
   | { readonly kind: "ready"; readonly nodeId: number; readonly cluster: string };

@@ -62,6 +62,9 @@ export class HttpPort {
   /** Null while only probes are answered. */
   #endpoints: RequestListener | null = null;
   #onIdle: () => void = () => {};
+  /** Takes the requests that wait for the endpoints. Null if requests do not wait. */
+  #hold: RequestListener | null = null;
+  readonly #held: Parameters<RequestListener>[] = [];
 
   private constructor(options: HttpPortOptions) {
     this.#options = options;
@@ -88,15 +91,32 @@ export class HttpPort {
     return this.#servers[0]!;
   }
 
+  /**
+   * Makes requests wait for {@link serve}, instead of telling them that the node is starting. Call
+   * it when the node is ready. Resolves when the first request waits.
+   */
+  holdRequests(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#hold = (request, reply) => {
+        this.#held.push([request, reply]);
+        resolve();
+      };
+    });
+  }
+
   /** Routes all further requests to `endpoints`, including those on open connections. */
   serve(endpoints: RequestListener, connectionsMax: number): void {
     this.#endpoints = endpoints;
     for (const server of this.#servers) server.maxConnections = connectionsMax;
+    for (const [request, reply] of this.#held.splice(0)) {
+      if (!request.socket.destroyed) this.#dispatch(request, reply);
+    }
   }
 
   /** Detaches the endpoints, and resolves when their responses in progress are complete. */
   release(): Promise<void> {
     this.#endpoints = null;
+    this.#hold = null;
     return new Promise((resolve) => {
       this.#onIdle = resolve;
       if (this.#pendingResponses.size === 0) resolve();
@@ -162,7 +182,8 @@ export class HttpPort {
 
   #dispatch(request: IncomingMessage, reply: ServerResponse): void {
     if (this.#endpoints === null) {
-      this.#serveProbe(request, reply);
+      if (this.#hold === null) this.#serveProbe(request, reply);
+      else this.#hold(request, reply);
       return;
     }
     this.#pendingResponses.add(reply);
