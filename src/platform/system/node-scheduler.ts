@@ -21,7 +21,7 @@ class NodeTimer implements Timer {
 }
 
 /** The longest time for which callbacks are postponed while connections are being accepted. */
-const ACCEPTING_MS_MAX = 4;
+const ACCEPTING_MS_MAX = 20;
 
 /**
  * The FIFO queue of `soon` callbacks. Node accepts one connection per event loop iteration, so if
