@@ -163,6 +163,7 @@ export function openServer(
 ): RespServer {
   const meter = new ProcessMeter();
   meter.start();
+  cluster.node.onRest = (isResting) => (isResting ? meter.pause() : meter.resume());
   const { shardSet, sharding } = cluster.node;
   shardSet.diskSpace.isWatched = true;
   shardSet.capacity.host = { ...usableResources(), nodes: config.workers };

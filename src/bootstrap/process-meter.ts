@@ -5,6 +5,7 @@ import { monitorEventLoopDelay, performance } from "node:perf_hooks";
 import { memoryLimit } from "../platform/system/control-groups.ts";
 import { usableCores } from "../platform/system/cores.ts";
 import { isOutOfDescriptors } from "../platform/system/descriptors.ts";
+import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { ProcessView } from "../server/node-view.ts";
 
 /** The sampling interval of the event loop delay monitor. */
@@ -88,6 +89,8 @@ export class ProcessMeter {
   #rssPeakBytes = 0;
   /** The longest stall up to the last call of `takeStallMs`. */
   #stallMsMax = 0;
+  /** The longest stall since that call that the monitor does not have, because it was paused. */
+  #carriedStallMs = 0;
   #view: ProcessView | null = null;
   #viewedAtMs = 0;
 
@@ -95,8 +98,26 @@ export class ProcessMeter {
     this.#delay.enable();
   }
 
+  /** Stops measuring stalls, because that wakes the process a hundred times per second. */
+  pause(): void {
+    this.#delay.disable();
+  }
+
+  resume(): void {
+    // Without a reset, the monitor would report the whole pause as a stall.
+    this.#carriedStallMs = this.#stallMs();
+    this.#delay.reset();
+    this.#delay.enable();
+    // The monitor ignores its first interval, in which the command that woke the node runs.
+    const dueMs = performance.now() + RESOLUTION_MS;
+    nodeScheduler.after(RESOLUTION_MS, () => {
+      this.#carriedStallMs = Math.max(this.#carriedStallMs, performance.now() - dueMs);
+    });
+  }
+
   reset(): void {
     this.#view = null;
+    this.#carriedStallMs = 0;
     this.#delay.reset();
     this.#stallMsMax = 0;
     this.#rssPeakBytes = 0;
@@ -106,12 +127,13 @@ export class ProcessMeter {
   takeStallMs(): number {
     const stallMs = this.#stallMs();
     this.#delay.reset();
+    this.#carriedStallMs = 0;
     this.#stallMsMax = Math.max(this.#stallMsMax, stallMs);
     return stallMs;
   }
 
   #stallMs(): number {
-    return Math.max(0, this.#delay.max / 1e6 - RESOLUTION_MS);
+    return Math.max(this.#carriedStallMs, this.#delay.max / 1e6 - RESOLUTION_MS);
   }
 
   /**

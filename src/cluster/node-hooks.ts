@@ -16,6 +16,8 @@ export interface MembershipHooks {
   nameOf(id: number): string;
   /** Called when members, their roles or the connections to them may have changed. */
   onChange(): void;
+  /** Whether an operation is waiting for the next tick. */
+  readonly awaitsTick: boolean;
   /** Called at the end of each tick of the node. */
   onTick(): void;
 }

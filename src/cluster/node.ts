@@ -60,6 +60,8 @@ export class KvorumNode {
    * Whether the node is about to shut down. Heartbeats report this, so that peers do not transfer
    * leadership to it.
    */
+  /** Called when the node starts or stops resting. The node rests only if this is set. */
+  onRest: ((isResting: boolean) => void) | null = null;
   isEnding = false;
   /** The features that all members support. The server sets the level from the system data. */
   readonly level: FeatureLevel;
@@ -176,7 +178,12 @@ export class KvorumNode {
       sendSnapshot: (replica, request) => this.#shardOf(replica).transfers.sender.start(request),
       bulkWriting: () => this.isSavingSnapshot,
       onTick: () => this.#tick(),
-      isIdle: (replica) => this.#isIdle(this.#shardOf(replica)),
+      isIdle: (replica) => replica !== this.system.replica && this.#isIdle(this.#shardOf(replica)),
+      mayRest: () => this.#mayRest(),
+      onRest: (isResting) => {
+        this.shardSet.transferPacer.ignoreDelay();
+        this.onRest?.(isResting);
+      },
     });
   }
 
@@ -211,6 +218,7 @@ export class KvorumNode {
   }
 
   #tick(): void {
+    if (this.replicas.isResting) this.shardSet.transferPacer.ignoreDelay();
     for (const shard of this.shards.values()) {
       if (this.replicas.isTicked(shard.replica)) shard.tick();
     }
@@ -243,6 +251,13 @@ export class KvorumNode {
 
   #ledShards(): Shard[] {
     return [...this.shards.values()].filter(({ replica }) => replica.isLeader);
+  }
+
+  #mayRest(): boolean {
+    if (this.onRest === null || !this.#isIdle(this.system) || this.#membership.awaitsTick)
+      return false;
+    const isTicked = (shard: Shard): boolean => this.replicas.isTicked(shard.replica);
+    return [...this.shards.values()].every((shard) => shard === this.system || !isTicked(shard));
   }
 
   #isIdle(shard: Shard): boolean {

@@ -4,7 +4,6 @@ import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
-import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
 import type { SnapshotMetadata } from "../raft/types.ts";
 import type { Applier } from "../replica/apply/applier.ts";
@@ -158,7 +157,7 @@ export class Shard implements ShardEndpoint {
    * time-driven work of a shard must be accounted for here (decision 0029).
    */
   get isIdle(): boolean {
-    if (this.id === SYSTEM_SHARD || !this.maintenance.isIdle || !this.replica.isIdle) return false;
+    if (!this.maintenance.isIdle || !this.replica.isIdle) return false;
     // Adoption can add delayed entries, and ticks are what frees detached slots.
     const { adoption, detached } = this.replica.applier.keyspace.store;
     if (adoption !== null || detached !== null) return false;

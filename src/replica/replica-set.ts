@@ -36,6 +36,10 @@ const LAZY_FRAME_BYTES = 256 * 1024;
 const LAZY_FLUSH_MS = 5;
 /** The largest frame that the event loop writes synchronously. Larger ones take too long. */
 const BLOCKING_WRITE_BYTES_MAX = 256 * 1024;
+/** A node rests after this many consecutive ticks without anything due. */
+const TICKS_BEFORE_REST = 40;
+/** The interval between the ticks of a resting node, which only check disk space and the like. */
+const REST_TICK_MS = 1_000;
 
 /** The dependencies and callbacks of a {@link ReplicaSet}. See also `ReplicaHost`. */
 export interface ReplicaSetEnvironment {
@@ -82,6 +86,10 @@ export interface ReplicaSetEnvironment {
   onTick(): void;
   /** Whether a replica has no time-based work, so that it needs no ticks. */
   isIdle(replica: Replica): boolean;
+  /** Whether the whole node has no peers and no time-based work, so that it may tick rarely. */
+  mayRest(): boolean;
+  /** Called when the node starts or stops resting. */
+  onRest(isResting: boolean): void;
 }
 
 /** The replicas of a node by shard, and the scheduler of their iterations and ticks. */
@@ -111,6 +119,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   #inIteration = false;
   #repliesWaiting = false;
   #tickTimer: Timer | null = null;
+  #idleTicks = 0;
   #lazyFlush: Timer | null = null;
   #iterationTimer: Timer | null = null;
   #closed = false;
@@ -186,15 +195,33 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     invariant(this.#wal !== null, "the WAL is attached before the node starts");
     this.#started = true;
     this.#wal.start(this);
+    this.#scheduleTick();
+  }
+
+  /** Whether the node ticks only once per second. See decision 0029 in docs/decisions. */
+  get isResting(): boolean {
+    return this.#idleTicks >= TICKS_BEFORE_REST;
+  }
+
+  /** Returns to the normal tick interval, because something may become due. */
+  wake(): void {
+    const wasResting = this.isResting;
+    this.#idleTicks = 0;
+    if (!wasResting || this.#closed) return;
+    this.#tickTimer?.cancel();
+    this.#scheduleTick();
+    this.#environment.onRest(false);
+  }
+
+  #scheduleTick(): void {
     const { scheduler, tickMs } = this.#environment;
-    const tick = (): void => {
+    this.#tickTimer = scheduler.after(this.isResting ? REST_TICK_MS : tickMs, () => {
       if (this.#closed) return;
-      this.#tickTimer = scheduler.after(tickMs, tick);
+      this.#scheduleTick();
       // After an event loop stall, process the pending input before counting the tick. The sockets
       // may hold heartbeats that show that the leader is alive.
       scheduler.soon(() => this.#tick());
-    };
-    this.#tickTimer = scheduler.after(tickMs, tick);
+    });
   }
 
   #tick(): void {
@@ -208,6 +235,9 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     for (const replica of this.#ticked) {
       if (!replica.isActive && this.#environment.isIdle(replica)) this.#ticked.delete(replica);
     }
+    if (!this.#environment.mayRest()) this.wake();
+    else if (!this.isResting && ++this.#idleTicks === TICKS_BEFORE_REST)
+      this.#environment.onRest(true);
     this.#schedule();
   }
 
@@ -219,6 +249,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   /** Gives every replica at least one more tick, after a change that affects all of them. */
   tickAll(): void {
     for (const replica of this.#list) this.#ticked.add(replica);
+    this.wake();
   }
 
   /** Stops ticks and iterations. Writes in flight are left to the WAL. */
@@ -253,6 +284,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     replica.isActive = true;
     this.#ticked.add(replica);
     this.#active.push(replica);
+    this.wake();
   }
 
   #schedule(): void {

@@ -184,6 +184,11 @@ export class ClusterView {
     return this.#cluster.node.heartbeats.clockOffsetMs();
   }
 
+  /** Ends the rest of an idle node, because a client's command may need ticks or may stall it. */
+  wake(): void {
+    this.#cluster.node.replicas.wake();
+  }
+
   /**
    * Returns the longest stalls since the last call, and resets them. Intended for a single caller,
    * once per second.

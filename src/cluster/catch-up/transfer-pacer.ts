@@ -105,6 +105,11 @@ export class TransferPacer {
     return sleep(scheduler, flow.nextMs - nowMs);
   }
 
+  /** Makes the time since the last tick not count as a delay, because the node was resting. */
+  ignoreDelay(): void {
+    this.#tickedMs = this.#node.environment.clock.monotonicMs();
+  }
+
   /** Called on every tick of the node. A late tick measures the delay of the event loop. */
   tick(): void {
     const nowMs = this.#node.environment.clock.monotonicMs();

@@ -349,6 +349,10 @@ export class Membership implements MembershipHooks {
   }
 
   /** Resolves when the membership may have changed, and at the next tick at the latest. */
+  get awaitsTick(): boolean {
+    return this.#waiters.length > 0;
+  }
+
   #nextTick(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.push(resolve);

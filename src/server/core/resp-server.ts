@@ -368,6 +368,7 @@ export class RespServer {
 
   /** Starts an input batch, and caches the conditions that apply to all its commands. */
   startInputBatch(session: Session): void {
+    this.node.wake();
     this.work = 0;
     if (this.hasCommandHooks) {
       for (const part of this.activeParts) {

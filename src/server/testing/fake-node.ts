@@ -307,6 +307,10 @@ export class FakeNode implements NodeView, ClusterReports {
     return 0;
   }
 
+  wake(): void {
+    // This node never rests.
+  }
+
   takeStalls(): StallView {
     const stalls = this.stalls;
     this.stalls = { loopMs: 0, logWriteMs: 0 };
