@@ -77,6 +77,7 @@ beforeEach(async () => {
     beforeIteration: () => false,
     bulkWriting: () => false,
     onTick() {},
+    mayRest: () => false,
     isIdle: (replica: Replica) => (replica as unknown as CountingReplica).isIdle,
   };
   set = new ReplicaSet(environment as unknown as ReplicaSetEnvironment);
