@@ -60,9 +60,9 @@ export class KvorumNode {
    * Whether the node is about to shut down. Heartbeats report this, so that peers do not transfer
    * leadership to it.
    */
+  isEnding = false;
   /** Called when the node starts or stops resting. The node rests only if this is set. */
   onRest: ((isResting: boolean) => void) | null = null;
-  isEnding = false;
   /** The features that all members support. The server sets the level from the system data. */
   readonly level: FeatureLevel;
   readonly peers: Peers;

@@ -348,11 +348,11 @@ export class Membership implements MembershipHooks {
     for (const resolve of waiters) resolve();
   }
 
-  /** Resolves when the membership may have changed, and at the next tick at the latest. */
   get awaitsTick(): boolean {
     return this.#waiters.length > 0;
   }
 
+  /** Resolves when the membership may have changed, and at the next tick at the latest. */
   #nextTick(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.push(resolve);

@@ -13,7 +13,7 @@ const SOURCE_BYTES_MIN = 1024;
 const SOURCE_BYTES_MAX = 128 * 1024;
 const TEMPLATES_MAX = 64;
 
-/** The templates of the scripts that were called recently. */
+/** The templates of cached scripts. If there are too many, the oldest one is dropped. */
 export class ScriptTemplates {
   readonly #builders = new Map<Uint8Array, ArgsBuilder>();
 
