@@ -22,7 +22,12 @@ import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { checkMemoryBounds } from "../invariants/memory.ts";
 import { IdleMonitor } from "../invariants/idle.ts";
-import { checkLatency, isLatencyBounded, PIPELINE_MAX } from "../invariants/latency.ts";
+import {
+  checkLatency,
+  isLatencyBounded,
+  lockAllShardsMs,
+  PIPELINE_MAX,
+} from "../invariants/latency.ts";
 import { checkServerExit } from "../invariants/server-exits.ts";
 import { checkEngines } from "../invariants/engines.ts";
 import { ClusterMonitor } from "../invariants/cluster-monitor.ts";
@@ -352,11 +357,12 @@ export class SimRun {
       nextClientNumber: () => ++this.#clientNumber,
       replyTimeoutMs: this.#plan.replyTimeoutMs,
       faultFreeId: () => this.#faultFreePeriodId(),
+      lockAllShardsMs: () => lockAllShardsMs(this.#fleet),
       onCompleted: (result, commands) => {
         // Long pipelines are exempt, because each command may wait for the previous one in another
         // shard.
         if (isQuick && !this.#isBeyondMemory && commands <= PIPELINE_MAX)
-          checkLatency(result, this.#world, this.#faultScheduler, found);
+          checkLatency(result, this.#fleet, this.#faultScheduler, found);
       },
     });
   }

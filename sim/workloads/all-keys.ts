@@ -8,8 +8,10 @@ import type { Workload } from "./workload.ts";
 const KEYS = 400;
 const WRITERS = 10;
 const READS = [["DBSIZE"], ["KEYS", "all keys:*"]] as const;
-/** The longest that a read of these few keys may take when there are no faults. */
+/** The longest that a read of these few keys may take in a few shards, if there are no faults. */
 const READ_MS_MAX = 2_000;
+/** Above the limit for any number of shards, so that a timeout cannot hide a slow read. */
+const READ_TIMEOUT_MS = 30_000;
 
 export class AllKeysWorkload implements Workload {
   readonly name = "all keys";
@@ -35,18 +37,20 @@ export class AllKeysWorkload implements Workload {
     const writers = Array.from({ length: WRITERS }, () => client.createSubscriber(() => {}));
     const ends = writers.map(write);
     await client.sleep(20);
+    const reader = client.createSubscriber(() => {}, READ_TIMEOUT_MS);
     for (const read of READS) {
-      if (!(await client.ensureConnected())) continue;
-      const { replies, invokedAt } = await client.send(read);
+      if (!(await reader.ensureConnected())) continue;
+      const { replies, invokedAt } = await reader.send(read);
       const tookMs = client.nowMs() - invokedAt;
       const reply = replies?.[0];
       this.#readCount++;
-      if (tookMs > READ_MS_MAX) {
+      if (tookMs > Math.max(READ_MS_MAX, client.lockAllShardsMs())) {
         const what = reply === undefined ? "no answer" : outcomeOf(reply);
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;
         this.#findings.push({ rule: "a read of all keys comes to an end", text });
       }
     }
+    reader.disconnect();
     writing.isWanted = false;
     await Promise.all(ends);
   }

@@ -43,6 +43,8 @@ export interface ClientEnvironment {
    * is unknown. If two calls return the same string, there was no fault between them.
    */
   faultFreeId(): string | null;
+  /** Returns the time that a command may take to lock all shards, if their number is known. */
+  lockAllShardsMs?(): number;
   /** Called when a pipeline completes, with the number of commands in it. */
   onCompleted?(result: SendResult, commands: number): void;
 }
@@ -69,6 +71,11 @@ export class WorkloadClient {
   /** See {@link ClientEnvironment.faultFreeId}. */
   faultFreeId(): string | null {
     return this.#environment.faultFreeId();
+  }
+
+  /** See {@link ClientEnvironment.lockAllShardsMs}. */
+  lockAllShardsMs(): number {
+    return this.#environment.lockAllShardsMs?.() ?? 0;
   }
 
   /**
