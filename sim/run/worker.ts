@@ -1,8 +1,10 @@
 // The child process of the pool in pool.ts. It runs the seeds that it receives.
+import { disableCollections } from "../../src/base/dropped-memory.ts";
 import { injectBug } from "./inject-bug.ts";
 import { runSeed } from "./run-seed.ts";
 import type { SeedResult, SeedTask } from "./pool.ts";
 
+disableCollections();
 let currentSeed = 0;
 
 function respond(message: SeedResult): void {

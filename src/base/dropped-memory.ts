@@ -17,6 +17,15 @@ const TRIGGER_BYTES = 128 * 1024 * 1024;
 let droppedBytes = 0;
 /** Whether to collect again, because a collection in progress may have missed the buffers. */
 let needsAnother = false;
+let isEnabled = true;
+
+/**
+ * Stops triggering collections in this process. The simulator calls it, because its nodes share one
+ * large heap and are idle for many simulated seconds in each real one.
+ */
+export function disableCollections(): void {
+  isEnabled = false;
+}
 
 /** Records that buffers of this total size are no longer referenced. May trigger a collection. */
 export function noteDropped(byteCount: number): void {
@@ -38,6 +47,7 @@ export function collectDropped(): void {
 
 function collect(): void {
   droppedBytes = 0;
+  if (!isEnabled) return;
   try {
     Buffer.allocUnsafeSlow(TRIGGER_BYTES);
   } catch (error) {

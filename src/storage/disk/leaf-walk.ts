@@ -142,7 +142,7 @@ export class LeafWalk {
       const db = databases[this.#database]!;
       // Detached tables do not count as keys, but they use the cache.
       if (db.keys === 0 && this.#store.detached === null) continue;
-      for (; this.#slot < SLOT_COUNT; this.#slot++, this.#hash = 0) {
+      for (; this.#skipEmptySlots(db); this.#slot++, this.#hash = 0) {
         while (this.#hash < 2 ** 32) {
           const root = db.roots[this.#slot]!;
           if (root === 0) break;
@@ -160,6 +160,15 @@ export class LeafWalk {
     }
     this.#database = 0;
     this.scanCount++;
+  }
+
+  /** Advances to the next slot that has a table. Returns false if the database has no more. */
+  #skipEmptySlots({ roots }: StoredDatabase): boolean {
+    let slot = this.#slot;
+    while (slot < SLOT_COUNT && roots[slot] === 0) slot++;
+    if (slot !== this.#slot) this.#hash = 0;
+    this.#slot = slot;
+    return slot < SLOT_COUNT;
   }
 
   /**

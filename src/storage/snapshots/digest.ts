@@ -28,6 +28,8 @@ export function digestOf(store: KeyspaceStore, versions: boolean): string {
   const sums = new Uint32Array(LANES);
   const metadata = new DataView(new ArrayBuffer(METADATA_BYTES));
   for (const [number, database] of store.databases.entries()) {
+    // During a split, `rootOf` adopts slots, which the count of keys may not include yet.
+    if (database.keys === 0 && store.adoption === null) continue;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       let ref = store.cursor.seek(store.rootOf(database, slot), 0);
       for (; ref !== 0; ref = store.cursor.next()) {
