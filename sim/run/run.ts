@@ -357,7 +357,7 @@ export class SimRun {
       nextClientNumber: () => ++this.#clientNumber,
       replyTimeoutMs: this.#plan.replyTimeoutMs,
       faultFreeId: () => this.#faultFreePeriodId(),
-      lockAllShardsMs: () => lockAllShardsMs(this.#fleet),
+      lockAllShardsMs: () => (isQuick ? lockAllShardsMs(this.#fleet) : Infinity),
       onCompleted: (result, commands) => {
         // Long pipelines are exempt, because each command may wait for the previous one in another
         // shard.

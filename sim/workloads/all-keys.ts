@@ -10,7 +10,7 @@ const WRITERS = 10;
 const READS = [["DBSIZE"], ["KEYS", "all keys:*"]] as const;
 /** The longest that a read of these few keys may take in a few shards, if there are no faults. */
 const READ_MS_MAX = 2_000;
-/** Above the limit for any number of shards, so that a timeout cannot hide a slow read. */
+/** A read must finish within this time in every configuration. */
 const READ_TIMEOUT_MS = 30_000;
 
 export class AllKeysWorkload implements Workload {
@@ -44,7 +44,8 @@ export class AllKeysWorkload implements Workload {
       const tookMs = client.nowMs() - invokedAt;
       const reply = replies?.[0];
       this.#readCount++;
-      if (tookMs > Math.max(READ_MS_MAX, client.lockAllShardsMs())) {
+      const limitMs = Math.max(READ_MS_MAX, client.lockAllShardsMs());
+      if (tookMs > limitMs || tookMs >= READ_TIMEOUT_MS) {
         const what = reply === undefined ? "no answer" : outcomeOf(reply);
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;
         this.#findings.push({ rule: "a read of all keys comes to an end", text });

@@ -43,7 +43,10 @@ export interface ClientEnvironment {
    * is unknown. If two calls return the same string, there was no fault between them.
    */
   faultFreeId(): string | null;
-  /** Returns the time that a command may take to lock all shards, if their number is known. */
+  /**
+   * Returns the time that a command may take to lock all shards, if their number is known. It is
+   * Infinity if replication is slow by configuration.
+   */
   lockAllShardsMs?(): number;
   /** Called when a pipeline completes, with the number of commands in it. */
   onCompleted?(result: SendResult, commands: number): void;
