@@ -64,6 +64,8 @@ export class MigrationSource {
   #owners: Uint32Array | null = null;
   #isFinishingLegacy = false;
   #isMeasuring = false;
+  /** The number of slots that had to leave at the leader's last tick. */
+  #outgoingCount = 0;
   /** Serializes requests. It settles when all requests received so far have been answered. */
   #lastRequest: Promise<unknown> = Promise.resolve();
   #ticks = 0;
@@ -85,9 +87,11 @@ export class MigrationSource {
     this.#owners = owners;
     this.#ticks++;
     const { serving, applier } = this.#replica;
-    if (serving)
-      this.oversizedSlots = this.#outgoingSlots().filter((slot) => this.#oversized.has(slot));
-    else if (this.#ticks % REMEASURE_TICKS === 0 && !this.#isMeasuring)
+    if (serving) {
+      const outgoing = this.#outgoingSlots();
+      this.oversizedSlots = outgoing.filter((slot) => this.#oversized.has(slot));
+      this.#outgoingCount = outgoing.length;
+    } else if (this.#ticks % REMEASURE_TICKS === 0 && !this.#isMeasuring)
       this.#measureRemaining().catch(onFailed);
     const lock =
       serving && !this.#isFinishingLegacy ? legacyMigrationOf(applier.keyspace) : undefined;
@@ -105,6 +109,12 @@ export class MigrationSource {
     const { ownership } = this.#replica.applier.keyspace;
     if (this.#isFinishingLegacy || ownership.hasLocks) return false;
     return this.#owners === null || this.#isKnownIdle(this.#owners);
+  }
+
+  /** Whether slots must still leave this leader's shard, but all of them are too large. */
+  get isStalled(): boolean {
+    if (this.#isFinishingLegacy || this.#replica.applier.keyspace.ownership.hasLocks) return false;
+    return this.#outgoingCount > 0 && this.#outgoingCount === this.oversizedSlots.length;
   }
 
   /** Whether the plan assigns no slots to this shard, and it still has some that can migrate. */

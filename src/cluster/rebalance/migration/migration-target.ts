@@ -72,6 +72,11 @@ export class MigrationTarget {
     return idle?.plan === plan && idle.of === ownership && idle.changes === ownership.changes;
   }
 
+  /** Whether the last several requests brought no slots, for example because they are too large. */
+  get isStalled(): boolean {
+    return this.#backoffTicks === BACKOFF_TICKS_MAX;
+  }
+
   /** Starts an import from each shard that owns missing slots. Called on every node tick. */
   tick(onFailed: (error: Error) => void): void {
     this.#ticks++;

@@ -253,6 +253,12 @@ export class Sharding {
     return source.isIdle && target.isIdle;
   }
 
+  /** Returns whether slots are entering or leaving a shard. A stalled migration does not count. */
+  isMigrating({ replica }: Pick<ShardingShard, "replica">): boolean {
+    const { source, target } = this.#migrationRolesOf(replica);
+    return !(source.isIdle || source.isStalled) || !(target.isIdle || target.isStalled);
+  }
+
   /**
    * Returns the plan with the configured replication factor. A plan that has none is left unchanged
    * as long as there are no more hosts than that factor.

@@ -1,6 +1,14 @@
 // Tests that leaders are balanced across nodes, stay there, and avoid nodes that are shutting down.
-import { expect, test, vi } from "vitest";
-import { encodePlan, PLAN_NAME, SINGLE_SHARD_PLAN, withNewShards } from "../shard-plan.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { changeLimits } from "../../../base/limits/limits.ts";
+import { slotOfKey } from "../../../base/slot.ts";
+import {
+  encodePlan,
+  PLAN_NAME,
+  SINGLE_SHARD_PLAN,
+  withNewShards,
+  withSlotsAt,
+} from "../shard-plan.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
 import { chooseIndirectTransfer, chooseLeaderTransfer } from "./leader-balancer.ts";
 import { overrideFeatures } from "../../testing/features.ts";
@@ -64,6 +72,27 @@ test.each([1, 2, 3])(
     expect(changed).toBe(false);
   },
 );
+
+test("leaders are balanced although a slot is too large to migrate between their shards", async () => {
+  const cluster = await shardedCluster(7, 3);
+  for (const number of MACHINES) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  const slot = slotOfKey(Buffer.from("large"));
+  const planSlotAt = async (shard: number): Promise<void> => {
+    const plan = withSlotsAt(cluster.machine(1).node!.node.shardSet.plan, shard, [[slot, slot]])!;
+    const text = encodePlan({ ...plan, version: (plan.version ?? 0) + 1 });
+    await cluster.run(cluster.leader(), "kvorum.system-set", PLAN_NAME, text);
+    await cluster.world.advance(5_000);
+  };
+  await cluster.run(cluster.leader(), "SET", "large", "x".repeat(10_000));
+  await planSlotAt(2);
+  changeLimits({ slotBytesMax: 5_000 });
+  onTestFinished(() => changeLimits({}));
+  await planSlotAt(3);
+  await gatherLeaders(cluster, 1);
+  await cluster.until("one each", () => countsOf(cluster).every((count) => count === 1));
+  const { keyspace } = cluster.machine(1).node!.node.shards.get(2)!.replica.applier;
+  expect([...keyspace.ownership.slots]).toEqual([slot]);
+});
 
 test("a node that leads far more shards than others transfers several at once", async () => {
   const cluster = await shardedCluster(6, 30);

@@ -50,7 +50,7 @@ export interface LeaderBalancerOwner {
   };
   readonly heartbeats: Heartbeats;
   readonly identity: Identity;
-  readonly sharding: { isIdle(shard: LeaderBalancerShard): boolean };
+  readonly sharding: { isMigrating(shard: LeaderBalancerShard): boolean };
   readonly shards: ReadonlyMap<number, LeaderBalancerShard>;
   readonly shardSet: { readonly plan: ShardPlan };
   readonly system: { readonly replica: Replica };
@@ -259,7 +259,7 @@ export class LeaderBalancer {
       const { raft } = replica;
       if ((id === SYSTEM_SHARD && !this.#isDrained) || !replica.serving || raft.transferee !== 0)
         continue;
-      if (raft.conf.votersOutgoing.length > 0 || !sharding.isIdle(shard)) continue;
+      if (raft.conf.votersOutgoing.length > 0 || sharding.isMigrating(shard)) continue;
       // A follower that is receiving a snapshot catches up soonest from this leader's log. A
       // transfer that is only queued here starts sooner on another leader.
       if (shard.transfers.isSending && !this.#isDrained) continue;
