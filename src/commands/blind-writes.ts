@@ -31,3 +31,11 @@ export function isBlind({ id }: KeyRequirements, args: Args): boolean {
   if (id !== CommandId.set) return id !== undefined && BLIND_WRITES.has(id);
   return args.count === 3 || (args.count === 5 && EXPIRY_OPTIONS.some((word) => args.is(3, word)));
 }
+
+/**
+ * Like {@link isBlind}, but for prefetching, which does not decode the arguments. It assumes that
+ * two options of `SET` are an expiration time.
+ */
+export function isLikelyBlind(id: number, argumentCount: number): boolean {
+  return id === CommandId.set ? argumentCount === 3 || argumentCount === 5 : BLIND_WRITES.has(id);
+}

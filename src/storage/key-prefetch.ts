@@ -26,8 +26,12 @@ export interface KeyPrefetch {
   expectNothing(index: number): void;
   /** Prefetches the keys of the first `count` commands, which must have been announced. */
   load(count: number): void;
-  /** Like `load`, but for commands that run later. Starts to read data that is only on disk. */
-  fetch(count: number): void;
+  /**
+   * Like `load`, but for commands that run later. Starts to read data that is only on disk.
+   *
+   * @param blind A bit mask of the commands, by index, that need their keys but not their values.
+   */
+  fetch(count: number, blind?: number): void;
   /** Ends the group, and drops the references to the caller's buffers. */
   reset(): void;
 }

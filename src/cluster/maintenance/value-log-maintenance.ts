@@ -47,8 +47,8 @@ export class ValueLogMaintenance {
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
     replica.persister.onEntries = (entries) => {
-      const { keyspace } = replica.applier;
-      if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, entries);
+      const { context, keyspace } = replica.applier;
+      if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, context, entries);
     };
     this.attach(replica.applier.keyspace);
   }

@@ -1,5 +1,5 @@
 // Tests nodes with the disk engine: what they keep on disk, and how they handle corrupt values.
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { failpoints } from "../../base/failpoints.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
@@ -39,6 +39,28 @@ test("garbage collects overwritten values", async () => {
     const reply = await cluster.run(1, "GET", `key${key}`);
     expect(reply).toBe(`$${VALUE_BYTES}\r\n${valueOf(key, round)}\r\n`);
   }
+});
+
+test("no replica reads a value from disk only to replace or delete it", async () => {
+  const cluster = new SimCluster(1);
+  await cluster.form(3, 3, { ...NODE, cacheBytes: 64 * 1024 });
+  const leader = cluster.leader();
+  for (let key = 0; key < KEYS; key++)
+    await cluster.run(leader, "SET", `key${key}`, valueOf(key, 0));
+  await cluster.world.advance(2_000);
+  const loads = [1, 2, 3].map((number) => {
+    const { store } = cluster.machine(number).node!.node.system.replica.applier.keyspace;
+    return vi.spyOn(store.residency!, "loadValue");
+  });
+  const loadCounts = async (): Promise<number[]> => {
+    await cluster.world.advance(200);
+    return loads.map(({ mock }) => mock.calls.length);
+  };
+  for (let key = 0; key < 10; key++) await cluster.run(leader, "SET", `key${key}`, "new");
+  for (let key = 10; key < 20; key++) await cluster.run(leader, "DEL", `key${key}`);
+  expect(await loadCounts()).toEqual([0, 0, 0]);
+  for (let key = 20; key < 30; key++) await cluster.run(leader, "APPEND", `key${key}`, "more");
+  expect(await loadCounts()).not.toContain(0);
 });
 
 /** Flips a bit in the middle of each value in the files of a stopped node. */

@@ -1,7 +1,11 @@
 // Finds the likely keys of encoded operations without decoding them, so that they can be
 // prefetched.
+import { isLikelyBlind } from "../../commands/blind-writes.ts";
+import type { CommandContext } from "../../commands/command.ts";
 import {
   firstArgumentAt,
+  operationArgumentCount,
+  operationCommandId,
   operationDatabase,
   operationLength,
 } from "../../commands/internal/operation.ts";
@@ -42,9 +46,14 @@ const header = emptyHeader();
 
 /**
  * Starts loading the value of the first key of each operation. The values are read while the
- * entries become durable, so that applying them does not wait for the disk.
+ * entries become durable, so that applying them does not wait for the disk. For blind writes, it
+ * loads only the key.
  */
-export function fetchAhead(prefetch: KeyPrefetch, entries: readonly Entry[]): void {
+export function fetchAhead(
+  prefetch: KeyPrefetch,
+  context: Pick<CommandContext, "observer">,
+  entries: readonly Entry[],
+): void {
   for (const { type, data } of entries) {
     if (type !== EntryType.normal) continue;
     const view = viewOf(data);
@@ -52,10 +61,18 @@ export function fetchAhead(prefetch: KeyPrefetch, entries: readonly Entry[]): vo
     let at = ENTRY_HEADER_BYTES;
     for (let left = header.operations; left > 0; left -= PREFETCH_KEYS_MAX) {
       const count = Math.min(left, PREFETCH_KEYS_MAX);
-      for (let position = 0; position < count; position++)
+      let blind = 0;
+      for (let position = 0; position < count; position++) {
+        if (context.observer === null && isBlindOperation(data, view, at)) blind |= 1 << position;
         at = expectKey(prefetch, position, data, view, at);
-      prefetch.fetch(count);
+      }
+      prefetch.fetch(count, blind);
     }
   }
   prefetch.reset();
+}
+
+function isBlindOperation(data: Uint8Array, view: DataView, at: number): boolean {
+  if (firstArgumentAt(data, at) > data.length) return false;
+  return isLikelyBlind(operationCommandId(view, at), operationArgumentCount(view, at) + 1);
 }

@@ -60,7 +60,7 @@ export class KeyPrefetcher implements KeyPrefetch {
     this.#touchRecords(count);
   }
 
-  fetch(count: number): void {
+  fetch(count: number, blind = 0): void {
     const store = this.#store;
     const { databases, residency } = store;
     if (residency === null) return;
@@ -69,7 +69,9 @@ export class KeyPrefetcher implements KeyPrefetch {
       if (this.#refs[index] === 0) continue;
       const db = databases[this.#databases[index]!]!;
       [store.slot, store.keyHash] = [this.#slots[index]!, this.#hashes[index]!];
-      void residency.fetch(db, this.#views[index]!, this.#offsets[index]!, this.#lengths[index]!);
+      if ((blind & (1 << index)) !== 0) void residency.leaves.fetch(db, store.slot, store.keyHash);
+      else
+        void residency.fetch(db, this.#views[index]!, this.#offsets[index]!, this.#lengths[index]!);
     }
   }
 
