@@ -27,6 +27,7 @@ const rows: Readonly<Record<string, EnginesRow>> = {
   list: collectionRow("list"),
   stream: collectionRow("stream"),
   hash: collectionRow("hash"),
+  set: collectionRow("set"),
   zset: collectionRow("zset"),
   elections: countElections,
 };

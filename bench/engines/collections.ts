@@ -72,6 +72,14 @@ const TYPES: Readonly<Record<string, CollectionType>> = {
       ["HSET", "k", RANDOM, text],
     ],
   },
+  set: {
+    isAppended: false,
+    fill: (numbers, text) => [["SADD", "k", ...numbers.map((number) => number + text())]],
+    tests: (text) => [
+      ["SISMEMBER", "k", RANDOM + text],
+      ["SADD", "k", RANDOM + text],
+    ],
+  },
   zset: {
     isAppended: false,
     fill: (numbers, text) => [
@@ -84,7 +92,7 @@ const TYPES: Readonly<Record<string, CollectionType>> = {
   },
 };
 
-/** Returns the benchmark of one type: `list`, `stream`, `hash` or `zset`. */
+/** Returns the benchmark of one type: `list`, `stream`, `hash`, `set` or `zset`. */
 export function collectionRow(name: string): EnginesRow {
   return async (setting) => {
     const {

@@ -19,7 +19,7 @@ const SIZES = {
   "cold-keys": [2_000_000, 40_000, "keys of 1,000 bytes of the row cold"],
   "cold-mb": [256, 8, "its --maxmemory"],
   "kvrocks-keys": [2_000_000, 200_000, "keys of the row kvrocks, which needs that program"],
-  "collection-mb": [2048, 16, "size of the rows list, stream, hash and zset, which need Kvrocks"],
+  "collection-mb": [2048, 16, "size of the rows from list to zset, which need Kvrocks"],
   "collection-cache-mb": [128, 4, "their --maxmemory"],
   "element-bytes": [1_000, 1_000, "size of their elements"],
   "elections-mb": [512, 16, "size of each collection of the row elections, with the same cache"],
