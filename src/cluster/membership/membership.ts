@@ -101,7 +101,7 @@ export interface MembershipOwner
   };
   readonly sharding: {
     downAfterMs: number;
-    isIdle(shard: MembershipShard): boolean;
+    isMigrating(shard: MembershipShard): boolean;
   };
   readonly shards: ReadonlyMap<number, MembershipShard>;
   readonly shardSet: {

@@ -73,7 +73,7 @@ test.each([1, 2, 3])(
   },
 );
 
-test("leaders are balanced although a slot is too large to migrate between their shards", async () => {
+test("leaders are balanced although a slot is too large to migrate", async () => {
   const cluster = await shardedCluster(7, 3);
   for (const number of MACHINES) cluster.machine(number).node!.node.sharding.mayMigrate = true;
   const slot = slotOfKey(Buffer.from("large"));
