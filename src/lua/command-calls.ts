@@ -14,6 +14,10 @@ const NO_COMMAND = "ERR Invalid command passed to redis.acl_check_cmd()";
 const BAD_ARGUMENTS = "ERR Lua redis lib command arguments must be strings or integers";
 /** The size of the reused argument and reply buffers. Longer data gets a temporary buffer. */
 const REUSED_BYTES = 64 * 1024;
+/** The length of the longest safe integer, with its sign. */
+const INTEGER_BYTES_MAX = 17;
+const MINUS = 0x2d;
+const ZERO = 0x30;
 
 /** Serves the command calls of one script at a time. */
 export class CommandCalls {
@@ -107,9 +111,15 @@ export class CommandCalls {
     if (count === 0) return NO_ARGUMENTS;
     let size = 0;
     for (let index = 1; index <= count; index++) {
-      const type = lua.argumentType(state, index);
-      if (type === LuaType.number) this.#stringifyNumber(state, index);
-      else if (type !== LuaType.string) return BAD_ARGUMENTS;
+      const value = lua.argument(state, index);
+      const type = lua.type(value);
+      if (type === LuaType.number) {
+        if (isPlainInteger(lua.number(value))) {
+          size += INTEGER_BYTES_MAX;
+          continue;
+        }
+        this.#stringifyNumber(state, index);
+      } else if (type !== LuaType.string) return BAD_ARGUMENTS;
       lua.findText(lua.argument(state, index));
       size += lua.textLength;
     }
@@ -126,11 +136,17 @@ export class CommandCalls {
     args.setMemory(bytes, view);
     args.reserve(count);
     args.count = count;
+    const { bytes: luaBytes, view: luaView } = lua;
     let at = 0;
     for (let index = 0; index < count; index++) {
-      lua.findText(lua.argument(state, index + 1));
-      const length = lua.textLength;
-      copyBytes(lua.bytes, lua.view, lua.textAt, bytes, view, at, length);
+      const value = lua.argument(state, index + 1);
+      let length: number;
+      if (lua.type(value) === LuaType.number) length = writeInteger(bytes, at, lua.number(value));
+      else {
+        lua.findText(value);
+        length = lua.textLength;
+        copyBytes(luaBytes, luaView, lua.textAt, bytes, view, at, length);
+      }
       args.offsets[index] = at;
       args.lengths[index] = length;
       at += length;
@@ -140,13 +156,27 @@ export class CommandCalls {
   /** Replaces a number argument with a string that has enough digits to identify it exactly. */
   #stringifyNumber(state: Pointer, index: number): void {
     const { module } = this.#lua;
-    const value = this.#lua.number(this.#lua.argument(state, index));
-    if (Number.isSafeInteger(value) && !Object.is(value, -0))
-      this.#lua.pushText(state, String(value));
-    else {
-      this.#lua.formatNumber(state, value, 17);
-      module._lua_pushlstring(state, this.#lua.textAt, this.#lua.textLength);
-    }
+    this.#lua.formatNumber(state, this.#lua.number(this.#lua.argument(state, index)), 17);
+    module._lua_pushlstring(state, this.#lua.textAt, this.#lua.textLength);
     module._lua_replace(state, index);
   }
+}
+
+function isPlainInteger(value: number): boolean {
+  return Number.isSafeInteger(value) && !Object.is(value, -0);
+}
+
+/** Writes a safe integer in decimal without creating a string, and returns its length. */
+function writeInteger(bytes: Uint8Array, at: number, value: number): number {
+  let rest = Math.abs(value);
+  let length = value < 0 ? 2 : 1;
+  for (let power = 10; power <= rest; power *= 10) length++;
+  bytes[at] = MINUS;
+  let end = at + length;
+  do {
+    const tenth = Math.floor(rest / 10);
+    bytes[--end] = ZERO + (rest - tenth * 10);
+    rest = tenth;
+  } while (rest > 0);
+  return length;
 }

@@ -72,6 +72,13 @@ test("passes a command's arguments as bytes", () => {
   expect(host.seen).toEqual([["set", "k\0\xff", "1.5", long, "-7"]]);
 });
 
+test("passes numbers with all their digits", () => {
+  const host = new FixedHost("+OK\r\n");
+  const integers = [0, 9, 10, -10, 2 ** 32, 1e15, 2 ** 53 - 3, 1 - 2 ** 53];
+  run(`redis.call('any', ${integers.join()}, 2^53, 1e17, 'end')`, host);
+  expect(host.seen).toEqual([["any", ...integers.map(String), "9007199254740992", "1e+17", "end"]]);
+});
+
 test("sends logs to the host and gets the time from it", () => {
   const host = new FakeScriptHost();
   expect(run("redis.log(2, 'one', 2) return os.clock() * 10", host)).toBe(":15\r\n");

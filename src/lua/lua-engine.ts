@@ -25,6 +25,8 @@ export class LuaEngine implements FunctionEngine {
   readonly #libraries: FunctionLibraries;
   readonly #code: Pointer;
   #task: ((state: Pointer) => void) | null = null;
+  /** The interruption checks of the current task, if it has no host. */
+  #checks = 0;
 
   private constructor(state: ScriptState) {
     const { lua } = state;
@@ -36,6 +38,11 @@ export class LuaEngine implements FunctionEngine {
       this.#task!(inner);
       return 0;
     });
+    lua.budget.interruption = () => {
+      const { host } = state.calls;
+      if (host !== null) return host.interruption();
+      return ++this.#checks > LOADING_CHECKS_MAX ? "ERR FUNCTION LOAD timeout" : null;
+    };
     lua.saveImage();
   }
 
@@ -85,12 +92,8 @@ export class LuaEngine implements FunctionEngine {
   #protect(host: ScriptHost | null, task: (state: Pointer) => void): string | null {
     invariant(this.#task === null, "no script runs within another");
     const state = this.#state;
-    let checks = 0;
+    this.#checks = 0;
     state.calls.host = host;
-    state.lua.budget.interruption = () => {
-      if (host !== null) return host.interruption();
-      return ++checks > LOADING_CHECKS_MAX ? "ERR FUNCTION LOAD timeout" : null;
-    };
     this.#task = task;
     this.#errors.begin();
     state.begin();

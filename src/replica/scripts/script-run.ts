@@ -35,6 +35,7 @@ import {
   type ScriptContexts,
 } from "./effects.ts";
 import type { MissingPermission, ScriptServices } from "./script-services.ts";
+import { Trait, traitsOf } from "./command-traits.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { PageAccess } from "../../storage/page-access.ts";
 
@@ -328,10 +329,10 @@ export class ScriptRun implements ScriptHost {
   }
 
   #rejectionOf(command: DataCommand, args: Args): string | null {
-    const { arity, flags } = command;
-    const isWrite = flags.includes("write");
-    if (!matchesArity(arity, args.count)) return WRONG_COUNT;
-    if (flags.includes("noscript")) return NOT_ALLOWED;
+    const traits = traitsOf(command);
+    const isWrite = (traits & Trait.writes) !== 0;
+    if (!matchesArity(command.arity, args.count)) return WRONG_COUNT;
+    if ((traits & Trait.isForbidden) !== 0) return NOT_ALLOWED;
     if ((command.semantics ?? 0) > this.#contexts.writing.semantics) return UPGRADE_REQUIRED;
     if (isWrite && this.#options.isReadOnly) return READ_ONLY;
     const missing = this.#missingPermission(args);
@@ -341,7 +342,7 @@ export class ScriptRun implements ScriptHost {
       if (this.abortReason !== null) return this.interruption();
     }
     if (!isWrite) return null;
-    const growsMemory = flags.includes("denyoom");
+    const growsMemory = (traits & Trait.growsMemory) !== 0;
     return this.#services.writeRejection(growsMemory && !this.#options.ignoresFullMemory);
   }
 
