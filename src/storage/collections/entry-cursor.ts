@@ -20,6 +20,8 @@ export const EXPIRY_BYTES = 8;
 
 const CONTINUES = 0x80;
 const CONTINUES_OR_FLAG = 0x81;
+const CACHE_LINE_BYTES = 64;
+const PREFETCH_BYTES_MAX = 1024;
 /** The weight of the fifth and last byte of a varint. */
 const SCALE_MAX = 0x1000_0000;
 
@@ -56,6 +58,8 @@ export class EntryCursor {
   valueAt = 0;
   valueLength = 0;
   next = 0;
+  /** The result of `prefetch`, which is stored only so that V8 does not remove the loads. */
+  prefetched = 0;
   readonly #hasKeys: boolean;
   readonly #hasValues: boolean;
 
@@ -76,6 +80,18 @@ export class EntryCursor {
 
   get isAtEnd(): boolean {
     return this.at >= this.to;
+  }
+
+  /**
+   * Loads the run into the CPU's caches. These loads overlap, whereas a search would wait for one
+   * cache miss after another, because each entry's position depends on the previous entry.
+   */
+  prefetch(): void {
+    const { bytes } = this;
+    const to = Math.min(this.to, this.from + PREFETCH_BYTES_MAX);
+    let sum = 0;
+    for (let at = this.from; at < to; at += CACHE_LINE_BYTES) sum |= bytes[at]!;
+    this.prefetched = sum;
   }
 
   /** Reads the entry that begins at an offset. */

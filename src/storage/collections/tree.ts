@@ -17,6 +17,8 @@ import type { SearchKey } from "./search-key.ts";
 
 /** This many children on each side of the interpolated position are searched first. */
 const NEAR_CHILDREN = 4;
+/** The leaves of a tree of this size are unlikely to be in the CPU's caches. */
+const PREFETCH_TREE_BYTES_MIN = 256 * 1024;
 /** The free space in the copy of a page, so that a short insertion needs no second copy. */
 const SPARE_BYTES = 256;
 
@@ -108,6 +110,7 @@ export class Tree {
       node = this.childRef(node, branch);
     }
     this.enterLeaf(node);
+    if (this.bytes >= PREFETCH_TREE_BYTES_MIN) this.entries.prefetch();
     return this.entries.search(target);
   }
 
