@@ -1,4 +1,5 @@
 // Starts one node with its client, peer and HTTP ports, and runs it until a signal or SHUTDOWN.
+import module from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
@@ -105,6 +106,8 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
   await Promise.race([isReady, stop.requested]);
   await importScriptEngine();
+  // Node.js would otherwise write the launcher's compile cache only on a clean exit.
+  (module as { flushCompileCache?: () => void }).flushCompileCache?.();
   const save = await stop.requested;
   isStopping = true;
   await shutDownNode({ cluster, server, web, logger }, save, config.shutdownDelayMs);
