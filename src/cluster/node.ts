@@ -254,8 +254,10 @@ export class KvorumNode {
   }
 
   #mayRest(): boolean {
-    if (this.onRest === null || !this.#isIdle(this.system) || this.#membership.awaitsTick)
+    const { replica } = this.system;
+    if (this.onRest === null || !replica.isAlone || replica.isActive || replica.hasWork)
       return false;
+    if (!this.#isIdle(this.system) || this.#membership.awaitsTick) return false;
     const isTicked = (shard: Shard): boolean => this.replicas.isTicked(shard.replica);
     return [...this.shards.values()].every((shard) => shard === this.system || !isTicked(shard));
   }

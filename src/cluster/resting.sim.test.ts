@@ -1,5 +1,6 @@
-// Tests when a single node slows its ticks, and that it wakes in time for work that needs them.
-import { expect, test } from "vitest";
+// Tests when nodes and shards slow their ticks, and that they wake in time for work that needs them.
+import { expect, test, vi } from "vitest";
+import { ShardedCluster } from "./testing/sharded-cluster.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const IDLE_MS = 6_000;
@@ -44,4 +45,21 @@ test("nodes can join a resting node, which then stops resting", async () => {
   await cluster.world.advance(IDLE_MS);
   expect(changes).toEqual([true, false]);
   expect(cluster.leader()).toBe(1);
+});
+
+test("an idle shard of a cluster does background work rarely, until it is used", async () => {
+  const cluster = await ShardedCluster.of(4);
+  await cluster.world.advance(30_000);
+  const leader = cluster.leaderOf(2);
+  const shard = cluster.nodeOf(leader).shards.get(2)!;
+  const { term } = shard.replica.raft;
+  const tick = vi.spyOn(shard, "tick");
+  await cluster.world.advance(5_000);
+  expect(tick.mock.calls.length).toBeLessThanOrEqual(11);
+  expect(shard.replica.readable()).toBe(true);
+
+  await cluster.run(leader, "set", cluster.keyIn(2), "value", "px", "200");
+  await cluster.world.advance(400);
+  expect(shard.replica.applier.keyspace.stats().keys).toBe(0);
+  expect(shard.replica.raft.term).toBe(term);
 });

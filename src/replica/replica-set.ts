@@ -36,8 +36,10 @@ const LAZY_FRAME_BYTES = 256 * 1024;
 const LAZY_FLUSH_MS = 5;
 /** The largest frame that the event loop writes synchronously. Larger ones take too long. */
 const BLOCKING_WRITE_BYTES_MAX = 256 * 1024;
-/** A node rests after this many consecutive ticks without anything due. */
+/** A node rests, or a replica counts as idle, after this many ticks without anything due. */
 const TICKS_BEFORE_REST = 40;
+/** An idle replica with other members gets background work on one in this many ticks. */
+const IDLE_TICK_INTERVAL = 10;
 /** The interval between the ticks of a resting node, which only check disk space and the like. */
 const REST_TICK_MS = 1_000;
 
@@ -84,7 +86,7 @@ export interface ReplicaSetEnvironment {
   /** Whether large files are being written, which can make even a small WAL write slow. */
   bulkWriting(): boolean;
   onTick(): void;
-  /** Whether a replica has no time-based work, so that it needs no ticks. */
+  /** Whether a replica has no time-based work other than Raft's heartbeats and elections. */
   isIdle(replica: Replica): boolean;
   /** Whether the whole node has no peers and no time-based work, so that it may tick rarely. */
   mayRest(): boolean;
@@ -119,7 +121,10 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   #inIteration = false;
   #repliesWaiting = false;
   #tickTimer: Timer | null = null;
+  #ticks = 0;
   #idleTicks = 0;
+  /** For each replica that was idle when it was last checked, the tick since which it has been. */
+  readonly #idleSince = new Map<Replica, number>();
   #lazyFlush: Timer | null = null;
   #iterationTimer: Timer | null = null;
   #closed = false;
@@ -177,6 +182,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#replicas.delete(shard);
     this.#list = [...this.#replicas.values()];
     this.#ticked.delete(replica);
+    this.#idleSince.delete(replica);
     replica.isActive = false;
     // Replace the array, because a running iteration would skip a replica if it changed in place.
     this.#active = this.#active.filter((each) => each !== replica);
@@ -226,29 +232,42 @@ export class ReplicaSet implements ReplicaHost, WalListener {
 
   #tick(): void {
     if (this.#closed) return;
+    this.#ticks++;
     this.#log!.tick();
     for (const replica of this.#ticked) {
       replica.tick();
       if (replica.hasWork) this.#activate(replica);
     }
     this.#environment.onTick();
-    for (const replica of this.#ticked) {
-      if (!replica.isActive && this.#environment.isIdle(replica)) this.#ticked.delete(replica);
-    }
+    for (const replica of this.#ticked) if (this.isTicked(replica)) this.#checkIdle(replica);
     if (!this.#environment.mayRest()) this.wake();
     else if (!this.isResting && ++this.#idleTicks === TICKS_BEFORE_REST)
       this.#environment.onRest(true);
     this.#schedule();
   }
 
-  /** Whether a replica currently receives ticks. */
+  #checkIdle(replica: Replica): void {
+    if (!this.#environment.isIdle(replica)) this.#idleSince.delete(replica);
+    else if (replica.isAlone) {
+      if (!replica.isActive && !replica.hasWork) this.#ticked.delete(replica);
+    } else if (!this.#idleSince.has(replica)) this.#idleSince.set(replica, this.#ticks);
+  }
+
+  /** Whether a replica's background work runs in this tick. See decision 0029 in docs/decisions. */
   isTicked(replica: Replica): boolean {
-    return this.#ticked.has(replica);
+    return this.#ticked.has(replica) && !this.isPostponed(replica);
+  }
+
+  /** Whether a replica with other members is idle, and its background work waits for a later tick. */
+  isPostponed(replica: Replica): boolean {
+    if (this.#ticks % IDLE_TICK_INTERVAL === 0) return false;
+    return this.#ticks - (this.#idleSince.get(replica) ?? this.#ticks) >= TICKS_BEFORE_REST;
   }
 
   /** Gives every replica at least one more tick, after a change that affects all of them. */
   tickAll(): void {
     for (const replica of this.#list) this.#ticked.add(replica);
+    this.#idleSince.clear();
     this.wake();
   }
 
@@ -426,6 +445,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
 
   onApplied(replica: Replica): void {
     this.#repliesWaiting = true;
+    this.#idleSince.delete(replica);
     if (!this.#inIteration) this.scheduleIteration(replica);
     this.#environment.onApplied(replica);
   }
@@ -444,6 +464,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   }
 
   onLeadership(replica: Replica): void {
+    this.#idleSince.delete(replica);
     this.#environment.onLeadership(replica);
   }
 
@@ -452,6 +473,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   }
 
   sendSnapshot(replica: Replica, request: SnapshotRequest): void {
+    this.#idleSince.delete(replica);
     this.#environment.sendSnapshot(replica, request);
   }
 

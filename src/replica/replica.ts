@@ -267,15 +267,19 @@ export class Replica {
     return this.persister.isIdle && open.count === 0 && proposed.first === null;
   }
 
-  /** Whether ticks can be skipped. Only an idle sole member needs no heartbeats or timeouts. */
+  /** Whether nothing is in flight or due, other than Raft's heartbeats. */
   get isIdle(): boolean {
     const { raft, operations, proposer, slotGate, clock, applier } = this;
-    if (this.isActive || !this.#serving || !this.isQuiescent || this.hasWork) return false;
+    if (this.waitReason !== null || !this.isQuiescent) return false;
     if (raft.appliedIndex < raft.lastIndex || slotGate.bytes > 0 || operations.hasReads)
       return false;
     if (proposer.longScript !== null || !proposer.scripts.spare.isEmpty) return false;
-    if (clock.needsClockEntry || applier.holdsExpiries) return false;
-    return membersOf(raft.conf).size === 1;
+    return !clock.needsClockEntry && !applier.holdsExpiries;
+  }
+
+  /** Whether this is the serving leader of a shard without other members. */
+  get isAlone(): boolean {
+    return this.#serving && membersOf(this.raft.conf).size === 1;
   }
 
   /** Forwarding waits for the outcome of batches proposed here, so that it cannot overtake them. */

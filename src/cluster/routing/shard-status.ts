@@ -101,6 +101,7 @@ export interface ReportedShard {
 /** What a node must provide to send status updates for the shards that it leads. */
 export interface ShardStatusOwner {
   readonly environment: { readonly clock: Clock };
+  readonly replicas: { isPostponed(replica: Replica): boolean };
   readonly shards: ReadonlyMap<number, ReportedShard>;
   readonly system: { readonly replica: Replica };
   readonly shardSet: { readonly plan: { readonly shards: readonly unknown[] } };
@@ -128,10 +129,12 @@ export class ShardStatusSender {
 
   /** Sends the status updates that are due. Called on every node tick. */
   tick(): void {
-    const { shards } = this.#node;
+    const { replicas, shards } = this.#node;
     for (const id of this.#sent.keys()) if (!shards.has(id)) this.#sent.delete(id);
     if (shards.size === 1) return;
-    for (const shard of shards.values()) this.update(shard);
+    for (const shard of shards.values()) {
+      if (!replicas.isPostponed(shard.replica)) this.update(shard);
+    }
   }
 
   /** Sends a shard's status update if its state has changed or a resend is due. */
