@@ -123,3 +123,32 @@ test("triggers garbage collection only when all shards are quiet", async () => {
   expect(isCollected()).toBe(false);
   await cluster.until("a collection", isCollected);
 });
+
+/** Overwrites keys with short values. Returns the most writes that a restart would replay. */
+async function longestReplay(cacheBytes: number): Promise<number> {
+  const [keys, batch] = [8_000, 50];
+  const cluster = new SimCluster(5);
+  const node = { engine: "disk", cacheBytes, snapshotLogBytes: 1024 * 1024 } as const;
+  cluster.boot(1, { node });
+  await cluster.untilLeader();
+  const { snapshots, replica } = cluster.machine(1).node!.node.system;
+  const writeFrom = (from: number, value: string): Promise<unknown> => {
+    const numbers = Array.from({ length: batch }, (_, at) => ((from + at) * 7919) % keys);
+    return Promise.all(numbers.map((key) => cluster.run(1, "set", `key:${key}`, value)));
+  };
+  for (let from = 0; from < keys; from += batch) await writeFrom(from, "x".repeat(100));
+  await cluster.world.settle(cluster.machine(1).node!.node.saveSnapshot());
+  const indexes: number[] = [];
+  let most = 0;
+  for (let from = 0; from < keys; from += batch) {
+    await writeFrom(from, "y".repeat(40));
+    indexes.push(replica.appliedIndex);
+    most = Math.max(most, batch * indexes.filter((index) => index > snapshots.index).length);
+  }
+  return most;
+}
+
+test("saves snapshots early if writes go to uncached keys, to bound the replay", async () => {
+  expect(await longestReplay(256 * 1024)).toBeLessThan(2_500);
+  expect(await longestReplay(64 * 1024 * 1024)).toBe(8_000);
+});

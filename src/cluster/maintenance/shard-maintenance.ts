@@ -13,6 +13,7 @@ import type { Expirer } from "../../replica/expiry/expirer.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
+import { ReplayCost, type ReplayMark } from "./replay-cost.ts";
 
 /** The time for compacting the keyspace's memory in one event loop iteration. */
 const COMPACTION_MS = 1;
@@ -43,6 +44,19 @@ const CHANGES_BYTES_MIN = 8 * 1024 * 1024;
 
 /** The lower bound for a shard's share of `snapshotLogBytes`. */
 const SHARE_BYTES_MIN = 16 * 1024 * 1024;
+
+/** A snapshot is due when the replay cost exceeds this fraction of the log size that is due. */
+const REPLAY_FRACTION = 0.5;
+/**
+ * The replay cost must also exceed this multiple of the last snapshot's size. Each snapshot lists
+ * all hash table leaves, so more frequent ones would take too much time from the clients.
+ */
+const REPLAY_BYTES_PER_SNAPSHOT_BYTE = 4;
+/** The write throttle rises between these multiples of the cost that makes a snapshot due. */
+const REPLAY_THROTTLE_FROM = 2;
+const REPLAY_THROTTLE_TO = 4;
+/** The throttle stops at this strength, so that writes continue even if the disk is very slow. */
+const REPLAY_THROTTLE_MAX = 0.6;
 
 /**
  * The delay before a failed snapshot is retried with the disk engine, which cannot delete value log
@@ -80,6 +94,10 @@ export class ShardMaintenance {
   readonly #shard: MaintainedShard;
   readonly #replica: Replica;
   readonly #snapshots: SnapshotManager;
+  readonly #replayCost: ReplayCost;
+  /** The start of the last snapshot, and that of the last successful one. */
+  #startedMark: ReplayMark;
+  #savedMark: ReplayMark;
   /** Whether there is nothing to do until more entries are applied. */
   isIdle = false;
   #isCompacting = false;
@@ -119,6 +137,8 @@ export class ShardMaintenance {
     this.#shard = shard;
     this.#replica = shard.replica;
     this.#snapshots = shard.snapshots;
+    this.#replayCost = new ReplayCost(shard.replica);
+    this.#startedMark = this.#savedMark = this.#replayCost.mark();
     this.#logBytesAtSnapshot = this.#savedLogBytes = -startupLogBytes;
     this.#savedDataBytes = shard.replica.applier.keyspace.stats().liveBytes;
     this.#checkedSlots = shard.replica.applier.keyspace.ownership.count;
@@ -144,11 +164,27 @@ export class ShardMaintenance {
     this.#shard.memory.cache?.check();
     this.#scheduleCompaction();
     const bytes = this.#replica.persister.appendedBytes - this.#logBytesAtSnapshot;
-    if (bytes <= this.#dueBytes && !this.#waitsForCatchUp) return;
     // Balance the costs: saving a large state for a short log is wasteful, but a long log slows
     // startup.
-    if (this.#waitsForCatchUp || bytes > this.#stateBytes / limits.stateBytesPerLogByte)
+    const isLong = bytes > this.#dueBytes && bytes > this.#stateBytes / limits.stateBytesPerLogByte;
+    if (this.#waitsForCatchUp || isLong || this.#replayLoadSince(this.#startedMark) > 1)
       this.saveInBackground();
+  }
+
+  /** Returns the replay cost since a mark, as a fraction of the cost that makes a snapshot due. */
+  #replayLoadSince(mark: ReplayMark): number {
+    const bytes = this.#replayCost.bytesSince(mark);
+    const dueBytes = this.#dueBytes * REPLAY_FRACTION;
+    if (bytes <= dueBytes || !this.#snapshots.isIncremental) return 0;
+    const { lastBytes } = this.#snapshots.view(0);
+    return bytes / Math.max(dueBytes, lastBytes * REPLAY_BYTES_PER_SNAPSHOT_BYTE);
+  }
+
+  /** The strength of the write throttle that lets a running snapshot bound the replay cost. */
+  get replayThrottle(): number {
+    if (!this.#snapshots.saving) return 0;
+    const excess = this.#replayLoadSince(this.#savedMark) - REPLAY_THROTTLE_FROM;
+    return REPLAY_THROTTLE_MAX * Math.min(1, excess / (REPLAY_THROTTLE_TO - REPLAY_THROTTLE_FROM));
   }
 
   /**
@@ -256,8 +292,11 @@ export class ShardMaintenance {
     const { liveBytes } = this.#replica.applier.keyspace.stats();
     const joins = this.#snapshots.saving;
     this.#logBytesAtSnapshot = appendedBytes;
+    const mark = this.#replayCost.mark();
+    if (!joins) this.#startedMark = mark;
     const saving = this.#snapshots.save(pace);
     const onSaved = (): void => {
+      this.#savedMark = mark;
       this.#savedLogBytes = appendedBytes;
       this.#savedDataBytes = liveBytes;
     };
@@ -317,7 +356,8 @@ export class ShardMaintenance {
       if (codeOf(error) === "CLOSED") return;
       report("error", "snapshot failed", { error: String(error) });
     };
-    void this.#save(isUrgent ? null : this.#newPace()).then(onSaved, onFailed);
+    const isPaced = !isUrgent && this.#replayLoadSince(this.#savedMark) <= 1;
+    void this.#save(isPaced ? this.#newPace() : null).then(onSaved, onFailed);
   }
 
   /**

@@ -66,7 +66,11 @@ export interface ValueLogGcShard {
   readonly memory: { readonly dataBytes: number };
   readonly replica: Replica;
   readonly snapshots: SnapshotManager;
-  readonly maintenance: { readonly logBytes: number; saveInBackground(isUrgent?: boolean): void };
+  readonly maintenance: {
+    readonly logBytes: number;
+    readonly replayThrottle: number;
+    saveInBackground(isUrgent?: boolean): void;
+  };
 }
 
 export class ValueLogGc {
@@ -218,7 +222,7 @@ export class ValueLogGc {
     this.#throttledMs = this.#node.environment.clock.monotonicMs();
   }
 
-  /** Sets the write throttle from the overhead or the free disk space, whichever requires more. */
+  /** Sets the write throttle to the most that overhead, disk space or replay time require. */
   #updateThrottle(): void {
     const { freeBytes, neededBytes } = this.#diskSpace;
     const forGarbage =
@@ -227,8 +231,9 @@ export class ValueLogGc {
     // the required space is left.
     const isReclaiming = this.#isReclaiming || this.#inheritedFiles.isReclaiming;
     const forSpace = isReclaiming && neededBytes > 0 ? 1.5 - freeBytes / neededBytes : 0;
+    const forReplay = this.#shard.maintenance.replayThrottle;
     const isOn = this.#canReclaim && !injectedBugs.writesNeverThrottled;
-    this.#shard.replica.proposer.throttle.set(isOn ? Math.max(forGarbage, forSpace) : 0);
+    this.#shard.replica.proposer.throttle.set(isOn ? Math.max(forGarbage, forSpace, forReplay) : 0);
   }
 
   // ---- Scheduling

@@ -23,7 +23,7 @@ export interface ValueLogMaintenanceOwner
 /** What value log maintenance needs from a shard. */
 export interface ValueLogMaintenanceShard
   extends ValueLogGcShard, ResyncRepairShard, EntryRepairShard {
-  readonly maintenance: { readonly logBytes: number; saveInBackground(isUrgent?: boolean): void };
+  readonly maintenance: ValueLogGcShard["maintenance"];
 }
 
 export class ValueLogMaintenance {

@@ -60,6 +60,9 @@ export class Applier {
   upperBoundMs = 0;
   appliedIndex = 0;
   appliedTerm = 0;
+  /** The size of the entries that this object has applied, and the number of their operations. */
+  appliedBytes = 0;
+  appliedOperations = 0;
   /**
    * Whether any key or element has a TTL. Only then does the upper bound restrict the leader's
    * reads.
@@ -193,6 +196,8 @@ export class Applier {
       pendingCut.reached();
     }
     this.#runner.beginEntry(header, index);
+    this.appliedBytes += data.length;
+    this.appliedOperations += header.operations;
     if (header.upperBoundMs > this.upperBoundMs) this.upperBoundMs = header.upperBoundMs;
     const keyspace = this.keyspace;
     if (keyspace.access !== null) keyspace.access.muted = false;

@@ -211,7 +211,8 @@ export function writeImage(
   let rowAt = headAt + IMAGE_HEAD_BYTES;
   let at = rowAt + refs.length * ROW_BYTES;
   for (let number = 0; number < refs.length; number++, rowAt += ROW_BYTES) {
-    const [ref, location] = [refs[number]!, locations[number]];
+    const ref = refs[number]!;
+    const location = locations[number];
     const length = bytesInImage(arena, ref, location !== undefined || hasLocation(arena, ref));
     view.setInt32(rowAt, hashes[number]!, true);
     view.setUint32(rowAt + 4, length, true);

@@ -39,6 +39,8 @@ export interface CacheStats {
 }
 
 export class LeafResidency {
+  /** The number of leaves that have been loaded. */
+  loadCount = 0;
   readonly #store: KeyspaceStore;
   readonly #reader: EntryReader;
   readonly #stats: CacheStats;
@@ -213,6 +215,7 @@ export class LeafResidency {
     // again when it is applied.
     if (count > 0) arena.words[first >>> 16]![(first & 0xffff) << 2]! |= FLAG_USED;
     const leaf = tableGrowth.replaceCold(db, cold, this.#entries, count);
+    this.loadCount++;
     this.#reader.cache.onLoad(image.length);
     failpoints.reached?.("keys.returned");
     return leaf;

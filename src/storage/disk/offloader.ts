@@ -65,6 +65,8 @@ export interface OffloadResult {
 export class Offloader {
   /** If true, only values are offloaded, and keys stay in memory. */
   keepsKeys = false;
+  /** The total size of the data that has been selected for offloading. */
+  freedBytes = 0;
   readonly #store: KeyspaceStore;
   readonly #residency: Residency;
   readonly #walk: LeafWalk;
@@ -131,6 +133,7 @@ export class Offloader {
       this.#freedInScan = 0;
     }
     const { batches, freedBytes, long, pages } = selection;
+    this.freedBytes += freedBytes;
     return { batches, freedBytes, long, pages };
   }
 

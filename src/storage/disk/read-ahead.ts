@@ -135,7 +135,7 @@ export class KeyReadAhead {
 /** The number of leaves that are read in one batch. */
 const LEAVES_AT_ONCE = 4096;
 /** All leaves are loaded in advance if the Raft log has at least this many bytes per cold leaf. */
-const BYTES_PER_LEAF = 512;
+const BYTES_PER_LEAF = 1024;
 
 /**
  * Loads all leaves if the Raft log to replay is long enough to touch most of them. Reading them in

@@ -46,6 +46,7 @@ const POSITION_MAX = 0xffff;
 /** Bytes that are waiting to be written to their reserved location. */
 interface PendingWrite {
   readonly location: EntryLocation;
+  /** Starts with the entry, which is shorter if it was compressed. */
   readonly bytes: Buffer;
 }
 
@@ -117,7 +118,8 @@ export class SnapshotLeaves {
         this.standalone.push(ref);
         continue;
       }
-      const [view, keyAt] = [arena.views[ref >>> 16]!, arena.keyOffset(ref)];
+      const view = arena.views[ref >>> 16]!;
+      const keyAt = arena.keyOffset(ref);
       const keyLength = arena.keyLength(ref);
       const hash = this.#store.hashOf(view, keyAt, keyLength) >>> 0;
       this.#keep(arena.databaseOf(ref), slotOf(view, keyAt, keyLength), { ref, hash });
@@ -244,24 +246,20 @@ export class SnapshotLeaves {
       refs.push(ref);
       hashes.push(hash);
     });
-    const shared = {
-      slot: this.#pin.slot,
-      depth,
-      prefix: words[base + WORD_PREFIX]!,
-      locations: [],
-    };
-    if (images.length === 0) return { ...shared, refs, hashes };
-    const rows = refs.map((ref, at) => ({ ref, hash: hashes[at]! >>> 0 }));
-    rows.push(...images);
-    rows.sort((left, right) => {
-      const order = left.hash - right.hash;
-      return order === 0 ? this.#compareKeys(left.ref, right.ref) : order;
-    });
-    return {
-      ...shared,
-      refs: rows.map(({ ref }) => ref),
-      hashes: rows.map(({ hash }) => hash | 0),
-    };
+    // The records are in order already, and few before-images have to be merged into them.
+    for (const { ref, hash } of images) {
+      let at = refs.length;
+      for (; at > 0; at--) {
+        const order = (hashes[at - 1]! >>> 0) - hash || this.#compareKeys(refs[at - 1]!, ref);
+        if (order < 0) break;
+        refs[at] = refs[at - 1]!;
+        hashes[at] = hashes[at - 1]!;
+      }
+      refs[at] = ref;
+      hashes[at] = hash | 0;
+    }
+    const prefix = words[base + WORD_PREFIX]!;
+    return { slot: this.#pin.slot, depth, prefix, refs, hashes, locations: [] };
   }
 
   #compareKeys(left: Ref, right: Ref): number {
@@ -278,21 +276,28 @@ export class SnapshotLeaves {
 
   #write(db: StoredDatabase, leaf: number, records: LeafRecords, isWhole: boolean): ColdLeafInfo {
     const { arena, residency } = this.#store;
-    const { refs, slot, prefix } = records;
+    const { refs, slot, depth, prefix, hashes } = records;
     const saved: SavedValue[] = [];
     const values = refs.map((ref, number) => {
       if (fitsInImage(arena, ref)) return undefined;
       const plainLength = residency!.entryBytesOf(ref);
       const buffer = this.#bufferFor(plainLength);
-      const value = { ...this.#add(buffer, residency!.writeEntry(ref, buffer, 0)), plainLength };
-      const [index, position] = [arena.versionIndex(ref), arena.versionPosition(ref)];
-      saved.push({ ref, hash: records.hashes[number]!, index, position, value });
+      const { file, offset, length } = this.#add(buffer, residency!.writeEntry(ref, buffer, 0));
+      const value = { file, offset, length, plainLength };
+      const index = arena.versionIndex(ref);
+      saved.push({
+        ref,
+        hash: hashes[number]!,
+        index,
+        position: arena.versionPosition(ref),
+        value,
+      });
       return value;
     });
     const buffer = this.#bufferFor(imageBytesOf(arena, refs, (ref) => !fitsInImage(arena, ref)));
     const { compression } = residency!.reader.log;
-    const length = writeImage(arena, { ...records, locations: values }, buffer, 0, compression);
-    const image = this.#add(buffer, length);
+    const located = { slot, depth, prefix, refs, hashes, locations: values };
+    const image = this.#add(buffer, writeImage(arena, located, buffer, 0, compression));
     // The image also serves the live leaf if no key has changed or been added since the pin.
     const isSame = isWhole && refs.length === residency!.leaves.keyCountOf(leaf);
     if (isSame) markImagePending(this.#store, leaf, this.#batch, this.#pin.index, POSITION_MAX);
@@ -303,8 +308,12 @@ export class SnapshotLeaves {
       image: isSame ? image : null,
     });
     const { index } = this.#pin;
+    const { count, expiring, dueSeconds, fileUsage } = summaryOf(arena, refs, values);
     return {
-      ...summaryOf(arena, refs, values),
+      count,
+      expiring,
+      dueSeconds,
+      fileUsage,
       image,
       versionLow: index | 0,
       versionHigh: Math.floor(index / TWO_32) | (POSITION_MAX << 16),
@@ -316,7 +325,7 @@ export class SnapshotLeaves {
    */
   #add(buffer: Buffer, length: number): EntryLocation {
     const location = this.#store.residency!.reader.log.reserve(length);
-    this.#pendingWrites.push({ location, bytes: buffer.subarray(0, length) });
+    this.#pendingWrites.push({ location, bytes: buffer });
     this.#bufferAt += length;
     return location;
   }
@@ -361,7 +370,7 @@ export class SnapshotLeaves {
     const { log } = this.#store.residency!.reader;
     for (let from = 0; from < pending.length;) {
       const { location, bytes } = pending[from]!;
-      let { length } = bytes;
+      let { length } = location;
       let to = from + 1;
       // Combine entries that are adjacent both in the file and in memory into one write.
       for (; to < pending.length; to++) {
@@ -370,7 +379,7 @@ export class SnapshotLeaves {
           next.location.file === location.file && next.location.offset === location.offset + length;
         const isAdjacent = next.bytes.byteOffset === bytes.byteOffset + length;
         if (!isNext || !isAdjacent || next.bytes.buffer !== bytes.buffer) break;
-        length += next.bytes.length;
+        length += next.location.length;
       }
       const all = Buffer.from(bytes.buffer, bytes.byteOffset, length);
       try {

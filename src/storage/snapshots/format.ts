@@ -195,8 +195,9 @@ export function putLeaf(view: DataView, at: number, range: LeafRange, info: Cold
   view.setUint32(at + 32, info.image.length, true);
   view.setInt32(at + 36, info.versionLow, true);
   view.setInt32(at + 40, info.versionHigh, true);
-  for (const [index, use] of info.fileUsage.entries()) {
-    view.setUint32(at + LEAF_ITEM_BYTES + index * 4, use, true);
+  const { fileUsage } = info;
+  for (let index = 0; index < fileUsage.length; index++) {
+    view.setUint32(at + LEAF_ITEM_BYTES + index * 4, fileUsage[index]!, true);
   }
 }
 

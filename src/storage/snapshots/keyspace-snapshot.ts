@@ -2,6 +2,7 @@
 // pins.ts) keeps the state at the start of the snapshot readable.
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { type Ref, SYSTEM_DATABASE } from "../keyspace.ts";
 import type { SlotRun } from "../ownership.ts";
@@ -50,6 +51,12 @@ import { setUint53 } from "../../base/bytes.ts";
  * The maximum records examined per call. It bounds the time if most records are newer than the pin.
  */
 const STEPS_MAX = 8192;
+
+/**
+ * A call may load one leaf into a full cache for this many bytes of the cache's margin. If it
+ * stopped at the first one, a snapshot under write load would advance by one leaf per call.
+ */
+const MARGIN_BYTES_PER_LOAD = 4096;
 
 const HASH_MAX = 0xffffffff;
 /** An additional result of writing: the leaf must be written as separate records. */
@@ -279,6 +286,7 @@ export class KeyspaceSnapshot {
     const { arena, residency, tableGrowth } = this.#store;
     const { words } = arena;
     let steps = STEPS_MAX;
+    let loads = limits.cacheMarginBytesMin / MARGIN_BYTES_PER_LOAD;
     while (pin.at < pin.databases.length) {
       const root = pin.rootOf(pin.databases[pin.at]!, pin.slot);
       // Advance only here, so that the database is not freed while one of its records spans chunks.
@@ -299,8 +307,11 @@ export class KeyspaceSnapshot {
       if (outcome === AS_RECORDS && !this.#walkLeaf(end)) return false;
       pin.hash = end;
       const hasRead = this.#leaves !== null && tableGrowth.coldLeaves < coldLeaves;
-      this.#hasFilledCache = hasRead && residency!.reader.cache.isFull;
-      if (steps <= 0 || this.#leaves?.isFull === true || this.#hasFilledCache) return false;
+      if (hasRead && residency!.reader.cache.isFull) {
+        this.#hasFilledCache = true;
+        if (--loads <= 0) return false;
+      }
+      if (steps <= 0 || this.#leaves?.isFull === true) return false;
       if (this.#ahead?.isExhausted() === true || this.exporter?.isFull === true) return false;
     }
     if (this.exporter?.isDrained === false) return false;

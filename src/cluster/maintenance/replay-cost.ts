@@ -1,0 +1,52 @@
+// Bounds the work that a restart with the disk engine needs to replay the Raft log. A write to
+// uncached data costs tens of times as much as one to cached data, so the size of the log alone does
+// not bound that time. See docs/internals/value-log.md.
+import type { Applier } from "../../replica/apply/applier.ts";
+import type { Replica } from "../../replica/replica.ts";
+
+/** The data that a write to an uncached key loads besides its value: the key's hash table leaf. */
+const LEAF_BYTES = 1024;
+
+/** The work that a state machine had done at some moment. */
+export interface ReplayMark {
+  readonly applier: Applier;
+  readonly writtenBytes: number;
+  readonly movedBytes: number;
+}
+
+export class ReplayCost {
+  readonly #replica: Replica;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** Returns the work so far. */
+  mark(): ReplayMark {
+    const { applier } = this.#replica;
+    return { applier, writtenBytes: this.#writtenBytes, movedBytes: this.#movedBytes };
+  }
+
+  /**
+   * Returns the bytes that replaying the writes since a mark would pass through the cache. Writes
+   * whose data stays cached do not count, because an early snapshot would save data that the next
+   * writes replace anyway. Reads do not count, because they are not replayed.
+   */
+  bytesSince({ applier, writtenBytes, movedBytes }: ReplayMark): number {
+    if (applier !== this.#replica.applier) return Math.min(this.#writtenBytes, this.#movedBytes);
+    return Math.min(this.#writtenBytes - writtenBytes, this.#movedBytes - movedBytes);
+  }
+
+  /** The bytes that the writes would have passed through the cache if no data had been cached. */
+  get #writtenBytes(): number {
+    const { appliedBytes, appliedOperations } = this.#replica.applier;
+    return appliedBytes + appliedOperations * LEAF_BYTES;
+  }
+
+  /** The bytes that reads and writes did pass through the cache. */
+  get #movedBytes(): number {
+    const { offloader, store } = this.#replica.applier.keyspace;
+    if (offloader === null) return 0;
+    return offloader.freedBytes + store.residency!.leaves.loadCount * LEAF_BYTES;
+  }
+}
