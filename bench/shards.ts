@@ -10,7 +10,7 @@ import { RespClient } from "./load/resp-client.ts";
 import { cpuSeconds } from "./proc.ts";
 import { Children, until } from "./servers/children.ts";
 import { type KvorumProcess, startKvorumFailover, startKvorumNode } from "./servers/kvorum.ts";
-import { respondsToPing, request } from "./servers/resp-control.ts";
+import { respondsToPing, request, reshard, untilResharded } from "./servers/resp-control.ts";
 import { median, quantile } from "./stats.ts";
 
 const ROUNDS = 3;
@@ -97,20 +97,6 @@ function residentBytes({ roots }: KvorumProcess): number {
   return Number(readFileSync(`/proc/${pid}/statm`, "utf8").split(" ")[1]) * PAGE_BYTES;
 }
 
-async function reshard(node: KvorumProcess, count: number): Promise<void> {
-  await request(node.port, "KV.SHARD", "SPREAD", String(count));
-  await untilResharded(node);
-}
-
-/** Resolves when no slot migration is in progress. */
-async function untilResharded({ port }: KvorumProcess): Promise<void> {
-  for (;;) {
-    const text = JSON.stringify(await request(port, "KV.SHARD", "LIST"));
-    if (!/"(coming|going)-slots",[1-9]/.test(text)) return;
-    await pause(50);
-  }
-}
-
 /** Key names, grouped by the third of the hash slot range that they belong to. */
 const thirds: readonly (readonly string[])[] = (() => {
   const names: string[][] = [[], [], []];
@@ -140,7 +126,7 @@ async function start(fsync: "no" | "always"): Promise<KvorumProcess> {
 const rows: Readonly<Record<string, () => Promise<void>>> = {
   pipelines: async () => {
     const [singleShard, sharded] = [await start("no"), await start("no")];
-    await reshard(sharded, 16);
+    await reshard(sharded.port, 16);
     for (const test of ["get", "set"] as const) {
       const measure = pipelined(test, 16);
       const name = `${test}, pipeline 16, 16 shards to one`;
@@ -166,7 +152,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   transactions: async () => {
     const durable = await start("always");
-    await reshard(durable, 3);
+    await reshard(durable.port, 3);
     const pair = closedLoop((key) => [["MSET", keyOf(0, key), "v", keyOf(1, key), "v"]]);
     const two = closedLoop((key) => [0, 1].map((third) => ["SET", keyOf(third, key), "v"]));
     await compare("mset of 2 keys in 2 shards to two sets", [durable, pair], [durable, two]);
@@ -229,7 +215,7 @@ async function measureMigration(): Promise<void> {
   await load(baseline)(node);
   const startMs = performance.now();
   await request(node.port, "KV.SHARD", "SPREAD", "2");
-  const moved = untilResharded(node).then(() => performance.now() - startMs);
+  const moved = untilResharded(node.port).then(() => performance.now() - startMs);
   const state = { isMoving: true };
   const over = (): void => {
     state.isMoving = false;

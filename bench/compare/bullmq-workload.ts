@@ -16,6 +16,7 @@ export const bullMqWorkload: Workload = {
   nodes: 1,
   operations: JOBS,
   coldSlices: 16,
+  excludes: ["kvrocks"],
   async open({ leaderPort: port }) {
     const connection = { host: "127.0.0.1", port, maxRetriesPerRequest: null };
     const queue = new Queue("jobs", { connection, defaultJobOptions: { removeOnComplete: true } });

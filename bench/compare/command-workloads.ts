@@ -128,8 +128,28 @@ const set = { command: ({ key }: Draw): string[] => ["SET", keyOf(key), VALUE] }
 
 const SPECS: readonly CommandSpec[] = [
   { ...set, name: "durable-set", title: "SET, fsync always", depth: 1, fsync: "always" },
+  {
+    ...set,
+    name: "durable-set-16",
+    title: "SET, fsync always, pipeline 16",
+    depth: DEPTH,
+    fsync: "always",
+  },
+  { ...get, name: "single-get", title: "GET", depth: 1 },
   { ...set, name: "set", title: "SET, pipeline 16", depth: DEPTH },
   { ...get, name: "get", title: "GET, pipeline 16", depth: DEPTH },
+  {
+    name: "incr",
+    title: "INCR, pipeline 16",
+    depth: DEPTH,
+    command: ({ key }) => ["INCR", keyOf(key)],
+  },
+  {
+    name: "lpush",
+    title: "LPUSH, pipeline 16",
+    depth: DEPTH,
+    command: () => ["LPUSH", "list", "x".repeat(16)],
+  },
   {
     name: "hset",
     title: "HSET on 100,000 fields, pipeline 16",

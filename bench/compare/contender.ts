@@ -1,9 +1,10 @@
-// The servers that `npm run bench:compare` measures: builds of Kvorum, and Redis or Valkey.
+// The servers that `npm run bench:compare` measures: builds of Kvorum, and other products.
 import { join } from "node:path";
 import { type Children, until } from "../servers/children.ts";
 import { KvorumProcess, peerAddressOf } from "../servers/kvorum.ts";
+import { startKvrocks } from "../servers/kvrocks.ts";
 import { freePort } from "../servers/ports.ts";
-import { RedisNode } from "../servers/redis.ts";
+import { RedisNode, redisProgram } from "../servers/redis.ts";
 import { findLeaderPort, respondsToPing } from "../servers/resp-control.ts";
 
 /** The offsets of a node's client port, HTTP port and peer port. */
@@ -31,17 +32,39 @@ export interface Contender {
   start(children: Children, setup: Setup): Promise<Deployment>;
 }
 
-/** Redis, or the program that `REDIS_SERVER` names. */
-export const redis: Contender = {
-  name: "redis",
-  nodesMax: 1,
-  async start(children, { fsync }) {
-    const log = fsync === "no" ? ["no"] : ["yes", "--appendfsync", fsync];
-    const node = await RedisNode.start(children, ["--save", "", "--appendonly", ...log]);
-    await until("Redis starts", [node.child], () => respondsToPing(node.port));
-    return { leaderPort: node.port, followerPorts: [], pids: node.roots, kill: () => node.kill() };
+/** @param program The executable of Redis or Valkey. */
+function redisLike(name: string, program: string): Contender {
+  return {
+    name,
+    nodesMax: 1,
+    async start(children, { fsync }) {
+      const log = fsync === "no" ? ["no"] : ["yes", "--appendfsync", fsync];
+      const node = await RedisNode.start(children, ["--save", "", "--appendonly", ...log], program);
+      await until(`${name} starts`, [node.child], () => respondsToPing(node.port));
+      const kill = (): Promise<void> => node.kill();
+      return { leaderPort: node.port, followerPorts: [], pids: node.roots, kill };
+    },
+  };
+}
+
+/** Kvrocks gets enough memory to cache all data of a workload. */
+const KVROCKS_MB = 512;
+
+/** The other products, by the names that `--peers` accepts. */
+export const peers: readonly Contender[] = [
+  redisLike("redis", redisProgram),
+  redisLike("valkey", "valkey-server"),
+  {
+    name: "kvrocks",
+    nodesMax: 1,
+    async start(children, { fsync }) {
+      const sync = `rocksdb.write_options.sync ${fsync === "always" ? "yes" : "no"}`;
+      const node = await startKvrocks(children, KVROCKS_MB, { moreSettings: [sync] });
+      const kill = (): Promise<void> => node.kill();
+      return { leaderPort: node.port, followerPorts: [], pids: node.roots, kill };
+    },
   },
-};
+];
 
 /** @param command The launcher of a build, optionally preceded by Node.js and its options. */
 export function kvorumBuild(name: string, command: readonly string[]): Contender {

@@ -5,6 +5,7 @@ import { performance } from "node:perf_hooks";
 import { Histogram } from "../load/histogram.ts";
 import { threadCpuSeconds } from "../proc.ts";
 import { type Children, pause } from "../servers/children.ts";
+import { reshard } from "../servers/resp-control.ts";
 import type { Contender, Deployment } from "./contender.ts";
 import type { Driver, Workload } from "./workload.ts";
 
@@ -14,6 +15,10 @@ const SLICES_PER_ROUND = 6;
 /** How long a new server gets to finish its startup work before it counts as idle. */
 const SETTLE_MS = 12_000;
 const IDLE_ROUND_MS = 2_000;
+const IDLE_SHARDS = 64;
+
+export const THROUGHPUT = "operations/s";
+export const CPU_TIME = "CPU µs/operation";
 
 /** The figures of one round, by name. */
 export type Sample = Readonly<Record<string, number>>;
@@ -81,15 +86,15 @@ class Round {
 
   get sample(): Sample {
     return {
-      "operations/s": (this.#operations * 1000) / this.#ms,
-      "CPU µs/operation": (this.#cpuSeconds * 1e6) / this.#operations,
+      [THROUGHPUT]: (this.#operations * 1000) / this.#ms,
+      [CPU_TIME]: (this.#cpuSeconds * 1e6) / this.#operations,
       "p99 ms": this.#latencies.quantile(0.99) / 1000,
     };
   }
 }
 
-function contendersFor({ contenders }: Run, { nodes }: Workload): Contender[] {
-  return contenders.filter(({ nodesMax }) => nodes <= nodesMax);
+function contendersFor({ contenders }: Run, { nodes, excludes = [] }: Workload): Contender[] {
+  return contenders.filter(({ name, nodesMax }) => nodes <= nodesMax && !excludes.includes(name));
 }
 
 /** Measures the first operations of a new server in each round. */
@@ -152,6 +157,23 @@ export async function measureIdle({ children, contenders }: Run, rounds: number)
   for (const contender of contenders) {
     servers.set(contender.name, await contender.start(children, { fsync: "always", nodes: 1 }));
   }
+  return sampleIdle(servers, rounds);
+}
+
+/** Measures clusters of three nodes without clients, with one shard and with many. */
+export async function measureIdleShards(run: Run, rounds: number): Promise<Samples> {
+  const clusters = new Map<string, Deployment>();
+  for (const contender of run.contenders.filter(({ nodesMax }) => nodesMax >= 3)) {
+    for (const shards of [1, IDLE_SHARDS]) {
+      const cluster = await contender.start(run.children, { fsync: "always", nodes: 3 });
+      clusters.set(`${contender.name}, ${shards}`, cluster);
+      if (shards > 1) await reshard(cluster.leaderPort, shards);
+    }
+  }
+  return sampleIdle(clusters, rounds);
+}
+
+async function sampleIdle(servers: Map<string, Deployment>, rounds: number): Promise<Samples> {
   await pause(SETTLE_MS);
   const series = [...servers].map(async ([name, deployment]) => {
     const samples: Sample[] = [];

@@ -22,7 +22,7 @@ export interface KvrocksNode {
 export async function startKvrocks(
   children: Children,
   megabytes: number,
-  program: string = PROGRAM,
+  { program = PROGRAM, moreSettings = [] }: { program?: string; moreSettings?: string[] } = {},
 ): Promise<KvrocksNode> {
   const port = await freePort();
   const directory = join(children.directory, `kvrocks-${port}`);
@@ -35,6 +35,7 @@ export async function startKvrocks(
     `rocksdb.block_cache_size ${Math.ceil(megabytes / 2)}`,
     `rocksdb.write_buffer_size ${Math.ceil(megabytes / 4)}`,
     `rocksdb.max_write_buffer_number 2`,
+    ...moreSettings,
   ];
   const file = join(directory, "kvrocks.conf");
   writeFileSync(file, `${settings.join("\n")}\n`);

@@ -28,21 +28,27 @@ export class RedisNode implements RestartableNode {
   readonly port: number;
   readonly #children: Children;
   readonly #args: readonly string[];
+  readonly #program: string;
   #child: Child | null = null;
 
-  private constructor(children: Children, port: number, args: readonly string[]) {
+  private constructor(children: Children, port: number, args: readonly string[], program: string) {
+    this.#program = program;
     this.#children = children;
     this.port = port;
     this.#args = args;
   }
 
   /** Chooses a port, creates the directory and starts the process. */
-  static async start(children: Children, settings: readonly string[]): Promise<RedisNode> {
+  static async start(
+    children: Children,
+    settings: readonly string[],
+    program: string = redisProgram,
+  ): Promise<RedisNode> {
     const port = await freePort();
     const directory = join(children.directory, `redis-${port}`);
     mkdirSync(directory);
     const args = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory, ...settings];
-    const node = new RedisNode(children, port, args);
+    const node = new RedisNode(children, port, args, program);
     node.start();
     return node;
   }
@@ -57,7 +63,7 @@ export class RedisNode implements RestartableNode {
   }
 
   start(): void {
-    this.#child = this.#children.start(redisProgram, this.#args);
+    this.#child = this.#children.start(this.#program, this.#args);
   }
 
   async kill(): Promise<void> {

@@ -1,6 +1,7 @@
 // Control requests that work on both Redis and Kvorum: readiness, role, INFO fields and existing
 // keys.
 import { RespClient, RespError, type Reply } from "../load/resp-client.ts";
+import { pause } from "./children.ts";
 
 /** Runs `use` with a temporary connection to `port`. */
 export async function withClient<T>(
@@ -75,4 +76,19 @@ export async function existingKeys(
     }
   });
   return found;
+}
+
+/** Divides the slots of a Kvorum node or cluster evenly among `count` shards. */
+export async function reshard(port: number, count: number): Promise<void> {
+  await request(port, "KV.SHARD", "SPREAD", String(count));
+  await untilResharded(port);
+}
+
+/** Resolves when no slot migration is in progress. */
+export async function untilResharded(port: number): Promise<void> {
+  for (;;) {
+    const text = JSON.stringify(await request(port, "KV.SHARD", "LIST"));
+    if (!/"(coming|going)-slots",[1-9]/.test(text)) return;
+    await pause(50);
+  }
 }

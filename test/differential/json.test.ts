@@ -128,7 +128,9 @@ async function compare(tester: CommandTester, client: RespClient): Promise<strin
 test.skipIf(program === null)(`matches Kvrocks on ${COMMANDS} random commands`, async () => {
   const children = new Children();
   try {
-    const client = await RespClient.open((await startKvrocks(children, 64, program!)).port);
+    const client = await RespClient.open(
+      (await startKvrocks(children, 64, { program: program! })).port,
+    );
     const tester = new CommandTester();
     tester.reply.protocol = 2;
     const differences: string[] = [];
