@@ -179,6 +179,14 @@ const SPECS: readonly CommandSpec[] = [
     command: consume,
     prepare: fillStreams,
   },
+  {
+    ...set,
+    name: "leader-set",
+    title: "SET at the leader of three nodes",
+    depth: 1,
+    fsync: "always",
+    nodes: 3,
+  },
   { ...get, name: "leader-get", title: "GET at the leader of three nodes", depth: 1, nodes: 3 },
   {
     ...get,

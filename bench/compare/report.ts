@@ -46,7 +46,7 @@ export function ratiosToFirst(samples: Samples, name: string, figure: string): n
 /** Returns the names of all contenders that have results, in their order. */
 export function contendersOf(results: ReadonlyMap<string, Samples>): string[] {
   const longestFirst = [...results.values()].sort((left, right) => right.size - left.size);
-  return [...new Set(longestFirst.flatMap((samples) => [...samples.keys()]))];
+  return [...new Set(longestFirst.flatMap((samples) => Array.from(samples.keys())))];
 }
 
 /**

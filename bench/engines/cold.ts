@@ -14,6 +14,8 @@ import { formatNumber, type ResultLine } from "./table.ts";
 
 const VALUE_BYTES = 1_000;
 const WRITING_MS = 3_000;
+const CRASH_AFTER_MS = 10_000;
+const QUIET_MS = 1_500;
 const EXPIRING_KEYS_DIVISOR = 4;
 /** An upper bound for the time to write one expiring key. */
 const WRITE_MS = 0.06;
@@ -38,9 +40,12 @@ export const measureCold: EnginesRow = async (setting) => {
 };
 
 async function timeStartAfterCrash(node: KvorumProcess, keys: number): Promise<number> {
+  // Each round starts without the log of the previous one, which the node saves after its restart.
+  await pause(QUIET_MS);
+  await untilSaved(node);
   // The preload fails when the node is killed, which is expected.
   const writing = Promise.allSettled([preload(node.port, keys, VALUE_BYTES)]);
-  await pause(WRITING_MS);
+  await pause(CRASH_AFTER_MS);
   await node.kill();
   await writing;
   return timeStart(node, keyOf(keys - 1), VALUE_BYTES);

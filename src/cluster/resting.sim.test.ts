@@ -1,4 +1,5 @@
-// Tests when nodes and shards slow their ticks, and that they wake in time for work that needs them.
+// Tests when nodes and shards slow their ticks, and that they wake in time for work that needs
+// them.
 import { expect, test, vi } from "vitest";
 import { ShardedCluster } from "./testing/sharded-cluster.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";

@@ -1,5 +1,4 @@
 // Starts one node with its client, peer and HTTP ports, and runs it until a signal or SHUTDOWN.
-import module from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
@@ -21,7 +20,7 @@ import { StartupPort } from "../server/startup-port.ts";
 import { findParameter, setParameters } from "../server/config/parameters.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { openLog, reportTo } from "./node-log.ts";
-import { setV8Options } from "./config/v8-options.ts";
+import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./config/server-config.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
@@ -106,8 +105,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
   await Promise.race([isReady, stop.requested]);
   await importScriptEngine();
-  // Node.js would otherwise write the launcher's compile cache only on a clean exit.
-  (module as { flushCompileCache?: () => void }).flushCompileCache?.();
+  saveCompileCache();
   const save = await stop.requested;
   isStopping = true;
   await shutDownNode({ cluster, server, web, logger }, save, config.shutdownDelayMs);

@@ -258,7 +258,9 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     return this.#ticked.has(replica) && !this.isPostponed(replica);
   }
 
-  /** Whether a replica with other members is idle, and its background work waits for a later tick. */
+  /**
+   * Whether a replica with other members is idle, and its background work waits for a later tick.
+   */
   isPostponed(replica: Replica): boolean {
     if (this.#ticks % IDLE_TICK_INTERVAL === 0) return false;
     return this.#ticks - (this.#idleSince.get(replica) ?? this.#ticks) >= TICKS_BEFORE_REST;

@@ -1,6 +1,6 @@
 // Bounds the work that a restart with the disk engine needs to replay the Raft log. A write to
-// uncached data costs tens of times as much as one to cached data, so the size of the log alone does
-// not bound that time. See docs/internals/value-log.md.
+// uncached data costs tens of times as much as one to cached data, so the size of the log alone
+// does not bound that time. See docs/internals/value-log.md.
 import type { Applier } from "../../replica/apply/applier.ts";
 import type { Replica } from "../../replica/replica.ts";
 

@@ -1,4 +1,5 @@
 // The options for V8's optimizing compiler and garbage collector that a server process sets.
+import module from "node:module";
 import { setFlagsFromString } from "node:v8";
 
 /** The options by their V8 flag names. */
@@ -20,4 +21,9 @@ export function setV8Options(): void {
   for (const [option, value] of Object.entries(v8Options)) {
     setFlagsFromString(`--${option}=${value}`);
   }
+}
+
+/** Writes the launcher's compile cache, which Node.js would otherwise do only on a clean exit. */
+export function saveCompileCache(): void {
+  (module as { flushCompileCache?: () => void }).flushCompileCache?.();
 }
