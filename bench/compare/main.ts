@@ -31,9 +31,12 @@ Runs equal numbers of operations on each server, in alternating rounds. Prints m
 with their 95% confidence intervals.
 
   --workloads NAMES     a comma-separated list (default: all)
-                        ${NAMES.join(", ")}
+${workloads.map(({ name, title }) => `      ${name.padEnd(18)}${title}\n`).join("")}\
+      startup           CPU time until a server is ready
+      idle, idle-shards CPU time of one idle node, and of three with 1 or 64 shards
   --build NAME=COMMAND  another build to compare with, such as old=../old/bin/kvorum; repeatable
   --peers NAMES         other products: redis, valkey, kvrocks (default: redis; "" for none)
+                        REDIS_SERVER and KVROCKS select other executables
   --chart FILE          write an SVG chart of the warm throughput, and print a Markdown table
   --warm N              rounds on a warm server (default 40; 0 for none)
   --cold N              rounds that each start a new server (default 6; 0 for none)
@@ -47,7 +50,7 @@ function parseBuild(text: string): Contender {
 
 function peerNamed(name: string): Contender {
   const peer = peers.find((each) => each.name === name);
-  if (peer === undefined) throw new RangeError(`--peers: ${name} is not a known product`);
+  if (peer === undefined) throw new RangeError(`--peers: ${name} is not redis, valkey or kvrocks`);
   return peer;
 }
 
@@ -91,7 +94,8 @@ if (values.help) process.stdout.write(HELP);
 else {
   const names = splitNames(values.workloads);
   const unknown = names.find((name) => !NAMES.includes(name));
-  if (unknown !== undefined) throw new RangeError(`--workloads: ${unknown} is not a workload`);
+  if (unknown !== undefined)
+    throw new RangeError(`--workloads: ${unknown} is not a workload; see --help`);
   const [cold, warm] = [parseRounds("cold", values.cold), parseRounds("warm", values.warm)];
   const builds = [...values.build.map(parseBuild), kvorumBuild("kvorum", [kvorumPath])];
   const run = {
