@@ -85,6 +85,11 @@ async function runRedisSuite(steps: Steps): Promise<void> {
   await steps.with({ KVORUM_TEST_ENGINE: "disk" }).check("Redis suite, disk engine", command);
 }
 
+async function runPackage(steps: Steps): Promise<void> {
+  await steps.check("npm archive", [process.execPath, "tools/package.mjs"]);
+  await steps.check("Dockerfile", [process.execPath, "tools/dockerfile.mjs"]);
+}
+
 /** All parts, in the order in which they run. */
 export const RELEASE_PARTS: readonly ReleasePart[] = [
   {
@@ -119,7 +124,7 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   { name: "redis-suite", summary: "Redis's own tests; needs REDIS_SOURCE", run: runRedisSuite },
   {
     name: "package",
-    summary: "builds, installs and uses the npm archive",
-    run: (steps) => steps.check("npm archive", [process.execPath, "tools/package.mjs"]),
+    summary: "builds and uses the npm archive, and runs the Dockerfile's steps",
+    run: runPackage,
   },
 ];
