@@ -4,12 +4,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "./build.mjs";
 
-/** Each pattern matches exactly the version. */
+/** Each match of a pattern is exactly the version. */
 const VERSION_PATTERNS = {
-  "src/base/release.ts": /(?<=^export const release = ")[^"]+/m,
-  "deploy/Dockerfile": /(?<=org\.opencontainers\.image\.version=")[^"]+/,
-  "deploy/compose.yaml": /(?<=image: kvorum:)\S+/,
-  "deploy/kubernetes/kvorum.yaml": /(?<=image: kvorum:)\S+/,
+  "src/base/release.ts": /(?<=^export const release = ")[^"]+/gm,
+  "deploy/Dockerfile": /(?<=org\.opencontainers\.image\.version=")[^"]+/g,
+  "deploy/compose.yaml": /(?<=image: kvorum:)\S+/g,
+  "deploy/helm/kvorum/Chart.yaml": /(?<=^(?:version|appVersion): )\S+/gm,
+  "deploy/kubernetes/kvorum.yaml": /(?<=image: kvorum:)\S+/g,
 };
 
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
@@ -22,9 +23,10 @@ function fail(message) {
 
 for (const [file, pattern] of Object.entries(VERSION_PATTERNS)) {
   const text = readFileSync(join(root, file), "utf8");
-  const found = pattern.exec(text)?.[0];
-  if (found === version) continue;
-  if (found === undefined) fail(`${file} has no version that matches ${pattern}.`);
-  else if (isCheck) fail(`${file} has ${found} instead of ${version}. Run: node tools/version.mjs`);
+  const found = text.match(pattern);
+  const stale = found?.find((each) => each !== version);
+  if (found === null) fail(`${file} has no version that matches ${pattern}.`);
+  else if (stale === undefined) continue;
+  else if (isCheck) fail(`${file} has ${stale} instead of ${version}. Run: node tools/version.mjs`);
   else writeFileSync(join(root, file), text.replace(pattern, version));
 }

@@ -1,41 +1,18 @@
+# Generated from deploy/helm/kvorum. To update: node tools/chart-files.mjs
 # Runs Kvorum as a StatefulSet. See docs/operations/kubernetes.md.
-# Build an image from deploy/Dockerfile, set `image` below, and then run:
+# Build an image from deploy/Dockerfile, set `image` in a copy of this file, and then run:
 #   kubectl create secret generic kvorum \
 #     --from-literal=password=$(openssl rand -hex 16) \
 #     --from-literal=cluster-secret=$(openssl rand -hex 32)
-#   kubectl apply -f deploy/kubernetes/kvorum.yaml
-# To grow or shrink the cluster, change `replicas` below and apply this file again.
-apiVersion: v1
-kind: Service
-metadata:
-  name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
-spec:
-  selector: { app.kubernetes.io/name: kvorum }
-  ports:
-    - { name: redis, port: 6379, targetPort: redis }
-    - { name: http, port: 8379, targetPort: http }
----
-# A headless service that gives each pod a DNS name, and lists all pods for --join and Prometheus.
-apiVersion: v1
-kind: Service
-metadata:
-  name: kvorum-nodes
-  labels: { app.kubernetes.io/name: kvorum }
-spec:
-  clusterIP: None
-  # No pod is ready until a quorum has formed, so pods must find each other before they are ready.
-  publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/name: kvorum }
-  ports:
-    - { name: peers, port: 16379, targetPort: peers }
-    - { name: http, port: 8379, targetPort: http }
----
+#   kubectl apply -f kvorum.yaml
+# To grow or shrink the cluster, change `replicas` in your copy and apply it again.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
 spec:
   # Keep this at 1 for any cluster size: any two pods may hold two of the three replicas of a shard.
   maxUnavailable: 1
@@ -47,13 +24,17 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -64,16 +45,52 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: kvorum }
 subjects:
   - { kind: ServiceAccount, name: kvorum }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvorum
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
+spec:
+  type: ClusterIP
+  selector: { app.kubernetes.io/name: kvorum }
+  ports:
+    - { name: redis, port: 6379, targetPort: redis }
+    - { name: http, port: 8379, targetPort: http }
+---
+# A headless service that gives each pod a DNS name, and lists all pods for --join and Prometheus.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvorum-nodes
+  labels:
+    app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
+spec:
+  clusterIP: None
+  # No pod is ready until a quorum has formed, so pods must find each other before they are ready.
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: kvorum }
+  ports:
+    - { name: peers, port: 16379, targetPort: peers }
+    - { name: http, port: 8379, targetPort: http }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: kvorum
-  labels: { app.kubernetes.io/name: kvorum }
+  labels:
+    app.kubernetes.io/instance: kvorum
+    app.kubernetes.io/name: kvorum
 spec:
   # Change the cluster size here. If you use `kubectl scale`, the next `kubectl apply` reverts it
   # and decommissions the extra nodes.
@@ -82,7 +99,7 @@ spec:
   # With OrderedReady, the first pod would wait for a quorum, and the second pod for the first.
   podManagementPolicy: Parallel
   # An update may delete a pod while another one is down. The preStop hook then keeps its node
-  # running until the cluster has a quorum without it.
+  # running until the other one is back.
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 30
   # If a node could not be decommissioned, its volume may still be needed for a quorum.
@@ -91,19 +108,21 @@ spec:
     matchLabels: { app.kubernetes.io/name: kvorum }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: kvorum }
+      labels:
+        app.kubernetes.io/name: kvorum
     spec:
       serviceAccountName: kvorum
-      enableServiceLinks: false
       # The time that the preStop hook has to move replicas away, or to wait for other nodes.
       terminationGracePeriodSeconds: 3600
+      enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -119,6 +138,10 @@ spec:
       containers:
         - name: kvorum
           image: kvorum:0.4.0-dev
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           command:
             - sh
             - -c
@@ -148,16 +171,19 @@ spec:
             - { name: KVORUM_JOIN, value: "kvorum-nodes.$(POD_NAMESPACE).svc:16379" }
             # After a scale-down and a scale-up, a pod has the volume of a decommissioned node.
             - { name: KVORUM_REJOIN, value: "yes" }
-            # Two thirds of the memory limit below.
-            - { name: KVORUM_MAXMEMORY, value: 2730mb }
+            # Adjust this together with the memory limit below.
+            - { name: KVORUM_MAXMEMORY, value: "2730mb" }
             # Keeps serving until the Service has stopped routing new connections to this pod.
             - { name: KVORUM_SHUTDOWN_DELAY_MS, value: "5000" }
             - name: KVORUM_CLUSTER_SECRET
-              valueFrom: { secretKeyRef: { name: kvorum, key: cluster-secret } }
+              valueFrom:
+                secretKeyRef: { name: "kvorum", key: "cluster-secret" }
             - name: KVORUM_REQUIREPASS
-              valueFrom: { secretKeyRef: { name: kvorum, key: password } }
+              valueFrom:
+                secretKeyRef: { name: "kvorum", key: "password" }
             - name: KVORUM_CLI_AUTH
-              valueFrom: { secretKeyRef: { name: kvorum, key: password } }
+              valueFrom:
+                secretKeyRef: { name: "kvorum", key: "password" }
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 8379 }
@@ -185,14 +211,13 @@ spec:
                     exec node deploy/kubernetes/before-stop.mjs
                     /var/run/secrets/kubernetes.io/serviceaccount
                     --host "$POD_IP" --port "$KVORUM_PORT"
-          # There is no CPU limit, because a throttled leader loses its leader lease.
+          # Do not set a CPU limit, because a throttled leader loses its leader lease.
           resources:
-            requests: { cpu: "2", memory: 4Gi }
-            limits: { memory: 4Gi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: "2"
+              memory: 4Gi
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }

@@ -1,0 +1,238 @@
+# Generated from deploy/prometheus/kvorum-alerts.yml. To update: node tools/chart-files.mjs
+# Prometheus alert rules for Kvorum. They expect the scrape job to be named "kvorum". The `runbook`
+# annotation of each alert is the path of its section in the troubleshooting guide.
+# Metrics that only the leader of the system shard reports are wrapped in max(), so that a leader
+# change does not reset a pending alert.
+groups:
+  - name: kvorum
+    rules:
+      - alert: KvorumNodeDown
+        expr: up{job="kvorum"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Kvorum node {{ $labels.instance }} is down"
+          description: >-
+            Prometheus cannot scrape the node. Its shards stay available as long as they have a
+            quorum. Read the end of the server log, and restart the node.
+          runbook: docs/operations/troubleshooting.md#kvorumnodedown
+      - alert: KvorumNoLeader
+        expr: max by (shard) (kvorum_raft_leader) == 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "Shard {{ $labels.shard }} has no leader"
+          description: >-
+            Writes and linearizable reads on this shard fail. Start the nodes that are down, or
+            restore the network between them.
+          runbook: docs/operations/troubleshooting.md#kvorumnoleader
+      - alert: KvorumShardLost
+        expr: max(kvorum_shards_without_leader) > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} shard(s) without a leader"
+          description: >-
+            Commands on the keys of these shards fail. Run kvorum status to identify the shards, and
+            start the nodes that have their replicas.
+          runbook: docs/operations/troubleshooting.md#kvorumshardlost
+      - alert: KvorumCopiesMissing
+        expr: max(kvorum_copies_missing) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster is under-replicated: {{ $value }} replica(s) missing"
+          description: >-
+            A node is down, and its replicas have not been re-created on other nodes. Start the
+            node, or add a new one.
+          runbook: docs/operations/troubleshooting.md#kvorumcopiesmissing
+      - alert: KvorumUneven
+        expr: max(kvorum_balance_wanted) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster is imbalanced"
+          description: >-
+            The balancer has recommended rebalancing for an hour. Run kvorum shard plan to see the
+            recommendation.
+          runbook: docs/operations/troubleshooting.md#kvorumuneven
+      # The threshold allows for the leader changes of a rolling restart.
+      - alert: KvorumLeaderChanges
+        expr: max by (shard) (increase(kvorum_raft_leader_changes_total[15m])) > 9
+        labels: { severity: warning }
+        annotations:
+          summary: "Shard {{ $labels.shard }} changes its leader frequently"
+          description: >-
+            The leader changed more than 9 times in 15 minutes. Unless nodes are being restarted,
+            look for event loop stalls, a slow disk or an unreliable network.
+          runbook: docs/operations/troubleshooting.md#kvorumleaderchanges
+      - alert: KvorumFollowerBehind
+        expr: kvorum_raft_follower_lag_seconds > 10
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} lags {{ $value | humanizeDuration }} behind the leader of shard {{ $labels.shard }}"
+          description: >-
+            The shard tolerates one failure fewer until this follower has caught up. Check its disk,
+            CPU and network.
+          runbook: docs/operations/troubleshooting.md#kvorumfollowerbehind
+      - alert: KvorumDiskSlow
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(kvorum_log_write_seconds_bucket[5m]))) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow"
+          description: >-
+            The 99th percentile of write-ahead log latency is {{ $value | humanizeDuration }}. Look
+            for other processes that use the disk, or move to a faster disk.
+          runbook: docs/operations/troubleshooting.md#kvorumdiskslow
+      - alert: KvorumDiskShort
+        expr: kvorum_disk_free_bytes < 2 * kvorum_disk_needed_bytes or kvorum_disk_left_seconds < 6 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space"
+          description: >-
+            Free space is less than twice what the node needs for its own work, or will run out
+            within 6 hours. Free disk space or enlarge the disk.
+          runbook: docs/operations/troubleshooting.md#kvorumdiskshort
+      - alert: KvorumDiskFull
+        expr: kvorum_log_writable == 0 or kvorum_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: >-
+            The node cannot store new data. Free disk space or enlarge the disk. Do not delete files
+            in the data directory.
+          runbook: docs/operations/troubleshooting.md#kvorumdiskfull
+      - alert: KvorumDataDamaged
+        expr: kvorum_damaged_entries > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has corrupt data that it cannot repair"
+          description: >-
+            No other replica can supply {{ $value }} corrupt value(s) or group(s) of keys, so
+            commands that need them fail on this node. Start the nodes that are down, or restore a
+            backup.
+          runbook: docs/operations/troubleshooting.md#kvorumdatadamaged
+      - alert: KvorumDiskDamages
+        expr: increase(kvorum_mended_entries_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has corrupted data"
+          description: >-
+            The node repaired the data from another replica, and nothing was lost. Check the disk,
+            and replace the node if it happens again.
+          runbook: docs/operations/troubleshooting.md#kvorumdiskdamages
+      - alert: KvorumScrubLate
+        expr: kvorum_scrub_late_seconds > 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The scrub on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind schedule"
+          description: >-
+            The disk is too slow or too busy to verify all data once a week, so corruption may stay
+            undetected for longer.
+          runbook: docs/operations/troubleshooting.md#kvorumscrublate
+      - alert: KvorumCertificateEnds
+        expr: min by (instance) (kvorum_certificate_end_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: >-
+            Clients and other nodes reject an expired certificate. Replace the certificate files.
+            The node reloads them automatically.
+          runbook: docs/operations/troubleshooting.md#kvorumcertificateends
+      - alert: KvorumSnapshotFailed
+        expr: kvorum_snapshot_ok == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last snapshot on {{ $labels.instance }} failed"
+          description: >-
+            The write-ahead log keeps growing until a snapshot succeeds. The server log has the
+            error. The usual cause is a full disk.
+          runbook: docs/operations/troubleshooting.md#kvorumsnapshotfailed
+      # Uses the latest recovery point that any node reports. A cluster that has never been backed
+      # up does not have this metric, so the alert does not fire for it.
+      - alert: KvorumBackupOld
+        expr: >-
+          min by (job) (kvorum_backup_age_seconds) > 26 * 3600
+          or min by (job) (kvorum_backup_age_seconds) > 600
+          and min by (job) (kvorum_backup_age_seconds{mode="follow"})
+          == min by (job) (kvorum_backup_age_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The latest backup is {{ $value | humanizeDuration }} old"
+          description: >-
+            Writes since then cannot be restored from a backup. Check the log of the backup process.
+          runbook: docs/operations/troubleshooting.md#kvorumbackupold
+      # Only a standby cluster has these metrics.
+      - alert: KvorumSecondRegionBehind
+        expr: >-
+          min by (job) (kvorum_following_behind_seconds) > 60
+          or max by (job) (kvorum_following_connected) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby cluster is lagging or disconnected"
+          description: >-
+            The standby cluster is more than a minute behind its primary cluster, or is not applying
+            changes. Run kvorum status on the standby cluster to see why.
+          runbook: docs/operations/troubleshooting.md#kvorumsecondregionbehind
+      - alert: KvorumMemoryNearLimit
+        expr: >-
+          kvorum_data_bytes{state="live"} > on (instance) (0.9 * kvorum_data_limit_bytes)
+          and on (instance) kvorum_data_limit_bytes > 0
+          unless on (instance) kvorum_value_cache_limit_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The dataset on {{ $labels.instance }} is above 90% of maxmemory"
+          description: >-
+            At the limit, keys are evicted or writes fail with OOM, depending on maxmemory-policy.
+            Raise maxmemory, add nodes or delete keys.
+          runbook: docs/operations/troubleshooting.md#kvorummemorynearlimit
+      - alert: KvorumValuesStay
+        expr: >-
+          kvorum_data_bytes{state="live"} - on (instance) kvorum_data_bytes{state="held"}
+          > on (instance) 1.1 * kvorum_value_cache_limit_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot offload enough data to disk"
+          description: >-
+            The data in memory exceeds the cache size by more than 10%. Either values cannot be
+            written to disk, or the data that must stay in memory is larger than maxmemory.
+          runbook: docs/operations/troubleshooting.md#kvorumvaluesstay
+      - alert: KvorumMachineMemoryLow
+        expr: process_resident_memory_bytes{job="kvorum"} > on (instance) 0.9 * kvorum_system_memory_bytes
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 90% of the memory of its host or container"
+          description: >-
+            The operating system may kill the process. Add memory or lower maxmemory.
+          runbook: docs/operations/troubleshooting.md#kvorummachinememorylow
+      - alert: KvorumClockOff
+        expr: abs(kvorum_clock_offset_seconds) > 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is off by {{ $value }} seconds"
+          description: >-
+            Keys expire by the clock of the leader, and a leader whose clock is off by more than a
+            second transfers leadership. Check time synchronization (NTP) on the host.
+          runbook: docs/operations/troubleshooting.md#kvorumclockoff
+      - alert: KvorumEventLoopStalls
+        expr: >-
+          increase(kvorum_event_loop_stall_seconds_count[5m])
+          - on (instance) increase(kvorum_event_loop_stall_seconds_bucket{le="0.270533"}[5m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} stalls repeatedly"
+          description: >-
+            The node was unresponsive for about 270 ms or longer more than 3 times in 5 minutes.
+            Look for slow commands with SLOWLOG GET, and for CPU contention or swapping on the host.
+          runbook: docs/operations/troubleshooting.md#kvorumeventloopstalls
