@@ -1,5 +1,5 @@
 // The preStop hook. If the pod is removed by a scale-down, the hook decommissions its node. If the
-// pod will be restarted, the hook waits until the cluster has a quorum without the node.
+// pod will be restarted, the hook waits while another node is down or the quorum needs this one.
 // Kubernetes does not pass the reason to the hook, so the hook queries the Kubernetes API.
 // Arguments: the service account directory, then the flags that connect `kvorum` to this node.
 import { spawnSync } from "node:child_process";
@@ -53,8 +53,8 @@ async function isScaledAway() {
   return count > 0 && Number(ordinal) >= count;
 }
 
-/** Whether stopping this node now would cost a quorum that waiting for other nodes can save. */
-function isNeededForQuorum() {
+/** Whether this node would be the second one that is down, or its absence would cost a quorum. */
+function isNeeded() {
   const words = ["cli", ...flags, "INFO", "report"];
   const { stdout } = spawnSync("bin/kvorum", words, { encoding: "utf8", timeout: REPORT_MS_MAX });
   const report = /^report:(.+)$/m.exec(stdout ?? "")?.[1];
@@ -62,6 +62,9 @@ function isNeededForQuorum() {
   if (report === undefined) return false;
   const { nodeId, nodes, sharing } = JSON.parse(report);
   const systemVoters = nodes.filter(({ isVoter }) => isVoter).map(({ id }) => id);
+  const down = nodes.filter(({ isOnline }) => !isOnline);
+  const hasQuorum = 2 * down.filter(({ isVoter }) => isVoter).length < systemVoters.length;
+  if (down.length > 0 && hasQuorum) return true;
   return [systemVoters, ...(sharing?.voterSets ?? [])].some((voters) => {
     const quorum = Math.floor(voters.length / 2) + 1;
     // With one or two voters, every restart interrupts the shard.
@@ -75,7 +78,7 @@ function isNeededForQuorum() {
 
 /** A pod that is removed by a scale-down does not wait, because other pods may never return. */
 async function waitForOtherNodes() {
-  while (isNeededForQuorum() && Number(ordinal) < (await replicas())) await pause(QUORUM_PAUSE_MS);
+  while (isNeeded() && Number(ordinal) < (await replicas())) await pause(QUORUM_PAUSE_MS);
 }
 
 function node(...words) {
