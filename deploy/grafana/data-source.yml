@@ -1,0 +1,4 @@
+# Connects the Grafana of deploy/compose.yaml to its Prometheus.
+apiVersion: 1
+datasources:
+  - { name: Prometheus, type: prometheus, access: proxy, url: "http://prometheus:9090", isDefault: true }
