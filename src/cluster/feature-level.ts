@@ -55,6 +55,9 @@ export const LEVEL_RECOVERY_AND_JSON_8 = 11;
 /** From this level on, a shard can be split in place, and large collections are stored in pages. */
 export const LEVEL_SHARD_SPLITS = 12;
 
+/** From this level on, all members accept the script flag `allow-key-locking`. */
+export const LEVEL_KEY_LOCKING_FLAG = 12;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.

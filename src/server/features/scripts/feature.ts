@@ -3,10 +3,11 @@
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { LEVEL_KEY_LOCKING_FLAG } from "../../../cluster/feature-level.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { shebangFlags } from "../../../lua/shebang.ts";
+import { KEY_LOCKING, shebangFlags, withoutKeyLocking } from "../../../lua/shebang.ts";
 import { oldNameOf, shared, tunable } from "../../config/parameter.ts";
 import { readInteger } from "../../config/values.ts";
 import type { SessionOperation } from "../../core/command-entry.ts";
@@ -45,8 +46,13 @@ function evaluate(
     if (isReadOnly && declaredFlags?.includes(NO_WRITES) === false) return MAY_WRITE;
     const store = session.server.get(ScriptStore);
     const flags = flagsOf(declaredFlags ?? [], isReadOnly);
-    const templates = isBySha ? store.templates : null;
-    const operation = scriptOperation(session, args, source, flags, "", templates);
+    // The leader compiles the script, and may run a release that would reject this flag.
+    const hidesFlag =
+      declaredFlags?.includes(KEY_LOCKING) === true &&
+      !session.server.level.has(LEVEL_KEY_LOCKING_FLAG);
+    const sent = hidesFlag ? withoutKeyLocking(source) : source;
+    const templates = isBySha && !hidesFlag ? store.templates : null;
+    const operation = scriptOperation(session, args, sent, flags, "", templates);
     if (!isBySha && typeof operation !== "string") store.cache(source);
     return operation;
   };

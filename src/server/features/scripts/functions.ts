@@ -8,6 +8,7 @@ import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { ScriptLibrary } from "../../../lua/script-engine.ts";
+import { KEY_LOCKING } from "../../../lua/shebang.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import {
   container,
@@ -19,7 +20,7 @@ import {
   writeMap,
 } from "../../commands/family.ts";
 import { runAdminOperation } from "../../core/deferred-replies.ts";
-import { LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
+import { LEVEL_KEY_LOCKING_FLAG, LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
 import type { Session } from "../../core/session.ts";
 import { readLibraries } from "./library-payload.ts";
 import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
@@ -55,10 +56,11 @@ function call(isReadOnly: boolean): NonNullable<SessionCommandRow["operation"]> 
 async function libraryOf({ server }: Session, source: Uint8Array): Promise<ScriptLibrary> {
   const library = await server.node.readLibrary(source);
   if (typeof library === "string") throw new DbError("REFUSED", library);
-  // Below feature level 10 (see docs/internals/feature-levels.md), some nodes may not support the
-  // `atomic` flag. They would list the library's functions, but fail to call them.
-  const usesAtomicFlag = library.functions.some(({ flags }) => flags.includes(ATOMIC));
-  if (usesAtomicFlag && !server.level.has(LEVEL_QUEUES_AND_JSON))
+  // Below the feature level of a flag (see docs/internals/feature-levels.md), some nodes may not
+  // support it. They would list the library's functions, but fail to call them.
+  const isTooNew = (flag: string, level: number): boolean =>
+    !server.level.has(level) && library.functions.some(({ flags }) => flags.includes(flag));
+  if (isTooNew(ATOMIC, LEVEL_QUEUES_AND_JSON) || isTooNew(KEY_LOCKING, LEVEL_KEY_LOCKING_FLAG))
     throw new DbError("REFUSED", UPGRADE_REQUIRED);
   return library;
 }
