@@ -12,6 +12,7 @@ import { deployTool } from "../support/deploy-tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
+import { scale } from "../support/scale.ts";
 import { type ComposeService, DeployPrograms } from "./deploy-programs.ts";
 import { NAMESPACE, WITHOUT_HOST_SETTINGS } from "./deploy-programs.ts";
 import { type Labels, objectOf, type PodSpec, secretOf, type StatefulSetSpec } from "./objects.ts";
@@ -90,7 +91,7 @@ async function writeAndRestore(deployment: Deployment): Promise<string[]> {
       expect([...nodes.keys()]).toContain(master);
       return withAddress(addressOf(master, Number(port), password), async (client) => {
         await callOrThrow(client, "SADD", "sentinels", name);
-        return textOf(itemsOf(await callOrThrow(client, "ROLE"))[0]!);
+        return textOf(itemsOf(await callOrThrow(client, "ROLE"))[0]);
       });
     };
     await expect.poll(write, SOON).toBe("master");
@@ -166,7 +167,7 @@ describe.skipIf(deployTool("rclone") === null)("Sentinel and the backup to S3", 
     expect(restored).toEqual([...nodes.keys()]);
   });
 
-  test("work as the Compose stack configures them", async () => {
+  test.runIf(scale === "release")("work as the Compose stack configures them", async () => {
     const password = "of-clients";
     const variables: Labels = {
       ...KEYS,
