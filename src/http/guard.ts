@@ -33,7 +33,7 @@ export const pageHeaders: Readonly<Record<string, string>> = {
  * @throws Problem if the request is rejected.
  */
 export function guard(method: string, headers: IncomingHttpHeaders, isPasswordless: boolean): void {
-  const { host, origin } = headers;
+  const { host } = headers;
   // Load balancer probes may omit the Host header, but browsers always send it.
   if (isPasswordless && host !== undefined && !isLocalhostOrIp(host)) {
     const detail =
@@ -47,8 +47,15 @@ export function guard(method: string, headers: IncomingHttpHeaders, isPasswordle
       "compressed request bodies are not supported: send the body without Content-Encoding",
     );
   }
-  if (method === "GET" || method === "HEAD") return;
-  const site = headers["sec-fetch-site"];
+  if (method !== "GET" && method !== "HEAD") requireSameSite(headers);
+}
+
+/**
+ * Checks a request that may write.
+ * @throws Problem if a browser sent it on behalf of another site.
+ */
+export function requireSameSite(headers: IncomingHttpHeaders): void {
+  const { host, origin, "sec-fetch-site": site } = headers;
   const isCrossSite =
     (origin !== undefined && originHost(origin) !== host) ||
     (site !== undefined && site !== "same-origin" && site !== "none");

@@ -16,6 +16,7 @@ import { codeOf } from "../base/errors.ts";
 import { eventHeaders, isEventSource, problemEvent } from "./event-streams.ts";
 import { apiHeaders } from "./guard.ts";
 import { Problem } from "./problem.ts";
+import { isUpstashUrl, upstashFailure } from "./upstash/errors.ts";
 
 const HEADER_BYTES_MAX = 64 * 1024;
 /** The time limit for receiving a whole request, in milliseconds. */
@@ -230,11 +231,13 @@ export class HttpPort {
       reply.writeHead(200, { ...apiHeaders, ...eventHeaders }).end(problemEvent(body));
       return;
     }
-    const type = isProbe ? "application/json; charset=utf-8" : "application/problem+json";
+    const isUpstash = body instanceof Problem && isUpstashUrl(path);
+    const type =
+      isProbe || isUpstash ? "application/json; charset=utf-8" : "application/problem+json";
     const code = path === "/livez" ? 200 : 503;
     const later = code === 503 ? { "retry-after": "1" } : {};
     reply.writeHead(code, { ...apiHeaders, ...later, "content-type": type });
-    reply.end(JSON.stringify(body));
+    reply.end(isUpstash ? upstashFailure(body).body : JSON.stringify(body));
   }
 }
 

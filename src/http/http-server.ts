@@ -1,7 +1,6 @@
 // The HTTP API server: a fastify application with the endpoints of `routes/`. Each endpoint is a
 // record that also drives its validation and its documentation.
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import type { z } from "zod";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { ServerReport } from "../server/core/server-options.ts";
@@ -10,7 +9,7 @@ import { HttpSessionPool, type RequestUser } from "./http-session-pool.ts";
 import { beginEvents, isEventSource, problemEvent } from "./event-streams.ts";
 import { apiHeaders, guard } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
-import { parseJson } from "./json-body.ts";
+import { parseJson, validate } from "./json-body.ts";
 import { Logins, type CertificateNameOf } from "./logins.ts";
 import { MessageStreams } from "./message-streams.ts";
 import { throwIfError, Problem } from "./problem.ts";
@@ -23,6 +22,8 @@ import { allRoutes } from "./routes/all-routes.ts";
 import { CHANNELS_PATH } from "./routes/channels.ts";
 import { KEYS_PATH } from "./routes/key-request.ts";
 import { serveStaticFiles } from "./static-files.ts";
+import { serveUpstash, UPSTASH_METHODS } from "./upstash/endpoint.ts";
+import { isUpstashUrl, UPSTASH_PATH, upstashFailure } from "./upstash/errors.ts";
 import { stateReport } from "../server/report/state-report.ts";
 
 /** Options of {@link HttpServer.open}. */
@@ -130,6 +131,7 @@ export class HttpServer {
     });
     app.setErrorHandler((error, _request, reply) => this.#fail(error, reply));
     for (const route of allRoutes) this.#add(app, route);
+    serveUpstash(app, this.#context);
     serveStaticFiles(app, pages, methodsAt);
     return app;
   }
@@ -156,7 +158,7 @@ export class HttpServer {
         const hasQuery = route.query !== undefined && request.url.includes("?");
         const query = hasQuery ? validate(route.query, request.query, "query") : defaultQuery;
         const body = bodyOf(route, request);
-        const call: HttpCall = { context, request, reply, user, query, body };
+        const call: HttpCall = { context, request, reply, user, protocol: 3, query, body };
         if (route.permissionCheck !== undefined && !isOpen) {
           throwIfError(await context.sessionPool.reader(user, 0).call(...route.permissionCheck));
         }
@@ -198,6 +200,7 @@ export class HttpServer {
 
 /** Returns the methods that a path supports, or an empty array if it has no endpoint. */
 function methodsAt(path: string): readonly string[] {
+  if (path === UPSTASH_PATH) return UPSTASH_METHODS;
   const parts = path.split("/");
   const matchesPath = (route: HttpRoute): boolean => {
     const wanted = route.path.split("/");
@@ -223,10 +226,16 @@ function sendProblem(reply: FastifyReply, problem: Problem): void {
     reply.raw.end(problemEvent(problem));
     return;
   }
-  reply.code(status).type("application/problem+json");
   if (status === 503) reply.header("retry-after", "1");
   // Close the connection instead of waiting for the rest of the body.
   if (!reply.request.raw.complete) reply.header("connection", "close");
+  if (isUpstashUrl(reply.request.originalUrl)) {
+    const failure = upstashFailure(problem);
+    if (status === 401) reply.header("www-authenticate", "Bearer");
+    reply.code(failure.status).type("application/json; charset=utf-8").send(failure.body);
+    return;
+  }
+  reply.code(status).type("application/problem+json");
   // `Basic` makes browsers prompt for a password, but the dashboard has its own login page.
   const isPage = reply.request.headers["sec-fetch-site"] !== undefined;
   if (status === 401) reply.header("www-authenticate", isPage ? "Bearer" : 'Basic realm="kvorum"');
@@ -246,8 +255,10 @@ function problemOfFastify(error: unknown): Problem | null {
 /**
  * Replaces the key or channel in a URL with a placeholder. These names can be any bytes, which
  * fastify's router would refuse to decode, so their endpoints read them from the original URL.
+ * The same applies to the commands in the paths of the Upstash protocol.
  */
 function withoutName(url: string): string {
+  if (isUpstashUrl(url)) return UPSTASH_PATH;
   const path = [KEYS_PATH, CHANNELS_PATH].find((each) => url.startsWith(each));
   if (path === undefined) return url;
   const query = url.indexOf("?");
@@ -258,12 +269,4 @@ function bodyOf(route: HttpRoute, request: FastifyRequest): unknown {
   if (route.body === undefined) return undefined;
   const bytes = Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0);
   return route.body === "bytes" ? bytes : validate(route.body, parseJson(bytes), "body");
-}
-
-function validate(schema: z.ZodType, value: unknown, where: string): unknown {
-  const result = schema.safeParse(value);
-  if (result.success) return result.data;
-  const first = result.error.issues[0]!;
-  const place = [where, ...first.path.map(String)].join(".");
-  throw new Problem("ERR", `${place}: ${first.message}`);
 }

@@ -11,6 +11,9 @@ import { Problem } from "./problem.ts";
 /** The name of the user that sent a request, or null if the request is not authenticated. */
 export type RequestUser = string | null;
 
+/** The version of RESP that a session uses. */
+export type RespVersion = 2 | 3;
+
 /** A session that many requests share. */
 interface SharedSession {
   readonly client: LocalClient;
@@ -36,15 +39,16 @@ export class HttpSessionPool {
     user: RequestUser,
     database: number,
     freshness: ReadConsistency = DEFAULT_READ_CONSISTENCY,
+    protocol: RespVersion = 3,
   ): LocalClient {
-    return this.#sharedSession(user, database, "r", freshness);
+    return this.#sharedSession(user, database, "r", freshness, protocol);
   }
 
   /**
    * Returns a shared session for writes. Do not send commands that block or change session state.
    */
-  writer(user: RequestUser, database: number): LocalClient {
-    return this.#sharedSession(user, database, "w", DEFAULT_READ_CONSISTENCY);
+  writer(user: RequestUser, database: number, protocol: RespVersion = 3): LocalClient {
+    return this.#sharedSession(user, database, "w", DEFAULT_READ_CONSISTENCY, protocol);
   }
 
   /** Opens a dedicated session for one request. The caller must close it. */
@@ -53,16 +57,22 @@ export class HttpSessionPool {
     database: number,
     remote: string,
     readConsistency: ReadConsistency = DEFAULT_READ_CONSISTENCY,
+    protocol: RespVersion = 3,
   ): LocalClient {
-    return this.#open(user, database, { remote, user, readConsistency });
+    return this.#open(user, database, protocol, { remote, user, readConsistency });
   }
 
-  #open(user: RequestUser, database: number, options: LocalClientOptions): LocalClient {
+  #open(
+    user: RequestUser,
+    database: number,
+    protocol: RespVersion,
+    options: LocalClientOptions,
+  ): LocalClient {
     this.#requireDatabase(user, database);
     const client = new LocalClient(this.#server, options);
     // The replies are ignored. If the user lacks permissions, the following commands report it.
     const select = database === 0 ? [] : [["SELECT", String(database)]];
-    void client.callAll([["HELLO", "3"], ...select]).catch(() => {
+    void client.callAll([["HELLO", String(protocol)], ...select]).catch(() => {
       // The session was closed immediately, and the next command fails for the same reason.
     });
     return client;
@@ -94,9 +104,10 @@ export class HttpSessionPool {
     database: number,
     use: string,
     readConsistency: ReadConsistency,
+    protocol: RespVersion,
   ): LocalClient {
     const { consistency, ageMsMax } = readConsistency;
-    const name = `${use}${database}${consistency}${ageMsMax} ${user ?? ""}`;
+    const name = `${protocol}${use}${database}${consistency}${ageMsMax} ${user ?? ""}`;
     const known = this.#shared.get(name);
     if (known !== undefined) {
       known.wasUsed = true;
@@ -104,7 +115,7 @@ export class HttpSessionPool {
     }
     if (this.#shared.size >= limits.httpSessionsMax) this.#evictOne();
     const options = { remote: "http:0", user, readConsistency, isShared: true };
-    const client = this.#open(user, database, options);
+    const client = this.#open(user, database, protocol, options);
     this.#shared.set(name, { client, wasUsed: true });
     // A session also ends for other reasons, for example when its user is deleted.
     client.onEnd = () => this.#shared.delete(name);

@@ -1,4 +1,5 @@
 // Parses untrusted JSON request bodies. Nesting depth and value count are limited before parsing.
+import type { z } from "zod";
 import { Problem } from "./problem.ts";
 
 const DEPTH_MAX = 32;
@@ -41,6 +42,20 @@ export function parseJson(bytes: Buffer): unknown {
       `the body is not valid JSON (${error instanceof Error ? error.name : ""})`,
     );
   }
+}
+
+/**
+ * Checks a part of a request against its schema.
+ *
+ * @param where The name of that part in error messages.
+ * @throws Problem
+ */
+export function validate<T>(schema: z.ZodType<T>, value: unknown, where: string): T {
+  const result = schema.safeParse(value);
+  if (result.success) return result.data;
+  const first = result.error.issues[0]!;
+  const place = [where, ...first.path.map(String)].join(".");
+  throw new Problem("ERR", `${place}: ${first.message}`);
 }
 
 /**

@@ -1,5 +1,5 @@
-// Authenticates HTTP requests by password (Basic), by session token (Bearer or cookie), or by
-// client certificate.
+// Authenticates HTTP requests by password (Basic), by session token (Bearer or cookie), by client
+// certificate, or by a token of the Upstash protocol.
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
@@ -7,6 +7,7 @@ import type { FastifyRequest } from "fastify";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { USERS_NOT_LOADED } from "../server/core/system-data.ts";
+import { DEFAULT_USER } from "../server/core/users.ts";
 import type { RequestUser } from "./http-session-pool.ts";
 import { LoginTokens, type AuthProof } from "./login-tokens.ts";
 import { throwIfError, Problem } from "./problem.ts";
@@ -91,6 +92,49 @@ export class Logins {
     return user;
   }
 
+  /**
+   * Returns the user of a request of the Upstash protocol, whose bearer token is `USER:PASSWORD` or
+   * the default user's password. The header is required even if no password is set, and no other
+   * credential counts. A browser never adds this header by itself, so another site cannot use it.
+   *
+   * @throws Problem
+   */
+  async upstashUserOf({
+    headers,
+    socket,
+  }: Pick<FastifyRequest, "headers" | "socket">): Promise<RequestUser> {
+    const match = /^bearer(?: +(.*))?$/i.exec(headers.authorization ?? "");
+    if (match === null)
+      throw new Problem("NOAUTH", "authentication required: send Authorization: Bearer TOKEN");
+    const token = match[1] ?? "";
+    // The prefix keeps the other endpoints from accepting this token from the cache.
+    const credential = `upstash ${createHash("sha256").update(token).digest("base64")}`;
+    const cached = this.#credentialCache.get(socket);
+    if (cached?.credential === credential && this.#tokens.isValid(cached.proof))
+      return cached.proof.user;
+    const proof = await this.#byUpstashToken(token, remoteOf(socket));
+    this.#credentialCache.set(socket, { credential, proof });
+    return proof.user;
+  }
+
+  /** @param token Has one character per byte, as do internal user names. */
+  async #byUpstashToken(token: string, remote: string): Promise<AuthProof> {
+    const { users } = this.#server;
+    const bytes = Buffer.from(token, "latin1");
+    const colon = token.indexOf(":");
+    if (colon > 0 && users.find(token.slice(0, colon)) !== undefined) {
+      try {
+        return await this.#prove(token.slice(0, colon), bytes.subarray(colon + 1), remote);
+      } catch (error) {
+        // The default user's password may start with a user's name and a colon. It is compared
+        // only after the throttled attempt, and a wrong token counts as one failure.
+        const isWrong = Problem.of(error)?.code === "WRONGPASS";
+        if (!isWrong || !users.defaultUser.accepts(bytes)) throw error;
+      }
+    }
+    return this.#prove(DEFAULT_USER, bytes, remote);
+  }
+
   #byCertificate(socket: Socket): RequestUser {
     if (this.#certificateNameOf === null) return null;
     const name = internalUserName(this.#certificateNameOf(socket));
@@ -151,14 +195,18 @@ export class Logins {
     if (colon < 0)
       throw new Problem("NOAUTH", "Basic authentication requires USER:PASSWORD in base64");
     const user = internalUserName(text.slice(0, colon) || "default");
+    return this.#prove(user, text.slice(colon + 1), remote);
+  }
+
+  async #prove(user: string, password: string | Buffer, remote: string): Promise<AuthProof> {
     // Read the digest first, because the password may change during the check.
     const loginDigest = this.#server.users.find(user)?.loginDigest;
-    await this.#checkPassword(user, text.slice(colon + 1), remote);
+    await this.#checkPassword(user, password, remote);
     return { user, loginDigest, untilMs: Infinity, signature: "" };
   }
 
   /** Runs AUTH in a dedicated session, so that failures are throttled as for any other client. */
-  async #checkPassword(user: string, password: string, remote: string): Promise<void> {
+  async #checkPassword(user: string, password: string | Buffer, remote: string): Promise<void> {
     const client = new LocalClient(this.#server, { remote, user: null });
     try {
       throwIfError(await client.call("AUTH", Buffer.from(user, "latin1"), password));

@@ -36,6 +36,33 @@ const LIMITS = `**Limits.** A request can have a body of up to 64 MiB and header
 and must be sent within 60 seconds. JSON can be nested 32 levels deep. Compressed bodies are
 rejected.`;
 
+const UPSTASH = `## Upstash REST protocol
+
+These endpoints serve [Upstash clients](../guides/upstash-clients.md), and are not in the OpenAPI
+description. They accept GET, POST and PUT, use database 0, and always require the header
+\`Authorization: Bearer TOKEN\`, with a [token](../guides/upstash-clients.md#tokens) that contains a
+password.
+
+| Path | Request | Response |
+| --- | --- | --- |
+| \`/upstash\` | A JSON array, such as \`["SET", "k", 1]\` | \`{"result": ...}\` |
+| \`/upstash/COMMAND/ARG/...\` | Percent-encoded arguments | \`{"result": ...}\` |
+| \`/upstash/pipeline\` | An array of commands | A \`result\` or \`error\` for each |
+| \`/upstash/multi-exec\` | The same, as a transaction | A \`result\` or \`error\` for each |
+| \`/upstash/subscribe/CHANNEL/...\` | | Events: \`message,CHANNEL,TEXT\` |
+| \`/upstash/psubscribe/PATTERN/...\` | | Events: \`pmessage,PATTERN,CHANNEL,TEXT\` |
+
+An argument in JSON is a string, a number or a boolean. If the command is in the path, a body is the
+next argument, and the query follows it: \`/upstash/set/k?EX=60\` runs \`SET k BODY EX 60\`.
+
+Results have the shapes of RESP2. Bytes that are not valid UTF-8 become U+FFFD, unless the request
+has \`Upstash-Encoding: base64\`. All strings in results are then encoded, except for the status
+\`OK\` as a whole result.
+
+A failed request returns \`{"error": "CODE message"}\` with the status from the table at the top of
+this page, but 400 instead of 409. A command that fails while it runs does not stop a pipeline or
+roll back a transaction. The limits of \`/v1/batch\` and \`/v1/transaction\` apply.`;
+
 /**
  * Headings that differ from their group. Groups are also OpenAPI tags, from which generated clients
  * derive class names.
@@ -59,7 +86,7 @@ function page(): string {
     const own = allRoutes.filter((route) => route.group === group && route.isDeprecated !== true);
     return `## ${HEADINGS[group] ?? group}\n\n${own.map(entry).join("\n\n")}`;
   });
-  const all = ["# HTTP API", INTRODUCTION.trim(), table.join("\n"), LIMITS, ...parts];
+  const all = ["# HTTP API", INTRODUCTION.trim(), table.join("\n"), LIMITS, ...parts, UPSTASH];
   return `${all.join("\n\n")}\n`;
 }
 

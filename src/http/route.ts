@@ -8,7 +8,7 @@ import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { ChangeStreams } from "./change-streams.ts";
-import type { HttpSessionPool, RequestUser } from "./http-session-pool.ts";
+import type { HttpSessionPool, RequestUser, RespVersion } from "./http-session-pool.ts";
 import type { Logins } from "./logins.ts";
 import type { MessageStreams } from "./message-streams.ts";
 import type { HistoryRecorder } from "./history-recorder.ts";
@@ -65,6 +65,8 @@ export interface HttpCall<Query = unknown, Body = unknown> {
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly user: RequestUser;
+  /** Determines the shapes of the replies to the request's commands. */
+  readonly protocol: RespVersion;
   readonly query: Query;
   readonly body: Body;
 }

@@ -9,6 +9,7 @@ import {
   callTraced,
   inDedicatedSession,
   commandKindOf,
+  isScript,
   runCommand,
   type HttpCommand,
 } from "./run-command.ts";
@@ -65,7 +66,7 @@ export async function runBatch(
 
 /**
  * Returns the next commands that can be sent without waiting for each other's replies. A command
- * that is not a plain read or write is returned alone.
+ * that is not a script or a plain read or write is returned alone.
  */
 function pipelineAt(
   call: HttpCall,
@@ -76,7 +77,7 @@ function pipelineAt(
   const rest = commands.slice(from, from + countMax);
   const end = rest.findIndex((args) => {
     const kind = kindOrNull(call, args);
-    return kind === null || kind === "other";
+    return kind === null || (kind === "other" && !isScript(args));
   });
   return end < 0 ? rest : rest.slice(0, Math.max(1, end));
 }

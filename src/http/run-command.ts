@@ -25,6 +25,13 @@ const UNSUPPORTED = new Map<string, string>([
   ),
 ]);
 
+const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"]);
+
+/** Whether a command runs a script or a function. */
+export function isScript(args: HttpCommand): boolean {
+  return SCRIPTS.has(args[0]!.toString().toLowerCase());
+}
+
 /** Runs one command and resolves with its reply, which may be an error reply. */
 export async function runCommand(
   call: HttpCall,
@@ -35,7 +42,7 @@ export async function runCommand(
   const kind = commandKindOf(call, args);
   if (kind === "write") return runWrite(call, database, args);
   if (kind === "other") return runDedicated(call, database, args);
-  const client = call.context.sessionPool.reader(call.user, database, freshness);
+  const client = call.context.sessionPool.reader(call.user, database, freshness, call.protocol);
   return callTraced(call, client, args);
 }
 
@@ -51,7 +58,7 @@ export async function runWrite(
   const { sessionPool, server } = call.context;
   const mayWait = server.areWritesPaused || !server.node.report.allShardsHaveLeaders();
   if (mayWait) return runDedicated(call, database, args);
-  return callTraced(call, sessionPool.writer(call.user, database), args);
+  return callTraced(call, sessionPool.writer(call.user, database, call.protocol), args);
 }
 
 /** Runs a command that may block. The wait is canceled if the client closes its sending side. */
@@ -84,8 +91,9 @@ export async function inDedicatedSession<T>(
   run: (client: LocalClient) => Promise<T>,
   freshness?: ReadConsistency,
 ): Promise<T> {
-  const { context, user, request } = call;
-  const client = context.sessionPool.dedicated(user, database, remoteOf(request.socket), freshness);
+  const { context, user, request, protocol } = call;
+  const remote = remoteOf(request.socket);
+  const client = context.sessionPool.dedicated(user, database, remote, freshness, protocol);
   const onClose = (): void => client.close();
   request.raw.socket.once("close", onClose);
   try {
@@ -159,9 +167,12 @@ export function commandKindOf(
   const bytes = Buffer.from(name);
   const found = commands.lookup(bytes, 0, bytes.length);
   const second = String(args[1] ?? "").toLowerCase();
-  const reason = UNSUPPORTED.get(name) ?? UNSUPPORTED.get(`${name}|${second}`);
+  // `KV.ONCE token EXEC` is also an EXEC, and would end a request's transaction early.
+  const isExec = name === "kv.once" && String(args[2]).toLowerCase() === "exec";
+  const effective = isExec ? "exec" : name;
+  const reason = UNSUPPORTED.get(effective) ?? UNSUPPORTED.get(`${name}|${second}`);
   if (reason !== undefined)
-    throw new Problem("ERR", `${name.toUpperCase()} is not supported over HTTP: ${reason}`);
+    throw new Problem("ERR", `${effective.toUpperCase()} is not supported over HTTP: ${reason}`);
   if (found?.data?.waits !== undefined || found?.data === null || found === undefined)
     return "other";
   return found.isWrite ? "write" : "read";

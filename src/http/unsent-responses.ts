@@ -28,13 +28,18 @@ export class UnsentResponses {
   /**
    * Counts a response until it has been sent or its client has disconnected.
    *
+   * @param isRead Whether the method of the request implies that it has written nothing.
    * @throws Problem `TRYAGAIN` if the response would exceed a limit.
    */
-  add({ request, reply, user }: HttpCall, bytes: number): void {
+  add(
+    { request, reply, user }: HttpCall,
+    bytes: number,
+    isRead: boolean = request.method === "GET",
+  ): void {
     if (bytes < LARGE_BYTES_MIN) return;
     const reader = `${request.socket.remoteAddress} ${user ?? ""}`;
     // Only reads are rejected, because a client must receive the result of a write.
-    if (request.method === "GET" || this.#reads.has(request)) this.#requireCapacity(reader, bytes);
+    if (isRead || this.#reads.has(request)) this.#requireCapacity(reader, bytes);
     this.#count(reader, bytes);
     reply.raw.once("close", () => this.#count(reader, -bytes));
   }

@@ -1,7 +1,7 @@
 // Pub/Sub endpoints: publishing to a channel and subscribing to it.
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
-import { textOf } from "../json-values.ts";
+import { jsonBytes, textOf } from "../json-values.ts";
 import { percentDecoded } from "./key-request.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { route, type HttpRoute } from "../route.ts";
@@ -66,7 +66,12 @@ const subscribe = route({
     const names = isPattern
       ? { channels: [], patterns: [name] }
       : { channels: [name], patterns: [] };
-    await call.context.messages.add(call, names);
+    await call.context.messages.add(call, names, {
+      opening: ": listening\n\n",
+      eventOf: (channel, _pattern, data) =>
+        `data: ${JSON.stringify({ channel: jsonBytes(channel), message: jsonBytes(data) })}\n\n`,
+      authenticate: () => call.context.logins.requiredUserOf(call.request),
+    });
     return call.reply;
   },
 });

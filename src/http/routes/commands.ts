@@ -1,11 +1,13 @@
 // Endpoints that run arbitrary commands: a single command, a pipeline, or a transaction.
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
+import type { ReplyValue } from "../../resp/reply-reader.ts";
+import type { ReadConsistency } from "../../server/core/session-state.ts";
 import { commandSchema, jsonReply, replySchema, argOf, argSchema } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { type HttpCall, route, type HttpRoute } from "../route.ts";
 import { kindOrNull, runBatch } from "../run-batch.ts";
-import { commandKindOf, runCommand, type HttpCommand } from "../run-command.ts";
+import { commandKindOf, isScript, runCommand, type HttpCommand } from "../run-command.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { preconditionFailed, versionIn } from "./entity-tags.ts";
 import {
@@ -16,8 +18,6 @@ import {
   idempotencyTokenOf,
 } from "./key-request.ts";
 import { causeOf } from "../../server/local-client.ts";
-
-const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"]);
 
 const query = z.object({ db: databaseSchema });
 const readingQuery = query.extend({ consistency: consistencySchema });
@@ -41,16 +41,27 @@ const command = route({
   example: `-d '{"command": ["SET", "greeting", "Hello"]}' $URL/v1/command`,
   run: async (call) => {
     const args = call.body.command.map(argOf);
-    const { db } = call.query;
     const consistency = consistencyOf(call, call.query.consistency);
-    const reply = await runCommand(call, db, withToken(call, args), consistency);
-    if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
-    const isScript = SCRIPTS.has(args[0]!.toString().toLowerCase());
-    if (isScript && reply.kind === "error" && causeOf(reply) === undefined)
-      throw Problem.ofScript(reply.text);
-    return jsonReply(throwIfError(reply));
+    return jsonReply(await executeCommand(call, call.query.db, args, consistency));
   },
 });
+
+/**
+ * Runs a request's only command, once per `Idempotency-Key`.
+ * @throws Problem if the reply is an error.
+ */
+export async function executeCommand(
+  call: HttpCall,
+  database: number,
+  args: HttpCommand,
+  consistency: ReadConsistency,
+): Promise<ReplyValue> {
+  const reply = await runCommand(call, database, withToken(call, args), consistency);
+  if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
+  if (isScript(args) && reply.kind === "error" && causeOf(reply) === undefined)
+    throw Problem.ofScript(reply.text);
+  return throwIfError(reply);
+}
 
 function withToken(call: HttpCall, args: HttpCommand): HttpCommand {
   const token = idempotencyTokenOf(call);
@@ -71,18 +82,31 @@ const batch = route({
   response: results,
   example: `-d '{"commands": [["INCR", "visits"], ["GET", "greeting"]]}' $URL/v1/batch`,
   run: async (call) => {
-    if (idempotencyTokenOf(call) !== undefined) {
-      throw new Problem("ERR", "Idempotency-Key is not supported for a batch: use /v1/transaction");
-    }
-    const { db } = call.query;
     const consistency = consistencyOf(call, call.query.consistency);
     const args = call.body.commands.map((each) => each.map(argOf));
-    const replies = await runBatch(call, db, args, consistency);
-    if (args.every((each) => kindOrNull(call, each) === "read"))
-      call.context.unsent.markReadOnly(call.request);
+    const replies = await executeBatch(call, call.query.db, args, consistency);
     return { results: replies.map(jsonReply) };
   },
 });
+
+/**
+ * Runs a request's commands as a pipeline, and resolves with one reply each.
+ * @throws Problem if the request has an `Idempotency-Key`.
+ */
+export async function executeBatch(
+  call: HttpCall,
+  database: number,
+  args: readonly HttpCommand[],
+  consistency: ReadConsistency,
+): Promise<readonly ReplyValue[]> {
+  if (idempotencyTokenOf(call) !== undefined) {
+    throw new Problem("ERR", "Idempotency-Key is not supported for a batch: use /v1/transaction");
+  }
+  const replies = await runBatch(call, database, args, consistency);
+  if (args.every((each) => kindOrNull(call, each) === "read"))
+    call.context.unsent.markReadOnly(call.request);
+  return replies;
+}
 
 const transaction = route({
   method: "POST",

@@ -43,6 +43,8 @@ export interface SessionUser {
   readonly incarnation: string;
   /** Summarizes the user's credentials. An authentication stays valid while it is unchanged. */
   readonly loginDigest: string;
+  /** Whether the user is enabled and the password is correct. Unlike AUTH, it is not throttled. */
+  accepts(password: Uint8Array): boolean;
   /** Whether one of the user's selectors allows both the command `by` and reading all keys. */
   mayReadAll(by: CommandLine): boolean;
   /**
@@ -115,6 +117,7 @@ export const UNRESTRICTED_USER: SessionUser = {
   unavailableError: null,
   incarnation: "",
   loginDigest: "",
+  accepts: () => true,
   mayReadAll: () => true,
   mayRead: () => true,
   mayAccessChannel: () => true,

@@ -1,0 +1,83 @@
+// Serves the Upstash REST protocol with the code of the command, batch and transaction endpoints.
+// It is not an `HttpRoute`, because its paths, tokens and errors differ from those in OpenAPI.
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import { limits } from "../../base/limits/limits.ts";
+import type { ReplyValue } from "../../resp/reply-reader.ts";
+import { requireSameSite } from "../guard.ts";
+import type { RequestUser } from "../http-session-pool.ts";
+import { Problem } from "../problem.ts";
+import type { HttpCall, HttpContext } from "../route.ts";
+import { executeBatch, executeCommand } from "../routes/commands.ts";
+import { consistencyOf } from "../routes/consistency.ts";
+import { runConditionally } from "../routes/key-request.ts";
+import { commandKindOf, type HttpCommand } from "../run-command.ts";
+import { isUpstashUrl, UPSTASH_PATH } from "./errors.ts";
+import { confirmationEvents, messageEvent, outcomeJson } from "./replies.ts";
+import { encodingOf, parseRequest } from "./requests.ts";
+
+/** The supported methods. HEAD is not among them, because any request can write. */
+export const UPSTASH_METHODS: readonly string[] = ["GET", "POST", "PUT"];
+
+/** The protocol has no way to select a database. */
+const DATABASE = 0;
+
+/** Adds the endpoint. The application must rewrite all URLs of the protocol to `UPSTASH_PATH`. */
+export function serveUpstash(app: FastifyInstance, context: HttpContext): void {
+  const users = new WeakMap<FastifyRequest, RequestUser>();
+  app.route({
+    method: [...UPSTASH_METHODS],
+    url: UPSTASH_PATH,
+    exposeHeadRoute: false,
+    bodyLimit: limits.httpBodyBytesMax,
+    // Authenticate first, so that an anonymous client cannot send a large body.
+    onRequest: async (request) => {
+      // The router also matches a percent-encoded prefix.
+      if (!isUpstashUrl(request.originalUrl))
+        throw new Problem("NOT_FOUND", `the path must start with ${UPSTASH_PATH}`);
+      // Unlike with the other endpoints, a GET request can write.
+      requireSameSite(request.headers);
+      users.set(request, await context.logins.upstashUserOf(request));
+    },
+    handler: (request, reply) => {
+      const user = users.get(request)!;
+      return respond({ context, request, reply, user, protocol: 2, query: null, body: null });
+    },
+  });
+}
+
+async function respond(call: HttpCall): Promise<string | FastifyReply> {
+  const { context, request, reply } = call;
+  const encoding = encodingOf(request);
+  const consistency = consistencyOf(call, "linearizable");
+  const wanted = parseRequest(request);
+  if (wanted.kind === "subscribe") {
+    await context.messages.add(call, wanted.names, {
+      opening: confirmationEvents(wanted.names),
+      eventOf: messageEvent,
+      authenticate: () => context.logins.upstashUserOf(request),
+    });
+    return reply;
+  }
+  let json: string;
+  if (wanted.kind === "command") {
+    json = outcomeJson(await executeCommand(call, DATABASE, wanted.command, consistency), encoding);
+  } else {
+    const replies = await (wanted.kind === "pipeline"
+      ? executeBatch(call, DATABASE, wanted.commands, consistency)
+      : executeTransaction(call, wanted.commands));
+    json = `[${replies.map((each) => outcomeJson(each, encoding)).join()}]`;
+  }
+  context.unsent.add(call, json.length, false);
+  reply.type("application/json; charset=utf-8");
+  return json;
+}
+
+/** Unlike `/v1/transaction`, accepts scripts and PUBLISH, which the clients offer in `multi()`. */
+async function executeTransaction(
+  call: HttpCall,
+  commands: readonly HttpCommand[],
+): Promise<readonly ReplyValue[]> {
+  // This throws for a command that is not supported over HTTP, such as EXEC.
+  for (const args of commands) commandKindOf(call, args);
+  return runConditionally(call, DATABASE, [], () => null, commands);
+}
