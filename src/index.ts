@@ -34,6 +34,6 @@ export type { Transaction, TransactionOptions } from "./client/transaction.ts";
 export type { BytesReply, Reply, Word } from "./resp/values.ts";
 export type { WaitOptions } from "./client/blocking-command.ts";
 export type { Watch, WatchOptions } from "./client/watch.ts";
-export type { EmbeddedDatabase } from "./embedded/embedded-database.ts";
+export type { BackupOptions, EmbeddedDatabase } from "./embedded/embedded-database.ts";
 export { type ListenOptions, open, type OpenOptions } from "./embedded/open.ts";
 export { release as version } from "./base/release.ts";

@@ -1,6 +1,7 @@
 // Tests backups and point-in-time restores across shard splits.
 import { afterEach, describe, expect, test } from "vitest";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { copyNode } from "../../src/backup/copy-node.ts";
 import { historyOf } from "../../src/backup/history.ts";
@@ -186,14 +187,16 @@ test.each(["derived", "fetched"])("shared value log files are stored once: %s", 
   await site.run(backup.take());
   const { disk, clock, scheduler, random } = site.world.host("restored").start();
   let readBytes = 0;
-  const counting = Object.create(backup.directory.disk) as typeof disk;
+  const counting = Object.create(site.shelf.disk) as typeof disk;
   counting.list = (path) => site.shelf.disk.list(path);
   counting.open = async (path, options) => {
     const file = await site.shelf.disk.open(path, options);
     readBytes += await file.size();
     return file;
   };
-  const directory = await site.run(BackupDirectory.open({ ...site.shelf, disk: counting }));
+  const directory = await site.run(
+    BackupDirectory.open(new DirectoryStore(counting, "/backup", null)),
+  );
   const options = { atMs: null, directory: "/new", nodes: 2, shiftsExpiries: false };
   const host = { disk, clock, scheduler, random, cacheBytes: 1 };
   const { keys, directories } = await site.run(restore(host, directory, options));

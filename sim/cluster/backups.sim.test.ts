@@ -2,13 +2,14 @@
 // errors.
 import { afterEach, describe, expect, test } from "vitest";
 import { checkBackup } from "../../src/backup/check.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { LABEL_FILE, recoveryPointFileName } from "../../src/backup/backup-directory.ts";
 import { bytesOf, filesOf, type RecoveryPoint } from "../../src/backup/recovery-point.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { removeExpired } from "../../src/backup/retention.ts";
 import type { BackupCipher } from "../../src/backup/stored-file.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { cipherOf } from "../../src/cli/backup/backup-encryption.ts";
+import { cipherOf } from "../../src/bootstrap/backup-encryption.ts";
 import { BackupFixture as Site } from "./testing/backup-fixture.ts";
 import { plain } from "./testing/cluster-fixture.ts";
 
@@ -334,7 +335,7 @@ describe.each<[string, BackupCipher | null]>([
 ])("an %s backup directory", (_name, cipher) => {
   test("rejects and names each modified, truncated, missing or swapped file", async () => {
     const site = await Site.of(1, ON_DISK);
-    site.shelf = { ...site.shelf, cipher };
+    site.shelf = new DirectoryStore(site.shelf.disk, "/backup", cipher);
     await site.fill(0, 30, "a");
     await site.send("SAVE");
     const first = await site.backUp();
@@ -372,7 +373,7 @@ describe.each<[string, BackupCipher | null]>([
 
   test("does not base a recovery point on a truncated file", async () => {
     const site = await Site.of(1, ON_DISK);
-    site.shelf = { ...site.shelf, cipher };
+    site.shelf = new DirectoryStore(site.shelf.disk, "/backup", cipher);
     await site.fill(0, 30, "a");
     await site.send("SAVE");
     const { name } = filesOf(await site.backUp()).find((file) => file.name.endsWith(".values"))!;
@@ -384,10 +385,10 @@ describe.each<[string, BackupCipher | null]>([
 
   test("is rejected with the wrong key, or if a later release wrote it", async () => {
     const site = await Site.of(1);
-    site.shelf = { ...site.shelf, cipher };
+    site.shelf = new DirectoryStore(site.shelf.disk, "/backup", cipher);
     await site.backUp();
     for (const other of [cipher === null ? KEY : null, cipherOf(Buffer.alloc(32, 2))]) {
-      site.shelf = { ...site.shelf, cipher: other };
+      site.shelf = new DirectoryStore(site.shelf.disk, "/backup", other);
       await expect(site.openDirectory()).rejects.toMatchObject({ code: "BACKUP_KEY" });
       await expect(site.backUp()).rejects.toMatchObject({ code: "BACKUP_KEY" });
     }

@@ -2,6 +2,7 @@
 // and `redis-cli --rdb`. A pin keeps a state readable, and the number of pins is limited.
 import { afterEach, expect, test } from "vitest";
 import { Backup } from "../../src/backup/backup.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { changeLimits, limits } from "../../src/base/limits/limits.ts";
 import { RDB_END_MARK_BYTES } from "../../src/commands/rdb/rdb-file-format.ts";
@@ -110,7 +111,7 @@ test.each(["none", "all"] as const)(
     const { clock, scheduler, random, disk } = site.process;
     const connect = backupConnector(site.process, first.name);
     const host = { clock, scheduler, random, connect, isContinuous: false, retryTimeoutMs: 5_000 };
-    const shelf = { disk, directory: "/backup", cipher: null };
+    const shelf = new DirectoryStore(disk, "/backup", null);
     const backup = await site.run(Backup.open(host, shelf));
     const backedUp = digestOf(first);
     await site.run(backup.take());

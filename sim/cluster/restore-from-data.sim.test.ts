@@ -1,6 +1,7 @@
 // Restores clusters from the data directories that survive a lost quorum, and from partial backups.
 import { afterEach, describe, expect, test } from "vitest";
 import { Backup } from "../../src/backup/backup.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { restore } from "../../src/backup/restore.ts";
 import type { RestoreLosses } from "../../src/backup/salvage/reconcile.ts";
@@ -315,7 +316,7 @@ describe("a missing shard comes back empty and writable", () => {
     const load = new TransactionWorkload(site, new SimRandom(1));
     await site.advance(100);
     const { clock, scheduler, random, disk } = site.process;
-    const shelf = { disk, directory: "/backup", cipher: null };
+    const shelf = new DirectoryStore(disk, "/backup", null);
     const connect = backupConnector(site.process, site.fleet.leader!.name);
     const host = { clock, scheduler, random, connect, isContinuous: false, retryTimeoutMs: 5_000 };
     const moment = await site.run((await site.run(Backup.open(host, shelf))).take());

@@ -1,6 +1,7 @@
 // Takes backups during a simulated run, on a machine that occasionally loses power. After the
 // faults have ended, several points in time are restored on other machines, started and checked.
 import { Backup, type BackupHost } from "../../src/backup/backup.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { isTransientError } from "../../src/backup/source-nodes.ts";
@@ -99,7 +100,7 @@ export class BackupRun {
   }
 
   async #work(process: SimProcess): Promise<void> {
-    const store = { disk: process.disk, directory: DIRECTORY, cipher: null };
+    const store = new DirectoryStore(process.disk, DIRECTORY, null);
     let backup: Backup | null = null;
     while (!this.#isDone) {
       const [least, isLast] = [[...this.#workload.least], this.#isHealed];
@@ -158,11 +159,9 @@ export class BackupRun {
   }
 
   async #restoreSome(): Promise<void> {
-    const directory = await BackupDirectory.open({
-      disk: this.#host.process!.disk,
-      directory: DIRECTORY,
-      cipher: null,
-    });
+    const directory = await BackupDirectory.open(
+      new DirectoryStore(this.#host.process!.disk, DIRECTORY, null),
+    );
     for (const { message } of (await checkBackup(directory)).damage)
       this.#phase.reportFinding(message);
     const { periods } = await restorableTimes(directory);

@@ -1,11 +1,10 @@
 // Manages a backup directory: the label that identifies its cluster, and its recovery points
 // (stored consistent cuts), which share files. The layout is in docs/internals/backups.md.
 import { crc32OfText } from "../base/checksum.ts";
-import { codeOf, DbError } from "../base/errors.ts";
-import { readWholeFile, replaceFile } from "../cluster/data-dir/small-file.ts";
+import { DbError } from "../base/errors.ts";
 import { clusterName } from "../cluster/names.ts";
-import type { Disk, DiskLock } from "../platform/disk.ts";
-import { makeDirectories } from "../platform/disk-file.ts";
+import type { DiskLock } from "../platform/disk.ts";
+import type { BackupStore } from "./backup-store.ts";
 import { filesOf, type RecoveryPoint, shardBackupOf } from "./recovery-point.ts";
 import {
   corruptFileError,
@@ -13,7 +12,6 @@ import {
   type BackupCipher,
   encryptWhole,
   sha256Of,
-  type BackupStore,
 } from "./stored-file.ts";
 
 /** The file that identifies a directory as a backup. */
@@ -21,6 +19,8 @@ export const LABEL_FILE = "kvorum-backup.json";
 const FORMAT = 1;
 /** The size of the cache: more than the number of recovery points that follow one base snapshot. */
 const CACHED_POINTS_MAX = 2048;
+/** How many recovery points are read at once from a remote store. */
+const PREFETCHED_POINTS = 16;
 const POINTS_DIRECTORY = "moments";
 const POINT_FILE_NAME = /^(\d{8,})\.json$/;
 const SHARD_DIRECTORY = /^shard-\d+$/;
@@ -28,7 +28,6 @@ const SHARD_DIRECTORY = /^shard-\d+$/;
 const FILE_NAME = /^(\d{8,})[-.]/;
 /** Names that file systems and locks create in a directory that otherwise counts as empty. */
 const IGNORED_NAMES = /^(lost\+found|\..*|LOCK.*|HOLDER|kvorum-backup\.json\.tmp)$/;
-const LOCK_SOCKET = "LOCK";
 /**
  * An empty file `DAMAGED.shard-1.00000007.entries` marks `shard-1/00000007.entries` as corrupt.
  * Only its name is read, so `--check` may create it as another user while a backup runs.
@@ -44,8 +43,9 @@ export interface BackupLabel {
   readonly keyCheck: string | null;
 }
 
-export class BackupDirectory implements BackupStore {
-  readonly disk: Disk;
+export class BackupDirectory {
+  readonly store: BackupStore;
+  /** The path or URL of the store. */
   readonly directory: string;
   readonly cipher: BackupCipher | null;
   readonly label: BackupLabel;
@@ -54,10 +54,10 @@ export class BackupDirectory implements BackupStore {
   #numbers: number[] = [];
   #lock: DiskLock | null = null;
 
-  private constructor({ disk, directory, cipher }: BackupStore, label: BackupLabel) {
-    this.disk = disk;
-    this.directory = directory;
-    this.cipher = cipher;
+  private constructor(store: BackupStore, label: BackupLabel) {
+    this.store = store;
+    this.directory = store.location;
+    this.cipher = store.cipher;
     this.label = label;
   }
 
@@ -71,7 +71,7 @@ export class BackupDirectory implements BackupStore {
     if (label === null) {
       throw new DbError(
         "NO_BACKUP",
-        `${store.directory} is not a backup directory: it has no ${LABEL_FILE}`,
+        `${store.location} is not a backup directory: it has no ${LABEL_FILE}`,
       );
     }
     const directory = new BackupDirectory(store, label);
@@ -89,19 +89,15 @@ export class BackupDirectory implements BackupStore {
     clusterId: string,
     newName: string,
   ): Promise<BackupDirectory> {
-    const { disk, directory, cipher } = store;
+    const { cipher } = store;
     // Check before locking, so that not even a lock is written to an unrelated directory.
     await requireOwnOrEmpty(store, clusterId);
-    await makeDirectories(disk, directory);
-    const lock = await disk.lock(directory).catch((error: unknown) => {
-      if (codeOf(error) !== "EBUSY") throw error;
-      throw new DbError("BACKUP_BUSY", `another kvorum backup is already writing to ${directory}`);
-    });
+    const lock = await store.lock();
     try {
       const known = await requireOwnOrEmpty(store, clusterId);
       const label = known ?? { clusterId, name: newName, keyCheck: cipher?.keyCheck ?? null };
-      if (known === null) await replaceFile(disk, directory, LABEL_FILE, encodeLabel(label));
-      await makeDirectories(disk, `${directory}/${POINTS_DIRECTORY}`);
+      if (known === null) await store.replace(LABEL_FILE, encodeLabel(label), true);
+      await store.makeDirectory(POINTS_DIRECTORY);
       const backupDir = new BackupDirectory(store, label);
       await backupDir.reloadNumbers();
       backupDir.#lock = lock;
@@ -121,11 +117,23 @@ export class BackupDirectory implements BackupStore {
   async recoveryPoint(number: number): Promise<RecoveryPoint> {
     const known = this.#recoveryPoints.get(number);
     if (known !== undefined) return known;
+    if (!this.store.isRemote) return this.#readRecoveryPoint(number);
+    // Callers walk through consecutive numbers in either direction. A neighbor that cannot be read
+    // is not cached, so its error is reported when it is requested.
+    const groupOf = (each: number): number => Math.floor(each / PREFETCHED_POINTS);
+    const neighbors = this.#numbers.filter(
+      (each) =>
+        groupOf(each) === groupOf(number) && each !== number && !this.#recoveryPoints.has(each),
+    );
+    const reads = [number, ...neighbors].map((each) => this.#readRecoveryPoint(each));
+    await Promise.allSettled(reads);
+    return reads[0]!;
+  }
+
+  async #readRecoveryPoint(number: number): Promise<RecoveryPoint> {
     const name = recoveryPointFileName(number);
     const path = `${this.directory}/${name}`;
-    const bytes = await readSmallFile(this, name).catch((error: unknown) => {
-      throw codeOf(error) === "ENOENT" ? corruptFileError(path, "is missing") : error;
-    });
+    const bytes = await readSmallFile(this.store, name);
     const {
       sha256,
       clusterId,
@@ -160,10 +168,10 @@ export class BackupDirectory implements BackupStore {
 
   /** The names of the files of all shards, including those that no recovery point refers to. */
   async shardFiles(): Promise<string[]> {
-    const { disk, directory } = this;
+    const { store } = this;
     const files: string[] = [];
-    for (const shard of (await disk.list(directory)).filter((name) => SHARD_DIRECTORY.test(name))) {
-      for (const name of await disk.list(`${directory}/${shard}`)) {
+    for (const shard of (await store.list("")).filter((name) => SHARD_DIRECTORY.test(name))) {
+      for (const name of await store.list(shard)) {
         if (FILE_NAME.test(name)) files.push(`${shard}/${name}`);
       }
     }
@@ -172,22 +180,18 @@ export class BackupDirectory implements BackupStore {
 
   /** The names of the files that were found to be corrupt. */
   async markedFiles(): Promise<ReadonlySet<string>> {
-    const markers = (await this.disk.list(this.directory)).filter((name) =>
-      name.startsWith(MARKER_PREFIX),
-    );
+    const markers = (await this.store.list("")).filter((name) => name.startsWith(MARKER_PREFIX));
     return new Set(markers.map((name) => name.slice(MARKER_PREFIX.length).replace(".", "/")));
   }
 
   /** Records that a file is corrupt, so that no later backup builds on it. It needs no lock. */
-  async markCorrupt(name: string): Promise<void> {
-    const file = await this.disk.open(`${this.directory}/${markerName(name)}`, { mode: "create" });
-    await file.close();
-    await this.disk.syncDirectory(this.directory);
+  markCorrupt(name: string): Promise<void> {
+    return this.store.createEmpty(markerName(name));
   }
 
   /** Removes the corruption marker of a file that is intact again, or no longer there. */
   unmark(name: string): Promise<void> {
-    return this.#removeIfExists(markerName(name));
+    return this.store.remove(markerName(name));
   }
 
   /** Whether a file was fetched for this recovery point rather than for an earlier one. */
@@ -197,22 +201,16 @@ export class BackupDirectory implements BackupStore {
 
   /** Atomically creates or extends a recovery point. All its files must already be synced. */
   async commit(recoveryPoint: RecoveryPoint): Promise<void> {
-    const { disk, directory, label } = this;
+    const { store, label } = this;
     const isNew = recoveryPoint.number !== this.#numbers.at(-1);
     if (isNew) {
-      for (const { shard } of recoveryPoint.shards)
-        await disk.syncDirectory(`${directory}/shard-${shard}`);
+      for (const { shard } of recoveryPoint.shards) await store.syncDirectory(`shard-${shard}`);
     }
     const sha256 = sha256Of(JSON.stringify(recoveryPoint));
     const file: RecoveryPointFile = { sha256, clusterId: label.clusterId, moment: recoveryPoint };
     const name = recoveryPointFileName(recoveryPoint.number);
-    const bytes = encryptWhole(this, name, Buffer.from(`${JSON.stringify(file, null, 1)}\n`));
-    await replaceFile(
-      disk,
-      `${directory}/${POINTS_DIRECTORY}`,
-      name.slice(POINTS_DIRECTORY.length + 1),
-      bytes,
-    );
+    const bytes = encryptWhole(store, name, Buffer.from(`${JSON.stringify(file, null, 1)}\n`));
+    await store.replace(name, bytes, isNew);
     this.#cache(recoveryPoint);
     if (isNew) this.#numbers.push(recoveryPoint.number);
   }
@@ -227,10 +225,10 @@ export class BackupDirectory implements BackupStore {
     const named = await this.#sharedFrom(number);
     this.#numbers = this.#numbers.slice(removed.length);
     for (const each of removed) {
-      await this.#removeIfExists(recoveryPointFileName(each));
+      await this.store.remove(recoveryPointFileName(each));
       this.#recoveryPoints.delete(each);
     }
-    await this.disk.syncDirectory(`${this.directory}/${POINTS_DIRECTORY}`);
+    await this.store.syncDirectory(POINTS_DIRECTORY);
     await this.removeFiles((name, of) => of < number && !named.has(name));
     return removed.length;
   }
@@ -238,7 +236,7 @@ export class BackupDirectory implements BackupStore {
   /** Deletes the shard files and markers that `isUnused` selects by name and recovery point. */
   async removeFiles(isUnused: (name: string, number: number) => boolean): Promise<void> {
     for (const name of await this.shardFiles()) {
-      if (isUnused(name, numberOfFile(name))) await this.#removeIfExists(name);
+      if (isUnused(name, numberOfFile(name))) await this.store.remove(name);
     }
     for (const name of await this.markedFiles()) {
       if (isUnused(name, numberOfFile(name))) await this.unmark(name);
@@ -247,22 +245,8 @@ export class BackupDirectory implements BackupStore {
 
   async close(): Promise<void> {
     const lock = this.#lock;
-    if (lock === null) return;
     this.#lock = null;
-    try {
-      // Tools that copy the directory fail on a socket.
-      await this.#removeIfExists(LOCK_SOCKET);
-    } finally {
-      await lock.release();
-    }
-  }
-
-  async #removeIfExists(name: string): Promise<void> {
-    try {
-      await this.disk.remove(`${this.directory}/${name}`);
-    } catch (error) {
-      if (codeOf(error) !== "ENOENT") throw error;
-    }
+    await lock?.release();
   }
 
   #cache(recoveryPoint: RecoveryPoint): void {
@@ -290,9 +274,9 @@ export class BackupDirectory implements BackupStore {
     return shared;
   }
 
-  /** Reloads the numbers of the recovery points from the disk. */
+  /** Reloads the numbers of the recovery points from the store. */
   async reloadNumbers(): Promise<void> {
-    const names = await this.disk.list(`${this.directory}/${POINTS_DIRECTORY}`);
+    const names = await this.store.list(POINTS_DIRECTORY);
     const numbers = names.flatMap((name) => Number(POINT_FILE_NAME.exec(name)?.[1] ?? 0) || []);
     this.#numbers = numbers.toSorted((left, right) => left - right);
   }
@@ -309,9 +293,9 @@ export class BackupDirectory implements BackupStore {
       if (!present.has(number) || marked.has(recoveryPointFileName(number)))
         this.#recoveryPoints.delete(number);
     }
-    const label = await readLabel(this).catch(asCorruption);
+    const label = await readLabel(this.store).catch(asCorruption);
     if (label !== null && !(label instanceof DbError)) return;
-    await replaceFile(this.disk, this.directory, LABEL_FILE, encodeLabel(this.label));
+    await this.store.replace(LABEL_FILE, encodeLabel(this.label), false);
   }
 }
 
@@ -364,8 +348,9 @@ function encodeLabel(label: BackupLabel): Buffer {
   return Buffer.from(`${JSON.stringify(file, null, 2)}\n`);
 }
 
-async function readLabel({ disk, directory, cipher }: BackupStore): Promise<BackupLabel | null> {
-  const bytes = await readWholeFile(disk, directory, LABEL_FILE);
+async function readLabel(store: BackupStore): Promise<BackupLabel | null> {
+  const { location: directory, cipher } = store;
+  const bytes = await store.readWhole(LABEL_FILE);
   if (bytes === null) return null;
   const file = parseOrEmpty(bytes) as { format?: number; checksum?: number; label?: BackupLabel };
   const { format = 0, checksum, label } = file;
@@ -391,9 +376,9 @@ async function requireOwnOrEmpty(
   store: BackupStore,
   clusterId: string,
 ): Promise<BackupLabel | null> {
-  const { disk, directory } = store;
+  const directory = store.location;
   const label = await readLabel(store);
-  if (label === null && (await disk.list(directory)).some((name) => !IGNORED_NAMES.test(name))) {
+  if (label === null && (await store.list("")).some((name) => !IGNORED_NAMES.test(name))) {
     throw new DbError(
       "NOT_EMPTY",
       `${directory} is not empty and is not a backup directory: use a new or empty directory`,

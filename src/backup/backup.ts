@@ -1,4 +1,4 @@
-// Backs up a running cluster to a directory, once or continuously. Each backup is a recovery point:
+// Backs up a running cluster to a store, once or continuously. Each backup is a recovery point:
 // a consistent cut (the entries of all shards up to one timestamp), stored as base snapshots plus
 // Raft log entries. See docs/internals/backups.md.
 import { DbError } from "../base/errors.ts";
@@ -23,7 +23,7 @@ import {
   SourceNodes,
 } from "./source-nodes.ts";
 import { ShardFetcher, type PreviousShardBackup } from "./shard-fetcher.ts";
-import type { BackupStore } from "./stored-file.ts";
+import type { BackupStore } from "./backup-store.ts";
 import { recoveryPointOrError, type RestoreChain, rootOf, timeText } from "./restore-chain.ts";
 
 const RETRY_MS = 250;
@@ -63,6 +63,8 @@ interface RecoveryPointDraft extends DraftShards {
    * Null until then.
    */
   first: { readonly atMs: number; readonly timeMs: number; readonly lastShard: number } | null;
+  /** Whether an entry file has become too large to be uploaded again with each extension. */
+  isFull?: boolean;
 }
 
 export class Backup {
@@ -164,7 +166,8 @@ export class Backup {
     if (draft === null) return null;
     const ageMs = this.#host.clock.monotonicMs() - draft.first!.atMs;
     try {
-      const cut = ageMs < limits.backupMomentMsMax ? await this.#nodes.cut() : null;
+      const isOpen = ageMs < limits.backupMomentMsMax && draft.isFull !== true;
+      const cut = isOpen ? await this.#nodes.cut() : null;
       if (cut !== null && (await this.#fetchNewEntries(draft, cut)))
         return await this.#commit(draft, cut);
     } catch (error) {
@@ -446,6 +449,10 @@ export class Backup {
     };
     await this.directory.commit(recoveryPoint);
     this.#takenNumber = recoveryPoint.number;
+    for (const fetcher of draft.fetchers.values()) fetcher.onCommitted();
+    draft.isFull =
+      this.directory.store.isRemote &&
+      shards.some(({ entries }) => entries.bytes > limits.s3ExtendBytesMax);
     draft.first ??= { atMs: clock.monotonicMs(), timeMs, lastShard };
     return recoveryPoint;
   }

@@ -10,6 +10,7 @@ import {
   type HeldValueFile,
   SNAPSHOT_FILE,
 } from "../cluster/backup/backup-types.ts";
+import type { Disk } from "../platform/disk.ts";
 import { decodeMeta, Section, SectionParser } from "../replica/snapshots/snapshot-file.ts";
 import { type BackupDirectory, fileName } from "./backup-directory.ts";
 import {
@@ -57,7 +58,7 @@ export async function fetchBase(request: BaseRequest): Promise<FetchedBase> {
     (sum, file) => sum + Math.max(0, neededOf(file) - bytesOf(known.get(file.number)?.parts ?? [])),
     isKnown ? 0 : (held.snapshot?.bytes ?? 0),
   );
-  await requireDiskSpace(directory, expectedBytes);
+  await directory.store.requireSpace(expectedBytes);
   onBytes(expectedBytes, 0);
   const { snapshot, orderMs } = isKnown ? previous : await fetchSnapshot(request);
   const values: StoredValues[] = [];
@@ -69,7 +70,7 @@ export async function fetchBase(request: BaseRequest): Promise<FetchedBase> {
 
 /** Checks the free disk space. @throws DbError `NO_ROOM` if it is less than `bytes`. */
 export async function requireDiskSpace(
-  { disk, directory }: Pick<BackupDirectory, "disk" | "directory">,
+  { disk, directory }: { readonly disk: Disk; readonly directory: string },
   bytes: number,
 ): Promise<void> {
   const freeBytes = await disk.freeBytes(directory);
@@ -178,7 +179,8 @@ async function fetch(
   onPiece: (piece: Uint8Array) => void = () => {},
 ): Promise<StoredFile> {
   const { directory, number, shard, onBytes } = request;
-  const writer = await StoredWriter.create(directory, fileName(number, shard, suffix));
+  const name = fileName(number, shard, suffix);
+  const writer = await StoredWriter.create(directory.store, name, range.to - range.from);
   try {
     for await (const piece of piecesOf(request, range)) {
       onPiece(piece);

@@ -93,7 +93,7 @@ export class Inspection {
 
   async #faultOfLength(file: StoredFile, isExact: boolean): Promise<DbError | null> {
     const fault = this.faultOf(file);
-    if (fault !== null || (await isLongEnough(this.#directory, file, isExact))) return fault;
+    if (fault !== null || (await isLongEnough(this.#directory.store, file, isExact))) return fault;
     return this.#corrupt(file.name, "is truncated");
   }
 
@@ -123,7 +123,7 @@ export async function faultOfContents(
   onRead?: (bytes: number) => void,
 ): Promise<DbError | null> {
   try {
-    for await (const { length } of readStored(directory, file)) onRead?.(length);
+    for await (const { length } of readStored(directory.store, file)) onRead?.(length);
     return null;
   } catch (error) {
     if (codeOf(error) !== "EIO") return asCorruption(error);

@@ -6,7 +6,6 @@ import type { DbError } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
 import type { HeldFiles, ShardEnd } from "../cluster/backup/backup-types.ts";
 import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frames.ts";
-import { makeDirectories } from "../platform/disk-file.ts";
 import { EntryType } from "../raft/types.ts";
 import { emptyHeader, readEntryHeader } from "../replica/apply/entry-header.ts";
 import { splitIn } from "../replica/apply/split-state.ts";
@@ -60,6 +59,8 @@ export class ShardFetcher {
   /** The index of the next entry to fetch. */
   #index = 0;
   #lastChecksum = 0;
+  /** The last entry of a committed recovery point that these entries continue, or null. */
+  #committedIndex: number | null = null;
   /** The first timestamp among the entries after the base snapshot. All later entries have one. */
   #firstTimestampMs: number | null = null;
   #hasAllTimestamps = true;
@@ -190,7 +191,14 @@ export class ShardFetcher {
 
   /** Makes the node retain its Raft log for the next fetch, or stop retaining it. */
   retainLog(isWanted: boolean): Promise<void> {
-    return this.node.retainLog(this.#options.shard, isWanted ? this.#index - 1 : 0);
+    // An upload can fail long after the fetch, and its entries must then be fetched again.
+    const committed = this.#directory.store.isRemote ? this.#committedIndex : null;
+    return this.node.retainLog(this.#options.shard, isWanted ? (committed ?? this.#index - 1) : 0);
+  }
+
+  /** Must be called when a recovery point with all fetched entries has been committed. */
+  onCommitted(): void {
+    this.#committedIndex = this.#index - 1;
   }
 
   /**
@@ -236,12 +244,14 @@ export class ShardFetcher {
     const afterBase = (this.#held ?? this.#base) === null ? Infinity : this.#baseIndex + 1;
     // Fetch the last known entry again, to verify that the log is the same.
     this.#index = Math.min(afterBase, this.#isContinued ? previous!.backup.lastIndex : Infinity);
+    this.#committedIndex = this.#isContinued && this.#held === null ? this.#index : null;
     this.#firstTimestampMs = null;
     this.#hasAllTimestamps = true;
     this.#splits.clear();
     await this.node.retainLog(shard, this.#index);
-    await makeDirectories(this.#directory.disk, `${this.#directory.directory}/shard-${shard}`);
-    this.#writer = await StoredWriter.create(this.#directory, fileName(number, shard, ".entries"));
+    const { store } = this.#directory;
+    await store.makeDirectory(`shard-${shard}`);
+    this.#writer = await StoredWriter.create(store, fileName(number, shard, ".entries"), null);
   }
 
   get #baseIndex(): number {

@@ -112,7 +112,7 @@ export class ShardReplay {
       const path = this.#pathOf(file);
       const reader = new EntryFrameReader(path);
       // Always read to the end of the file, because only then is its digest verified.
-      for await (const piece of readStored(directory, file)) {
+      for await (const piece of readStored(directory.store, file)) {
         for (const frame of reader.add(piece)) {
           const targets = this.#targets.get(frame.index);
           const isNext = frame.index === state.applier.appliedIndex + 1;
@@ -155,7 +155,7 @@ export class ShardReplay {
     if (snapshot === null) return;
     const installer = new SnapshotInstaller(this.state.applier, this.#host.cacheBytes);
     try {
-      for await (const piece of readStored(this.#context.directory, snapshot)) {
+      for await (const piece of readStored(this.#context.directory.store, snapshot)) {
         installer.add(piece);
         this.#host.onRead?.(piece.length);
         await installer.betweenChunks();
@@ -212,7 +212,7 @@ async function copyValues(
   try {
     let position = 0;
     for (const part of piecesOf(values)) {
-      for await (const piece of readStored(directory, part)) {
+      for await (const piece of readStored(directory.store, part)) {
         await writing;
         writing = writeAll(file, piece, position);
         // Prevents an unhandled rejection if the write fails while the next piece is read.

@@ -2,10 +2,9 @@
 // encryption.
 import { createHash, type Hash } from "node:crypto";
 import { viewOf } from "../base/bytes.ts";
-import { codeOf, DbError } from "../base/errors.ts";
-import type { Disk, DiskFile } from "../platform/disk.ts";
-import { syncFile, writeAll } from "../platform/disk-file.ts";
+import { DbError } from "../base/errors.ts";
 import { readAhead } from "../platform/read-ahead.ts";
+import type { BackupStore, FileReader, FileWriter } from "./backup-store.ts";
 import type { StoredFile } from "./recovery-point.ts";
 
 const READ_BYTES = 1024 * 1024;
@@ -13,8 +12,6 @@ const READ_BYTES = 1024 * 1024;
 const PIECE_BYTES_MAX = 1024 * 1024;
 const ENCRYPTED_BYTES_MAX = PIECE_BYTES_MAX + 64;
 const LENGTH_BYTES = 4;
-/** Sync regularly, because one large sync would delay the WAL of a node on the same disk. */
-const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 
 type EncryptPiece = (piece: Uint8Array) => Uint8Array;
 
@@ -33,39 +30,30 @@ export interface BackupCipher {
   startDecrypting(name: string, head: Uint8Array): (piece: Uint8Array) => Uint8Array | null;
 }
 
-/** The location of a backup's files, and their cipher if they are encrypted. */
-export interface BackupStore {
-  readonly disk: Disk;
-  readonly directory: string;
-  readonly cipher: BackupCipher | null;
-}
-
 /** Writes one backup file, and computes its digest. */
 export class StoredWriter {
   readonly #name: string;
-  readonly #file: DiskFile;
+  readonly #file: FileWriter;
   readonly #hash: Hash = createHash("sha256");
   #encrypt: EncryptPiece | null = null;
   #bytes = 0;
-  #position = 0;
-  #syncedPosition = 0;
 
-  private constructor(name: string, file: DiskFile) {
+  private constructor(name: string, file: FileWriter) {
     this.#name = name;
     this.#file = file;
   }
 
-  /** Creates a file, replacing any that an earlier attempt left. */
+  /** Creates a file, replacing any that an earlier attempt left. See `BackupStore.create`. */
   static async create(
-    { disk, directory, cipher }: BackupStore,
+    store: BackupStore,
     name: string,
+    expectedBytes: number | null,
   ): Promise<StoredWriter> {
-    const file = await disk.open(`${directory}/${name}`, { mode: "create" });
+    const file = await store.create(name, expectedBytes);
     const writer = new StoredWriter(name, file);
     try {
-      await file.truncate(0);
-      const encryption = cipher?.startEncrypting(name);
-      if (encryption !== undefined) await writer.#put(framed(encryption.head));
+      const encryption = store.cipher?.startEncrypting(name);
+      if (encryption !== undefined) await file.append(framed(encryption.head));
       writer.#encrypt = encryption?.seal ?? null;
     } catch (error) {
       await file.close();
@@ -75,27 +63,22 @@ export class StoredWriter {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    const writing = this.#put(this.#encrypt === null ? bytes : encryptPieces(bytes, this.#encrypt));
+    const writing = this.#file.append(
+      this.#encrypt === null ? bytes : encryptPieces(bytes, this.#encrypt),
+    );
     this.#hash.update(bytes);
     this.#bytes += bytes.length;
     await writing;
-    if (this.#position - this.#syncedPosition >= UNSYNCED_BYTES_MAX) await this.sync();
   }
 
-  /** Syncs the file, and returns its current length and digest. More writes may follow. */
+  /** Syncs the file, and returns its current length and digest. */
   async sync(): Promise<StoredFile> {
-    if (this.#position > this.#syncedPosition) await syncFile(this.#file);
-    this.#syncedPosition = this.#position;
+    await this.#file.sync();
     return { name: this.#name, bytes: this.#bytes, sha256: this.#hash.copy().digest("hex") };
   }
 
   close(): Promise<void> {
     return this.#file.close();
-  }
-
-  #put(bytes: Uint8Array): Promise<void> {
-    this.#position += bytes.length;
-    return writeAll(this.#file, bytes, this.#position - bytes.length);
   }
 }
 
@@ -108,10 +91,9 @@ export async function* readStored(
   store: BackupStore,
   stored: StoredFile,
 ): AsyncGenerator<Uint8Array> {
-  const path = `${store.directory}/${stored.name}`;
-  const file = await store.disk.open(path, { mode: "read" }).catch((error: unknown) => {
-    throw codeOf(error) === "ENOENT" ? corruptFileError(path, "is missing") : error;
-  });
+  const path = `${store.location}/${stored.name}`;
+  const file = await store.open(stored.name);
+  if (file === null) throw corruptFileError(path, "is missing");
   const hash = createHash("sha256");
   let left = stored.bytes;
   try {
@@ -137,22 +119,20 @@ export async function* readStored(
  * Whether a file exists and is not truncated. Its contents are not verified.
  *
  * @param isExact False saves one read for each piece of an encrypted file, but then misses a
- *   truncation that is shorter than the overhead of the encryption.
+ *   truncation that is shorter than the overhead of the encryption. A remote store is never exact.
  */
 export async function isLongEnough(
   store: BackupStore,
   { name, bytes }: StoredFile,
   isExact: boolean,
 ): Promise<boolean> {
-  const path = `${store.directory}/${name}`;
-  const file = await store.disk.open(path, { mode: "read" }).catch((error: unknown) => {
-    if (codeOf(error) === "ENOENT") return null;
-    throw error;
-  });
+  if (store.cipher === null || !isExact || store.isRemote) {
+    return ((await store.sizeOf(name)) ?? -1) >= bytes;
+  }
+  const file = await store.open(name);
   if (file === null) return false;
   try {
     const size = await file.size();
-    if (store.cipher === null || !isExact) return size >= bytes;
     const head = new Uint8Array(LENGTH_BYTES);
     let plainBytes = 0;
     for (let at = 0; plainBytes < bytes;) {
@@ -175,12 +155,15 @@ export function encryptWhole({ cipher }: BackupStore, name: string, bytes: Uint8
   return Buffer.concat([framed(encryption.head), encryptPieces(bytes, encryption.seal)]);
 }
 
-/** Reads a file written with {@link encryptWhole}. The caller must detect truncation. */
-export async function readSmallFile(
-  { disk, directory, cipher }: BackupStore,
-  name: string,
-): Promise<Buffer> {
-  const file = await disk.open(`${directory}/${name}`, { mode: "read" });
+/**
+ * Reads a file written with {@link encryptWhole}. The caller must detect truncation.
+ *
+ * @throws DbError `BACKUP_DAMAGED` if it is missing.
+ */
+export async function readSmallFile(store: BackupStore, name: string): Promise<Buffer> {
+  const { cipher, location } = store;
+  const file = await store.open(name);
+  if (file === null) throw corruptFileError(`${location}/${name}`, "is missing");
   try {
     const all: Uint8Array[] = [];
     const pieces =
@@ -221,7 +204,7 @@ function framed(piece: Uint8Array): Uint8Array {
 
 /** Decrypts the pieces of a file, until they total `bytes` or the file ends. */
 async function* decryptPieces(
-  file: DiskFile,
+  file: FileReader,
   { name, bytes }: Pick<StoredFile, "name" | "bytes">,
   cipher: BackupCipher,
 ): AsyncGenerator<Uint8Array> {

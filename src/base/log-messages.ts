@@ -86,6 +86,7 @@ export const LOG_MESSAGES = [
   "offloading to disk resumed",
   "value log garbage collection failed",
   "retained changes dropped",
+  "problem during a backup to a bucket",
 
   // Shards
   "shard split off",

@@ -42,17 +42,31 @@ export interface EmbeddedDatabase extends Database {
    * acknowledged before the call. It is a complete database, which `open` can open without a
    * restore.
    *
+   * With a URL such as `s3://bucket/prefix`, it adds a recovery point to the backup in that bucket
+   * instead, which `kvorum restore` turns into a directory. See docs/operations/backups-in-s3.md.
+   *
    * @example
    * await db.backup("./copy-of-today");
+   * await db.backup("s3://backups/app", { keyFile: "./backup.key" });
    * @throws DbError `NOT_EMPTY` if the directory is not empty, or `NO_ROOM` if there is not enough
    *   disk space. No partial backup is left behind.
    */
-  backup(directory: string): Promise<void>;
+  backup(target: string, options?: BackupOptions): Promise<void>;
+}
+
+/** The options of a backup to a bucket. */
+export interface BackupOptions {
+  /** A file with the encryption key, as `kvorum backup --new-key` creates it. */
+  readonly keyFile?: string;
+  /** Deletes the recovery points that are not needed to restore this last period. */
+  readonly keepMs?: number;
+  /** The directory for temporary files. The default is the system's temporary directory. */
+  readonly spool?: string;
 }
 
 export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
-  readonly backup: (directory: string) => Promise<void>;
+  readonly backup: EmbeddedDatabase["backup"];
   readonly #node: NodeLink;
   readonly #time: VirtualTime | null;
 
@@ -60,7 +74,7 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
     node: NodeLink,
     port: number | null,
     time: VirtualTime | null,
-    backup: (directory: string) => Promise<void>,
+    backup: EmbeddedDatabase["backup"],
   ) {
     super(node);
     this.backup = backup;

@@ -97,7 +97,9 @@ async function openOn(
     setLogLevel: () => {},
   });
   const sessionId = cluster.node.replicas.identities.allocate("embeddedProgram");
-  const backups = new EmbeddedBackups(cluster);
+  const backups = new EmbeddedBackups(cluster, server, (problem) =>
+    report("warn", "problem during a backup to a bucket", { problem }),
+  );
   const close = (): Promise<void> => {
     const closed = backups.end().then(() => closeNode(cluster, server));
     return time?.advanceUntil(closed) ?? closed;
@@ -117,7 +119,9 @@ async function openOn(
     throw error;
   }
   const port = config.bind.length === 0 ? null : config.port;
-  const database = new NodeDatabase(nodeLink, port, time, (directory) => backups.write(directory));
+  const database = new NodeDatabase(nodeLink, port, time, (target, options) =>
+    backups.write(target, options),
+  );
   return { database, cluster, server };
 }
 

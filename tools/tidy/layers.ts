@@ -17,6 +17,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ["client"],
   ["http"],
   ["recipes"],
+  ["s3"],
   ["backup"],
   ["server"],
   ["cluster"],

@@ -1,10 +1,10 @@
 // A test fixture for backups of a simulated cluster.
 import { expect } from "vitest";
 import { Backup } from "../../../src/backup/backup.ts";
+import { DirectoryStore } from "../../../src/backup/directory-store.ts";
 import { BackupDirectory } from "../../../src/backup/backup-directory.ts";
 import type { RecoveryPoint } from "../../../src/backup/recovery-point.ts";
 import { type RestorablePeriod, restorableTimes } from "../../../src/backup/restorable-times.ts";
-import type { BackupStore } from "../../../src/backup/stored-file.ts";
 import { readWholeFile, replaceFile } from "../../../src/cluster/data-dir/small-file.ts";
 import { reshardedPlan } from "../../../src/cluster/rebalance/shard-plan.ts";
 import { backupConnector, hasSettledSlots, startRestored } from "../backup-machines.ts";
@@ -14,7 +14,7 @@ import { ClusterFixture } from "./cluster-fixture.ts";
 
 /** A cluster, and a separate machine with a directory for its backups. */
 export class BackupFixture extends ClusterFixture {
-  shelf: BackupStore = { disk: this.process.disk, directory: "/backup", cipher: null };
+  shelf: DirectoryStore = new DirectoryStore(this.process.disk, "/backup", null);
   /** The corruption messages that backups have reported. */
   readonly damage: string[] = [];
   #restores = 0;
@@ -112,7 +112,7 @@ export class BackupFixture extends ClusterFixture {
   }
 
   #split(name: string): [directory: string, file: string] {
-    const path = `${this.shelf.directory}/${name}`;
+    const path = `${this.shelf.location}/${name}`;
     return [path.slice(0, path.lastIndexOf("/")), path.slice(path.lastIndexOf("/") + 1)];
   }
 }

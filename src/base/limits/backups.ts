@@ -11,6 +11,19 @@ export type BackupLimit =
   | "backupMomentMsMax"
   | "backupVerifyBytesMax"
   | "backupNotesMax"
+  | "s3FollowMs"
+  | "s3ExtendBytesMax"
+  | "s3PartBytes"
+  | "s3PartsInFlightMax"
+  | "s3RangeBytes"
+  | "s3ReplyBytesMax"
+  | "s3PageKeys"
+  | "s3ListingMsMax"
+  | "s3PrefixBytesMax"
+  | "s3IdleMsMax"
+  | "s3RetryMsMax"
+  | "s3FirstRetryMsMax"
+  | "s3LeaseMs"
   | "historyChangesMax"
   | "exportNamedKeysMax"
   | "restoredTokenMs"
@@ -88,6 +101,90 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Backup directories that the cluster keeps a record of in its system data.",
     whenExceeded: "The record of the directory with the oldest latest recovery point is dropped.",
+  },
+  s3FollowMs: {
+    value: 10_000,
+    unit: "ms",
+    description: "Interval at which `--follow` uploads new writes to a bucket.",
+    whenExceeded: "Writes since the last upload are not in the backup yet.",
+  },
+  s3ExtendBytesMax: {
+    value: 16 * MIB,
+    unit: "bytes",
+    description:
+      "Size up to which `--follow` uploads a file of Raft log entries again to extend it.",
+    whenExceeded: "A new recovery point is started.",
+  },
+  s3PartBytes: {
+    value: 8 * MIB,
+    unit: "bytes",
+    description:
+      "Data in one upload request. Parts are larger for a file that would need over " +
+      "9,900 of them.",
+    whenExceeded: "The file is sent as a multipart upload.",
+  },
+  s3PartsInFlightMax: {
+    value: 4,
+    unit: "number",
+    description: "Parts of a file that are uploaded at the same time.",
+    whenExceeded: "The backup waits before it fetches more data.",
+  },
+  s3RangeBytes: {
+    value: 4 * MIB,
+    unit: "bytes",
+    description: "Data in one download request.",
+    whenExceeded: "The object is read in several ranges.",
+  },
+  s3ReplyBytesMax: {
+    value: 16 * MIB,
+    unit: "bytes",
+    description: "Size of a reply from S3 or STS.",
+    whenExceeded: "The command fails with `S3_REFUSED`.",
+  },
+  s3PageKeys: {
+    value: 1_000,
+    unit: "number",
+    description: "Objects in one page of a bucket listing.",
+    whenExceeded: "The next page is requested.",
+  },
+  s3ListingMsMax: {
+    value: 600_000,
+    unit: "ms",
+    description: "Time for which a running backup reuses a bucket listing of more than one page.",
+    whenExceeded: "The objects are listed again, which reveals any that others have deleted.",
+  },
+  s3PrefixBytesMax: {
+    value: 512,
+    unit: "bytes",
+    description: "Length of the prefix in an `s3://` URL.",
+    whenExceeded: "The command fails with `BAD_CONFIG`.",
+  },
+  s3IdleMsMax: {
+    value: 30_000,
+    unit: "ms",
+    description: "Time for which a request to S3 or STS may transfer no data.",
+    whenExceeded: "The connection is closed, and the request is retried.",
+  },
+  s3RetryMsMax: {
+    value: 60_000,
+    unit: "ms",
+    description: "Time for which a failed request to S3 is retried.",
+    whenExceeded: "The command fails with `S3_UNAVAILABLE`. A running `--follow` continues to try.",
+  },
+  s3FirstRetryMsMax: {
+    value: 3_000,
+    unit: "ms",
+    description:
+      "The same time before S3 has first replied, and after a request has run out of retries.",
+    whenExceeded: "As for `s3RetryMsMax`.",
+  },
+  s3LeaseMs: {
+    value: 20_000,
+    unit: "ms",
+    description:
+      "Time for which a backup that no longer renews its lease remains the only writer " +
+      "of a bucket prefix.",
+    whenExceeded: "Another backup may take over, and the first one then fails with `BACKUP_BUSY`.",
   },
   historyChangesMax: {
     value: 100_000,

@@ -13,7 +13,6 @@ import { Inspection } from "../../backup/inspection.ts";
 import { filesOf, type RecoveryPoint } from "../../backup/recovery-point.ts";
 import { recoveryPointOrError } from "../../backup/restore-chain.ts";
 import { DbError } from "../../base/errors.ts";
-import { readWholeFile, replaceFile } from "../../cluster/data-dir/small-file.ts";
 
 /** Stores the number and time of the last processed recovery point. Release 0.3.0 wrote no time. */
 const PROGRESS_FILE = ".after";
@@ -89,14 +88,14 @@ export class AfterCommand {
       await this.#runForRecoveryPoint(recoveryPoint, includesShared);
       includesShared = !directory.numbers.includes(number);
       const progressBytes = Buffer.from(`${number} ${recoveryPoint.timeMs}\n`);
-      await replaceFile(directory.disk, directory.directory, PROGRESS_FILE, progressBytes);
+      await directory.store.replace(PROGRESS_FILE, progressBytes, false);
     }
   }
 
   /** Returns the number of the last processed recovery point, or 0 if all must be processed. */
   async #readProgress(): Promise<number> {
     const directory = this.#directory;
-    const progressBytes = await readWholeFile(directory.disk, directory.directory, PROGRESS_FILE);
+    const progressBytes = await directory.store.readWhole(PROGRESS_FILE);
     const words = Buffer.from(progressBytes ?? [])
       .toString()
       .trim()

@@ -1,12 +1,13 @@
 // `kvorum backup DIR`: backs up a running cluster, or inspects an existing backup.
 import { type Command, Option } from "commander";
+import { isBucketUrl } from "../../backup/backup-store.ts";
 import { DbError } from "../../base/errors.ts";
 import { printResult } from "../confirm.ts";
 import { addConnectFlags } from "../connect-flags.ts";
-import { writeNewKey } from "./backup-encryption.ts";
+import { writeNewKey } from "../../bootstrap/backup-encryption.ts";
 import { checkBackupDirectory, listBackup } from "./list-and-check.ts";
 import { databaseOption, workOption } from "./options.ts";
-import { addBackupStoreFlags, openBackup } from "./local-backup-store.ts";
+import { addBackupStoreFlags, openBackup } from "./open-store.ts";
 import { type HistoryFlags, showHistory } from "./show-history.ts";
 import { takeBackup, type TakeBackupFlags } from "./take-backup.ts";
 import { readDuration, readTime } from "./times.ts";
@@ -18,9 +19,13 @@ shards, and includes every write that was acknowledged before the command
 started. Later backups to the same directory are incremental.
 See docs/operations/backup-and-restore.md.
 
+For a bucket, the credentials and the endpoint come from the standard AWS
+environment variables. See docs/operations/backups-in-s3.md.
+
 Examples:
   kvorum backup /mnt/backup/prod -h 10.0.0.1
   kvorum backup /mnt/backup/prod -h 10.0.0.1 --follow --keep 14d
+  kvorum backup s3://backups/prod -h 10.0.0.1 --follow --keep 14d
   kvorum backup /mnt/backup/rescue -h 10.0.0.1 --partial
   kvorum backup /mnt/backup/prod --list
   kvorum backup /mnt/backup/prod --check
@@ -43,7 +48,7 @@ export function addBackupCommand(program: Command): void {
   const command = program
     .command("backup")
     .summary("back up a running cluster, once or continuously")
-    .argument("[dir]", "backup directory (one per cluster)")
+    .argument("[dir]", "backup directory or s3://BUCKET/PREFIX (one per cluster)")
     .option("--follow", "back up continuously until stopped, for point-in-time recovery", false)
     .addOption(
       new Option("--partial", "skip shards that have no quorum, and list them")
@@ -59,6 +64,11 @@ export function addBackupCommand(program: Command): void {
       "--after <command>",
       "shell command to run in the backup directory for each completed file; {} is replaced by " +
         "the file's relative path",
+    )
+    .option(
+      "--spool <dir>",
+      "directory for Raft log entries on their way to a bucket (default: the system's temporary " +
+        "directory)",
     )
     .addOption(
       inspectOption("--list", "list the times that can be restored", ["check"]).default(false),
@@ -99,6 +109,13 @@ async function run(directory: string | undefined, flags: BackupFlags): Promise<v
   const { newKey: file, history } = flags;
   if (history === undefined && (flags.since ?? flags.db ?? flags.work) !== undefined) {
     throw new DbError("BAD_CONFIG", "--since, --db and --work require --history KEY");
+  }
+  const isBucket = isBucketUrl(directory ?? "");
+  if (flags.spool !== undefined && !isBucket) {
+    throw new DbError("BAD_CONFIG", "--spool requires a backup in a bucket: s3://BUCKET/PREFIX");
+  }
+  if (flags.after !== undefined && isBucket) {
+    throw new DbError("BAD_CONFIG", "--after requires a backup directory, not a bucket");
   }
   if (file !== undefined) {
     if (directory !== undefined)

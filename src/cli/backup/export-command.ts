@@ -24,7 +24,7 @@ import {
   type BackupStoreFlags,
   openBackup,
   backupStoreOf,
-} from "./local-backup-store.ts";
+} from "./open-store.ts";
 import { backupHostOf, withAdvice } from "./take-backup.ts";
 import { readTime } from "./times.ts";
 import { withWorkDirectory } from "./work-directory.ts";
@@ -65,7 +65,8 @@ export function addExportCommand(program: Command): void {
     .addOption(
       new Option(
         "--from <dir...>",
-        "read a backup, or the data directories of stopped nodes, instead of a running cluster",
+        "read a backup (a directory or s3://BUCKET/PREFIX), or the data directories of stopped " +
+          "nodes, instead of a running cluster",
       ).conflicts(["host", "port"]),
     )
     .option(
@@ -133,7 +134,7 @@ async function takeTemporaryBackup(
   progress: ProgressLine,
 ): Promise<BackupDirectory> {
   const host = backupHostOf({ ...flags, follow: false }, progress);
-  const backup = await keepAlive(Backup.open(host, backupStoreOf(directory, flags)));
+  const backup = await keepAlive(Backup.open(host, await backupStoreOf(directory, flags)));
   try {
     await keepAlive(backup.take());
   } finally {

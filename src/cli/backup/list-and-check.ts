@@ -15,7 +15,7 @@ import { bytesText } from "../../base/sizes.ts";
 import { clusterName } from "../../cluster/names.ts";
 import { printResult } from "../confirm.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
-import type { BackupStoreFlags } from "./local-backup-store.ts";
+import type { BackupStoreFlags } from "./open-store.ts";
 
 /**
  * How far a recovery point's time may be ahead of the backup host's clock without a warning. A slow

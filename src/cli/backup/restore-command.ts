@@ -24,7 +24,7 @@ import {
   unfinishedImports,
 } from "./restore-notices.ts";
 import { isDataDirectory, openSource, restoreFrom } from "./restore-source.ts";
-import { addBackupStoreFlags, openBackup, restoreHost } from "./local-backup-store.ts";
+import { addBackupStoreFlags, openBackup, restoreHost } from "./open-store.ts";
 import { readTime } from "./times.ts";
 
 const EXAMPLES = `
@@ -43,6 +43,7 @@ missing: a shard, hash slots, or part of a cross-shard transaction.
 Examples:
   kvorum restore /mnt/backup/prod --to /var/lib/new
   kvorum restore /mnt/backup/prod --to /var/lib/new --at 12:03:07 --nodes 3
+  kvorum restore s3://backups/prod --to /var/lib/new
   kvorum restore /var/lib/kvorum /mnt/node2/kvorum --to /var/lib/new
   kvorum restore /mnt/backup/prod --at 12:03:07 --prefix user:42: -h 10.0.0.1`;
 
@@ -78,7 +79,10 @@ export function addRestoreCommand(program: Command): void {
   const command = program
     .command("restore")
     .summary("create a cluster from a backup or data directories, or restore keys")
-    .argument("<dir...>", "a backup directory, or the data directories of stopped nodes")
+    .argument(
+      "<dir...>",
+      "a backup directory or s3://BUCKET/PREFIX, or the data directories of stopped nodes",
+    )
     .addOption(to)
     .option(
       "--at <time>",

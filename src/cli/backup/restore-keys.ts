@@ -14,7 +14,7 @@ import { ProgressLine } from "../../terminal/progress-line.ts";
 import { callOrThrow } from "../../client/replies.ts";
 import { KeyRestorer } from "./key-restorer.ts";
 import { TemporaryDatabase } from "./temporary-database.ts";
-import { type BackupStoreFlags, openBackup } from "./local-backup-store.ts";
+import { type BackupStoreFlags, openBackup } from "./open-store.ts";
 import { withWorkDirectory } from "./work-directory.ts";
 
 /** The parsed flags of `kvorum restore --prefix`. */

@@ -16,7 +16,7 @@ import { JOIN_STATE_FILE } from "../../cluster/membership/join-state.ts";
 import { isDirectoryLocked } from "../../platform/system/lock-probe.ts";
 import { NodeDisk } from "../../platform/system/node-disk.ts";
 import { workerDirectories } from "../../daemon/workers/worker-configs.ts";
-import { type BackupStoreFlags, openBackup } from "./local-backup-store.ts";
+import { type BackupStoreFlags, openBackup } from "./open-store.ts";
 
 /** A backup, or the data directories of nodes. */
 export type RestoreSource = BackupDirectory | readonly DataDirectory[];

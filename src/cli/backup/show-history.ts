@@ -12,7 +12,7 @@ import { printResult } from "../confirm.ts";
 import { quoted } from "../../terminal/reply-format.ts";
 import { keyText } from "../../import/context.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
-import { type BackupStoreFlags, restoreHost } from "./local-backup-store.ts";
+import { type BackupStoreFlags, restoreHost } from "./open-store.ts";
 import { withWorkDirectory } from "./work-directory.ts";
 
 /** The parsed flags of `kvorum backup --history`. */

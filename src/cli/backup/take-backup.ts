@@ -14,7 +14,8 @@ import {
 import { isTransientError } from "../../backup/source-nodes.ts";
 import { removeExpired } from "../../backup/retention.ts";
 import { filesOfChain, restoreChainOf, timeText } from "../../backup/restore-chain.ts";
-import { DbError } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { RespClient } from "../../client/resp-client.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
@@ -22,7 +23,7 @@ import { printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { AfterCommand } from "./after-command.ts";
-import { type BackupStoreFlags, restoreHost, backupStoreOf } from "./local-backup-store.ts";
+import { type BackupStoreFlags, restoreHost, backupStoreOf, warn } from "./open-store.ts";
 
 /** How long failed requests are retried. It is long enough for an election or a restart. */
 const RETRY_MS_MAX = 30_000;
@@ -71,7 +72,7 @@ async function runBackup(directory: string, flags: TakeBackupFlags): Promise<voi
   const progress = new ProgressLine();
   const startedMs = performance.now();
   const backup = await keepAlive(
-    Backup.open(backupHostOf(flags, progress), backupStoreOf(directory, flags)),
+    Backup.open(backupHostOf(flags, progress), await backupStoreOf(directory, flags)),
   );
   const after = flags.after === undefined ? null : new AfterCommand(flags.after, backup.directory);
   try {
@@ -156,7 +157,8 @@ async function reportAndPrune(
   flags: Partial<TakeBackupFlags>,
 ): Promise<void> {
   try {
-    await backup.report(recoveryPoint, `${hostname()}:${backup.directory.directory}`);
+    const { isRemote, location } = backup.directory.store;
+    await backup.report(recoveryPoint, isRemote ? location : `${hostname()}:${location}`);
   } catch (error) {
     if (!(error instanceof DbError)) throw error;
     warn(`the backup was saved, but could not be reported to the cluster: ${error.message}`);
@@ -190,12 +192,13 @@ async function backUpContinuously(
   // ignored.
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
   let [last, prunedMs, isFailing] = [first, performance.now(), false];
-  for (let dueMs = performance.now() + FOLLOW_INTERVAL_MS, isLast = false; !isLast;) {
+  const intervalMs = backup.directory.store.isRemote ? limits.s3FollowMs : FOLLOW_INTERVAL_MS;
+  for (let dueMs = performance.now() + intervalMs, isLast = false; !isLast;) {
     after?.catchUp(backup.completeNumber);
     progress.show(`backed up to ${timeText(last.timeMs)}`, null);
     const { signal } = ended;
     await Promise.allSettled([pause(Math.max(0, dueMs - performance.now()), null, { signal })]);
-    dueMs = performance.now() + FOLLOW_INTERVAL_MS;
+    dueMs = performance.now() + intervalMs;
     // The last recovery point starts after the signal, and checks the files that it depends on.
     isLast = signal.aborted;
     if (isLast) await backup.endRecoveryPoint();
@@ -213,11 +216,12 @@ async function backUpContinuously(
       }
       last = recoveryPoint;
     } catch (error) {
-      if (!isTransientError(error)) throw error;
+      const isBucketDown = codeOf(error) === "S3_UNAVAILABLE";
+      if (!(error instanceof DbError) || !(isBucketDown || isTransientError(error))) throw error;
       progress.end();
       const outlook = isLast ? "stopping" : "retrying";
       warn(`no new recovery point since ${timeText(last.timeMs)}, ${outlook}: ${error.message}`);
-      if (!isFailing) warn(PARTIAL_ADVICE);
+      if (!isFailing && !isBucketDown) warn(PARTIAL_ADVICE);
       isFailing = true;
       // After a signal, do not try again, because that would delay the exit by the whole retry
       // timeout.
@@ -244,8 +248,4 @@ function warnOfGaps(last: RecoveryPoint, { shards, firstMs }: RecoveryPoint): vo
         "be restored",
     );
   }
-}
-
-function warn(text: string): void {
-  process.stderr.write(`kvorum: ${text}\n`);
 }

@@ -17,7 +17,7 @@ import { LocalClient, OWNER } from "../../server/local-client.ts";
 import type { ProgressLine } from "../../terminal/progress-line.ts";
 import { isComplete, noticesOf, unfinishedImports } from "./restore-notices.ts";
 import { restoreFrom, type RestoreSource } from "./restore-source.ts";
-import { restoreHost } from "./local-backup-store.ts";
+import { restoreHost } from "./open-store.ts";
 
 /**
  * Replaces the cluster's shared settings, so that no keys are evicted and no slots are migrated.

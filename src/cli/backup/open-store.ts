@@ -1,19 +1,22 @@
-// Connects the platform-independent backup code to this host's file system, clock and key file.
+// Connects the platform-independent backup code to a directory or bucket, and to this host's clock
+// and key file.
 import { resolve } from "node:path";
 import { type Command } from "commander";
 import { BackupDirectory } from "../../backup/backup-directory.ts";
 import type { RestoreHost } from "../../backup/restore.ts";
-import type { BackupStore } from "../../backup/stored-file.ts";
+import { type BackupStore, isBucketUrl } from "../../backup/backup-store.ts";
+import { DirectoryStore } from "../../backup/directory-store.ts";
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
 import { nodeClock } from "../../platform/system/node-clock.ts";
 import { NodeDisk } from "../../platform/system/node-disk.ts";
 import { nodeRandom } from "../../platform/system/node-random.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
-import { readCipher } from "./backup-encryption.ts";
+import { readCipher } from "../../bootstrap/backup-encryption.ts";
 
 /** The parsed flags of every subcommand that accesses a backup directory. */
 export interface BackupStoreFlags {
   readonly keyFile?: string;
+  readonly spool?: string;
   readonly json: boolean;
 }
 
@@ -24,15 +27,32 @@ export function addBackupStoreFlags(command: Command): Command {
     .option("--json", "print the result as JSON", false);
 }
 
-/** Returns the store for a backup directory, with its key if any. @throws DbError `BACKUP_KEY`. */
-export function backupStoreOf(directory: string, { keyFile }: BackupStoreFlags): BackupStore {
+/**
+ * Returns the store for a directory or an S3 URL, with its key if any.
+ *
+ * @throws DbError `BACKUP_KEY`, `BAD_CONFIG`.
+ */
+export async function backupStoreOf(
+  location: string,
+  { keyFile, spool }: BackupStoreFlags,
+): Promise<BackupStore> {
   const cipher = keyFile === undefined ? null : readCipher(keyFile);
-  return { disk: new NodeDisk(), directory: resolve(directory), cipher };
+  if (!isBucketUrl(location)) return new DirectoryStore(new NodeDisk(), resolve(location), cipher);
+  const { BucketStore } = await import("../../s3/bucket-store.ts");
+  return new BucketStore(location, { environment: process.env, cipher, spool, warn });
+}
+
+/** Prints a notice to standard error. */
+export function warn(text: string): void {
+  process.stderr.write(`kvorum: ${text}\n`);
 }
 
 /** Opens a backup for reading. @throws The errors of `BackupDirectory.open`. */
-export function openBackup(directory: string, flags: BackupStoreFlags): Promise<BackupDirectory> {
-  return BackupDirectory.open(backupStoreOf(directory, flags));
+export async function openBackup(
+  directory: string,
+  flags: BackupStoreFlags,
+): Promise<BackupDirectory> {
+  return BackupDirectory.open(await backupStoreOf(directory, flags));
 }
 
 /** Returns the platform services of this host that a restore needs. */

@@ -2,8 +2,8 @@
 // file. The format is described in docs/internals/backups.md.
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
-import type { BackupCipher } from "../../backup/stored-file.ts";
-import { codeOf, DbError } from "../../base/errors.ts";
+import type { BackupCipher } from "../backup/stored-file.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 
 const CIPHER = "aes-256-gcm";
 const MAGIC = Buffer.from("KVSEAL\x00\x01", "latin1");

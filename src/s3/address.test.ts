@@ -1,0 +1,57 @@
+// Tests the parsing of S3 URLs and the choice of endpoints. No request is sent.
+import { expect, test } from "vitest";
+import { bucketAddressOf, requestUrlOf, stsUrlOf } from "./address.ts";
+
+const LOCAL = "http://127.0.0.1:9000";
+
+test.each([
+  ["s3://data/a/b/", {}, "https://data.s3.us-east-1.amazonaws.com"],
+  ["s3://data", { AWS_REGION: "eu-west-1" }, "https://data.s3.eu-west-1.amazonaws.com"],
+  [
+    "s3://data",
+    { AWS_DEFAULT_REGION: "cn-north-1" },
+    "https://data.s3.cn-north-1.amazonaws.com.cn",
+  ],
+  ["s3://my.data", { AWS_ENDPOINT_URL: "" }, "https://s3.us-east-1.amazonaws.com/my.data"],
+  ["s3://data", { AWS_ENDPOINT_URL: `${LOCAL}/` }, `${LOCAL}/data`],
+  [
+    "s3://data",
+    { AWS_ENDPOINT_URL: LOCAL, AWS_ENDPOINT_URL_S3: `${LOCAL}/s3` },
+    `${LOCAL}/s3/data`,
+  ],
+])("%s with %o is at %s", (url, environment, bucketUrl) => {
+  expect(bucketAddressOf(url, environment)).toMatchObject({
+    bucketUrl,
+    location: url.replace(/\/$/, ""),
+  });
+});
+
+test("STS is at its own endpoint, the general one, or that of the region", () => {
+  expect(stsUrlOf({ AWS_REGION: "eu-west-1" })).toBe("https://sts.eu-west-1.amazonaws.com/");
+  expect(stsUrlOf({ AWS_ENDPOINT_URL: LOCAL })).toBe(`${LOCAL}/`);
+  const both = { AWS_ENDPOINT_URL: LOCAL, AWS_ENDPOINT_URL_STS: `${LOCAL}/sts` };
+  expect(stsUrlOf(both)).toBe(`${LOCAL}/sts/`);
+});
+
+test("keys and queries are percent-encoded", () => {
+  const address = bucketAddressOf("s3://data/a b+(é)?#", { AWS_ENDPOINT_URL: LOCAL });
+  expect(requestUrlOf(address, "x/y", { uploads: "", id: "a/b= " }).href).toBe(
+    `${LOCAL}/data/a%20b%2B%28%C3%A9%29%3F%23/x/y?uploads=&id=a%2Fb%3D%20`,
+  );
+});
+
+test.each([
+  ["s3://", {}],
+  ["s3://key:secret@data/a", {}],
+  ["s3://data/a//b", {}],
+  ["s3://data/../other", {}],
+  ["s3://data/a\nb", {}],
+  [`s3://data/${"a".repeat(512)}`, {}],
+  ["s3://data", { AWS_REGION: "a.b/" }],
+  ["s3://data", { AWS_ENDPOINT_URL: "127.0.0.1:9000" }],
+  ["s3://data", { AWS_ENDPOINT_URL: "http://key:secret@127.0.0.1" }],
+])("invalid address %# is rejected without showing a secret", (url, environment) => {
+  expect(() => bucketAddressOf(url, environment)).toThrow(
+    expect.objectContaining({ code: "BAD_CONFIG", message: expect.not.stringContaining("secret") }),
+  );
+});

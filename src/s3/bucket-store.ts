@@ -1,0 +1,181 @@
+// Stores the files of a backup as objects in an S3-compatible bucket, with the same names and
+// contents as in a directory. See docs/internals/backups.md.
+import { tmpdir } from "node:os";
+import { resolve } from "node:path";
+import type { BackupStore, FileReader, FileWriter } from "../backup/backup-store.ts";
+import type { BackupCipher } from "../backup/stored-file.ts";
+import { DbError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import type { DiskLock } from "../platform/disk.ts";
+import type { Environment } from "./address.ts";
+import { Bucket } from "./bucket.ts";
+import { ObjectReader } from "./object-reader.ts";
+import { ObjectUpload, type UploadContext } from "./object-upload.ts";
+import { openSpoolFile, SpooledFile } from "./spooled-file.ts";
+import { WriterLease } from "./writer-lease.ts";
+
+/** The names that a backup uploads in parts. Other uploads below the prefix are not its own. */
+const SHARD_FILE = /^shard-\d+\/\d{8,}[-.][^/]+$/;
+
+/** How to reach and use a bucket. */
+export interface BucketStoreOptions {
+  /** Has the `AWS_` variables. */
+  readonly environment: Environment;
+  readonly cipher: BackupCipher | null;
+  /** The directory for files that still grow. The default is the system's temporary directory. */
+  readonly spool?: string | undefined;
+  readonly warn: (text: string) => void;
+}
+
+interface Listing {
+  readonly sizes: Map<string, number>;
+  /** Until this time, it is used instead of a new listing. */
+  reusableUntilMs: number;
+}
+
+export class BucketStore implements BackupStore {
+  readonly location: string;
+  readonly cipher: BackupCipher | null;
+  readonly isRemote = true;
+  readonly #bucket: Bucket;
+  readonly #spool: string;
+  readonly #uploads: UploadContext;
+  /** The latest listing of each directory, with this process's later changes. */
+  readonly #listings = new Map<string, Listing>();
+  #lease: WriterLease | null = null;
+  /** The object that `replace` has last written conditionally. */
+  #replaced: { readonly name: string; readonly etag: string } | null = null;
+
+  /** @throws DbError `BAD_CONFIG`. */
+  constructor(url: string, { environment, cipher, spool, warn }: BucketStoreOptions) {
+    this.#bucket = new Bucket(url, environment, warn);
+    this.location = this.#bucket.address.location;
+    this.cipher = cipher;
+    this.#spool = resolve(spool ?? tmpdir());
+    const onStored = (name: string, bytes: number): void => this.#record(name, bytes);
+    this.#uploads = { bucket: this.#bucket, guard: this.#guard, spareBuffers: [], onStored };
+  }
+
+  async list(directory: string): Promise<string[]> {
+    let listing = this.#listings.get(directory);
+    if (listing === undefined || performance.now() >= listing.reusableUntilMs) {
+      const sizes = await this.#bucket.list(directory);
+      // Only the holder of the lease changes subdirectories, so it need not repeat long listings.
+      const isReusable = this.#lease !== null && directory !== "" && sizes.size > limits.s3PageKeys;
+      const reusableUntilMs = isReusable ? performance.now() + limits.s3ListingMsMax : 0;
+      listing = { sizes, reusableUntilMs };
+      this.#listings.set(directory, listing);
+    }
+    return [...listing.sizes.keys()];
+  }
+
+  /** A bucket has no directories, only names with slashes. */
+  makeDirectory(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** A change is durable when the server has acknowledged it. */
+  syncDirectory(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** A bucket does not report its free space. */
+  requireSpace(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  open(name: string): Promise<FileReader | null> {
+    return ObjectReader.open(this.#bucket, name);
+  }
+
+  async sizeOf(name: string): Promise<number | null> {
+    const [directory, baseName] = split(name);
+    if (!this.#listings.has(directory)) await this.list(directory);
+    return this.#listings.get(directory)!.sizes.get(baseName) ?? null;
+  }
+
+  async readWhole(name: string): Promise<Uint8Array | null> {
+    const reply = await this.#bucket.get(name);
+    // Some servers report a missing bucket only in reply to a listing.
+    if (reply === null) await this.list("");
+    return reply?.body ?? null;
+  }
+
+  async create(name: string, expectedBytes: number | null): Promise<FileWriter> {
+    if (expectedBytes === null) return SpooledFile.create(this.#uploads, name, this.#spool);
+    return new ObjectUpload(this.#uploads, name, expectedBytes);
+  }
+
+  createEmpty(name: string): Promise<void> {
+    return this.#change(name, 0, () => this.#bucket.put(name, new Uint8Array(0), this.#guard));
+  }
+
+  replace(name: string, bytes: Uint8Array, isNew: boolean): Promise<void> {
+    return this.#change(name, bytes.length, async () => {
+      const known = this.#replaced?.name === name ? this.#replaced.etag : null;
+      // The label is rewritten only if it has been lost or damaged, so its ETag is not known.
+      if (!isNew && (known === null || !name.includes("/"))) {
+        return this.#bucket.put(name, bytes, this.#guard);
+      }
+      const etag = await this.#bucket.putIf(name, bytes, isNew ? null : known, this.#guard);
+      if (etag === null) {
+        const text = `another process has written or deleted ${this.location}/${name}`;
+        throw new DbError("BACKUP_BUSY", text);
+      }
+      this.#replaced = { name, etag };
+    });
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#change(name, null, () => this.#bucket.remove(name, this.#guard));
+  }
+
+  async lock(): Promise<DiskLock> {
+    // Report an unusable spool before anything is written to the bucket.
+    await (await openSpoolFile(this.#spool)).close();
+    const lease = await WriterLease.acquire(this.#bucket);
+    this.#lease = lease;
+    await this.#abortAbandonedUploads();
+    return { release: () => lease.release() };
+  }
+
+  readonly #guard = async (): Promise<void> => this.#lease?.confirm();
+
+  /** Deletes the parts that a killed backup has left. They cost money, but do no other harm. */
+  async #abortAbandonedUploads(): Promise<void> {
+    try {
+      for (const upload of await this.#bucket.openUploads()) {
+        if (SHARD_FILE.test(upload.name)) await this.#bucket.abort(upload);
+      }
+    } catch (error) {
+      if (!(error instanceof DbError)) throw error;
+      // Some servers reply in this way if the bucket has never had an upload.
+      if (error.facts["reply"] === "NoSuchUpload") return;
+      this.#bucket.warn(`abandoned multipart uploads were not removed: ${error.message}`);
+    }
+  }
+
+  /** Runs a write after which an object has `bytes`, or does not exist if that is null. */
+  async #change(name: string, bytes: number | null, write: () => Promise<void>): Promise<void> {
+    try {
+      await write();
+    } catch (error) {
+      // The write may have taken effect all the same.
+      for (const listing of this.#listings.values()) listing.reusableUntilMs = 0;
+      throw error;
+    }
+    this.#record(name, bytes);
+  }
+
+  #record(name: string, bytes: number | null): void {
+    const [directory, baseName] = split(name);
+    const sizes = this.#listings.get(directory)?.sizes;
+    if (bytes === null) sizes?.delete(baseName);
+    else sizes?.set(baseName, bytes);
+  }
+}
+
+function split(name: string): [directory: string, baseName: string] {
+  const slash = name.lastIndexOf("/");
+  return [name.slice(0, Math.max(0, slash)), name.slice(slash + 1)];
+}
