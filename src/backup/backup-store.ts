@@ -23,6 +23,11 @@ export interface BackupStore {
   readonly cipher: BackupCipher | null;
   /** Whether each access is a network request, and each sync uploads the whole file. */
   readonly isRemote: boolean;
+  /**
+   * The size up to which a committed file may be extended. It is 0 if a failed attempt could damage
+   * the file. Only a locked store knows it.
+   */
+  readonly extendBytesMax: number;
   /** Returns the names in a directory, or an empty list if it does not exist. */
   list(directory: string): Promise<string[]>;
   makeDirectory(directory: string): Promise<void>;

@@ -63,7 +63,7 @@ interface RecoveryPointDraft extends DraftShards {
    * Null until then.
    */
   first: { readonly atMs: number; readonly timeMs: number; readonly lastShard: number } | null;
-  /** Whether an entry file has become too large to be uploaded again with each extension. */
+  /** Whether an entry file has reached the store's `extendBytesMax`. */
   isFull?: boolean;
 }
 
@@ -450,9 +450,8 @@ export class Backup {
     await this.directory.commit(recoveryPoint);
     this.#takenNumber = recoveryPoint.number;
     for (const fetcher of draft.fetchers.values()) fetcher.onCommitted();
-    draft.isFull =
-      this.directory.store.isRemote &&
-      shards.some(({ entries }) => entries.bytes > limits.s3ExtendBytesMax);
+    const { extendBytesMax } = this.directory.store;
+    draft.isFull = shards.some(({ entries }) => entries.bytes >= extendBytesMax);
     draft.first ??= { atMs: clock.monotonicMs(), timeMs, lastShard };
     return recoveryPoint;
   }

@@ -56,6 +56,14 @@ export class BucketStore implements BackupStore {
     this.#uploads = { bucket: this.#bucket, guard: this.#guard, spareBuffers: [], onStored };
   }
 
+  /**
+   * A server without conditional writes may not replace objects atomically either. For example,
+   * `rclone serve s3` deletes an object if the upload of its next version is cut short.
+   */
+  get extendBytesMax(): number {
+    return this.#lease?.isEnforced === true ? limits.s3ExtendBytesMax : 0;
+  }
+
   async list(directory: string): Promise<string[]> {
     let listing = this.#listings.get(directory);
     if (listing === undefined || performance.now() >= listing.reusableUntilMs) {

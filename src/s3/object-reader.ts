@@ -93,8 +93,10 @@ async function fetchRange(bucket: Bucket, name: string, index: number): Promise<
   if (status === 404) return null;
   // The range starts after the end of the object, which may be empty.
   if (status === 416) return { bytes: Buffer.alloc(0), size: 0 };
-  if (status === 200) return { bytes: body.subarray(from, to), size: body.length };
-  const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(headers["content-range"] ?? "") ?? [];
+  // Some servers send a range with status 200, so only this header shows that it is one.
+  const range = headers["content-range"];
+  if (range === undefined) return { bytes: body.subarray(from, to), size: body.length };
+  const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(range) ?? [];
   if (Number(start) === from && body.length === Math.min(to, Number(size)) - from) {
     return { bytes: body, size: Number(size) };
   }

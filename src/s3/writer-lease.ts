@@ -19,6 +19,8 @@ const HEADER_TIME_MS = 1000;
 const HOLDER_BYTES_MAX = 400;
 
 export class WriterLease {
+  /** Whether the server enforces conditional writes. */
+  isEnforced = true;
   readonly #bucket: Bucket;
   readonly #holder = `process ${process.pid} on ${hostname()}, run ${randomUUID()}`;
   #writes = 0;
@@ -42,9 +44,11 @@ export class WriterLease {
     if (!(await lease.#write(await lease.#waitUntilFree()))) throw lease.#busyError(null);
     // The object exists now, so a server that enforces conditions rejects this write.
     if (await lease.#write(null)) {
+      lease.isEnforced = false;
       bucket.warn(
         `the server of ${bucket.address.location} does not enforce conditional writes, so two ` +
-          "backups that start at the same time may not notice each other",
+          "backups that start at the same time may not notice each other, and --follow uploads " +
+          "only once a minute",
       );
       await pause(SETTLE_MS);
       await lease.#renew();

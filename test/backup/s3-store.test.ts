@@ -97,9 +97,6 @@ describe.for(["weed", "rclone"] as const)("%s", (kind) => {
     const store = storeOf();
     await upload(store, DATA);
     expect((await download(store)).equals(DATA)).toBe(true);
-    console.log(
-      proxy.seen.map((s) => `${Math.round(s.atMs)} ${s.method} ${s.url.slice(40, 90)}`).join("\n"),
-    );
     expect(proxy.injected).toBe(10);
     expect(proxy.matching(/partNumber=1/)).toHaveLength(1);
   });
@@ -119,13 +116,19 @@ describe.for(["weed", "rclone"] as const)("%s", (kind) => {
     await expect(upload(store, DATA)).rejects.toThrow("has discarded the upload");
   });
 
-  test("an upload that is cut short leaves the earlier object intact", async () => {
+  test("files are extended only where an interrupted upload leaves them intact", async () => {
     changeLimits({ ...SHORT, s3RetryMsMax: 0 });
     const store = storeOf();
+    const lock = await store.lock();
     await upload(store, DATA.subarray(0, MIB));
-    proxy.inject(/PUT/, "cutRequest");
+    proxy.inject(/PUT .*snap/, "cutRequest");
     await expect(upload(store, DATA.subarray(0, MIB + 1))).rejects.toThrow("even after retries");
-    expect((await download(store)).equals(DATA.subarray(0, MIB))).toBe(true);
+    if (kind === "rclone") expect(store.extendBytesMax).toBe(0);
+    else {
+      expect(store.extendBytesMax).toBeGreaterThan(0);
+      expect((await download(store)).equals(DATA.subarray(0, MIB))).toBe(true);
+    }
+    await lock.release();
   });
 
   test("lists all pages, and reads empty and missing objects", async () => {

@@ -55,7 +55,8 @@ export async function startS3Server(
   const bucket = new Bucket(`s3://${BUCKET}`, s3Environment(endpoint), () => {});
   const isReady = async (): Promise<boolean> => {
     await bucket.requests.send({ method: "PUT", name: null, accepted: [409] });
-    await bucket.put("ready", Buffer.alloc(4096));
+    // SeaweedFS accepts small objects before it can store large ones.
+    await bucket.put("ready", Buffer.alloc(1024 * 1024));
     return true;
   };
   await until(`${kind} starts`, [], isReady, { everyMs: 200 });

@@ -179,6 +179,12 @@ async function removeOld({ directory }: Backup, { keep }: Partial<TakeBackupFlag
   }
 }
 
+function followIntervalOf({ directory: { store } }: Backup): number {
+  // Without extensions, each interval adds a recovery point, and restores read all of them.
+  if (store.extendBytesMax === 0) return limits.backupMomentMsMax;
+  return store.isRemote ? limits.s3FollowMs : FOLLOW_INTERVAL_MS;
+}
+
 /** Backs up until a signal arrives. Returns whether all writes before the signal are included. */
 async function backUpContinuously(
   backup: Backup,
@@ -192,7 +198,7 @@ async function backUpContinuously(
   // ignored.
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
   let [last, prunedMs, isFailing] = [first, performance.now(), false];
-  const intervalMs = backup.directory.store.isRemote ? limits.s3FollowMs : FOLLOW_INTERVAL_MS;
+  const intervalMs = followIntervalOf(backup);
   for (let dueMs = performance.now() + intervalMs, isLast = false; !isLast;) {
     after?.catchUp(backup.completeNumber);
     progress.show(`backed up to ${timeText(last.timeMs)}`, null);
