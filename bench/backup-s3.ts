@@ -29,7 +29,9 @@ const flags = new Command("backup-s3")
   .parse()
   .opts<{ readonly megabytes: number; readonly engine: string; readonly encrypted: boolean }>();
 const KEYS = Math.ceil((flags.megabytes * MB) / VALUE_BYTES);
-/** Random text, in which the node's compression finds no repetition. Each value is a slice of it. */
+/**
+ * Random text, in which the node's compression finds no repetition. Each value is a slice of it.
+ */
 const TEXT = randomBytes(3 * VALUE_BYTES).toString("base64");
 
 interface Run {

@@ -1,5 +1,5 @@
-// Implements `db.backup("s3://...")`. It takes a recovery point as `kvorum backup` does, but through
-// sessions inside the process, so the database needs no port and no local copy.
+// Implements `db.backup("s3://...")`. It takes a recovery point as `kvorum backup` does, but
+// through sessions inside the process, so the database needs no port and no local copy.
 import { Backup, type BackupHost } from "../backup/backup.ts";
 import { removeExpired } from "../backup/retention.ts";
 import type { ConnectToNode } from "../backup/source-nodes.ts";

@@ -81,7 +81,9 @@ function awsHostOf(service: string, region: string): string {
   return `${service}.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
 }
 
-/** Returns the endpoint in a service's own variable or the general one, or null if there is none. */
+/**
+ * Returns the endpoint in a service's own variable or the general one, or null if there is none.
+ */
 function endpointOf(environment: Environment, ownVariable: string): string | null {
   const variable = environment[ownVariable] ? ownVariable : "AWS_ENDPOINT_URL";
   const text = environment[variable];

@@ -79,8 +79,8 @@ export class Bucket {
   }
 
   /**
-   * Writes an object only if it has the ETag `expected`, or does not exist if that is null. A server
-   * without conditional writes always writes it.
+   * Writes an object only if it has the ETag `expected`, or does not exist if that is null. A
+   * server without conditional writes always writes it.
    *
    * @returns The new ETag, or null if the condition was not met.
    */

@@ -28,7 +28,6 @@ const endpoints = { weed: "", rclone: "" };
 let proxy: S3Proxy;
 let url: string;
 let warnings: string[];
-let prefixes = 0;
 
 beforeAll(async () => {
   const starts = (["weed", "rclone"] as const).map(async (kind) => {
@@ -44,7 +43,7 @@ function useServer(kind: "weed" | "rclone"): void {
   beforeEach(async () => {
     changeLimits(SHORT);
     proxy = await S3Proxy.start(endpoints[kind]);
-    [url, warnings] = [`s3://${BUCKET}/a b+&é/${prefixes++}`, []];
+    [url, warnings] = [`s3://${BUCKET}/a b+&é/${randomBytes(4).toString("hex")}`, []];
   });
   afterEach(() => {
     proxy[Symbol.dispose]();
@@ -84,8 +83,9 @@ async function download(store: BucketStore, name = SNAPSHOT): Promise<Buffer> {
   return bytes.subarray(0, length);
 }
 
-describe.for(["weed", "rclone"] as const)("%s", (kind) => {
-  if (programs[kind] === null) return void test.skip("the server is not installed");
+const KINDS = (["weed", "rclone"] as const).filter((kind) => programs[kind] !== null);
+
+describe.for(KINDS)("%s", (kind) => {
   useServer(kind);
 
   test("a multipart upload and a ranged download survive faults in each step", async () => {
@@ -123,11 +123,10 @@ describe.for(["weed", "rclone"] as const)("%s", (kind) => {
     await upload(store, DATA.subarray(0, MIB));
     proxy.inject(/PUT .*snap/, "cutRequest");
     await expect(upload(store, DATA.subarray(0, MIB + 1))).rejects.toThrow("even after retries");
-    if (kind === "rclone") expect(store.extendBytesMax).toBe(0);
-    else {
-      expect(store.extendBytesMax).toBeGreaterThan(0);
-      expect((await download(store)).equals(DATA.subarray(0, MIB))).toBe(true);
-    }
+    const isIntact =
+      (await store.open(SNAPSHOT)) !== null &&
+      (await download(store)).equals(DATA.subarray(0, MIB));
+    expect([isIntact, store.extendBytesMax > 0]).toEqual([kind === "weed", kind === "weed"]);
     await lock.release();
   });
 

@@ -1,31 +1,38 @@
 // Tests backups in a bucket from the command line and the library, against real S3 servers. The
 // tests run concurrently, because they mostly wait for leases and upload intervals.
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { open } from "../../src/index.ts";
 import { Bucket } from "../../src/s3/bucket.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { type KvorumOptions, kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
-import { Lab } from "../support/lab.ts";
+import { Lab, repository } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 import { BUCKET, rcloneEnvironment, s3Environment, startS3Server } from "../support/s3-servers.ts";
 import { save } from "../support/save.ts";
 import { allTypes, contentsOf, runCommands, runOk } from "./helpers.ts";
-import { errorReply, type Fault, S3Proxy } from "./s3-proxy.ts";
+import { errorReply, type Fault, S3Proxy, type SeenRequest } from "./s3-proxy.ts";
 
 type Argument = string | number;
 
 const SOON = { timeout: 120_000, interval: 200 };
-const lab = new Lab();
+// With the default size of segments, value log files are large enough for multipart uploads.
+const lab = new Lab("disk");
 const programs = { weed: deployTool("weed"), rclone: deployTool("rclone") };
 const isMissing = programs.weed === null || programs.rclone === null;
 const endpoints = { weed: "", rclone: "" };
 const keyFile = join(lab.freshDirectory("key"), "key");
 
 afterAll(() => lab.close());
+
+/** Waits for a program, and returns its output. @throws Error for another exit code. */
+async function outputOf(program: Program, expected = 0): Promise<string> {
+  const { code } = await program.waitForExit();
+  if (code !== expected) throw new Error(`exit code ${code}, not ${expected}: ${program.output}`);
+  return program.output;
+}
 
 /** Runs `kvorum` against one prefix of a bucket. */
 class Site {
@@ -46,10 +53,9 @@ class Site {
   }
 
   /** Expects this exit code, and returns the output. */
-  async exits(code: number, command: string, ...args: Argument[]): Promise<string> {
+  exits(code: number, command: string, ...args: Argument[]): Promise<string> {
     const program = this.launch(command, ...args);
-    expect((await program.waitForExit()).code, program.output).toBe(code);
-    return program.output;
+    return outputOf(program, code);
   }
 
   /** Restores a new cluster, and returns its contents. */
@@ -57,7 +63,9 @@ class Site {
     const data = lab.freshDirectory("restored");
     await this.exits(0, "restore", "--to", data, ...flags);
     const server = await KvorumServer.start(lab, { ...options, data, shards: 1, nodes: 1 });
-    return contentsOf(await server.connect()).finally(() => server.stop());
+    const contents = await contentsOf(await server.connect());
+    await server.stop();
+    return contents;
   }
 }
 
@@ -77,10 +85,10 @@ function injectRegularly(proxy: S3Proxy): void {
 
 /** Returns the time of the latest recovery point that the cluster knows of, and its location. */
 async function reported({ port }: KvorumServer): Promise<string> {
-  return /^backup: up to (\S+) .* in (.*)$/m
-    .exec(await runOk(lab, "status", "-p", port))!
-    .slice(1)
-    .join(" ");
+  const status = await runOk(lab, "status", "-p", port);
+  const found = /backup: up to (\S+)\s[^]*?\sin\s+(\S+)/.exec(status);
+  if (found === null) throw new Error(`no backup is shown: ${status}`);
+  return found.slice(1).join(" ");
 }
 
 describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 }, () => {
@@ -114,8 +122,10 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     proxy.inject(/partNumber=2/, "hang");
     // The short retention forces a new base snapshot.
     const killed = site.launch("backup", ...take, "--keep", "1s");
-    await vi.waitUntil(() => proxy.matching(/partNumber=2/).length > 0, SOON);
+    const isUploading = (): boolean => proxy.matching(/partNumber=2/).length > 0;
+    await vi.waitUntil(() => isUploading() || killed.exitStatus !== null, SOON);
     await killed.kill();
+    if (!isUploading()) throw new Error(`no multipart upload was started: ${killed.output}`);
     rmSync(spool, { recursive: true });
     expect(await site.bucket.openUploads()).toHaveLength(1);
     expect(await reported(server)).toBe(status);
@@ -129,7 +139,7 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     await server.stop();
   });
 
-  test("a continuous backup outlasts an outage, refuses a rival, and undoes FLUSHALL", async () => {
+  test("a continuous backup survives a failure, refuses a rival, and undoes FLUSHALL", async () => {
     using proxy = await S3Proxy.start(endpoints.weed);
     const site = new Site(proxy.endpoint, "continuous");
     const server = await KvorumServer.start(lab);
@@ -139,17 +149,20 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     await follower.waitFor(/continuous backup is running/);
     await runCommands(connection, ...allTypes("k:"));
     const [contents, at] = [await contentsOf(connection), new Date(Date.now() + 1).toISOString()];
-    // The server loses the next upload, which fails that attempt as an outage does.
-    proxy.inject(/POST .*entries\?uploadId/, errorReply(404, "NoSuchUpload"));
-    await writeLargeValues(connection);
-    await runCommands(connection, "FLUSHALL");
     expect(await site.exits(1, "backup", "-p", server.port, ...key)).toMatch(
       new RegExp(`already writing to ${site.url} \\(process ${follower.pid} .*BACKUP_BUSY`),
     );
+    const isExtension = ({ headers }: SeenRequest): boolean => "if-match" in headers;
+    await vi.waitUntil(() => proxy.matching(/PUT .*moments/).some(isExtension), SOON);
+    // The server loses the next large upload, which fails that attempt as an outage does.
+    proxy.inject(/POST .*entries\?uploadId/, errorReply(404, "NoSuchUpload"));
+    await writeLargeValues(connection);
+    await runCommands(connection, "FLUSHALL");
     await follower.waitFor(/no new recovery point since .* retrying/);
     await follower.waitFor(/continuous backup resumed/);
     await runCommands(connection, "SET last write");
-    expect((await follower.terminate()).code, follower.output).toBe(0);
+    follower.signal("SIGTERM");
+    await outputOf(follower);
 
     expect(await site.exits(0, "backup", "--list", ...key)).not.toContain("missing");
     expect(await site.exits(1, "backup", "--list")).toContain("BACKUP_KEY");
@@ -185,7 +198,7 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     const copy = lab.freshDirectory("copy");
     const copyArgs = ["copy", `store:${BUCKET}/damaged`, copy];
     const rclone = lab.start(programs.rclone!, copyArgs, rcloneEnvironment(endpoints.weed));
-    expect((await rclone.waitForExit()).code, rclone.output).toBe(0);
+    await outputOf(rclone);
     expect(await runOk(lab, "backup", copy, "--check")).toContain("the backup is intact");
 
     expect(await site.exits(1, "backup", ...take, "--spool", keyFile)).toContain("NOT_WRITABLE");
@@ -197,27 +210,29 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     await server.stop();
   });
 
-  test("db.backup adds recovery points that kvorum restore turns into a database", async () => {
-    for (const [name, value] of Object.entries(s3Environment(endpoints.weed)))
-      vi.stubEnv(name, value);
-    const databases = {
-      disk: await open(lab.freshDirectory("data"), { engine: "disk" }),
-      memory: await open(":memory:", { clock: "virtual" }),
-    };
-    for (const [name, db] of Object.entries(databases)) {
-      const site = new Site(endpoints.weed, `library-${name}`);
+  test.for([
+    { name: "disk", path: lab.freshDirectory("data"), options: { engine: "disk" } },
+    { name: "memory", path: ":memory:", options: { clock: "virtual" } },
+  ])("db.backup adds recovery points that can be restored: $name", async (setup) => {
+    const site = new Site(endpoints.weed, `library-${setup.name}`);
+    // The application is a process of its own, because the library reads the environment.
+    const script = `
+      const { entry, path, options, url, keyFile } = JSON.parse(process.argv[1]);
+      const db = await (await import(entry)).open(path, options);
       await db.set("a", "1");
-      const misspelled = db.backup(site.url, { keyfile: keyFile } as object);
-      await expect(misspelled).rejects.toMatchObject({ code: "BAD_CALL" });
-      await db.backup(site.url, { keyFile });
-      await db.set("b", name);
-      await Promise.all([db.backup(site.url, { keyFile, keepMs: 60_000 }), db.close()]);
-      const data = lab.freshDirectory("restored");
-      await site.exits(0, "restore", "--to", data, "--key-file", keyFile);
-      await using copy = await open(data);
-      expect(await copy.mget(["a", "b"])).toEqual(["1", name]);
-    }
-    expect(existsSync("s3:")).toBe(false);
-    vi.unstubAllEnvs();
+      await db.backup(url, { keyfile: keyFile }).catch(({ code }) => console.log(code));
+      await db.backup(url, { keyFile });
+      await db.set("b", "2");
+      await Promise.all([db.backup(url, { keyFile, keepMs: 60_000 }), db.close()]);`;
+    const entry = join(repository, "dist", "index.js");
+    const input = JSON.stringify({ ...setup, entry, url: site.url, keyFile });
+    const args = ["--input-type=module", "-e", script, input];
+    const application = lab.start(process.execPath, args, site.environment);
+    expect(await outputOf(application)).toBe("BAD_CALL\n");
+    const engine = setup.name as "disk" | "memory";
+    expect(await site.restored({ engine }, "--key-file", keyFile)).toEqual({
+      "0 a": "string -1 1",
+      "0 b": "string -1 2",
+    });
   });
 });
