@@ -99,7 +99,9 @@ async function measure(children: Children, weed: string, rclone: string): Promis
   const node = await startKvorumNode({ children, standIn: null }, "always", engine);
   await until("kvorum starts", [node.child], () => respondsToPing(node.port));
   await fill(node.port);
-  await kvorum("snapshot", "-p", `${node.port}`);
+  // Both backups then start from the same snapshot. The node refuses while it is saving another.
+  const isSaved = (): Promise<boolean> => kvorum("snapshot", "-p", `${node.port}`).then(() => true);
+  await until("a snapshot is saved", [node.child], isSaved, { timeoutMs: 600_000, everyMs: 1000 });
   const [directory, url] = [join(children.directory, "backup"), `s3://${BUCKET}/direct`];
   const sizeOf = ({ log }: Run): string =>
     `${Math.round((JSON.parse(log) as { newBytes: number }).newBytes / MB)} MB`;

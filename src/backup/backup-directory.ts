@@ -19,8 +19,8 @@ export const LABEL_FILE = "kvorum-backup.json";
 const FORMAT = 1;
 /** The size of the cache: more than the number of recovery points that follow one base snapshot. */
 const CACHED_POINTS_MAX = 2048;
-/** How many recovery points are read at once from a remote store. */
-const PREFETCHED_POINTS = 16;
+/** How many files of a remote store are read or deleted at once. */
+const REMOTE_REQUESTS = 16;
 const POINTS_DIRECTORY = "moments";
 const POINT_FILE_NAME = /^(\d{8,})\.json$/;
 const SHARD_DIRECTORY = /^shard-\d+$/;
@@ -120,7 +120,7 @@ export class BackupDirectory {
     if (!this.store.isRemote) return this.#readRecoveryPoint(number);
     // Callers walk through consecutive numbers in either direction. A neighbor that cannot be read
     // is not cached, so its error is reported when it is requested.
-    const groupOf = (each: number): number => Math.floor(each / PREFETCHED_POINTS);
+    const groupOf = (each: number): number => Math.floor(each / REMOTE_REQUESTS);
     const neighbors = this.#numbers.filter(
       (each) =>
         groupOf(each) === groupOf(number) && each !== number && !this.#recoveryPoints.has(each),
@@ -235,8 +235,13 @@ export class BackupDirectory {
 
   /** Deletes the shard files and markers that `isUnused` selects by name and recovery point. */
   async removeFiles(isUnused: (name: string, number: number) => boolean): Promise<void> {
-    for (const name of await this.shardFiles()) {
-      if (isUnused(name, numberOfFile(name))) await this.store.remove(name);
+    const unused = (await this.shardFiles()).filter((name) => isUnused(name, numberOfFile(name)));
+    const step = this.store.isRemote ? REMOTE_REQUESTS : 1;
+    for (let at = 0; at < unused.length; at += step) {
+      const removals = unused.slice(at, at + step).map((name) => this.store.remove(name));
+      // No removal may outlast a failure, because the next attempt uses the same names.
+      await Promise.allSettled(removals);
+      await Promise.all(removals);
     }
     for (const name of await this.markedFiles()) {
       if (isUnused(name, numberOfFile(name))) await this.unmark(name);
