@@ -24,10 +24,14 @@ Examples:
 To try a failover, kill a node by its printed pid and run kvorum status -p 7001.
 The command that restarts the node is printed when the node exits.
 
+Each node also answers as a Sentinel, on its port + 7000.
+
 With --data, the data is kept. Use the same number of nodes when you start the
 cluster again.`;
 
 const MAIN = fileURLToPath(new URL("../../bin/kvorum", import.meta.url));
+/** The distance between the client port of a node and its Sentinel port. */
+const SENTINEL_PORT_OFFSET = 7_000;
 const POLL_MS = 100;
 /** How long nodes may take to shut down before they are killed. */
 const STOP_MS_MAX = 10_000;
@@ -117,6 +121,7 @@ class DevCluster {
     const port = firstPort + number - 1;
     const args = ["server", "--port", String(port), "--fsync", fsync, "--stop-with-stdin", "yes"];
     args.push("--data", directory, "--log-format", process.stdout.isTTY ? "text" : "json");
+    args.push("--sentinel-port", String(sentinelPortOf(port)));
     if (joins && nodes > 1) {
       const peers = Array.from({ length: nodes }, (_, at) => {
         return `127.0.0.1:${derivedPort(firstPort + at, PEER_PORT_OFFSET)}`;
@@ -170,7 +175,8 @@ class DevCluster {
     process.stdout.write(`kvorum dev: the node on port ${node.port} ${how}; ${rest}\n`);
     // Use the full path, because `kvorum` is not on the PATH in a clone of the repository.
     const data = shellQuote(node.directory);
-    const again = `${shellQuote(MAIN)} server --port ${node.port} --data ${data}`;
+    const ports = `--port ${node.port} --sentinel-port ${sentinelPortOf(node.port)}`;
+    const again = `${shellQuote(MAIN)} server ${ports} --data ${data}`;
     process.stdout.write(`  to restart it, run this in another terminal: ${again}\n`);
     if (signal === null && code !== 0) {
       for (const line of node.tail) process.stdout.write(`  [${node.port}] ${line}\n`);
@@ -224,7 +230,15 @@ class DevCluster {
     process.stdout.write(`kvorum dev ready: ${ports.join(", ")}; ${kept}\n`);
     const httpPort = derivedPort(this.#options.port, HTTP_PORT_OFFSET);
     process.stdout.write(`dashboard: http://127.0.0.1:${httpPort}/\n`);
+    const sentinels = inOrder.map(({ port }) => `127.0.0.1:${sentinelPortOf(port)}`).join(", ");
+    // The nodes inherit this process's environment.
+    const name = process.env["KVORUM_SENTINEL_NAME"] || "mymaster";
+    process.stdout.write(`sentinels: ${sentinels} (master name ${name})\n`);
   }
+}
+
+function sentinelPortOf(port: number): number {
+  return derivedPort(port, SENTINEL_PORT_OFFSET);
 }
 
 /** Quotes a path, if necessary, so that a shell parses it as one argument. */

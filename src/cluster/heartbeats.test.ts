@@ -19,6 +19,7 @@ const FULL: HeartbeatData = {
   isBusy: false,
   statelessShards: [],
   isOnDisk: false,
+  sentinelPort: 0,
 };
 
 class Owner implements HeartbeatsOwner {
@@ -94,6 +95,7 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       isBusy: false,
       statelessShards: [],
       isOnDisk: false,
+      sentinelPort: 0,
     };
     heartbeats.onHeartbeat(index + 2, data);
   });

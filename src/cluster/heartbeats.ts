@@ -60,6 +60,8 @@ export interface HeartbeatData {
    * Undefined if the sender does not measure its capacity, or if its release does not report it.
    */
   readonly capacity: NodeCapacity | undefined;
+  /** The port on which the sender answers as a Sentinel, or 0 if it does not. */
+  readonly sentinelPort: number;
 }
 
 /** What {@link Heartbeats} needs from the node. */
@@ -161,6 +163,8 @@ export class Heartbeats {
   hasPeersOnDisk = false;
   /** Returns this node's usage statistics. Set when the server is attached to the node. */
   usage: () => NodeUsage | undefined = () => undefined;
+  /** The Sentinel port that this node announces, or 0 if it has none. */
+  sentinelPort = 0;
   #sentMs = Number.NEGATIVE_INFINITY;
   #steppedDownMs = Number.NEGATIVE_INFINITY;
   /** Whether this node's last heartbeat announced long-running work. */
@@ -215,6 +219,7 @@ export class Heartbeats {
       statelessShards: data.statelessShards,
       usage: data.usage,
       capacity: data.capacity,
+      sentinelPort: data.sentinelPort,
     };
     this.#latest.set(from, latest);
     if (memoryPressurePermille > 0) this.#underPressure.set(from, latest);
@@ -285,6 +290,11 @@ export class Heartbeats {
   /** Returns a peer's usage statistics, or undefined if it has not reported them recently. */
   usageOf(id: number): NodeUsage | undefined {
     return this.#recentOf(id)?.usage;
+  }
+
+  /** Returns the Sentinel port in a peer's last heartbeat, or 0 if there was none. */
+  sentinelPortOf(id: number): number {
+    return this.#latest.get(id)?.sentinelPort ?? 0;
   }
 
   /** Returns a peer's capacity, or undefined if it has not reported it recently. */
@@ -463,6 +473,7 @@ export class Heartbeats {
       // A node without peers skips the measurement.
       usage: this.#latest.size === 0 ? undefined : this.usage(),
       capacity: owner.capacity(),
+      sentinelPort: this.sentinelPort,
     });
   }
 

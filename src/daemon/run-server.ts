@@ -24,6 +24,7 @@ import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./config/server-config.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
+import { openSentinel } from "./open-sentinel.ts";
 import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
@@ -71,6 +72,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const http = given.servesHttp ? await openHttp(given, networks, state) : null;
   const startupPort = new StartupPort(networks.clients, () => progress.read(), Date.now);
   const port = await listen(startupPort, given);
+  const sentinel = await openSentinel(given, host, networks.clients);
   const config = { ...given, port, httpPort: http?.port ?? 0 };
   const cluster = await openCluster(host, config, networks.peers, report, onFatal);
   notifyParent({ kind: "member" });
@@ -89,6 +91,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   cluster.start();
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
+  sentinel?.attach(cluster);
   const isReady = cluster.membership.whenReady().then(() => server.level.whenRaised());
   stop.enableGraceful();
   const firstRequest = isReady.then(() => {
@@ -108,7 +111,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   saveCompileCache();
   const save = await stop.requested;
   isStopping = true;
-  await shutDownNode({ cluster, server, web, logger }, save, config.shutdownDelayMs);
+  await shutDownNode({ cluster, server, web, sentinel, logger }, save, config.shutdownDelayMs);
 }
 
 function exitForRejoin(report: NodeLogReporter): void {

@@ -4,6 +4,7 @@ import type { HttpServer } from "../http/http-server.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { drain } from "../server/drain.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import type { SentinelServer } from "../server/sentinel/sentinel-server.ts";
 import type { NodeLog } from "./node-log.ts";
 
 /** How long a stopping leader waits for a leadership transfer. */
@@ -24,6 +25,8 @@ export interface RunningNode {
   readonly server: RespServer;
   /** Null if HTTP is disabled. */
   readonly web: HttpServer | null;
+  /** Null if the node has no Sentinel port. */
+  readonly sentinel: SentinelServer | null;
   readonly logger: NodeLog;
 }
 
@@ -38,7 +41,7 @@ export async function shutDownNode(
   save: boolean,
   delayMs: number,
 ): Promise<never> {
-  const { cluster, server, web, logger } = node;
+  const { cluster, server, web, sentinel, logger } = node;
   logger.info({}, "stopping");
   cluster.node.isEnding = true;
   web?.announceShutdown();
@@ -50,6 +53,8 @@ export async function shutDownNode(
   }, SHUTDOWN_MS_MAX);
   const isTransferred = await cluster.handOver(LEADER_TRANSFER_MS);
   if (!isTransferred) logger.info({}, "leadership not transferred before shutdown");
+  // The Sentinel closes after the transfer, so that its subscribers learn of the new leader.
+  await sentinel?.close();
   await web?.close(DRAIN_MS);
   await drain(server, DRAIN_MS);
   await Promise.race([server.tracing?.exporter?.flush(), pause(TRACE_FLUSH_MS)]);

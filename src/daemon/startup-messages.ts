@@ -16,6 +16,12 @@ export function notifyParent(message: StartupMessage): void {
   process.send?.(message, () => {});
 }
 
+/** Describes the HTTP port and any Sentinel port for the `ready` line. */
+export function describeOptionalPorts({ servesHttp, httpPort, sentinel }: ServerConfig): string {
+  const http = servesHttp ? `HTTP on ${httpPort}` : "no HTTP";
+  return sentinel === null ? http : `${http}, Sentinel on ${sentinel.port}`;
+}
+
 /** Notifies the parent that the node is serving, and prints the `ready` line. */
 export function announceReady(cluster: ClusterNode, config: ServerConfig, port: number): void {
   const { nodeId, clusterId } = cluster.node.identity;
@@ -25,8 +31,7 @@ export function announceReady(cluster: ClusterNode, config: ServerConfig, port: 
   if (config.worker !== 0) return;
   const { peerPort } = cluster.membership.self;
   const addresses = config.bind.map((host) => `${host}:${port}`).join(", ");
-  const http = config.servesHttp ? `HTTP on ${config.httpPort}` : "no HTTP";
-  const ports = `peers on ${peerPort}, ${http}`;
+  const ports = `peers on ${peerPort}, ${describeOptionalPorts(config)}`;
   const identity = `node ${nodeId} of cluster ${name}, ${ports}`;
   process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);
 }

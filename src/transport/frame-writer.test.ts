@@ -32,6 +32,7 @@ const MESSAGES: readonly PeerMessage[] = [
     statelessShards: [],
     newsAsTold: [],
     lacksNews: false,
+    sentinelPort: 0,
     isOnDisk: false,
   },
   {

@@ -101,6 +101,7 @@ describe.each<{ network: string; make: () => Harness }>([
       capacity: undefined,
       newsAsTold: [],
       lacksNews: false,
+      sentinelPort: 26_379,
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },

@@ -26,7 +26,7 @@ function cli(place: number, ...words: string[]): string {
 
 beforeAll(async () => {
   lab = new Lab();
-  port = await freePort([0, 1, 2, 10_000, 10_001, 10_002]);
+  port = await freePort([0, 1, 2, 7_000, 7_001, 7_002, 10_000, 10_001, 10_002]);
 });
 
 afterAll(async () => {
@@ -58,6 +58,14 @@ describe("kvorum dev --nodes 3", () => {
     const info = run("", "cli", "-p", `${port + place}`, "INFO", "kvorum").out;
     expect(info).toContain(`node_id:${place + 1}\r\n`);
     expect(cli(place, "CONFIG", "GET", "dir")).toContain(`${data}/node-${place + 1}`);
+  });
+
+  test("prints the addresses of its Sentinels, which name the master", async () => {
+    const [, list] = await program.waitFor(/sentinels: (.*) \(master name mymaster\)/);
+    expect(list).toBe([0, 1, 2].map((place) => `127.0.0.1:${port + 7_000 + place}`).join(", "));
+    const query = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"];
+    const [, named] = run("", "cli", "-p", `${port + 7_001}`, ...query).out.split("\n");
+    expect(cli(Number(named) - port, "ROLE")).toMatch(/^1\) "master"/);
   });
 
   test("kvorum cli runs commands, reads pipes and sets exit codes", () => {
@@ -93,6 +101,7 @@ describe("kvorum dev --nodes 3", () => {
     // A node that is started manually on its data directory rejoins the cluster.
     const [, line] = await program.waitFor(/restart it, run this in another terminal: (.*)\n/);
     expect(line).toContain(`${kvorumPath} server`);
+    expect(line).toContain(`--sentinel-port ${port + place + 7_000}`);
     const back = lab.start("sh", ["-c", `exec ${line}`]);
     await back.waitFor(/ready/);
     expect(cli(place, "GET", "after")).toBe('"1"');

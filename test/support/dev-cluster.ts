@@ -9,6 +9,7 @@ import { RespConnection } from "./resp-connection.ts";
 const NODES = 3;
 const PEER_PORT_DISTANCE = 10_000;
 const HTTP_PORT_DISTANCE = 2_000;
+const SENTINEL_PORT_DISTANCE = 7_000;
 
 /** A three-node cluster that a single `kvorum dev` process manages. */
 export class DevCluster {
@@ -26,7 +27,7 @@ export class DevCluster {
   /** Starts the cluster, by default without fsync, and waits until all nodes are ready. */
   static async start(lab: Lab, fsync: "always" | "no" = "no"): Promise<DevCluster> {
     const indexes = Array.from({ length: NODES }, (_, index) => index);
-    const offsets = [0, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE];
+    const offsets = [0, HTTP_PORT_DISTANCE, SENTINEL_PORT_DISTANCE, PEER_PORT_DISTANCE];
     const first = await freePort(
       offsets.flatMap((offset) => indexes.map((index) => offset + index)),
     );

@@ -13,6 +13,7 @@ import { standbyLimits } from "./standby.ts";
 import { libraryLimits } from "./library.ts";
 import { requestLimits } from "./requests.ts";
 import { scriptLimits } from "./scripts.ts";
+import { sentinelLimits } from "./sentinel.ts";
 import { waitLimits } from "./waits.ts";
 
 afterEach(() => changeLimits({}));
@@ -34,6 +35,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   Backups: backupLimits,
   "Change feed": feedLimits,
   "Pub/Sub and notifications": channelLimits,
+  Sentinel: sentinelLimits,
   "Standby clusters and imports": standbyLimits,
   HTTP: httpLimits,
   "Scripts and users": scriptLimits,

@@ -14,6 +14,7 @@ import { libraryLimits, type LibraryLimit } from "./library.ts";
 import type { Limit } from "./limit.ts";
 import { type RequestLimit, requestLimits } from "./requests.ts";
 import { type ScriptLimit, scriptLimits } from "./scripts.ts";
+import { type SentinelLimit, sentinelLimits } from "./sentinel.ts";
 import { type WaitLimit, waitLimits } from "./waits.ts";
 
 /** The name of any built-in limit. */
@@ -27,6 +28,7 @@ export type LimitName =
   | FeedLimit
   | StandbyLimit
   | ChannelLimit
+  | SentinelLimit
   | HttpLimit
   | ScriptLimit
   | LibraryLimit;
@@ -42,6 +44,7 @@ export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
   ...feedLimits,
   ...standbyLimits,
   ...channelLimits,
+  ...sentinelLimits,
   ...httpLimits,
   ...scriptLimits,
   ...libraryLimits,

@@ -8,6 +8,7 @@ import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
 import type { EvictionPolicy } from "../../replica/expiry/eviction-policy.ts";
 import { isLoopback } from "../../server/loopback.ts";
+import type { SentinelOptions } from "../../server/sentinel/command.ts";
 import { parameters } from "../../server/server.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { WalSync } from "../../wal/wal-types.ts";
@@ -29,6 +30,8 @@ type SettingValues = ReadonlyMap<string, SettingValue>;
 /** The validated configuration of `kvorum server`. */
 export interface ServerConfig extends NodeConfig {
   readonly tls: TlsConfig | null;
+  /** Null if the node does not answer as a Sentinel. */
+  readonly sentinel: SentinelOptions | null;
   /** Whether the HTTP port is enabled. */
   readonly servesHttp: boolean;
   /** Whether `/metrics` is served without authentication. */
@@ -64,6 +67,7 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     "peer-port": peerPort,
     "http-port": httpPort,
     "cluster-port": clusterPort,
+    "sentinel-port": numberOf(values, "sentinel-port"),
   });
   const membership = membershipOf(values, peerPort);
   const loopbackOnly = bind.every(isLoopback);
@@ -78,6 +82,7 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     peerPort,
     httpPort,
     clusterPort,
+    sentinel: sentinelOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],
     announce: textOf(values, "announce") || announcedHost(bind),
     zone: textOf(values, "zone"),
@@ -133,6 +138,12 @@ function membershipOf(
   const downAfterMs = numberOf(values, "down-after") * 1000;
   const replaceAfterMs = numberOf(values, "replace-after") * 1000;
   return { join, bootstrapExpect, rejoins, downAfterMs, replaceAfterMs };
+}
+
+function sentinelOf(values: SettingValues): SentinelOptions | null {
+  const port = numberOf(values, "sentinel-port");
+  const [name, password] = [textOf(values, "sentinel-name"), textOf(values, "sentinel-password")];
+  return port === 0 ? null : { port, name, password };
 }
 
 function logFormatOf(values: SettingValues): ServerConfig["logFormat"] {

@@ -3,6 +3,7 @@
 // table.
 import { InvalidArgumentError } from "commander";
 import { COMPRESSIONS } from "../../base/compression.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { EVICTION_POLICIES } from "../../replica/expiry/eviction-policy.ts";
 import { parameters } from "../../server/server.ts";
 import { IO_THREADS_MAX } from "./io-threads.ts";
@@ -72,6 +73,21 @@ export const serverSettings: readonly ServerSetting[] = [
       "additional port for Redis Cluster clients, on which a node always redirects with MOVED " +
       "instead of forwarding commands",
     ...PORT,
+  },
+  {
+    name: "sentinel-port",
+    text:
+      "additional port on which the node answers as a Redis Sentinel, such as 26379 (default: " +
+      "off, which 0 also selects)",
+    ...PORT,
+  },
+  {
+    name: "sentinel-name",
+    value: "name",
+    text: "master name that Sentinel clients ask for; must be the same on all nodes",
+    group: "Network",
+    defaultValue: "mymaster",
+    parse: parseSentinelName,
   },
   {
     name: "redirect",
@@ -272,6 +288,14 @@ export const serverSettings: readonly ServerSetting[] = [
     parse: parseText,
   },
   {
+    name: "sentinel-password",
+    value: "password",
+    text: "password that clients must send on the Sentinel port (default: none)",
+    group: "Security",
+    isSecret: true,
+    parse: parseText,
+  },
+  {
     name: "tls-cert-file",
     text: "certificate of this node (PEM); enables TLS for clients, HTTP and traffic between nodes",
     ...SECURITY_FILE,
@@ -409,6 +433,13 @@ function yesOrNo(
 function parseIoThreads(text: string): number {
   if (/^\d{1,2}$/.test(text) && Number(text) <= IO_THREADS_MAX) return Number(text);
   throw new InvalidArgumentError(`Expected an integer from 0 to ${IO_THREADS_MAX}.`);
+}
+
+/** Spaces and commas are excluded, because they separate the fields of events and of INFO. */
+function parseSentinelName(text: string): string {
+  const most = limits.sentinelNameBytesMax;
+  if (/^[\w.:@/-]+$/.test(text) && text.length <= most) return text;
+  throw new InvalidArgumentError(`Expected 1 to ${most} letters, digits or characters of _.:@/-.`);
 }
 
 function parseSegmentSize(text: string): number {

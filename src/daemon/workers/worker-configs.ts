@@ -27,6 +27,7 @@ export function workerConfigs(given: ServerConfig): ServerConfig[] {
       "--workers requires fixed ports (not 0), because the workers use consecutive port numbers",
     );
   }
+  requireFreeSentinelPort(given);
   const hostLabel = given.hostLabel || announce;
   const first = { host: announce, port: peerPort };
   const shared = {
@@ -46,8 +47,22 @@ export function workerConfigs(given: ServerConfig): ServerConfig[] {
     };
     if (at === 0) return own;
     const data = join(given.data, `worker-${at + 1}`);
-    return { ...own, data, join: [first, ...given.join], bootstrapExpect: 0 };
+    // A host needs only one Sentinel, because its workers share their client address.
+    return { ...own, data, join: [first, ...given.join], bootstrapExpect: 0, sentinel: null };
   });
+}
+
+function requireFreeSentinelPort(config: ServerConfig): void {
+  const { sentinel, workers, port, peerPort, httpPort, clusterPort } = config;
+  if (sentinel === null) return;
+  for (const first of [peerPort, httpPort, clusterPort || port + 1]) {
+    const last = first + workers - 1;
+    if (sentinel.port < first || sentinel.port > last) continue;
+    throw new DbError(
+      "BAD_CONFIG",
+      `the workers use ports ${first} to ${last}. Choose a --sentinel-port outside this range`,
+    );
+  }
 }
 
 /**

@@ -16,7 +16,8 @@ import { clientNameError } from "./client.ts";
 import { echoed, family, writeMap } from "./family.ts";
 
 const NO_PROTOCOL = "NOPROTO unsupported protocol version";
-const HELLO_NEEDS_LOGIN =
+/** The error reply to HELLO without credentials from a client that must authenticate. */
+export const HELLO_NEEDS_LOGIN: string =
   "NOAUTH HELLO must be called with the client already authenticated, otherwise the " +
   "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and " +
   "select the RESP protocol version at the same time";
@@ -68,7 +69,7 @@ interface HelloOptions {
  * Parses all options before any is applied, so that HELLO is atomic. Returns an error reply if they
  * are invalid.
  */
-function helloOptions(args: Args): HelloOptions | string {
+export function helloOptions(args: Args): HelloOptions | string {
   const options: HelloOptions = { protocol: 0, userAt: -1, nameAt: -1 };
   if (args.count === 1) return options;
   options.protocol = integerArgument(args, 1);

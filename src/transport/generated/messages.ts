@@ -1027,6 +1027,7 @@ export interface NodeHeartbeat {
   readonly capacity: NodeCapacity | undefined;
   readonly newsAsTold: readonly number[];
   readonly lacksNews: boolean;
+  readonly sentinelPort: number;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1050,6 +1051,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     capacity: undefined,
     newsAsTold: [],
     lacksNews: false,
+    sentinelPort: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1071,6 +1073,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 20) pbf.readPackedVarint(obj.newsAsTold);
     else if (field === 21) obj.lacksNews = pbf.readBoolean();
+    else if (field === 22) obj.sentinelPort = pbf.readVarint();
   }
   return obj;
 }
@@ -1095,6 +1098,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.capacity) pbf.writeMessage(16, writeNodeCapacity, obj.capacity);
   if (obj.newsAsTold) pbf.writePackedVarint(20, obj.newsAsTold as number[]);
   if (obj.lacksNews) pbf.writeBooleanField(21, obj.lacksNews);
+  if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
 }
 
 /** `NodeCapacity` in proto/kvorum.proto. */

@@ -187,6 +187,7 @@ export const messagesByKind: {
     statelessShards: fc.array(uint53),
     newsAsTold: fc.array(uint53),
     lacksNews: fc.boolean(),
+    sentinelPort: fc.nat(65_535),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),
