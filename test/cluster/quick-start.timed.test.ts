@@ -57,7 +57,7 @@ test("a fresh clone serves a first SET and a three-node dashboard in time", asyn
   // The README says that the data survives `kill -9`, so there is no need for a clean stop.
   await server.kill();
 
-  const first = await freePort([0, 1, 2, 2_000, 2_001, 2_002, 10_000, 10_001, 10_002]);
+  const first = await freePort([0, 2_000, 7_000, 10_000].flatMap((by) => [by, by + 1, by + 2]));
   const cluster = lab.start("sh", inClone(`exec ${dev!} --port ${first}`));
   const [, dashboard] = await cluster.waitFor(/dashboard: (\S+)/, timeLimit(DASHBOARD_MS_MAX));
   const page = await fetch(dashboard!);

@@ -27,6 +27,21 @@ describe("log format", () => {
   });
 });
 
+describe("Sentinel", () => {
+  test("is off unless it has a port of its own", () => {
+    expect(resolve({ "sentinel-name": "shop" }).sentinel).toBeNull();
+    expect(resolve({ "sentinel-port": 0 }).sentinel).toBeNull();
+    const { sentinel } = resolve({ "sentinel-port": 26_379, requirepass: "other" });
+    expect(sentinel).toEqual({ port: 26_379, name: "mymaster", password: "" });
+    expect(() => resolve({ "sentinel-port": 6_379 })).toThrow("--port and --sentinel-port");
+  });
+
+  test.each(["", "two words", "a,b", "x".repeat(129)])("rejects the name '%s'", (text) => {
+    const { parse } = serverSettings.find(({ name }) => name === "sentinel-name")!;
+    expect(() => parse(text)).toThrow("Expected 1 to 128 letters");
+  });
+});
+
 describe("ports", () => {
   test.each([
     { port: 6379, peer: 16_379, http: 8_379 },

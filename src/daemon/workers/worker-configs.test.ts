@@ -1,4 +1,4 @@
-// Tests the cluster secret that the nodes of `--workers` share.
+// Tests the cluster secret and the Sentinel that the nodes of `--workers` share.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -28,6 +28,15 @@ test("generates a shared random secret, even if clients need no password", () =>
   expect(first).toHaveLength(32);
   expect(second).toBe(first);
   expect(secrets({})[0]).not.toBe(first);
+});
+
+test("only the first worker has the Sentinel port, which no worker may use otherwise", () => {
+  const portsWith = (port: number): unknown[] => {
+    const values = Object.entries({ workers: 2, data, "sentinel-port": port });
+    return workerConfigs(resolveServerConfig(new Map(values))).map(({ sentinel }) => sentinel?.port);
+  };
+  expect(portsWith(26_379)).toEqual([26_379, undefined]);
+  expect(() => portsWith(6_381)).toThrow("the workers use ports 6380 to 6381");
 });
 
 test("gives an explicit secret to all workers", () => {
