@@ -1,5 +1,6 @@
 // Tests that the Sentinels of a simulated cluster converge on a live master after each fault.
 import { describe, expect, test } from "vitest";
+import { limits } from "../../src/base/limits/limits.ts";
 import { SentinelServer } from "../../src/server/sentinel/sentinel-server.ts";
 import { type FakeConnection, FakeNetwork } from "../../src/server/testing/fake-network.ts";
 import { type Reply, ReplyReader } from "../../test/support/reply.ts";
@@ -85,6 +86,7 @@ class Sentinels {
     await fault(former);
     const master = await this.converge(former);
     expect(site.world.nowMs - startMs).toBeLessThan(limitMs);
+    await site.world.advance(limits.sentinelSwitchDelayMs);
     for (const machine of site.fleet.machines) {
       if (machine !== former) expect(this.switchesOf(machine).at(-1)).toBe(master.name);
     }
@@ -116,7 +118,10 @@ describe.each([
     await sentinels.open(killed);
 
     const isolated = await sentinels.failOver(({ name }) =>
-      site.world.fabric.partition([name], names.filter((other) => other !== name)),
+      site.world.fabric.partition(
+        [name],
+        names.filter((other) => other !== name),
+      ),
     );
     await site.advance(5_000);
     expect(sentinels.ask(isolated, "GET-MASTER-ADDR-BY-NAME")?.kind).toBe("null");

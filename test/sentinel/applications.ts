@@ -75,7 +75,11 @@ function ioredisOptions(ports: readonly number[]): RedisOptions {
 export function startIoredis(ports: readonly number[], protocol: 2 | 3): Application {
   const name = `ioredis RESP${protocol}`;
   const client = new Redis({ ...ioredisOptions(ports), protocol }).on("error", expectError);
-  return startWriter(name, (number) => client.sadd(name, number), () => client.disconnect());
+  return startWriter(
+    name,
+    (number) => client.sadd(name, number),
+    () => client.disconnect(),
+  );
 }
 
 export async function startNodeRedis(ports: readonly number[], RESP: 2 | 3): Promise<Application> {
@@ -91,7 +95,11 @@ export async function startNodeRedis(ports: readonly number[], RESP: 2 | 3): Pro
     RESP,
   });
   await client.on("error", expectError).connect();
-  return startWriter(name, (number) => client.sAdd(name, `${number}`), () => client.destroy());
+  return startWriter(
+    name,
+    (number) => client.sAdd(name, `${number}`),
+    () => client.destroy(),
+  );
 }
 
 export function startBullMq(ports: readonly number[]): Application[] {
@@ -139,7 +147,8 @@ from redis.sentinel import Sentinel
 def run(protocol):
     name = f"redis-py RESP{protocol}"
     addresses = [("${HOST}", port) for port in PORTS]
-    sentinel = Sentinel(addresses, sentinel_kwargs={**SENTINEL, "protocol": protocol})
+    # redis-py 7.4 cannot parse the RESP3 replies of any Sentinel, including those of Redis.
+    sentinel = Sentinel(addresses, sentinel_kwargs=SENTINEL)
     client = sentinel.master_for("mymaster", socket_timeout=2, protocol=protocol)
     keep_writing(name, lambda number: client.sadd(name, number))
 
@@ -190,7 +199,9 @@ export function startPython(lab: Lab, python: string, ports: readonly number[]):
   const queued = async (reader: Redis): Promise<number[]> =>
     (await reader.lrange("kept", 0, -1)).map((text) => Number(JSON.parse(text).headers.id));
   return [
-    ...["redis-py RESP2", "redis-py RESP3"].map((name) => reportedBy(writer, name, storedInSet(name))),
+    ...["redis-py RESP2", "redis-py RESP3"].map((name) =>
+      reportedBy(writer, name, storedInSet(name)),
+    ),
     reportedBy(start("-m", "tasks"), "Celery producer", queued),
     reportedBy(worker, "Celery worker"),
   ];

@@ -44,7 +44,10 @@ function normalized(reply: Reply, side: Side): string {
   const masked = ({ kind, text, items }: Reply): Reply => {
     const isRecord = items[0]?.text === "name" || items[0]?.text === "server";
     const varies = (at: number): boolean =>
-      isRecord && at % 2 === 1 && !EXACT.test(items[at - 1]!.text) && items[at - 1]!.text !== "proto";
+      isRecord &&
+      at % 2 === 1 &&
+      !EXACT.test(items[at - 1]!.text) &&
+      items[at - 1]!.text !== "proto";
     const mask = (item: Reply): Reply => ({ ...item, text: item.text.replace(/^[\d.]+$/, "N") });
     return { kind, text, items: items.map((item, at) => (varies(at) ? mask(item) : masked(item))) };
   };
@@ -77,7 +80,9 @@ async function startRedis(lab: Lab): Promise<Side> {
     lines.push(`sentinel monitor shop 127.0.0.1 ${master} 1`);
     lines.push(`${port === locked ? "requirepass" : "sentinel sentinel-pass"} ${PASSWORD}`);
     writeFileSync(join(directory, "sentinel.conf"), `${lines.join("\n")}\n`);
-    await lab.start("redis-server", [join(directory, "sentinel.conf"), "--sentinel"]).waitFor(/\+slave/);
+    await lab
+      .start("redis-server", [join(directory, "sentinel.conf"), "--sentinel"])
+      .waitFor(/\+slave/);
   }
   return { master, replica: replica.port, locked, open };
 }

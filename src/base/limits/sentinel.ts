@@ -11,6 +11,7 @@ export type SentinelLimit =
   | "sentinelNameBytesMax"
   | "sentinelHandshakeMsMax"
   | "sentinelElectionWaitMs"
+  | "sentinelSwitchDelayMs"
   | "sentinelDownAfterMs";
 
 /** The value and documentation of each Sentinel limit. */
@@ -63,6 +64,13 @@ export const sentinelLimits: Record<SentinelLimit, Limit> = {
     description:
       "Time after the loss of the leader during which Sentinel queries wait for a new one.",
     whenExceeded: "The Sentinel replies that the master is down.",
+  },
+  sentinelSwitchDelayMs: {
+    value: 1_000,
+    unit: "ms",
+    description:
+      "Delay of `+switch-master` if the former master is down, so that its clients reconnect first.",
+    whenExceeded: "The event is sent to the clients that had subscribed before the switch.",
   },
   sentinelDownAfterMs: {
     value: 3_000,

@@ -33,7 +33,9 @@ test("generates a shared random secret, even if clients need no password", () =>
 test("only the first worker has the Sentinel port, which no worker may use otherwise", () => {
   const portsWith = (port: number): unknown[] => {
     const values = Object.entries({ workers: 2, data, "sentinel-port": port });
-    return workerConfigs(resolveServerConfig(new Map(values))).map(({ sentinel }) => sentinel?.port);
+    return workerConfigs(resolveServerConfig(new Map(values))).map(
+      ({ sentinel }) => sentinel?.port,
+    );
   };
   expect(portsWith(26_379)).toEqual([26_379, undefined]);
   expect(() => portsWith(6_381)).toThrow("the workers use ports 6380 to 6381");

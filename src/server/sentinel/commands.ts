@@ -119,7 +119,8 @@ function info(client: SentinelClient, args: Args, reply: ReplyWriter): void {
   const texts = Object.entries(sections)
     .filter(([title]) => wantsAll || wanted.includes(title.toLowerCase()))
     .map(([title, lines]) => `# ${title}\r\n${lines.join("\r\n")}\r\n`);
-  reply.verbatim("txt", texts.join("\r\n"));
+  // Unlike a Redis server, a Sentinel sends a bulk string in RESP3 too.
+  reply.bulkText(texts.join("\r\n"));
 }
 
 function setName(client: SentinelClient, args: Args, reply: ReplyWriter): void {

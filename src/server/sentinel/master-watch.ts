@@ -3,8 +3,12 @@ import { limits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { addressOf, type Instance, type Topology } from "./topology.ts";
 
-/** Sends an event to the clients that have subscribed to its channel. */
-export type PublishEvent = (channel: string, message: string) => void;
+/** Sends events to the clients that have subscribed to them. */
+export interface EventPublisher {
+  publish(channel: string, message: string): void;
+  /** Publishes `+switch-master`. `isFormerUp` is the state of the master that was replaced. */
+  publishSwitch(message: string, isFormerUp: boolean): void;
+}
 
 /** The state of the master and its replicas, as of the last call to `refresh`. */
 export class MasterWatch {
@@ -18,15 +22,15 @@ export class MasterWatch {
   epoch: number;
   readonly #read: () => Topology;
   readonly #clock: Clock;
-  readonly #publish: PublishEvent;
+  readonly #events: EventPublisher;
   /** The monotonic time at which the master was lost, or at which this watch was created. */
   #lostMs: number;
 
-  constructor(name: string, read: () => Topology, clock: Clock, publish: PublishEvent) {
+  constructor(name: string, read: () => Topology, clock: Clock, events: EventPublisher) {
     this.name = name;
     this.#read = read;
     this.#clock = clock;
-    this.#publish = publish;
+    this.#events = events;
     this.#lostMs = clock.monotonicMs();
     this.topology = read();
     const { leader, self, term, nodes } = this.topology;
@@ -57,11 +61,12 @@ export class MasterWatch {
     else if (before.isUp) this.#lostMs = this.#clock.monotonicMs();
     const isSwitch = hadMaster && addressOf(before) !== addressOf(this.master);
     if (isSwitch) {
-      this.#publish("+switch-master", `${this.name} ${wordsOf(before)} ${wordsOf(this.master)}`);
+      const message = `${this.name} ${wordsOf(before)} ${wordsOf(this.master)}`;
+      this.#events.publishSwitch(message, this.replicas.get(addressOf(before))?.isUp === true);
       // node-redis does not receive `+switch-master`, and looks for the new master on this event.
       this.#publishAbout("+slave", before);
     } else if (before.isUp !== this.master.isUp) {
-      this.#publish(downEventOf(this.master), `master ${this.name} ${wordsOf(this.master)}`);
+      this.#events.publish(downEventOf(this.master), `master ${this.name} ${wordsOf(this.master)}`);
     }
     for (const [address, replica] of this.replicas) {
       if (address === addressOf(before)) continue;
@@ -73,7 +78,7 @@ export class MasterWatch {
 
   #publishAbout(channel: string, replica: Instance): void {
     const master = `${this.name} ${wordsOf(this.master)}`;
-    this.#publish(channel, `slave ${addressOf(replica)} ${wordsOf(replica)} @ ${master}`);
+    this.#events.publish(channel, `slave ${addressOf(replica)} ${wordsOf(replica)} @ ${master}`);
   }
 }
 

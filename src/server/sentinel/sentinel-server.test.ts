@@ -88,7 +88,12 @@ describe("without a password", () => {
     expect(send(client, QUERY)).toEqual([]);
     await world.advance(limits.sentinelElectionWaitMs + 100);
     expect(repliesOf(client)).toEqual(["nil*"]);
-    const [masters, quorum, info] = send(client, "SENTINEL MASTERS", "SENTINEL CKQUORUM shop", "INFO");
+    const [masters, quorum, info] = send(
+      client,
+      "SENTINEL MASTERS",
+      "SENTINEL CKQUORUM shop",
+      "INFO",
+    );
     expect(masters).toContain('"flags" "s_down,master,disconnected"');
     expect(quorum).toMatch(/^-NOQUORUM 3 usable/);
     expect(info).toContain("name=shop,status=sdown,address=n2:6379,slaves=2,sentinels=3");
@@ -111,6 +116,30 @@ describe("without a password", () => {
       "+slave slave n4:6379 n4 6379 @ shop n3 6379",
     ]);
     expect(await events()).toEqual([]);
+  });
+
+  test("after a crash, the switch is published late, and only to earlier subscribers", async () => {
+    const earlier = subscribe();
+    nodes[1] = instance(2, "n2", false);
+    leaderId = 3;
+    expect(await earlier()).toEqual(["+slave slave n2:6379 n2 6379 @ shop n3 6379"]);
+    const later = subscribe();
+    await world.advance(limits.sentinelSwitchDelayMs);
+    expect(await earlier()).toEqual(["+switch-master shop n2 6379 n3 6379"]);
+    expect(await later()).toEqual([]);
+  });
+
+  test("a delayed switch is published before the next one", async () => {
+    const events = subscribe();
+    nodes[1] = instance(2, "n2", false);
+    leaderId = 3;
+    await events();
+    leaderId = 1;
+    await world.advance(2 * limits.sentinelSwitchDelayMs);
+    expect((await events()).filter((text) => text.startsWith("+switch"))).toEqual([
+      "+switch-master shop n2 6379 n3 6379",
+      "+switch-master shop n3 6379 n1 6379",
+    ]);
   });
 
   test("workers that share an address count as one instance", async () => {

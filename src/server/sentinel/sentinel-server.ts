@@ -10,6 +10,7 @@ import { CommandParser, defaultLimits } from "../../resp/parser.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { SentinelOptions } from "./command.ts";
 import { SentinelConnection, type SentinelHost } from "./connection.ts";
+import { SentinelEvents } from "./events.ts";
 import { MasterWatch } from "./master-watch.ts";
 import { readTopology, type Topology } from "./topology.ts";
 
@@ -30,6 +31,7 @@ export interface SentinelPlatform {
 export class SentinelServer {
   readonly #platform: SentinelPlatform;
   readonly #host: SentinelHost;
+  readonly #events: SentinelEvents;
   readonly #listeners: Listener[] = [];
   #watch: MasterWatch | null = null;
   #timer: Timer | null = null;
@@ -46,6 +48,7 @@ export class SentinelServer {
       connections: new Set(),
       waiting: new Set(),
     };
+    this.#events = new SentinelEvents(this.#host.connections, platform.scheduler);
   }
 
   /** Opens the port on one address. */
@@ -64,10 +67,8 @@ export class SentinelServer {
 
   /** Starts to report on the topology that `read` returns. */
   start(read: () => Topology): void {
-    const { options, connections } = this.#host;
-    this.#watch = new MasterWatch(options.name, read, this.#platform.clock, (channel, message) => {
-      for (const connection of connections) connection.deliver(channel, message);
-    });
+    const { name } = this.#host.options;
+    this.#watch = new MasterWatch(name, read, this.#platform.clock, this.#events);
     this.#check(this.#watch);
   }
 
@@ -75,6 +76,7 @@ export class SentinelServer {
   async close(): Promise<void> {
     this.#timer?.cancel();
     this.#watch?.refresh();
+    this.#events.flush();
     this.#watch = null;
     for (const connection of this.#host.connections) connection.end();
     await Promise.all(this.#listeners.splice(0).map((listener) => listener.close()));
