@@ -1,5 +1,5 @@
 // Tests that the Sentinels of a simulated cluster converge on a live master after each fault.
-import { describe, expect, test } from "vitest";
+import { assert, describe, expect, test } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
 import { SentinelServer } from "../../src/server/sentinel/sentinel-server.ts";
 import { type FakeConnection, FakeNetwork } from "../../src/server/testing/fake-network.ts";
@@ -71,8 +71,8 @@ class Sentinels {
       return named.size === 1 && live.some((machine) => named.has(machine));
     });
     const master = this.namedBy(live[0]!)!;
-    expect(await site.sendTo(master, "INFO", "replication")).toContain("role:master");
-    expect(await site.sendTo(master, "ROLE")).toContain("master");
+    assert.include(await site.sendTo(master, "INFO", "replication"), "role:master");
+    assert.include(await site.sendTo(master, "ROLE"), "master");
     return master;
   }
 
@@ -85,10 +85,10 @@ class Sentinels {
     const startMs = site.world.nowMs;
     await fault(former);
     const master = await this.converge(former);
-    expect(site.world.nowMs - startMs).toBeLessThan(limitMs);
+    assert.isBelow(site.world.nowMs - startMs, limitMs);
     await site.world.advance(limits.sentinelSwitchDelayMs);
     for (const machine of site.fleet.machines) {
-      if (machine !== former) expect(this.switchesOf(machine).at(-1)).toBe(master.name);
+      if (machine !== former) assert.equal(this.switchesOf(machine).at(-1), master.name);
     }
     await site.command("INCR failovers", master);
     return former;

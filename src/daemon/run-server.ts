@@ -1,7 +1,6 @@
 // Starts one node with its client, peer and HTTP ports, and runs it until a signal or SHUTDOWN.
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { DbError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import {
   hostPlatformOf,
@@ -17,11 +16,10 @@ import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { importScriptEngine } from "../lua/loaded-engine.ts";
 import { StartupPort } from "../server/startup-port.ts";
-import { findParameter, setParameters } from "../server/config/parameters.ts";
-import type { RespServer } from "../server/core/resp-server.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./config/server-config.ts";
+import { setAtStart } from "./config/startup-parameters.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
 import { openSentinel } from "./open-sentinel.ts";
@@ -131,16 +129,6 @@ function checkMemory({ node }: ClusterNode, config: ServerConfig, report: NodeLo
       : memoryShortageOf(cache.limitBytes, config.workers);
   if (shortage === null) return;
   report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
-}
-
-/** Applies CONFIG parameters at startup. Their values were validated when they were parsed. */
-function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void {
-  const assignments = [...given].map(([name, text]) => ({
-    parameter: findParameter(server, name)!,
-    text,
-  }));
-  const failure = setParameters(server, assignments);
-  if (failure !== null) throw new DbError("BAD_CONFIG", `${failure.name}: ${failure.why}`);
 }
 
 /** Opens the HTTP port early, so that health probes are answered while the node starts. */

@@ -109,9 +109,9 @@ describe.skipIf(!isInstalled("redis-server"))("replies equal those of Redis's Se
     const script = `AUTH default ${PASSWORD} | SENTINEL SENTINELS shop | SENTINEL REPLICAS shop`;
     for (const side of [redis, kvorum]) {
       for (const port of [side.locked, side.open]) {
-        await vi.waitFor(async () => {
+        await vi.waitUntil(async () => {
           const text = (await transcript(side, port, script)).join();
-          expect(text).toMatch(/"flags" "sentinel".*"master-link-status" "ok"/);
+          return /"flags" "sentinel".*"master-link-status" "ok"/.test(text);
         }, WAIT);
       }
     }

@@ -41,7 +41,7 @@ test("a client uses TLS and a separate password on each port", async () => {
   expect(await client.incr("visits")).toBe(1);
   client.disconnect();
   const plaintext = await RespConnection.open(port);
-  await expect(plaintext.send("PING")).rejects.toThrow();
+  await expect(plaintext.send("PING")).rejects.toThrow(/closed|ECONNRESET/);
   expect((await server.stop()).code).toBe(0);
 });
 

@@ -69,7 +69,7 @@ export const sentinelLimits: Record<SentinelLimit, Limit> = {
     value: 1_000,
     unit: "ms",
     description:
-      "Delay of `+switch-master` if the former master is down, so that its clients reconnect first.",
+      "Delay of `+switch-master` if the former master is down, so that clients reconnect first.",
     whenExceeded: "The event is sent to the clients that had subscribed before the switch.",
   },
   sentinelDownAfterMs: {

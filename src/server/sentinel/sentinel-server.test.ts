@@ -22,7 +22,7 @@ function instance(nodeId: number, host = `n${nodeId}`, isUp = true): Instance {
 
 function topology(): Topology {
   const leader = nodes.find(({ nodeId }) => nodeId === leaderId) ?? null;
-  const sentinels = nodes.slice(1).map((node) => ({ ...node, port: 26_379 }));
+  const sentinels = nodes.slice(1).map((node) => Object.assign({}, node, { port: 26_379 }));
   return { clusterId: "id", self: nodes[0]!, leader, term: 7, quorum: 2, nodes, sentinels };
 }
 
@@ -45,7 +45,7 @@ function send(client: FakeConnection, ...lines: string[]): string[] {
   return repliesOf(client);
 }
 
-/** Subscribes to all events. The result advances time, and returns the events since its last call. */
+/** Subscribes to all events. The result advances time, and returns the new events. */
 function subscribe(): () => Promise<string[]> {
   const client = network.dial();
   send(client, "PSUBSCRIBE *");
@@ -82,7 +82,7 @@ describe("without a password", () => {
     expect(repliesOf(client)).toEqual(['*["n3" "6379"]', '"b"', '"c"']);
   });
 
-  test("if no leader is elected, the master is reported as down without further waits", async () => {
+  test("without a new leader, the master is then reported as down", async () => {
     const client = network.dial();
     leaderId = 0;
     expect(send(client, QUERY)).toEqual([]);
@@ -226,7 +226,7 @@ test("disconnects a client that does not authenticate in time", async () => {
   expect([known.open, stranger.open]).toEqual([true, false]);
 });
 
-test("refuses connections during startup, and does not report the first leader as a switch", async () => {
+test("refuses connections at startup, and the first leader is not a switch", async () => {
   await open();
   expect(network.dial().handler).toBeNull();
   leaderId = 0;

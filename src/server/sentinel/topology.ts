@@ -51,6 +51,10 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
   const self = { nodeId, host, port, isUp: isMember, silentMs: 0 };
   const nodes = [...others, self].toSorted((left, right) => left.nodeId - right.nodeId);
   const leader = nodes.find((each) => each.nodeId === raft.leader);
+  const sentinelOf = (each: Instance): Instance => ({
+    ...each,
+    port: heartbeats.sentinelPortOf(each.nodeId),
+  });
   return {
     clusterId: node.identity.clusterId,
     self,
@@ -58,10 +62,7 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
     term: raft.term,
     quorum: Math.floor(raft.conf.voters.length / 2) + 1,
     nodes,
-    sentinels: others.flatMap((each) => {
-      const sentinelPort = heartbeats.sentinelPortOf(each.nodeId);
-      return sentinelPort === 0 ? [] : { ...each, port: sentinelPort };
-    }),
+    sentinels: others.map(sentinelOf).filter((sentinel) => sentinel.port !== 0),
   };
 }
 
