@@ -66,20 +66,20 @@ function ioredisOptions(ports: readonly number[]): RedisOptions {
     sentinels: ports.map((port) => ({ host: HOST, port })),
     name: "mymaster",
     sentinelPassword: SENTINEL_PASSWORD,
-    failoverDetector: true,
     sentinelCommandTimeout: 1000,
-    disconnectTimeout: 200,
+    socketTimeout: 2000,
   };
 }
 
+/** In RESP2, the client detects a pause by its timeout, and in RESP3 by `+switch-master`. */
 export function startIoredis(ports: readonly number[], protocol: 2 | 3): Application {
   const name = `ioredis RESP${protocol}`;
-  const client = new Redis({ ...ioredisOptions(ports), protocol }).on("error", expectError);
-  return startWriter(
-    name,
-    (number) => client.sadd(name, number),
-    () => client.disconnect(),
-  );
+  const detector = { failoverDetector: true, disconnectTimeout: 200, socketTimeout: undefined };
+  const client = new Redis({ ...ioredisOptions(ports), protocol, ...(protocol === 3 && detector) });
+  client.on("error", expectError);
+  if (protocol === 3) client.on("end", () => void client.connect().catch(expectError));
+  const close = (): void => client.removeAllListeners("end").disconnect();
+  return startWriter(name, (number) => client.sadd(name, number), close);
 }
 
 export async function startNodeRedis(ports: readonly number[], RESP: 2 | 3): Promise<Application> {
@@ -104,7 +104,8 @@ export async function startNodeRedis(ports: readonly number[], RESP: 2 | 3): Pro
 
 export function startBullMq(ports: readonly number[]): Application[] {
   const queue = new Queue("jobs", { connection: ioredisOptions(ports) }).on("error", expectError);
-  const worker = new Worker("jobs", async () => {}, { connection: ioredisOptions(ports) });
+  const connection = { ...ioredisOptions(ports), socketTimeout: 12_000 };
+  const worker = new Worker("jobs", async () => {}, { connection });
   const completed: Acknowledgment[] = [];
   worker.on("error", expectError).on("completed", ({ data, timestamp }) => {
     completed.push({ number: data.number, sentMs: timestamp, atMs: Date.now() });

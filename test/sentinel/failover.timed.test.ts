@@ -48,11 +48,11 @@ async function agreedMaster(except = -1): Promise<number> {
 }
 
 /** Waits until each application has completed a write or job that was sent from now on. */
-async function untilAllProgress(): Promise<void> {
+async function untilAllProgress(awaited: readonly Application[]): Promise<void> {
   const nowMs = Date.now();
   const isStalled = (each: Application): boolean =>
     !each.acknowledgments().some(({ sentMs }) => sentMs > nowMs);
-  const stalled = (): string[] => applications.filter(isStalled).map(({ name }) => name);
+  const stalled = (): string[] => awaited.filter(isStalled).map(({ name }) => name);
   await expect.poll(stalled, { interval: 200 }).toEqual([]);
 }
 
@@ -63,18 +63,19 @@ function longestGapMs(application: Application, fromMs: number): number {
   return Math.max(...later.map((atMs, at) => atMs - (later[at - 1] ?? fromMs)));
 }
 
-/** Applies a fault to the master, and waits until all applications work without that node. */
+/** Applies a fault to the master, and waits until the applications work without that node. */
 async function failOver(
   title: string,
   fault: (master: number) => unknown,
+  awaited: readonly Application[] = applications,
 ): Promise<{ former: number; gapsMs: Map<Application, number> }> {
-  await untilAllProgress();
+  await untilAllProgress(applications);
   const former = await agreedMaster();
   const startMs = Date.now();
   await fault(former);
   await agreedMaster(former);
-  await untilAllProgress();
-  const gapsMs = new Map(applications.map((each) => [each, longestGapMs(each, startMs)]));
+  await untilAllProgress(awaited);
+  const gapsMs = new Map(awaited.map((each) => [each, longestGapMs(each, startMs)]));
   const shown = [...gapsMs].map(([{ name }, ms]) => `${name} ${ms} ms`);
   process.stdout.write(`${title} (load ${loadavg()[0]!.toFixed(1)}): ${shown.join(", ")}\n`);
   return { former, gapsMs };
@@ -105,7 +106,11 @@ afterAll(async () => {
 });
 
 test("clients follow the master through faults, and no acknowledged write is lost", async () => {
-  const paused = await failOver("pause", (at) => cluster.nodes[at]!.program.signal("SIGSTOP"));
+  // A Celery worker waits for BRPOP without a timeout, and may notice a pause only after 100 s. It
+  // must work again before the next fault.
+  const withTimeouts = applications.filter(({ name }) => name !== "Celery worker");
+  const suspend = (at: number): void => cluster.nodes[at]!.program.signal("SIGSTOP");
+  const paused = await failOver("pause", suspend, withTimeouts);
   cluster.nodes[paused.former]!.program.signal("SIGCONT");
 
   const killed = await failOver("kill", (at) => cluster.kill(at));
