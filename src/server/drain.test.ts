@@ -1,5 +1,6 @@
 // Tests how a server drains its clients before shutdown.
 import { beforeEach, describe, expect, test } from "vitest";
+import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
 import { drain } from "./drain.ts";
 import { ServerTester, type TestClient } from "./testing/server-tester.ts";
 
@@ -45,6 +46,20 @@ describe("drain", () => {
     client.command("QUIT");
     await tester.world.settle(draining);
     expect(tester.world.nowMs - startedMs).toBeLessThan(300);
+  });
+
+  test("disconnects a blocked Redis client, and tells the Kvorum library to retry", async () => {
+    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    const library = tester.connect();
+    library.command("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
+    for (const each of [client, library]) each.command("BRPOP", "jobs", "0");
+    tester.settle();
+    library.replies();
+    await tester.world.settle(drain(tester.server, 1_000));
+    tester.settle();
+    expect(client.replies()).toBe("");
+    expect([...tester.server.sessions.values()]).toHaveLength(1);
+    expect(library.replies()).toMatch(/^-UNBLOCKED/);
   });
 
   test("stops waiting at the time limit", async () => {

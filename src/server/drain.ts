@@ -1,10 +1,9 @@
 // Drains a server before shutdown: it stops accepting work and finishes the commands in progress.
 import { sleep } from "../platform/clock.ts";
 import type { RespServer } from "./core/resp-server.ts";
+import { isKvorumLibrary } from "./core/session-state.ts";
 import type { Session } from "./core/session.ts";
 
-/** The `lib-name` that the Kvorum client library reports. */
-const LIBRARY_NAME = "kvorum";
 /** The interval at which to check whether all commands have been answered. */
 const POLL_MS = 10;
 /** A client that has sent nothing for this long most likely has no command in flight. */
@@ -23,7 +22,7 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
     // The Kvorum library retries a rejected command on another node, but other clients would treat
     // the rejection as the command's result. So their further input is left unread until their
     // connections are closed.
-    if (isKvorumLibrary(session)) server.users.rejectForShutdown(session);
+    if (isKvorumLibrary(session.state)) server.users.rejectForShutdown(session);
     else session.holds.hold();
   }
   server.unblockAll();
@@ -34,13 +33,9 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
   const isDone = (session: Session): boolean => {
     if (session.openOperations > 0) return false;
     const lastInputMs = Math.max(startMs, session.state.lastInteractionMs);
-    return !isKvorumLibrary(session) || clock.monotonicMs() - lastInputMs >= IDLE_MS;
+    return !isKvorumLibrary(session.state) || clock.monotonicMs() - lastInputMs >= IDLE_MS;
   };
   while (![...sessions.values()].every(isDone) && clock.monotonicMs() < startMs + limitMs) {
     await sleep(scheduler, POLL_MS);
   }
-}
-
-function isKvorumLibrary({ state }: Session): boolean {
-  return state.libraryName === LIBRARY_NAME;
 }

@@ -188,6 +188,7 @@ export class LocalClient {
     this.#state = session.state;
     session.state.readConsistency = options.readConsistency ?? DEFAULT_READ_CONSISTENCY;
     session.state.causes = this.#causes;
+    session.state.isInProcess = true;
     session.state.isEmbedded = options.isEmbedded === true;
     if (options.user === null) return;
     const { users } = server;

@@ -158,7 +158,8 @@ run(3)`;
 
 /**
  * A Celery worker loses a task if the reply to its BRPOP is lost, with any server. So each task is
- * also sent to a queue without a worker, in which none may be missing.
+ * sent to a queue without a worker, in which none may be missing. The worker gets only every fourth
+ * task, because it would fall behind on a busy machine with several shards.
  */
 const CELERY = `${COMMON}
 
@@ -175,7 +176,7 @@ def note(number, sent):
     report("Celery worker", number, sent)
 
 def send(number):
-    for queue in ["kept", "celery"]:
+    for queue in ["kept"] if number % 4 else ["kept", "celery"]:
         note.apply_async([number, time.time()], queue=queue, task_id=str(number))
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 // Runs Sentinel clients concurrently against one cluster, while the node that the Sentinels name is
-// paused, killed and drained. Prints how long each client's writes were interrupted.
+// paused, killed, stopped and drained. Prints how long each client's writes were interrupted.
 import { loadavg } from "node:os";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -115,6 +115,13 @@ test("clients follow the master through faults, and no acknowledged write is los
 
   const killed = await failOver("kill", (at) => cluster.kill(at));
   await cluster.restart(killed.former);
+
+  const stopped = await failOver("stop", async (at) => {
+    const { program } = cluster.nodes[at]!;
+    program.signal("SIGTERM");
+    await program.exited;
+  });
+  await cluster.restart(stopped.former);
 
   await failOver("drain", async (at) => {
     const id = await cluster.info(at, "node_id");

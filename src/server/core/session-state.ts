@@ -44,6 +44,8 @@ export class SessionState {
    * clients then do not apply.
    */
   isEmbedded = false;
+  /** Whether the client is in this process, as for an HTTP request, and has no socket of its own. */
+  isInProcess = false;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
   causes: Map<number, ErrorCause> | null = null;
   /** The modes in which the client receives data that it did not request. */
@@ -201,3 +203,8 @@ export type ErrorCause =
   /** `failure` means that the error came from the node, not from the command. */
   | { readonly kind: "failure" | "tooManyLogins" | "snapshotRunning" | "keyRefused" }
   | { readonly kind: "commandRefused"; readonly user: string; readonly command: string };
+
+/** Whether the client reports the `lib-name` of the Kvorum library. */
+export function isKvorumLibrary({ libraryName }: SessionState): boolean {
+  return libraryName === "kvorum";
+}

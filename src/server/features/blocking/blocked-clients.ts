@@ -21,6 +21,7 @@ import {
 } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import { isKvorumLibrary } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
 import { Alarm, TIMER_MS_MAX } from "./alarm.ts";
 import { Attempts, BlockedClient } from "./blocked-client.ts";
@@ -201,9 +202,19 @@ export class BlockedClients implements FeaturePart {
     });
   }
 
-  /** Answers all blocked clients with an error, because this node will receive no more data. */
-  unblockAll(error: string = UNBLOCKED): void {
-    for (const session of [...this.#bySession.keys()]) this.unblock(session, true, error);
+  /**
+   * Ends the wait of all blocked clients, because this node will receive no more data.
+   *
+   * @param error If omitted, the node is stopping. Redis clients are then disconnected, as in Redis,
+   *   because they reconnect after that, whereas an error would stop a worker such as Celery's.
+   */
+  unblockAll(error?: string): void {
+    for (const session of [...this.#bySession.keys()]) {
+      const { state, openOperations } = session;
+      const needsReply = state.isInProcess || isKvorumLibrary(state) || openOperations > 1;
+      if (error !== undefined || needsReply) this.unblock(session, true, error);
+      else this.onInputEnded(session);
+    }
   }
 
   /**
