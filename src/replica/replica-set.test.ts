@@ -26,6 +26,7 @@ class CountingReplica {
   isActive = false;
   /** It has no time-based work. */
   isIdle = false;
+  readonly isAlone = true;
   readonly options: { readonly shard: number };
 
   constructor(shard: number) {

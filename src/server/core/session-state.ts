@@ -44,7 +44,9 @@ export class SessionState {
    * clients then do not apply.
    */
   isEmbedded = false;
-  /** Whether the client is in this process, as for an HTTP request, and has no socket of its own. */
+  /**
+   * Whether the client is in this process, as for an HTTP request, and has no socket of its own.
+   */
   isInProcess = false;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
   causes: Map<number, ErrorCause> | null = null;

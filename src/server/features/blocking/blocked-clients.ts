@@ -205,8 +205,9 @@ export class BlockedClients implements FeaturePart {
   /**
    * Ends the wait of all blocked clients, because this node will receive no more data.
    *
-   * @param error If omitted, the node is stopping. Redis clients are then disconnected, as in Redis,
-   *   because they reconnect after that, whereas an error would stop a worker such as Celery's.
+   * @param error If omitted, the node is stopping. Redis clients are then disconnected, as in
+   *   Redis, because they reconnect after that, whereas an error would stop a worker such as
+   *   Celery's.
    */
   unblockAll(error?: string): void {
     for (const session of [...this.#bySession.keys()]) {
