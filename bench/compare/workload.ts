@@ -19,7 +19,7 @@ export interface Workload extends Setup {
   readonly operations: number;
   /** The number of slices on a new server that count as cold. */
   readonly coldSlices: number;
-  /** The products that cannot run the workload. */
+  /** The products that are not measured with this workload. */
   readonly excludes?: readonly string[];
   open(deployment: Deployment): Promise<Driver>;
 }

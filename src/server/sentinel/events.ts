@@ -26,8 +26,8 @@ export class SentinelEvents implements EventPublisher {
   }
 
   /**
-   * The clients of a master that has crashed are asking for the new one at this moment. If ioredis
-   * receives the event during that query, it stops reconnecting for good, so the event is delayed.
+   * The event is delayed after a crash, because clients are then looking up the new master. If
+   * ioredis receives the event during that lookup, it never reconnects.
    * Clients that subscribe meanwhile know the new master, and would only reconnect needlessly.
    */
   publishSwitch(message: string, isFormerUp: boolean): void {
