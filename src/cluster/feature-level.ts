@@ -58,11 +58,15 @@ export const LEVEL_SHARD_SPLITS = 12;
 /** From this level on, all members accept the script flag `allow-key-locking`. */
 export const LEVEL_KEY_LOCKING_FLAG = 12;
 
+/** From this level on, a command has the same checks and outcome in every wrapper. */
+const LEVEL_UNIFORM_CHECKS = 13;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
  */
 export function semanticsAt(level: number): number {
+  if (level >= LEVEL_UNIFORM_CHECKS) return Semantics.uniformChecks;
   if (level >= LEVEL_RECOVERY_AND_JSON_8) return Semantics.redis8;
   if (level >= LEVEL_QUEUES_AND_JSON) return Semantics.queuesAndLocks;
   if (level >= LEVEL_LEADER_COORDINATION) return Semantics.exactlyOnceRetries;

@@ -23,10 +23,12 @@ export const Semantics = {
   queuesAndLocks: 6,
   /** JSON, small sets of integers and other commands behave as in Redis 8: feature level 11. */
   redis8: 7,
+  /** A command has the same checks and outcome in every wrapper: feature level 13. */
+  uniformChecks: 8,
 } as const;
 
 /** The latest command semantics version that this release supports. */
-export const LATEST_SEMANTICS: number = Semantics.redis8;
+export const LATEST_SEMANTICS: number = Semantics.uniformChecks;
 
 /** The error for a command or option that members with an older release could not apply. */
 export const UPGRADE_REQUIRED =
