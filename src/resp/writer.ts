@@ -62,6 +62,13 @@ export class RespWriter implements ReplyWriter {
     this.view = new DataView(this.bytes.buffer);
   }
 
+  /** Starts a reply in an empty buffer. It discards any output of an interrupted command. */
+  reset(protocol: number): void {
+    this.protocol = protocol;
+    this.overflowed = false;
+    this.length = 0;
+  }
+
   /** Removes the output from offset `start` on, and returns a copy of it. Earlier output stays. */
   take(start = 0): Buffer {
     if (this.overflowed) return this.#takeError();

@@ -75,7 +75,7 @@ function once(
   reply: ReplyWriter,
 ): void {
   if (replayStored(context, args, stamp, reply)) return;
-  capture.protocol = stamp === null ? 2 : protocolOf(stamp);
+  capture.reset(stamp === null ? 2 : protocolOf(stamp));
   const hasRun = runInner(context, args, capture);
   const bytes = capture.take();
   if (hasRun) storeReply(context, args, stamp, bytes);
