@@ -4,6 +4,7 @@ import { slotOf } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { lockArguments, lockSlotsCommand } from "../../commands/internal/migration-steps.ts";
+import { scriptCommand } from "../../commands/internal/script.ts";
 import { SYSTEM_SHARD, Ownership, type SlotLock } from "../../storage/ownership.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
@@ -61,6 +62,16 @@ class Leader {
   lockAgain(move: number): void {
     const args = lockArguments(move, 2, this.#lock.slots);
     this.operations.add(lockSlotsCommand, true, true, 0, args, this.#target, this.#sent++);
+  }
+
+  lockFreeSlot(move: number): void {
+    const args = lockArguments(move, 2, [0]);
+    this.operations.add(lockSlotsCommand, true, true, 0, args, this.#target, this.#sent++);
+  }
+
+  sendScript(): void {
+    const args = argsOf(["", "", "", "return 1", "0"]);
+    this.operations.add(scriptCommand, true, true, 0, args, this.#target, this.#sent++);
   }
 
   unlock(): void {
@@ -177,6 +188,26 @@ test("a duplicate lock request does not wait for its own lock, but a later one w
   const leader = new Leader();
   leader.lockAgain(1);
   leader.lockAgain(2);
+  leader.work();
+  expect(leader.ran).toEqual([0]);
+});
+
+test("an admitted lock request that is checked again does not wait for a later one", () => {
+  const leader = new Leader();
+  leader.unlock();
+  leader.lockFreeSlot(2);
+  leader.lockFreeSlot(3);
+  expect(leader.gate.admitOpen()).toBe(true);
+  leader.work();
+  expect(leader.ran).toEqual([0]);
+});
+
+test("a write does not overtake a script that waits for a lock of the same batch", () => {
+  const leader = new Leader();
+  leader.unlock();
+  leader.lockFreeSlot(2);
+  leader.sendScript();
+  leader.send("set", "free");
   leader.work();
   expect(leader.ran).toEqual([0]);
 });

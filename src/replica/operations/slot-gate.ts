@@ -66,7 +66,7 @@ export class SlotGate {
   #waiting: Batch[] = [];
   readonly #waitingSessions = new Set<number>();
   #proposed: ProposedLock[] = [];
-  /** The slots that admitted operations of the current batch will lock. */
+  /** The slots that the current batch will lock, or has reserved after its first admitted lock. */
   readonly #lockedByBatch = new Set<number>();
   /**
    * The slots that waiting operations want to lock. Later operations on them queue behind those.
@@ -266,8 +266,11 @@ export class SlotGate {
       if (mustWait || slots.some((slot) => this.#isLocked(slot))) {
         if (rejectNoWait(id, this.#args)) return false;
         // Reserve the slots. Otherwise, other operations could keep locking them and starve this
-        // one.
-        for (const slot of slots) this.#reserved.add(slot);
+        // one. Behind a lock that is admitted but not proposed, the reservation covers only the
+        // rest of the batch: that lock may be checked again, and must not wait for its own
+        // successor. This request is retried as soon as that lock is applied.
+        const reserved = this.#lockedByBatch.size > 0 ? this.#lockedByBatch : this.#reserved;
+        for (const slot of slots) reserved.add(slot);
         return true;
       }
       for (const slot of slots) this.#lockedByBatch.add(slot);
@@ -275,7 +278,10 @@ export class SlotGate {
     }
     const isOrdered = isOrderedCommand(id);
     if (isOrdered && this.#waitingSessions.has(sessionId)) return true;
-    if (isScripted(id) && this.#lockedByBatch.size > 0) return true;
+    if (isScripted(id) && this.#lockedByBatch.size > 0) {
+      if (isOrdered) this.#waitingSessions.add(sessionId);
+      return true;
+    }
     // Commands like `FLUSHDB` arrive here if this shard owned all slots when they were routed.
     const needsAll = isOrdered && !readsAllKeys(id) && encodedUsesUndeclaredKeys(bytes, view, at);
     if (
