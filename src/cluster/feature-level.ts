@@ -84,6 +84,8 @@ export type ClusterFeature =
   | "successors"
   | "readPipelines"
   | "replicationFactor"
+  | "pipelineBudgets"
+  | "crossSlotHistory"
   | "shardSplits"
   | "pagedCollections";
 
@@ -112,6 +114,10 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   shardSplits: LEVEL_SHARD_SPLITS,
   /** The disk engine writes pages, which prevents a rollback to an earlier release. */
   pagedCollections: LEVEL_SHARD_SPLITS,
+  /** The transaction of a pipeline has a budget for the values that it fetches. */
+  pipelineBudgets: LEVEL_UNIFORM_CHECKS,
+  /** The system data records whether clients use keys of several slots together. */
+  crossSlotHistory: LEVEL_UNIFORM_CHECKS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

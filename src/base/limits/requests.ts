@@ -13,6 +13,8 @@ export type RequestLimit =
   | "earlierOperationBytesMax"
   | "batchBytesMax"
   | "loanBytesMax"
+  | "pipelineValueBytesMax"
+  | "pipelineBackoffMs"
   | "joinedCommandsMax"
   | "joinedBytesMax"
   | "joinedWaitMsMax"
@@ -100,6 +102,22 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     unit: "bytes",
     description: "Data that a participant shard sends for one cross-shard transaction.",
     whenExceeded: "The command is rejected. Use a hash tag to keep its keys in one shard.",
+  },
+  pipelineValueBytesMax: {
+    value: 32 * KIB,
+    unit: "bytes",
+    description:
+      "Approximate size of the values that a pipeline copies between shards, in addition to " +
+      "four times the size of its commands.",
+    whenExceeded: "Its commands run one by one, and copy no values.",
+    simulatedRange: [128, 8 * KIB],
+  },
+  pipelineBackoffMs: {
+    value: 1_000,
+    unit: "ms",
+    description: "Time for which a connection's pipelines copy no values after one was too large.",
+    whenExceeded: "Its next pipeline may run as a cross-shard transaction again.",
+    simulatedRange: [10, 1_000],
   },
   joinedCommandsMax: {
     value: 1024,

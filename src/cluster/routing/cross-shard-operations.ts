@@ -44,10 +44,11 @@ export async function runPipeline(
   { gateway, migrationPauses }: CrossShardServices,
   map: SlotMap,
   operations: readonly QueuedOperation[],
+  budgetCode: number,
 ): Promise<PipelineOutcome> {
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
-  const operation = { command: execCommand, args, database: 0, protocol };
+  const operation = { command: execCommand, args, database: 0, protocol, budgetCode };
   const attempt = (): Promise<CrossShardOutcome> => {
     const owners = slotOwnersOf(map);
     return migrationPauses.during(operation, owners, gateway.run(operation, owners));

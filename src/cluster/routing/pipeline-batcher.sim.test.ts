@@ -124,3 +124,34 @@ test("one connection's oversized keys do not split up the pipelines of others", 
   expect(read[0]![1]!.length).toBeGreaterThan(TXN_BYTES);
   expect(new Set(read[1])).toEqual(new Set([bulk("1")]));
 });
+
+test.each([1, 2])("a pipeline does not log a large value of shard %i", async (shard) => {
+  const cluster = await shardedCluster();
+  changeLimits({});
+  overrideFeatures(cluster.nodeOf(1).level, { pipelineBudgets: true });
+  const keys = keysOf(cluster, 0);
+  const large = keys[shard + 2]!;
+  await cluster.run(1, "hset", large, "large", "x".repeat(100_000));
+  const logBytes = (): number =>
+    [...cluster.nodeOf(3).shards.values()].reduce(
+      (sum, { replica }) => sum + replica.raft.logBytes,
+      0,
+    );
+  const client = cluster.client(1);
+  const increment = async (expected: number): Promise<void> => {
+    reached.clear();
+    const replies = Promise.all(keys.map((key) => client.run("hincrby", key, "count", "1")));
+    expect(await cluster.world.settle(replies)).toEqual(keys.map(() => `:${expected}\r\n`));
+  };
+  await cluster.world.advance(100);
+  const before = logBytes();
+  await increment(1);
+  expect(reached.get("lanes.burst.apart")).toBe(1);
+  expect(logBytes() - before).toBeLessThan(5_000);
+  await increment(2);
+  expect(reached.has("loan.decided")).toBe(false);
+  await cluster.run(1, "hdel", large, "large");
+  await cluster.world.advance(1_000);
+  await increment(3);
+  expect([reached.get("loan.decided"), reached.has("lanes.burst.apart")]).toEqual([1, false]);
+});

@@ -2,6 +2,8 @@
 // trips between nodes, which a batch shares. See docs/internals/routing.md and decision 0047.
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { budgetCodeOf } from "../../commands/internal/txn-format.ts";
+import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { LogPort } from "../transactions/log-port.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
@@ -9,17 +11,23 @@ import { readPipelines } from "./pipeline-reads.ts";
 import type { PipelineOutcome } from "./cross-shard-operations.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 
+/** The bytes of values that a pipeline may fetch for each byte of its commands. */
+const BUDGET_PER_BYTE = 4;
+
 /** Operations that were not executed and must be retried one by one. */
 type Unexecuted = readonly QueuedOperation[];
 
 /** What pipeline batching needs from its node. */
 export interface PipelineHost {
-  readonly level: FeatureSupport<"readPipelines">;
+  readonly level: FeatureSupport<"readPipelines" | "pipelineBudgets">;
   /** Returns the monotonic time in milliseconds. */
   now(): number;
   logs(): LogPort;
   /** Runs operations as one cross-shard transaction. */
-  runTransaction(operations: readonly QueuedOperation[]): Promise<PipelineOutcome>;
+  runTransaction(
+    operations: readonly QueuedOperation[],
+    budgetCode: number,
+  ): Promise<PipelineOutcome>;
 }
 
 /** Pipelines that run together. `ends` has the function that resolves the promise of each. */
@@ -37,6 +45,8 @@ export class PipelineBatcher {
   readonly #collecting = new Map<string, PipelineBatch>();
   /** The latest batch of writes while it is in flight, keyed like `#collecting`. */
   readonly #writesInFlight = new Map<string, PipelineBatch>();
+  /** The time at which a pipeline of each connection last exceeded its budget. */
+  readonly #exceededMs = new WeakMap<ReplyTarget, number>();
 
   constructor(host: PipelineHost) {
     this.#host = host;
@@ -47,6 +57,7 @@ export class PipelineBatcher {
     const { kind, operations, shards, bytes } = pipeline;
     if (kind === "any" || (kind === "reads" && !this.#host.level.supports("readPipelines")))
       return this.#runSeparately(operations);
+    if (kind === "writes" && this.#usesLargeValues(operations)) return Promise.resolve(operations);
     // Batch only pipelines with the same shards, so that no client waits for a shard it does not
     // use.
     const used = [...new Set(shards)].sort((left, right) => left - right);
@@ -109,8 +120,9 @@ export class PipelineBatcher {
   async #write(name: string, batch: PipelineBatch): Promise<(Unexecuted | Promise<Unexecuted>)[]> {
     const { pipelines } = batch;
     this.#writesInFlight.set(name, batch);
-    const outcome = await this.#host.runTransaction(
+    const outcome = await this.#runTransaction(
       pipelines.flatMap(({ operations }) => operations),
+      pipelines.length,
     );
     if (this.#writesInFlight.get(name) === batch) {
       this.#writesInFlight.delete(name);
@@ -123,6 +135,26 @@ export class PipelineBatcher {
   }
 
   async #runSeparately(operations: readonly QueuedOperation[]): Promise<Unexecuted> {
-    return (await this.#host.runTransaction(operations)) === "answered" ? [] : operations;
+    if (this.#usesLargeValues(operations)) return operations;
+    return (await this.#runTransaction(operations, 1)) === "answered" ? [] : operations;
+  }
+
+  /** A transaction copies whole values through the Raft log, which pays off only for small ones. */
+  async #runTransaction(
+    operations: readonly QueuedOperation[],
+    pipelineCount: number,
+  ): Promise<PipelineOutcome> {
+    const commandBytes = operations.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    const budget = pipelineCount * limits.pipelineValueBytesMax + commandBytes * BUDGET_PER_BYTE;
+    const budgetCode = this.#host.level.supports("pipelineBudgets") ? budgetCodeOf(budget) : 0;
+    const outcome = await this.#host.runTransaction(operations, budgetCode);
+    if (outcome === "tooLarge" && pipelineCount === 1)
+      this.#exceededMs.set(operations[0]!.target, this.#host.now());
+    return outcome;
+  }
+
+  #usesLargeValues(operations: readonly QueuedOperation[]): boolean {
+    const exceededMs = this.#exceededMs.get(operations[0]!.target) ?? -Infinity;
+    return this.#host.now() - exceededMs < limits.pipelineBackoffMs;
   }
 }

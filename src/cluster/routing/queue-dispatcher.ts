@@ -15,7 +15,7 @@ import type { FeatureSupport } from "../feature-level.ts";
 
 /** What the session queues need from their node to dispatch operations. */
 export interface QueueDispatcherOwner {
-  readonly level: FeatureSupport<"readPipelines">;
+  readonly level: FeatureSupport<"readPipelines" | "pipelineBudgets">;
   readonly environment: { readonly clock: Clock };
   /** The system shard, which runs the commands that have no keys. */
   readonly system: LocalShard;
@@ -43,7 +43,8 @@ export class QueueDispatcher implements SessionQueuesHost {
       level: node.level,
       now: () => node.environment.clock.monotonicMs(),
       logs: () => node.transactions.logs,
-      runTransaction: (operations) => runPipeline(node.transactions, map, operations),
+      runTransaction: (operations, budgetCode) =>
+        runPipeline(node.transactions, map, operations, budgetCode),
     });
   }
 

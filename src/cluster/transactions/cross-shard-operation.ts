@@ -16,6 +16,8 @@ export interface CrossShardOperation {
    * the header that identifies a forwarded write.
    */
   readonly encoded?: Uint8Array | undefined;
+  /** The limit on the values that a pipeline may fetch. See `TxnFlags.budgetCode`. */
+  readonly budgetCode?: number;
 }
 
 /** The owners of the hash slots according to this node's slot map. */

@@ -19,6 +19,7 @@ import {
   type TxnPart,
   TxnStatus,
   NO_FLAGS,
+  recordBytesMax,
   termOf,
   type PreparedKeys,
   type TxnFlags,
@@ -290,7 +291,7 @@ export async function prepareAll(
         flags.hasAllKeys ? withNames(shard, names, prepared) : { shard, names, ...prepared },
       );
       bytes += parts.at(-1)!.content.length;
-      if (bytes > limits.loanBytesMax) failure ??= TxnStatus.tooLarge;
+      if (bytes > recordBytesMax(flags.budgetCode)) failure ??= TxnStatus.tooLarge;
     }
   };
   if (flags.noWait) await Promise.all(toPrepare.map(prepare));

@@ -127,6 +127,7 @@ export class TxnGateway implements TxnIdAllocator {
       bytes: operation.encoded ?? encodedOperation(command.id, database, args),
       isScript: isScripted(command.id),
       keysOnly,
+      budgetCode: keysOnly ? 0 : (operation.budgetCode ?? 0),
       protocol,
       named,
       map,
@@ -202,6 +203,7 @@ interface RoutedOperation {
   readonly bytes: Uint8Array;
   readonly isScript: boolean;
   readonly keysOnly: boolean;
+  readonly budgetCode: number;
   readonly protocol: number;
   readonly named: NamedKeys;
   readonly map: SlotOwners;
@@ -251,13 +253,13 @@ function transactionOf(
   operation: RoutedOperation,
   allSlots: boolean,
 ): Omit<TxnRequest, "requestId"> {
-  const { bytes, isScript, keysOnly, protocol, named } = operation;
+  const { bytes, isScript, keysOnly, budgetCode, protocol, named } = operation;
   const shards = groupByShard(operation, allSlots);
   // Only slots can be locked, so a participant with an idempotency token but no key locks all of
   // them.
   const hasKeylessParticipant = shards.slice(0, -1).some(({ names }) => names.keys.length === 0);
   if (hasKeylessParticipant && !allSlots) return transactionOf(operation, true);
-  const flags = { allSlots, keysOnly, hasAllKeys: named.readsAll, noWait: false };
+  const flags = { allSlots, keysOnly, hasAllKeys: named.readsAll, noWait: false, budgetCode };
   return { flags, isScript, protocol, shards, operation: bytes };
 }
 

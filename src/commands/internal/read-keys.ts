@@ -1,14 +1,13 @@
 // The internal read for optimistic cross-shard reads, which write to no log. Each shard returns its
 // records, and then confirms that they are unchanged. If all shards confirm, the records had those
 // values at one instant.
-import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { TxnStatus, NameRanges } from "./txn-format.ts";
+import { BUDGET_SHIFT, recordBytesMax, TxnStatus, NameRanges } from "./txn-format.ts";
 import { replyBytes, slotsOfKeys, slotStatusOf } from "./txn-steps.ts";
 
 const FIRST_KEY = 2;
@@ -60,9 +59,10 @@ export function readArguments(
   keys: readonly Uint8Array[],
   purpose: ReadPurposeCode,
   readPoint: Uint8Array | null = null,
+  budgetCode: number = 0,
 ): Args {
   const head = new Uint8Array(readPoint === null ? POINT_AT : POINT_AT + POINT_BYTES);
-  head[0] = purpose;
+  head[0] = purpose | (budgetCode << BUDGET_SHIFT);
   if (readPoint !== null) head.set(readPoint, POINT_AT);
   return argsOfParts([head, ...keys]);
 }
@@ -109,8 +109,13 @@ function readKeys({ keyspace, nowMs }: CommandContext, args: Args, reply: ReplyW
     replyBytes(reply, bytes);
     return;
   }
-  const purpose = args.bytes[args.offset(1)];
-  const content = txnKeys.read(names, limits.loanBytesMax, purpose !== ReadPurpose.values);
+  const bits = args.bytes[args.offset(1)]!;
+  const purpose = bits % (1 << BUDGET_SHIFT);
+  const content = txnKeys.read(
+    names,
+    recordBytesMax(bits >> BUDGET_SHIFT),
+    purpose !== ReadPurpose.values,
+  );
   if (content === null) {
     replyBytes(reply, Uint8Array.of(TxnStatus.tooLarge));
     return;

@@ -109,7 +109,7 @@ export const TxnStatus = {
   wrongShard: 3,
   /** A slot is locked by another transaction or migration. */
   locked: 4,
-  /** The keys exceed the size limit for a cross-shard transaction, `loanBytesMax`. */
+  /** The keys exceed the size limit for a cross-shard transaction, `loanBytesMax`, or its budget. */
   tooLarge: 5,
   /** The operation uses keys that were not prepared. */
   undeclared: 6,
@@ -146,6 +146,25 @@ export interface TxnFlags {
   readonly noWait: boolean;
   /** The leader marked the step as rejected before proposing it. */
   readonly isRejected?: boolean;
+  /** A lower limit on the size of the records, from {@link budgetCodeOf}. 0 means none. */
+  readonly budgetCode?: number;
+}
+
+/** The position of a budget code in a byte of flags. It takes the three highest bits. */
+export const BUDGET_SHIFT = 5;
+const BUDGET_CODE_MAX = 7;
+const BUDGET_UNIT_BYTES = 128;
+
+/** Returns the code of the nearest budget. Budgets grow by factors of 4 from 512 bytes to 2 MiB. */
+export function budgetCodeOf(bytes: number): number {
+  const code = Math.round(Math.log2(bytes / BUDGET_UNIT_BYTES) / 2);
+  return Math.min(BUDGET_CODE_MAX, Math.max(1, code));
+}
+
+/** Returns the maximum size of the records that a transaction with this budget may fetch. */
+export function recordBytesMax(budgetCode: number = 0): number {
+  const budget = budgetCode === 0 ? Infinity : BUDGET_UNIT_BYTES * 4 ** budgetCode;
+  return Math.min(budget, limits.loanBytesMax);
 }
 
 export const NO_FLAGS: TxnFlags = {
@@ -161,9 +180,15 @@ export const NO_FLAGS: TxnFlags = {
 export const REJECTED_BIT = 16;
 
 /** Encodes the flags in one byte. */
-export function flagBits({ allSlots, keysOnly, hasAllKeys, noWait, isRejected }: TxnFlags): number {
+export function flagBits(flags: TxnFlags): number {
+  const { allSlots, keysOnly, hasAllKeys, noWait, isRejected, budgetCode = 0 } = flags;
   const what = (allSlots ? 1 : 0) | (keysOnly ? 2 : 0) | (hasAllKeys ? 4 : 0);
-  return what | (noWait ? 8 : 0) | (isRejected === true ? REJECTED_BIT : 0);
+  return (
+    what |
+    (noWait ? 8 : 0) |
+    (isRejected === true ? REJECTED_BIT : 0) |
+    (budgetCode << BUDGET_SHIFT)
+  );
 }
 
 /** Decodes what {@link flagBits} returned. */
@@ -174,6 +199,7 @@ export function flagsFrom(bits: number): TxnFlags {
     hasAllKeys: (bits & 4) !== 0,
     noWait: (bits & 8) !== 0,
     isRejected: (bits & REJECTED_BIT) !== 0,
+    budgetCode: bits >> BUDGET_SHIFT,
   };
 }
 

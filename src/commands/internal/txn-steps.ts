@@ -1,7 +1,6 @@
 // The prepare, finalize, abort and clean-up steps of a cross-shard transaction. Each is a logged
 // operation that may arrive twice, or after it has become obsolete. The command names are fixed,
 // and use older terms. See docs/internals/cross-shard-transactions.md.
-import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -49,6 +48,7 @@ import {
   NO_FLAGS,
   packNames,
   readTxnHeader,
+  recordBytesMax,
   REJECTED_BIT,
   withAllNames,
 } from "./txn-format.ts";
@@ -318,7 +318,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
 /** Locks the slots of the keys and returns their records, or returns only a status if it cannot. */
 function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8Array {
   const { keyspace, nowMs, index, position } = context;
-  const { allSlots, keysOnly, hasAllKeys, isRejected } = flagsFrom(
+  const { allSlots, keysOnly, hasAllKeys, isRejected, budgetCode } = flagsFrom(
     args.bytes[afterTxnHeader(args) + 4]!,
   );
   const named = namesIn(args);
@@ -332,7 +332,7 @@ function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8
   // The coordinator's clock may not advance as far as this shard's. Omit the keys that the
   // coordinator could then treat as live, although they have already been seen as expired here.
   const acceptedMs = isCoordinatorDriven(txn) ? txn.below : Infinity;
-  const records = names && txnKeys.read(names, limits.loanBytesMax, keysOnly, acceptedMs);
+  const records = names && txnKeys.read(names, recordBytesMax(budgetCode), keysOnly, acceptedMs);
   if (records === null || names === null) return Uint8Array.of(TxnStatus.tooLarge);
   if (!keysOnly && !hasAllKeys) txnKeys.recordAccess(names);
   const lock = prepared?.lock ?? (allSlots ? ALL_SLOTS_TXN_LOCK : txnLockOf(slots[0]!));
