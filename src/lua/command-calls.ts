@@ -88,7 +88,7 @@ export class CommandCalls {
 
   #run(state: Pointer): void {
     const reply = this.#reply;
-    reply.length = 0;
+    reply.reset(reply.protocol);
     this.host!.call(this.#args, reply);
     if (reply.overflowed) {
       reply.take();

@@ -55,8 +55,7 @@ export class LuaToReply {
       return;
     }
     const parts = this.#parts;
-    parts.protocol = reply.protocol;
-    parts.length = 0;
+    parts.reset(reply.protocol);
     this.#table(this.#lua.object(value), parts, 0);
     if (parts.overflowed) this.#checkLength();
     const isError = parts.bytes[0] === 0x2d;

@@ -25,7 +25,10 @@ export interface ReplyTarget {
    */
   openReplies?(sequence: number): RespWriter | null;
   closeReplies?(count: number): void;
-  /** Discards what was written of the open reply. A call to `failReply` follows. */
+  /**
+   * Discards what was written of the open reply. A call to `failReply` follows. A target without
+   * this method must empty its writer in `openReply`.
+   */
   dropReply?(sequence: number): void;
   /**
    * Reports that the operation has no reply from its command. An error that the command itself

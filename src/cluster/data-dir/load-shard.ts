@@ -193,5 +193,6 @@ export function newApplier(
   values?.addUser(keyspace.store.arena.logUsage);
   const applier = new Applier(keyspace, appliedCommands);
   applier.timer.clock = environment.clock;
+  applier.reading.seed(environment.random.uint32(), environment.random.uint32());
   return applier;
 }

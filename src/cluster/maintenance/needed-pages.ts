@@ -88,7 +88,6 @@ export class NeededPages {
   ): Promise<void> | CorruptPageUse | null {
     const speculative = this.#speculative;
     const { keyspace } = this.#applier;
-    speculative.capture.length = 0;
     try {
       const arrival = keyspace.pages!.attempt({ waits, leavesMax: Infinity }, () => {
         speculative.run(data, view, at, speculative.discardedReply);

@@ -42,6 +42,10 @@ export function fetchPage(
   if (isWrite) keyspace.begin();
   try {
     return pages!.attempt(ATTEMPT, () => command.apply(context, args, noReply));
+  } catch (error) {
+    // No real run follows, and the next command must not choose the same corrupt page again.
+    applier.reading.copyGenerator(context);
+    throw error;
   } finally {
     if (isWrite) keyspace.rollback();
     keyspace.nowMs = nowMs;
@@ -72,9 +76,10 @@ function contextOf(applier: Applier, database: number): ApplyContext {
   let context = contexts.get(applier);
   if (context === undefined) {
     context = new ApplyContext(applier.keyspace);
-    context.seed(0, 0);
     contexts.set(applier, context);
   }
+  // A random read must choose the same elements in each dry run as in its real run.
+  context.copyGenerator(applier.reading);
   context.beginRead(database, applier.timeMs, applier.context.workMax);
   context.semantics = applier.context.semantics;
   return context;

@@ -68,7 +68,6 @@ export class ScriptRequest implements ReplyTarget {
     this.last = scripts.at(-1)!.sequence;
     this.#target = scripts[0]!.target;
     this.#onEnd = onEnd;
-    this.#writer.protocol = this.#target.protocol;
   }
 
   /** Whether this request contains several scripts. */
@@ -97,6 +96,7 @@ export class ScriptRequest implements ReplyTarget {
   }
 
   openReply(_sequence: number): ReplyWriter {
+    this.#writer.reset(this.protocol);
     return this.#writer;
   }
 

@@ -135,7 +135,7 @@ export class CrossShardReader {
       context.seed(random.uint32(), random.uint32());
       context.beginRead(database, nowMs, workMax);
       context.observer = reading.observer;
-      this.#writer.protocol = protocol;
+      this.#writer.reset(protocol);
       command.apply(context, args, this.#writer);
       reply = this.#writer.take();
       reading.hits += context.hits;

@@ -270,11 +270,8 @@ class StepSession implements ReplyTarget {
   }
 
   openReply(): RespWriter {
+    this.#reply.reset(this.protocol);
     return this.#reply;
-  }
-
-  dropReply(): void {
-    this.#reply.length = 0;
   }
 
   closeReply(sequence: number): void {

@@ -91,9 +91,7 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const head = Buffer.alloc(POINT_BYTES + (args.count - FIRST_STEP) * END_BYTES);
   head.writeDoubleLE(keyspace.writeVersion, 0);
   head.writeUInt16LE(keyspace.writePosition, 8);
-  replies.protocol = args.bytes[args.offset(1)]!;
-  // A corrupt value may have interrupted the previous run and left partial replies.
-  replies.length = 0;
+  replies.reset(args.bytes[args.offset(1)]!);
   for (let index = FIRST_STEP; index < args.count && !areTooLong(); index++) {
     const command = enterStep(context, args, index);
     context.work = 0;

@@ -91,16 +91,19 @@ function applyChanges(context: CommandContext, args: Args, reply: ReplyWriter): 
   // Changes arrive late, so a key that has expired by this clock may still have existed for them.
   // Disable expiration: if a key had expired on the primary, the primary has reported that.
   keyspace.nowMs = 0;
-  for (let index = FIRST_STEP; index < args.count && failure.text === null; index++) {
-    const at = args.offset(1) + (index - FIRST_STEP) * HEAD_BYTES;
-    const slot = args.view.getUint16(at + SLOT_AT, true);
-    number = args.view.getFloat64(at, true);
-    if (number <= (lastBySlot.get(slot) ?? lastNumberOf(keyspace, slot))) continue;
-    context.work = 0;
-    runStepAt(context, args, index, failure);
-    if (failure.text === null) lastBySlot.set(slot, number);
+  try {
+    for (let index = FIRST_STEP; index < args.count && failure.text === null; index++) {
+      const at = args.offset(1) + (index - FIRST_STEP) * HEAD_BYTES;
+      const slot = args.view.getUint16(at + SLOT_AT, true);
+      number = args.view.getFloat64(at, true);
+      if (number <= (lastBySlot.get(slot) ?? lastNumberOf(keyspace, slot))) continue;
+      context.work = 0;
+      runStepAt(context, args, index, failure);
+      if (failure.text === null) lastBySlot.set(slot, number);
+    }
+  } finally {
+    keyspace.nowMs = nowMs;
   }
-  keyspace.nowMs = nowMs;
   for (const [slot, last] of lastBySlot) putLastNumber(keyspace, slot, last);
   if (failure.text === null) reply.ok();
   else {

@@ -336,7 +336,7 @@ function run(
   try {
     if (!loadKeys(scratch, keyspace, commit, own)) return TxnStatus.tooLarge;
     scratch.keyspace.nowMs = timeMs;
-    capture.protocol = commit.protocol;
+    capture.reset(commit.protocol);
     runInScratch(context, new ScratchContext(context, scratch.keyspace, timeMs), args);
     const reply = capture.take();
     if (scratch.usesUndeclared)

@@ -209,6 +209,8 @@ export class Applier {
       isComplete = true;
     } finally {
       this.#runner.skipped = null;
+      // The recorder outlives this state machine, which is replaced if its data is corrupt.
+      if (!isComplete) this.context.recorder?.reset();
       this.changes?.endEntry(index, isComplete);
     }
     keyspace.writeIndex = index;

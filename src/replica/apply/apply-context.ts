@@ -40,8 +40,9 @@ export class ApplyContext implements CommandContext {
   /** The ID of the submitting session, if the operation was forwarded with one. Otherwise 0. */
   remoteSession = 0;
   #scratchKeyspace: ScratchKeyspace | null = null;
-  #state0 = 0;
-  #state1 = 0;
+  /** The initial seeds are arbitrary. A state of zero would generate only zeros. */
+  #state0 = 0x243f6a88;
+  #state1 = 0x13198a2f;
 
   /** @param systemChanges For a read context, the instance of the corresponding write context. */
   constructor(keyspace: MemoryKeyspace, systemChanges: SystemChanges = new SystemChanges()) {
@@ -87,9 +88,18 @@ export class ApplyContext implements CommandContext {
   withSeeds(seed1: number, seed2: number, run: () => void): void {
     const [state0, state1] = [this.#state0, this.#state1];
     this.seed(seed1, seed2);
-    run();
-    this.#state0 = state0;
-    this.#state1 = state1;
+    try {
+      run();
+    } finally {
+      this.#state0 = state0;
+      this.#state1 = state1;
+    }
+  }
+
+  /** Makes this context generate the same random numbers that `other` will generate next. */
+  copyGenerator(other: ApplyContext): void {
+    this.#state0 = other.#state0;
+    this.#state1 = other.#state1;
   }
 
   /** xoroshiro64*, which returns 32 bits per call. `seed` ensures that the state is never zero. */

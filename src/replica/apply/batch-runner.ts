@@ -69,18 +69,19 @@ export class BatchRunner {
     const capturedBytes = new Map<ReplyTarget, number>();
     let at = 0;
     replyTargets.forEach((_kind, target) => {
-      capture.protocol = target.protocol;
+      this.#applyNoTouch(target);
+      capture.reset(target.protocol);
       try {
         runner.read(bytes, view, at, capture);
       } catch (error) {
         if (!isValueCorruption(error)) throw error;
-        capture.length = 0;
+        capture.reset(target.protocol);
         capture.error(CORRUPT_VALUE_ERROR);
       }
       const earlierBytes = capturedBytes.get(target) ?? 0;
       const rejection = target.longReplyError?.(capture.length, earlierBytes) ?? null;
       if (rejection !== null) {
-        capture.length = 0;
+        capture.reset(target.protocol);
         capture.error(rejection);
       }
       capturedBytes.set(target, earlierBytes + capture.length);

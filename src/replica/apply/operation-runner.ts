@@ -83,7 +83,6 @@ export class OperationRunner implements NonKeyspaceState {
   beginEntry(header: EntryHeader, index: number): void {
     const { context, reading } = this;
     context.seed(header.seed1, header.seed2);
-    reading.seed(header.seed2, header.seed1);
     context.workMax = reading.workMax = header.workMax;
     context.semantics = header.semantics;
     context.index = index;
@@ -218,13 +217,16 @@ export class OperationRunner implements NonKeyspaceState {
       reply.raw(lookup.reply);
       return;
     }
-    capture.protocol = origin.protocol;
+    capture.reset(origin.protocol);
     if (isForOtherShard(context.keyspace.ownership, command, args)) {
       capture.error(WRONG_SHARD_ERROR);
     } else {
       context.remoteSession = session;
-      applyObserved(command, context, args, capture);
-      context.remoteSession = 0;
+      try {
+        applyObserved(command, context, args, capture);
+      } finally {
+        context.remoteSession = 0;
+      }
     }
     const bytes = capture.take();
     this.sessions.store(session, sequence, bytes, firstSlotOf(command, args));

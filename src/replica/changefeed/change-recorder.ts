@@ -20,7 +20,7 @@ import { WriteChanges } from "./write-changes.ts";
 
 /** Its output depends only on the state and the entry, so all replicas record the same bytes. */
 export class ChangeRecorder implements WriteRecorder {
-  readonly #changes: WriteChanges;
+  #changes: WriteChanges;
   /**
    * A cache of rules by command ID. Null if the command records nothing, undefined if not cached.
    */
@@ -56,6 +56,11 @@ export class ChangeRecorder implements WriteRecorder {
     if (keyspace.writes === writes && !hasRemoved && !rule.affectsDatabases) return;
     rule.record(changes, args, rule.event, before);
     if (hasRemoved) changes.recordRemoved(EVENT.del);
+  }
+
+  /** Forgets the pending changes of a command that was interrupted. */
+  reset(): void {
+    this.#changes = new WriteChanges(this.#changes.out);
   }
 
   onRandomPop(args: Args, bytes: Uint8Array, view: DataView, offset: number, length: number): void {

@@ -75,12 +75,8 @@ class PeerSession implements ReplyTarget {
   }
 
   openReply(_request: number): ReplyWriter {
-    this.#owner.writer.protocol = this.protocol;
+    this.#owner.writer.reset(this.protocol);
     return this.#owner.writer;
-  }
-
-  dropReply(): void {
-    this.#owner.writer.length = 0;
   }
 
   closeReply(request: number, isRead = false): void {

@@ -236,7 +236,6 @@ export class LongReads {
       else this.#finish(running);
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
-      this.#writer.length = 0;
       this.#end(running);
       running.target.failReply(running.sequence, notExecuted(CORRUPT_VALUE_ERROR));
       this.#host.onAnswered();
@@ -246,7 +245,7 @@ export class LongReads {
   #step(running: RunningRead): boolean {
     const { read, target, chunks } = running;
     const writer = this.#writer;
-    writer.protocol = target.protocol;
+    writer.reset(target.protocol);
     const { clock } = this.#time;
     const startMs = clock.monotonicMs();
     const hasMore = read.step(writer);
@@ -259,7 +258,7 @@ export class LongReads {
   #finish(running: RunningRead): void {
     const { command, args, read, target, sequence, chunks, tookMs } = running;
     const writer = this.#writer;
-    writer.protocol = target.protocol;
+    writer.reset(target.protocol);
     read.head(writer);
     this.#end(running);
     const all = [writer.take(), ...chunks];

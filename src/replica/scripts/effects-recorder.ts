@@ -148,6 +148,7 @@ export class EffectsRecorder implements ScriptRecorder {
     this.#settings = settings;
     this.#effects = runner.effects;
     this.#reply = runner.reply;
+    this.#reply.reset(2);
     this.#contexts = contexts;
     this.#logged = logged;
     this.#from = logged.length;
@@ -205,7 +206,7 @@ export class EffectsRecorder implements ScriptRecorder {
       else this.#effects.run(this.#contexts, command, database, args, reply);
     };
     const { pages } = writing.keyspace;
-    if (pages?.hasPages !== true) run();
+    if (pages === null) run();
     else if (this.#aborts(runWithPages(pages, this.#settings.yieldsForDisk === true, reply, run)))
       return;
     const error = this.#isAtomic ? takeError(this.#reply, from) : null;

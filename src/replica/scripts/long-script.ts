@@ -136,8 +136,6 @@ export class LongScript {
       this.#sealed = sealed;
     } catch (error) {
       if (!(error instanceof SliceEnded)) throw error;
-      // Discard any replies that earlier commands of its transaction have written.
-      this.#runner.reply.take();
     }
     this.#lastSliceMs = clock.monotonicMs() - fromMs;
     return this.#sealed;

@@ -114,7 +114,7 @@ export interface DiskAbort {
 }
 
 /**
- * Runs a command that may need pages of a large collection. If it stops halfway, this discards its
+ * Runs a command that may need data from the disk. If it stops halfway, this discards its
  * partial reply, and returns why its script must be aborted.
  */
 export function runWithPages(
@@ -126,6 +126,10 @@ export function runWithPages(
   const from = reply instanceof RespWriter ? reply.length : 0;
   let abort: DiskAbort;
   try {
+    if (!pages.hasPages) {
+      run();
+      return null;
+    }
     const arrival = pages.attempt({ waits: yieldsForDisk, leavesMax: Infinity }, run);
     if (arrival === null) return null;
     abort = { end: NEEDS_DISK, arrival };
@@ -315,7 +319,7 @@ export class ScriptRun implements ScriptHost {
     const rejection = this.#rejectionOf(command, args) ?? this.#abortForDisk(command, args);
     const { pages } = this.#contexts.writing.keyspace;
     if (rejection !== null) reply.error(rejection);
-    else if (pages?.hasPages === true) this.#callWithPages(pages, command, args, reply);
+    else if (pages !== null) this.#callWithPages(pages, command, args, reply);
     else this.#effects.run(this.#contexts, command, this.#database, args, reply);
   }
 

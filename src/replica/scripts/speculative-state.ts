@@ -152,7 +152,6 @@ export class SpeculativeState extends OperationRunner {
       return true;
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
-      this.capture.length = 0;
       return false;
     }
   }

@@ -204,7 +204,7 @@ export class ThreadEngine implements FunctionEngine {
     readArgs(received, args);
     const kind = kindOf(received);
     if (kind === ThreadRequest.call) {
-      reply.protocol = protocolOf(received);
+      reply.reset(protocolOf(received));
       host.call(args, reply);
     } else if (kind === ThreadRequest.mayRun) {
       const may = host.mayRun(args);

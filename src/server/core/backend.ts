@@ -243,10 +243,10 @@ export abstract class RawReplyTarget implements ReplyTarget {
   constructor(protocol: number, sessionId: number) {
     this.protocol = protocol;
     this.sessionId = sessionId;
-    this.#writer.protocol = protocol;
   }
 
   openReply(_sequence: number): ReplyWriter {
+    this.#writer.reset(this.protocol);
     return this.#writer;
   }
 
