@@ -21,6 +21,7 @@ const CASES = [
   { release: "87d41bd", engine: "disk", flags: ["--compression", "lz4", "--maxmemory", "1mb"] },
   { release: "ca3ae4e3-disk", engine: "memory", flags: [] },
   { release: "ca3ae4e3", engine: "disk", flags: ["--maxmemory", "1mb"] },
+  { release: "31e6b211-split", engine: "memory", flags: [] },
 ];
 
 test.each(CASES)(

@@ -21,6 +21,7 @@ import {
   fillFeatures,
   startFeed,
 } from "./features.ts";
+import { fillAndSplit, SPLITS_LEVEL } from "./split-data.ts";
 
 const [version, path] = process.argv.slice(2);
 if (version === undefined || path === undefined) {
@@ -71,6 +72,25 @@ async function makeArchives(engine: "memory" | "disk"): Promise<void> {
     const state = await describeFeatures(connection);
     const changes = await describeChanges(connection);
     record(`features-${name}`, { state, changes, tokens } satisfies FeatureRecord);
+  }
+  await archive(name, server, connection);
+}
+
+async function makeSplitArchives(): Promise<void> {
+  const flags = ["--engine", "disk", "--maxmemory", "4mb"];
+  const server = await KvorumServer.start(lab, { command, flags });
+  const connection = await server.connect();
+  await fillAndSplit(connection, command, server.port);
+  await archive(`${commit}-split`, server, connection);
+}
+
+/** Packs a backup of the server, records its replies, and packs its directory after a crash. */
+async function archive(
+  name: string,
+  server: KvorumServer,
+  connection: RespConnection,
+): Promise<void> {
+  if (hasFeatures) {
     const backup = lab.freshDirectory("backup");
     execFileSync(command, ["backup", backup, "-p", `${server.port}`], { stdio: "inherit" });
     pack(`backup-${name}`, backup);
@@ -84,6 +104,7 @@ async function makeArchives(engine: "memory" | "disk"): Promise<void> {
 try {
   await makeArchives("memory");
   if (!FIRST_RELEASES.includes(commit)) await makeArchives("disk");
+  if (level >= SPLITS_LEVEL) await makeSplitArchives();
 } finally {
   await lab.close();
 }
