@@ -28,6 +28,8 @@ export class JsonBudget {
    * so an even lower version means a read outside the log, which uses the latest behavior.
    */
   readonly isLegacy: boolean;
+  /** True in a log entry of release 0.4.0, which rejects some input that all others accept. */
+  readonly isStrict: boolean;
   readonly #context: CommandContext | null;
   #spent = 0;
   #outputBytes = 0;
@@ -37,6 +39,7 @@ export class JsonBudget {
   constructor(context: CommandContext | null) {
     const semantics = context?.semantics ?? Semantics.redis8;
     this.isLegacy = semantics >= Semantics.queuesAndLocks && semantics < Semantics.redis8;
+    this.isStrict = context?.semantics === Semantics.redis8;
     this.#context = context;
   }
 

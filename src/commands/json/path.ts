@@ -44,10 +44,10 @@ export interface JsonPath {
 }
 
 /** The characters that RedisJSON or RFC 9535 allows in an unquoted name. */
-const NAME = /[\w#-%+\-/:^`~\x80-\xff]+/y;
-const INTEGER = /-?(?:0|[1-9]\d*)/y;
-const LEGACY_NAME = /[\w#-%+\-/:;@^`{}~\x80-\xff]+/y;
-const LEGACY_INTEGER = /[+-]?\d+/y;
+const STRICT_NAME = /[\w#-%+\-/:^`~\x80-\xff]+/y;
+const STRICT_INTEGER = /-?(?:0|[1-9]\d*)/y;
+const NAME = /[\w#-%+\-/:;@^`{}~\x80-\xff]+/y;
+const INTEGER = /[+-]?\d+/y;
 const NOT_ASCII = /[\x80-\xff]/;
 /** A path that starts with a space or with `$ ` would be misread as a path in the dot syntax. */
 const SPACE_AT_START = /^\$? /;
@@ -56,6 +56,7 @@ const SHOWN_BYTES = 128;
 /** Caches of parsed paths. Applications use the same few paths repeatedly. */
 const cachedPaths = new Map<string, JsonPath>();
 const cachedLegacyPaths = new Map<string, JsonPath>();
+const cachedStrictPaths = new Map<string, JsonPath>();
 const CACHED_PATHS_MAX = 1024;
 const CACHED_PATH_BYTES_MAX = 128;
 
@@ -64,7 +65,11 @@ export function parsePath(given: string, budget: JsonBudget): JsonPath {
   if (given.length > limits.jsonPathBytesMax) throw new JsonCommandError(pathTooLong());
   // Charge the full cost even on a cache hit, because the caches of the replicas differ.
   budget.spend(1 + (given.length >>> 2));
-  const cache = budget.isLegacy ? cachedLegacyPaths : cachedPaths;
+  const cache = budget.isLegacy
+    ? cachedLegacyPaths
+    : budget.isStrict
+      ? cachedStrictPaths
+      : cachedPaths;
   const found = cache.get(given);
   if (found !== undefined) return found;
   if (!budget.isLegacy && SPACE_AT_START.test(given)) {
@@ -75,7 +80,7 @@ export function parsePath(given: string, budget: JsonBudget): JsonPath {
   const isDotSyntax = given !== "$" && !given.startsWith("$.") && !given.startsWith("$[");
   const start = given.startsWith(".") || given.startsWith("[") ? "$" : "$.";
   const full = given === "." ? "$" : (isDotSyntax ? start : "") + given;
-  const path = { given, full, isDotSyntax, steps: new PathReader(full, budget.isLegacy).read() };
+  const path = { given, full, isDotSyntax, steps: new PathReader(full, budget).read() };
   // Paths with filters are not cached, because their validity depends on configurable limits.
   if (given.length <= CACHED_PATH_BYTES_MAX && !given.includes("?")) {
     if (cache.size === CACHED_PATHS_MAX) cache.clear();
@@ -91,13 +96,14 @@ export function missingPath({ full }: JsonPath): string {
 
 class PathReader {
   readonly #text: string;
-  /** True for Raft log entries from before `Semantics.redis8`, which accept some invalid paths. */
   readonly #isLegacy: boolean;
+  readonly #isStrict: boolean;
   #at = 1;
 
-  constructor(text: string, isLegacy: boolean) {
+  constructor(text: string, { isLegacy, isStrict }: JsonBudget) {
     this.#text = text;
     this.#isLegacy = isLegacy;
+    this.#isStrict = isStrict;
   }
 
   read(): PathStep[] {
@@ -122,7 +128,7 @@ class PathReader {
   }
 
   #name(): string {
-    const name = this.#match(this.#isLegacy ? LEGACY_NAME : NAME) ?? this.#fail("a name");
+    const name = this.#match(this.#isStrict ? STRICT_NAME : NAME) ?? this.#fail("a name");
     // The name may become part of a document, which must be valid UTF-8.
     if (!this.#isLegacy && NOT_ASCII.test(name)) this.#compact(`"${name}"`);
     return name;
@@ -202,7 +208,7 @@ class PathReader {
     for (let character; (character = text[this.#at++]) !== quote;) {
       const next = text[this.#at] ?? "";
       if (character === undefined) this.#fail("the end of the string");
-      if (character === "\\" && !this.#isLegacy) this.#checkEscape(next, quote!, isPattern);
+      if (character === "\\" && this.#isStrict) this.#checkEscape(next, quote!, isPattern);
       if (character !== "\\" || !`"'\\/bfnrtu`.includes(next)) inside += escaped(character);
       else {
         inside += next === "'" ? next : character + next;
@@ -227,7 +233,7 @@ class PathReader {
 
   #integer(): number | null {
     this.#acceptAfterSpaces("");
-    const digits = this.#match(this.#isLegacy ? LEGACY_INTEGER : INTEGER);
+    const digits = this.#match(this.#isStrict ? STRICT_INTEGER : INTEGER);
     return digits === null ? null : Number(digits);
   }
 

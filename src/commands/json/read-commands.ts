@@ -25,6 +25,7 @@ import {
   unescaped,
 } from "./text.ts";
 
+const FORMATS = ["STRING", "STRINGS", "EXPAND", "EXPAND1"];
 const LAYOUT_OPTIONS = ["INDENT", "NEWLINE", "SPACE"] as const;
 const ONLY_STRING_FORMAT = "ERR JSON.GET supports only FORMAT STRING";
 const ARRAY_START: JsonCommandReply = (reply) => reply.simple("[");
@@ -135,6 +136,12 @@ function textAt(
   return `[${slots.map((slot) => call.replyText(slot)).join(",")}]`;
 }
 
+/** Unless the name of a format follows it, `FORMAT` is the path of a member with that name. */
+function isFormatOption({ args, budget }: JsonCall, at: number): boolean {
+  if (!args.is(at, "FORMAT") || budget.isLegacy) return false;
+  return budget.isStrict || (at + 1 < args.count && FORMATS.some((name) => args.is(at + 1, name)));
+}
+
 function get(call: JsonCall): JsonCommandReply {
   const { args } = call;
   const paths = new Map<string, JsonPath>();
@@ -146,7 +153,7 @@ function get(call: JsonCall): JsonCommandReply {
       if (++at === args.count) throw new JsonCommandError(SYNTAX_ERROR);
       layout ??= { indent: "", newline: "", space: "" };
       layout[word.toLowerCase() as keyof Layout] = call.text(at);
-    } else if (args.is(at, "FORMAT") && !call.budget.isLegacy) {
+    } else if (isFormatOption(call, at)) {
       if (++at === args.count) throw new JsonCommandError(SYNTAX_ERROR);
       if (!args.is(at, "STRING")) throw new JsonCommandError(ONLY_STRING_FORMAT);
     } else if (!args.is(at, "NOESCAPE")) {

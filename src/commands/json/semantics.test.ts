@@ -183,6 +183,35 @@ describe("paths", () => {
   });
 });
 
+describe("input that release 0.3.0 accepted is rejected only in log entries of 0.4.0", () => {
+  const DOCUMENT = '{"b":[1,2],"@id":3,"\\\\q":4,"format":5}';
+
+  it.each([
+    ["get k $.@id", "[3]"],
+    ["get k $.b[01]", "[2]"],
+    ["get k $.b[+1]", "[2]"],
+    ["get k $.{a};b", "[]"],
+    ['get k $["\\q"]', "[4]"],
+    ['get k $[?(@=~"\\b")]', "[]"],
+    ["get k format", "5"],
+    ["get k format b", '{"format":5,"b":[1,2]}'],
+    ["numincrby k $.@id 1", "[4]"],
+    ["mset n $ {} n $.a {} n $.a.b 1", "OK"],
+    ["mset k $.b [1,2,3] k $.b[2] 4", "OK"],
+  ])("%s", (line, reply) => {
+    const [name = "", ...words] = line.split(" ");
+    const outcomeAt = (semantics: number): unknown[] => {
+      const tester = start(semantics, DOCUMENT);
+      return [run(tester, name, ...words), run(tester, "get", words[0]!)];
+    };
+    const legacy = outcomeAt(Semantics.queuesAndLocks);
+    expect(legacy[0]).toBe(reply);
+    expect(outcomeAt(Semantics.uniformChecks)).toEqual(legacy);
+    expect(outcomeAt(Semantics.first)).toEqual(legacy);
+    expect(outcomeAt(Semantics.redis8)[0]).toBe(ERROR);
+  });
+});
+
 describe("a legacy log entry is charged the same work as in release 0.3.0", () => {
   const rows = Array.from({ length: 60 }, (_, n) => ({ n, s: `a\n${n}`, t: [n, 1] }));
   const DOCUMENT = JSON.stringify({ rows, ["x".repeat(300)]: "y".repeat(9000) });

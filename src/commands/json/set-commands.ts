@@ -159,7 +159,8 @@ interface Triple {
   readonly key: OpenKey;
   readonly path: JsonPath;
   readonly value: ParsedJson;
-  readonly target: WriteTarget;
+  /** Null if the path can be resolved only after the preceding writes. */
+  readonly target: WriteTarget | null;
 }
 
 /**
@@ -169,18 +170,22 @@ interface Triple {
  */
 function setMany(call: JsonCall): JsonCommandReply {
   const { args } = call;
-  const { isLegacy } = call.budget;
+  const { isLegacy, isStrict } = call.budget;
   if (args.count % 3 !== 1) throw new JsonCommandError(wrongArity("json.mset"));
   const keys = new Map<string, OpenKey>();
   const triples: Triple[] = [];
   for (let index = 1; index < args.count; index += 3) {
     const name = call.text(index);
-    if (keys.has(name)) call.switchTo(index);
+    const isRepeated = keys.has(name);
+    if (isRepeated) call.switchTo(index);
     else keys.set(name, { index, document: call.open(index), isInterdependent: false });
     const key = keys.get(name)!;
     const [path, value] = [call.path(index + 1), call.value(index + 2)];
-    const target = findTarget(key.document, path, null);
-    if (isLegacy && !put(target, value)) {
+    const mayDefer = isRepeated && !isLegacy && !isStrict;
+    const target = mayDefer
+      ? tryFindTarget(key.document, path)
+      : findTarget(key.document, path, null);
+    if (isLegacy && !put(target!, value)) {
       throw new JsonCommandError(`${missingPath(path)}, and no object to make it in`);
     }
     triples.push({ index, key, path, value, target });
@@ -198,9 +203,23 @@ function setMany(call: JsonCall): JsonCommandReply {
   return OK;
 }
 
+/** Returns null instead of an error, which `putTriple` raises if the preceding writes do not help. */
+function tryFindTarget(document: OpenDocument, path: JsonPath): WriteTarget | null {
+  try {
+    return findTarget(document, path, null);
+  } catch (error) {
+    if (!(error instanceof JsonCommandError)) throw error;
+    return null;
+  }
+}
+
 /** Writes to the locations of a triple's target that remain. Returns whether there were any. */
 function putTriple(call: JsonCall, { index, key, path, value, target }: Triple): boolean {
   call.switchTo(index);
+  if (target === null) {
+    key.isInterdependent = true;
+    return put(findTarget(key.document, path, null), value);
+  }
   const { newMember } = target;
   const isFree = (slot: JsonSlot): boolean =>
     newMember === null || (slot.type === "object" && slot.container!.get(newMember) === null);
