@@ -1,6 +1,7 @@
 // A session store for express-session, exported as `kvorum/express-session`.
 import type { Database } from "../client/database.ts";
 import { keyBatches } from "./key-batches.ts";
+import { warnOfUnknownOptions } from "../client/known-options.ts";
 
 /** Options of {@link sessionStore}. */
 export interface SessionStoreOptions {
@@ -54,6 +55,7 @@ export function sessionStore<T extends object>(
   db: Database,
   options: SessionStoreOptions = {},
 ): T & SessionCalls {
+  warnOfUnknownOptions("sessionStore", options, ["prefix", "ttlMs"]);
   const { prefix = "session:", ttlMs = DAY_MS } = options;
   const ttlOf = (data: SessionFacts): number => Math.max(1, leftMs(data) ?? ttlMs);
   const all = async (): Promise<Record<string, unknown>> => {

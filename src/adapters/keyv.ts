@@ -6,6 +6,7 @@ import type { Command } from "../client/link.ts";
 import { setCommand } from "../client/set-command.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import { keyBatches } from "./key-batches.ts";
+import { warnOfUnknownOptions } from "../client/known-options.ts";
 
 /** The COUNT of each HSCAN over the hash of key names. */
 const HSCAN_COUNT = "512";
@@ -67,6 +68,7 @@ export class KvorumStore {
 
   constructor(db: Database, options: KeyvStoreOptions = {}) {
     this.#db = db;
+    warnOfUnknownOptions("KvorumStore", options, ["namespace", "useKeyPrefix", "ownsDatabase"]);
     this.#options = options;
     this.namespace = options.namespace ?? "keyv";
   }
@@ -122,7 +124,7 @@ export class KvorumStore {
     if (this.#isPrefixed(name)) return this.#db.set(name, value, options);
     const expiry = ttlMs && ttlMs !== Infinity ? ["PX", Math.ceil(ttlMs)] : [];
     const recordName: Command = ["HSETEX", this.#namesKey, ...expiry, "FIELDS", 1, name, ""];
-    await this.#runAtomically([recordName, setCommand(name, value, options)]);
+    await this.#runAtomically([recordName, setCommand(name, value, [options])]);
     return true;
   }
 

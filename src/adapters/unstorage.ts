@@ -1,6 +1,7 @@
 // A driver for unstorage, which Nitro and Nuxt use. It is exported as `kvorum/unstorage`.
 import type { Database } from "../client/database.ts";
 import { keyBatches } from "./key-batches.ts";
+import { warnOfUnknownOptions } from "../client/known-options.ts";
 
 /** Options of {@link kvorumDriver}. */
 export interface DriverOptions {
@@ -45,6 +46,7 @@ export interface KvorumDriver {
  * const storage = createStorage({ driver: kvorumDriver(db, { base: "app" }) });
  */
 export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumDriver {
+  warnOfUnknownOptions("kvorumDriver", options, ["base", "ttlMs"]);
   const prefix = options.base === undefined ? "" : `${options.base}:`;
   const keysOf = async (base = ""): Promise<string[]> => {
     const keys: string[] = [];

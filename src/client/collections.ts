@@ -2,6 +2,7 @@
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
 import { runBlocking, type WaitOptions } from "./blocking-command.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** An element or value. Numbers are stored as their decimal text. */
 type CollectionItem = string | number | Uint8Array;
@@ -113,6 +114,7 @@ export class List extends CollectionHandle {
    * const job = await db.list("jobs").take({ waitMs: 30_000, signal });
    */
   async take(options: WaitOptions = {}): Promise<string | null> {
+    warnOfUnknownOptions("list.take", options, ["waitMs", "signal"]);
     const commandFor = (waitMs: number): Word[] => ["BLPOP", this.key, waitMs / 1000];
     const reply = await this.wait(commandFor, options, RetryPolicy.ifNotRun);
     return reply === null ? null : (reply as [string, string])[1];
@@ -243,6 +245,7 @@ export class Stream extends CollectionHandle {
    * elapses first. By default, it waits indefinitely.
    */
   async after(id: string, options: WaitOptions & { count?: number } = {}): Promise<StreamEntry[]> {
+    warnOfUnknownOptions("stream.after", options, ["count", "waitMs", "signal"]);
     const { count = 1000 } = options;
     const commandFor = (waitMs: number): Word[] => {
       return ["XREAD", "COUNT", count, "BLOCK", waitMs, "STREAMS", this.key, id];

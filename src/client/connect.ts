@@ -5,6 +5,7 @@ import { InvalidatingLink } from "./cache/invalidating-link.ts";
 import type { CachingDatabase, Database } from "./database.ts";
 import { LinkDatabase } from "./link-database.ts";
 import { RemoteLink } from "./remote-link.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** Options of {@link connect}. */
 export interface ConnectOptions {
@@ -89,9 +90,18 @@ export async function connect(
   url: string,
   options: ConnectOptions & Partial<CachingOptions> = {},
 ): Promise<Database> {
+  warnOfUnknownOptions("connect", options, [
+    "connectTimeoutMs",
+    "retryMs",
+    "read",
+    "maxAgeMs",
+    "tls",
+    "cache",
+  ]);
   const target = parseTarget(url);
   const link = new RemoteLink(target, options);
   const { cache } = options;
+  if (cache !== undefined) warnOfUnknownOptions("cache", cache, ["bytes", "maxAgeMs"]);
   const reads = cache === undefined ? null : new CachingReader(link, target, options, cache);
   try {
     await link.open();

@@ -28,6 +28,14 @@ export interface SetOptions {
   readonly ifPresent?: boolean;
   /** Writes only if the key currently has this value (`IFEQ`). */
   readonly ifEquals?: string | Uint8Array;
+  /** The Redis spelling of `ifAbsent`. */
+  readonly NX?: boolean;
+  /** The Redis spelling of `ifPresent`. */
+  readonly XX?: boolean;
+  /** The TTL in seconds, as in Redis. */
+  readonly EX?: number;
+  /** The Redis spelling of `ttlMs`. */
+  readonly PX?: number;
 }
 
 /** Options of {@link Database.batch}. */
@@ -123,8 +131,7 @@ export interface Database extends AsyncDisposable {
    * const mail = db.queue<{ to: string }>("mail", { tries: 3 });
    * await mail.add({ to: "ann" }, { delay: 60_000 });
    * for await (const job of mail.work()) await send(job.data);
-   * @throws DbError `BAD_CALL` if the name contains braces, or if an option is unknown or out of
-   *   range.
+   * @throws DbError `BAD_CALL` if the name contains braces, or if an option is out of range.
    */
   queue<T = unknown>(name: string, options?: QueueOptions): Queue<T>;
 
@@ -281,7 +288,7 @@ export interface Database extends AsyncDisposable {
    *
    * @example
    * const { isAllowed, retryAfterMs } = await db.limit("api:ann", { count: 100, perMs: 60_000 });
-   * @throws DbError `BAD_CALL` if an option is unknown or out of range.
+   * @throws DbError `BAD_CALL` if an option is out of range.
    */
   limit(key: string | Uint8Array, limit: RateLimit): Promise<LimitVerdict>;
   /**
@@ -292,8 +299,8 @@ export interface Database extends AsyncDisposable {
    * @example
    * await using lock = await db.lock("report", { ttlMs: 10_000 });
    * await store.write(report, lock.fence);
-   * @throws DbError `LOCKED` if the lock is still held after `waitMs`, or `BAD_CALL` for an unknown
-   *   or invalid option.
+   * @throws DbError `LOCKED` if the lock is still held after `waitMs`, or `BAD_CALL` for an invalid
+   *   option.
    */
   lock(name: string, options?: LockOptions): Promise<Lock>;
   /**

@@ -2,6 +2,7 @@
 import { DbError } from "../base/errors.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** A JSON merge patch for `T`. Omitted members stay unchanged, and null removes a member. */
 export type JsonPatch<T> = T extends readonly unknown[]
@@ -73,7 +74,7 @@ export class JsonDocument<T = unknown> {
    * condition `only` is not met.
    */
   async set(value: T, only?: "ifAbsent" | "ifPresent"): Promise<boolean> {
-    const condition = only === undefined ? [] : [only === "ifAbsent" ? "NX" : "XX"];
+    const condition = only === undefined ? [] : conditionOf(only);
     return (await this.#put("JSON.SET", [textOf(value), ...condition])) !== null;
   }
 
@@ -163,6 +164,16 @@ export class JsonDocument<T = unknown> {
       throw error;
     }
   }
+}
+
+/** JavaScript programs also pass the Redis spellings, or an object as for `Database.set`. */
+function conditionOf(only: string | Readonly<Record<string, unknown>>): Word[] {
+  const options = typeof only === "string" ? { [only]: true } : { ...only };
+  warnOfUnknownOptions("json.set", options, ["ifAbsent", "ifPresent", "NX", "XX"]);
+  if (options["ifAbsent"] === true || options["NX"] === true) return ["NX"];
+  // A mistyped condition must not make the write unconditional.
+  const isConditional = typeof only === "string" || options["ifPresent"] === true;
+  return isConditional || options["XX"] === true ? ["XX"] : [];
 }
 
 function pathOf(steps: readonly JsonPathSegment[]): string {

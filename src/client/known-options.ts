@@ -1,24 +1,76 @@
-// Rejects options that a call does not have, which JavaScript would otherwise ignore silently.
+// Reports options that a library call does not have, which JavaScript would otherwise ignore
+// silently. Most calls only warn, because programs that pass such options must keep working.
+import { closestOf } from "../base/closest-name.ts";
 import { DbError } from "../base/errors.ts";
+import { warnOnce } from "../platform/system/process-warning.ts";
+
+/** The names that other libraries use for an option, in lowercase, with the candidates here. */
+const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map([
+  ["attempts", ["tries"]],
+  ["block", ["waitMs"]],
+  ["count", ["batch"]],
+  ["duration", ["perMs", "ttlMs"]],
+  ["expire", ["ttlMs"]],
+  ["expiresin", ["ttlMs"]],
+  ["limit", ["count"]],
+  ["maxmemory", ["memoryMax"]],
+  ["pattern", ["match"]],
+  ["retries", ["tries", "attempts", "retry", "retryMs"]],
+  ["timeout", ["waitMs", "connectTimeoutMs"]],
+  ["tries", ["attempts"]],
+]);
+
+/** Returns a sentence of advice about an unknown option, or "" if there is none. */
+type OptionAdvice = (name: string) => string;
 
 /**
- * Throws if `options` is not an object, or has a defined property that is not in `known`.
+ * Emits a process warning for each defined property of `options` that is not in `known`. The same
+ * call and name are reported once per process.
+ */
+export function warnOfUnknownOptions<Options extends object>(
+  call: string,
+  options: Options,
+  known: readonly (keyof Options & string)[],
+  adviceFor?: OptionAdvice,
+): void {
+  for (const name of unknownNames(options, known)) {
+    const message = (): string =>
+      `${describe(call, name, known, adviceFor)} The call ignores the option.`;
+    warnOnce("KVORUM_UNKNOWN_OPTION", `${call} ${name}`, message);
+  }
+}
+
+/**
+ * Rejects unknown options, for a call that would do irreversible harm by ignoring one.
  *
- * @param adviceFor Returns text to append to the message about an unknown option.
  * @throws DbError `BAD_CALL`
  */
 export function requireKnownOptions<Options extends object>(
   call: string,
   options: Options,
   known: readonly (keyof Options & string)[],
-  adviceFor: (name: string) => string = () => "",
 ): void {
-  if (typeof options !== "object" || options === null) {
-    throw new DbError("BAD_CALL", `the options of ${call} must be an object`);
-  }
-  for (const name of Object.keys(options) as (keyof Options & string)[]) {
-    if (known.includes(name) || options[name] === undefined) continue;
-    const text = `${call} has no option "${name}"; its options are ${known.join(", ")}`;
-    throw new DbError("BAD_CALL", text + adviceFor(name));
-  }
+  const [name] = unknownNames(options, known);
+  if (name !== undefined) throw new DbError("BAD_CALL", describe(call, name, known));
+}
+
+/** Null stands for options that are not an object. */
+function unknownNames(options: unknown, known: readonly string[]): (string | null)[] {
+  if (typeof options !== "object" || options === null) return [null];
+  const values = options as Readonly<Record<string, unknown>>;
+  return Object.keys(values).filter((name) => !known.includes(name) && values[name] !== undefined);
+}
+
+function describe(
+  call: string,
+  name: string | null,
+  known: readonly string[],
+  adviceFor?: OptionAdvice,
+): string {
+  const all = known.length === 0 ? "" : ` Its options are ${known.join(", ")}.`;
+  if (name === null) return `The options argument of ${call} is not an object.${all}`;
+  const synonym = SYNONYMS.get(name.toLowerCase())?.find((each) => known.includes(each));
+  const meant = synonym ?? closestOf(name, known);
+  const advice = adviceFor?.(name) || (meant === "" ? "" : `Did you mean "${meant}"?`);
+  return `${call} has no option "${name}".${advice === "" ? all : ` ${advice}`}`;
 }

@@ -5,7 +5,7 @@ import { AtomicBatches } from "./atomic-batches.ts";
 import { Changes, type ChangesOptions, type OpenFeeds } from "./changefeed/changes.ts";
 import { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import { JsonDocument } from "./json.ts";
-import type { BatchOptions, Database, SetOptions } from "./database.ts";
+import type { BatchOptions, Database } from "./database.ts";
 import { type Command, type DatabaseLink, withChannelName, RetryPolicy } from "./link.ts";
 import { type Lock, type LockOptions, acquireLock } from "./lock.ts";
 import { Prefix } from "./prefix.ts";
@@ -13,7 +13,7 @@ import { type LimitVerdict, type RateLimit, consumeRateLimit } from "./rate-limi
 import { Queue, type QueueContext, type QueueOptions } from "./queue/queue.ts";
 import { scan, type ScanOptions } from "./scan.ts";
 import { type Script, scriptOf, type ScriptOptions } from "./script.ts";
-import { setCommand } from "./set-command.ts";
+import { type SetArguments, setCommand } from "./set-command.ts";
 import { type Channels, type SubscribeOptions, Subscription } from "./subscription.ts";
 import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
 import {
@@ -26,6 +26,7 @@ import {
 } from "../resp/values.ts";
 import { runBlocking } from "./blocking-command.ts";
 import { type Watch, Watches, type WatchOptions } from "./watch.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 type KeyArgument = string | Uint8Array;
 
@@ -99,7 +100,7 @@ export class LinkDatabase implements Database {
   async set(
     key: KeyArgument,
     value: string | number | Uint8Array,
-    options: SetOptions = NO_OPTIONS,
+    ...options: SetArguments
   ): Promise<boolean> {
     return (await this.#write(setCommand(key, value, options))) !== null;
   }
@@ -197,6 +198,7 @@ export class LinkDatabase implements Database {
     given: readonly Command[],
     options: BatchOptions = NO_OPTIONS,
   ): Promise<(Reply | DbError)[]> {
+    warnOfUnknownOptions("db.batch", options, ["atomic"]);
     const commands = given.map(withTextName);
     for (const command of commands) requireShareable(command);
     if (commands.length === 0) return [];

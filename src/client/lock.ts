@@ -3,7 +3,7 @@
 import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
-import { requireKnownOptions } from "./known-options.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 import {
   type Command,
   isConnectionLost,
@@ -177,13 +177,13 @@ export async function acquireLock(
   name: string,
   options: LockOptions,
 ): Promise<Lock> {
-  requireKnownOptions("db.lock", options, ["ttlMs", "waitMs", "prefix", "signal"]);
-  const { ttlMs = TTL_MS, waitMs = 0, prefix = "", signal } = options;
+  warnOfUnknownOptions("db.lock", options, ["ttlMs", "waitMs", "prefix", "signal"]);
+  const { ttlMs = TTL_MS, prefix = "", signal } = options;
   // A brace could put the two keys of the lock into different slots.
   if (typeof prefix !== "string" || /[{}]/.test(prefix)) {
     throw new DbError("BAD_CALL", "prefix must be a string without braces");
   }
-  if (Number.isNaN(waitMs)) throw new DbError("BAD_CALL", "waitMs must be a number");
+  const waitMs = options.waitMs || 0;
   const key = `${prefix}${keyOf(name)}`;
   const { clock } = link;
   const startedMs = clock.monotonicMs();

@@ -1,6 +1,6 @@
 // `db.prefix`: bulk operations on all keys that start with a prefix.
 import { DbError } from "../base/errors.ts";
-import { requireKnownOptions } from "./known-options.ts";
+import { requireKnownOptions, warnOfUnknownOptions } from "./known-options.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
 import { type PrefixAction, type PrefixProgress, prefixSteps } from "../recipes/prefix-scan.ts";
 import { isBytes, valueOrThrow } from "../resp/values.ts";
@@ -24,7 +24,8 @@ export interface PrefixOptions {
  * Bulk operations on all keys with a prefix. Create it with `Database.prefix`.
  *
  * Each operation scans the whole database in steps and is not atomic. Keys that are created or
- * deleted during the scan may or may not be included. An unknown option fails with `BAD_CALL`.
+ * deleted during the scan may or may not be included. `delete` and `expire` reject an unknown
+ * option with `BAD_CALL`.
  */
 export class Prefix {
   readonly #link: DatabaseLink;
@@ -66,7 +67,9 @@ export class Prefix {
     options: PrefixOptions,
   ): Promise<{ keys: number; bytes: number }> {
     // An ignored option such as `dryRun` would delete keys that the caller meant to keep.
-    requireKnownOptions(`prefix.${action.name}`, options, ["onProgress", "signal", "cursor"]);
+    const deletes = action.name === "delete" || action.name === "expire";
+    const check = deletes ? requireKnownOptions : warnOfUnknownOptions;
+    check(`prefix.${action.name}`, options, ["onProgress", "signal", "cursor"]);
     const { onProgress, signal, cursor } = options;
     signal?.throwIfAborted();
     // Steps are idempotent, so they can be retried after a lost connection.

@@ -1,7 +1,7 @@
 // `db.limit`: a rate limit that all clients share. It wraps CL.THROTTLE, with millisecond precision
 // and named options and results.
 import { DbError } from "../base/errors.ts";
-import { requireKnownOptions } from "./known-options.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
 
 /** A rate limit of `count` requests per `perMs` milliseconds. */
@@ -39,7 +39,7 @@ export async function consumeRateLimit(
   key: string | Uint8Array,
   limit: RateLimit,
 ): Promise<LimitVerdict> {
-  requireKnownOptions("db.limit", limit, ["count", "perMs", "burst", "cost"]);
+  warnOfUnknownOptions("db.limit", limit, ["count", "perMs", "burst", "cost"]);
   const { count, perMs, burst = count, cost = 1 } = limit;
   const periodMs = Math.ceil(perMs);
   // Validate here, because the server's errors refer to arguments with other names and bounds.

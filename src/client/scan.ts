@@ -1,6 +1,7 @@
 // `db.scan`: iterates over all keys with SCAN, as an async iterator.
 import { escapeGlob } from "../base/escape-glob.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** Options of `Database.scan`. */
 export interface ScanOptions {
@@ -24,6 +25,7 @@ export async function* scan(
   link: DatabaseLink,
   options: ScanOptions,
 ): AsyncGenerator<string, void> {
+  warnOfUnknownOptions("db.scan", options, ["match", "prefix", "type", "batch", "signal"]);
   const { match, prefix, type, batch = 512, signal } = options;
   const pattern = prefix === undefined ? match : `${escapeGlob(prefix)}${match ?? "*"}`;
   const args = ["COUNT", batch];

@@ -4,6 +4,7 @@ import { DbError } from "../base/errors.ts";
 import { sha1Hex } from "../lua/sha1.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "./link.ts";
 import type { Reply, ReplyOrError, Word } from "../resp/values.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 type ScriptKey = string | Uint8Array;
 
@@ -56,6 +57,7 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
   source: string,
   options: ScriptOptions<Keys, Args, Result>,
 ): Script<Keys, Args, Result> {
+  warnOfUnknownOptions("db.script", options, ["keys", "args", "reply", "readOnly"]);
   const { keys = ["keys"], args = ["args"], readOnly = false } = options;
   const decode = options.reply ?? ((reply: Reply): Result => reply as Result);
   const digest = sha1Hex(Buffer.from(source));

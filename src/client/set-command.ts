@@ -1,20 +1,77 @@
-// Builds a SET command from the options of `Database.set`.
+// Builds a SET command from the options of `Database.set`, which can also have the spellings of
+// Redis clients.
 import type { SetOptions } from "./database.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 import type { Command } from "./link.ts";
 import type { Word } from "../resp/values.ts";
 
-/** Returns the SET command for these options. A fractional TTL is rounded up. */
+/** The options of `Database.set`: an object, or the words that follow the value in `SET`. */
+export type SetArguments =
+  | readonly [options?: SetOptions | undefined]
+  | readonly (string | number)[];
+
+const OWN_OPTIONS = ["ttlMs", "keepTtl", "ifAbsent", "ifPresent", "ifEquals"] as const;
+const FLAGS: ReadonlySet<string> = new Set(["NX", "XX", "KEEPTTL"]);
+const TIMES: ReadonlySet<string> = new Set(["EX", "PX", "EXAT", "PXAT"]);
+
+/**
+ * Returns the SET command for these options. A fractional TTL is rounded up. If an option is given
+ * in both spellings, the library's own applies.
+ */
 export function setCommand(
   key: string | Uint8Array,
   value: string | number | Uint8Array,
-  options: SetOptions,
+  given: SetArguments,
 ): Command {
   const args: Word[] = ["SET", key, value];
-  if (options.ifAbsent === true) args.push("NX");
-  if (options.ifPresent === true) args.push("XX");
-  if (options.ifEquals !== undefined) args.push("IFEQ", options.ifEquals);
-  if (options.ttlMs !== undefined && options.ttlMs !== Infinity)
-    args.push("PX", Math.ceil(options.ttlMs));
-  if (options.keepTtl === true) args.push("KEEPTTL");
+  if (given[0] === undefined) return args;
+  const { own, redis } = splitOptions(given);
+  warnOfUnknownOptions("set", own, OWN_OPTIONS);
+  const conditions = conditionsOf(own);
+  if (conditions.length > 0) args.push(...conditions);
+  else args.push(...["NX", "XX"].filter((word) => redis.has(word)));
+  const { ttlMs, keepTtl } = own;
+  if (ttlMs !== undefined && ttlMs !== Infinity) args.push("PX", Math.ceil(ttlMs));
+  if (keepTtl === true) args.push("KEEPTTL");
+  else if (ttlMs === undefined) args.push(...expirationOf(redis));
   return args;
+}
+
+function conditionsOf({ ifAbsent, ifPresent, ifEquals }: SetOptions): Word[] {
+  const words: Word[] = ifEquals === undefined ? [] : ["IFEQ", ifEquals];
+  if (ifPresent === true) words.unshift("XX");
+  if (ifAbsent === true) words.unshift("NX");
+  return words;
+}
+
+function expirationOf(redis: ReadonlyMap<string, unknown>): Word[] {
+  for (const word of TIMES) {
+    const time = Number(redis.get(word) ?? Infinity);
+    if (time === Infinity) continue;
+    return [word.replace("EX", "PX"), Math.ceil(word.startsWith("EX") ? time * 1000 : time)];
+  }
+  return redis.has("KEEPTTL") ? ["KEEPTTL"] : [];
+}
+
+/** Separates the Redis spellings, in any letter case, from all other options. */
+function splitOptions(given: SetArguments): { own: SetOptions; redis: Map<string, unknown> } {
+  const options = (typeof given[0] === "string" ? optionsOfWords(given) : given[0]) as SetOptions;
+  const redis = new Map<string, unknown>();
+  let own = options;
+  for (const [name, value] of Object.entries(options) as [string, unknown][]) {
+    const word = name.toUpperCase();
+    if (name === "keepTtl" || !(FLAGS.has(word) || TIMES.has(word))) continue;
+    if (value) redis.set(word, value);
+    own = Object.assign({}, own, { [name]: undefined });
+  }
+  return { own, redis };
+}
+
+function optionsOfWords(words: readonly unknown[]): object {
+  const options: Record<string, unknown> = {};
+  for (let at = 0; at < words.length; at++) {
+    const word = String(words[at]).toUpperCase();
+    options[word] = TIMES.has(word) ? words[++at] : true;
+  }
+  return options;
 }

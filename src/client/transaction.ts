@@ -2,7 +2,6 @@
 // whole transaction is retried if a watched key has changed.
 import { DbError } from "../base/errors.ts";
 import type { Random } from "../platform/random.ts";
-import type { SetOptions } from "./database.ts";
 import {
   type Command,
   isConnectionLost,
@@ -11,7 +10,7 @@ import {
   type LinkSession,
   RetryPolicy,
 } from "./link.ts";
-import { setCommand } from "./set-command.ts";
+import { type SetArguments, setCommand } from "./set-command.ts";
 import {
   errorFrom,
   type Reply,
@@ -19,6 +18,7 @@ import {
   valueOrThrow,
   type Word,
 } from "../resp/values.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** Options of `Database.transaction`. */
 export interface TransactionOptions {
@@ -91,7 +91,7 @@ export class Transaction {
   }
 
   /** Buffers a `SET` for the commit. */
-  set(key: string, value: string | number | Uint8Array, options: SetOptions = {}): void {
+  set(key: string, value: string | number | Uint8Array, ...options: SetArguments): void {
     this.writes.push(setCommand(key, value, options));
   }
 
@@ -112,6 +112,7 @@ export async function transact<T>(
   run: (tx: Transaction) => Promise<T>,
   options: TransactionOptions,
 ): Promise<T> {
+  warnOfUnknownOptions("db.transaction", options, ["attempts", "once", "signal"]);
   const { result, replies } = await runWithReplies(link, run, options, true);
   // The replies contain errors only if the cluster does not support rollback.
   for (const reply of replies) valueOrThrow(reply);

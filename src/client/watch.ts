@@ -7,6 +7,7 @@ import type { ReplyValue } from "../resp/reply-reader.ts";
 import type { TrackedReads } from "./cache/tracked-reads.ts";
 import type { DatabaseLink } from "./link.ts";
 import { badArgumentError, isBytes } from "../resp/values.ts";
+import { warnOfUnknownOptions } from "./known-options.ts";
 
 type KeyToWatch = string | Uint8Array;
 type WatchedValue = string | Buffer | null;
@@ -59,6 +60,7 @@ export class Watches {
     asBytes: boolean,
     options: WatchOptions,
   ): Watch<T> {
+    warnOfUnknownOptions("db.watch", options, ["signal", "maxAgeMs"]);
     return new KeyWatch<T>(this, keys, asBytes, options);
   }
 

@@ -1,5 +1,4 @@
-// Validates the options of `open` at runtime, for callers without type checking. A typo must not
-// silently open a database that does not sync its writes.
+// Validates the options of `open` at runtime, for callers without type checking.
 import { COMPRESSIONS } from "../base/compression.ts";
 import { DbError } from "../base/errors.ts";
 import { findParameter } from "../server/config/parameters.ts";
@@ -7,6 +6,7 @@ import { readMemory } from "../server/config/values.ts";
 import { parameters } from "../server/server.ts";
 import { PORT_MAX } from "../bootstrap/node-config.ts";
 import type { ListenOptions, OpenOptions } from "./open.ts";
+import { warnOfUnknownOptions } from "../client/known-options.ts";
 
 /** Returns null if a value is valid, otherwise a description of what it must be. */
 type OptionCheck = (value: unknown) => string | null;
@@ -43,7 +43,7 @@ const openChecks: OptionChecks<OpenOptions> = {
 /**
  * Validates the options.
  *
- * @throws DbError `BAD_OPTION` for an unknown option or an invalid value.
+ * @throws DbError `BAD_OPTION` for an invalid value.
  */
 export function requireOptions(options: OpenOptions): void {
   check("", options, openChecks);
@@ -77,14 +77,10 @@ function bytesOf(value: unknown): number | null {
 }
 
 function check<T extends object>(prefix: string, options: T, checks: OptionChecks<T>): void {
-  for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(checks, name)) {
-      const known = Object.keys(checks)
-        .filter((each) => each !== "logKeep")
-        .join(", ");
-      throw new DbError("BAD_OPTION", `unknown option ${prefix}${name}. The options are: ${known}`);
-    }
-    const expected = value === undefined ? null : checks[name as keyof T](value);
+  const known = Object.keys(checks) as (keyof T & string)[];
+  warnOfUnknownOptions(prefix === "" ? "open" : "listen", options, known);
+  for (const name of known) {
+    const expected = options[name] === undefined ? null : checks[name](options[name]);
     if (expected !== null) throw new DbError("BAD_OPTION", `${prefix}${name} must be ${expected}`);
   }
 }

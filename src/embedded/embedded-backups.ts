@@ -11,6 +11,7 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { BackupOptions } from "./embedded-database.ts";
+import { requireKnownOptions, warnOfUnknownOptions } from "../client/known-options.ts";
 
 export class EmbeddedBackups {
   readonly #cluster: ClusterNode;
@@ -33,7 +34,8 @@ export class EmbeddedBackups {
       throw new DbError("BAD_CALL", "backup() requires the path of a directory, or an S3 URL");
     }
     const isBucket = isBucketUrl(target);
-    requireBackupOptions(options, isBucket);
+    if (isBucket) requireBucketOptions(options);
+    else warnOfUnknownOptions("db.backup to a directory", options, []);
     const path = resolve(target);
     const writing = this.#last.then(() =>
       isBucket ? this.#upload(target, options) : this.#copy(path),
@@ -60,17 +62,15 @@ export class EmbeddedBackups {
   }
 }
 
-/** Rejects unknown options too, because a misspelled `keyFile` would leave a backup unencrypted. */
-function requireBackupOptions(options: BackupOptions, isBucket: boolean): void {
-  if (typeof options !== "object" || options === null) {
-    throw new DbError("BAD_CALL", "the options of backup() must be an object");
+function requireBucketOptions(options: BackupOptions): void {
+  const { keyFile, spool, keepMs = 1 } = { ...options };
+  // A misspelled `keyFile` would upload the data unencrypted, which cannot be undone.
+  const check = keyFile === undefined ? requireKnownOptions : warnOfUnknownOptions;
+  check("db.backup", options, ["keyFile", "spool", "keepMs"]);
+  if ([keyFile, spool].some((path) => path !== undefined && typeof path !== "string")) {
+    throw new DbError("BAD_CALL", "keyFile and spool must be paths");
   }
-  for (const [name, value] of Object.entries(options) as [string, unknown][]) {
-    if (value === undefined) continue;
-    if (!isBucket) throw new DbError("BAD_CALL", "backup() accepts options only with an S3 URL");
-    const isPath = (name === "keyFile" || name === "spool") && typeof value === "string";
-    if (isPath || (name === "keepMs" && typeof value === "number" && value > 0)) continue;
-    const known = "keyFile and spool, which are paths, and keepMs, which is a positive number";
-    throw new DbError("BAD_CALL", `invalid option ${name}: backup() accepts ${known}`);
+  if (typeof keepMs !== "number" || !(keepMs > 0)) {
+    throw new DbError("BAD_CALL", "keepMs must be a positive number");
   }
 }

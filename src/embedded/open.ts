@@ -78,7 +78,7 @@ export interface OpenOptions {
  * db.getSync("greeting"); // "hello"
  * @param path The data directory, which is created if necessary, or `":memory:"` for a database
  *   that is not persisted.
- * @throws DbError `BAD_OPTION` for an unknown or invalid option, `UNSAFE_BIND` if `listen` lacks
+ * @throws DbError `BAD_OPTION` for an invalid option, `UNSAFE_BIND` if `listen` lacks
  *   required credentials, or `NO_LEADER` if there is no quorum within `waitMs`. It also fails if
  *   the data is corrupt, another process has the directory open, or a port is in use.
  */

@@ -133,7 +133,6 @@ test("a database can be closed and reopened after a disk failure", async () => {
 
 test.each([
   [{ fsync: "sometimes" }, 'fsync must be "always" or "everysec" or "no"'],
-  [{ fsnyc: "no" }, "unknown option fsnyc. The options are: clock, fsync,"],
   [{ maxMemoryBytes: "1gb" }, "maxMemoryBytes must be a number of 0 or more"],
   [{ engine: "disc" }, 'engine must be "memory" or "disk"'],
   [{ engine: "disk" }, 'engine: "disk" needs a directory'],

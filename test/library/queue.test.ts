@@ -245,26 +245,15 @@ describe.each([
     expect((await queue.list("failed")).map(({ reason }) => reason)).toEqual(["{}", '{"code":5}']);
   });
 
-  test("unknown options and invalid IDs are rejected", async () => {
+  test("invalid prefixes and IDs are rejected", async () => {
     const queue = fresh();
     const rejected = (text: string): unknown =>
       expect.objectContaining({ code: "BAD_CALL", message: expect.stringContaining(text) });
-    expect(() => db.queue("a", { attempts: 3 } as never)).toThrow(rejected("option tries"));
     expect(() => db.queue("a", { prefix: "{}" })).toThrow(rejected("braces"));
-    expect(() => queue.work(() => {}, { limiter: {} } as never)).toThrow(rejected("BullMQ"));
-    await expect(queue.add(1, { jobId: "a" } as never)).rejects.toEqual(rejected("option key"));
-    const jobs = [{ data: 1 }, { data: 2, priority: 1 }];
-    await expect(queue.addAll(jobs)).rejects.toEqual(rejected('"priority"'));
-    await expect(queue.list("failed", { limit: 1 } as never)).rejects.toEqual(rejected("count"));
     await expect(queue.get("welcome:ann")).rejects.toEqual(rejected("job ID"));
     await expect(queue.retryFailed(7 as never)).rejects.toEqual(rejected("job ID"));
     await expect(queue.remove("all")).rejects.toEqual(rejected("job ID"));
     await expectStats(queue, {});
-    await queue.add(1);
-    for await (const job of queue.work()) {
-      expect(() => job.fail("no", { retries: 0 } as never)).toThrow(rejected('"retries"'));
-      break;
-    }
   });
 
   test("pausing also stops blocked workers, and uses up no attempt", async () => {

@@ -8,6 +8,7 @@ import { isBytes } from "../../resp/values.ts";
 import type { Change } from "./change.ts";
 import { FeedConsumer, CONSUMER_KEYS, isConsumerKey } from "./feed-consumer.ts";
 import { FeedReader } from "./feed-reader.ts";
+import { warnOfUnknownOptions } from "../known-options.ts";
 
 /** Options of `Database.changes`. */
 export interface ChangesOptions {
@@ -85,6 +86,14 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
 
   /** @param open The database's open feeds. This one is in the set until it ends. */
   constructor(link: DatabaseLink, options: ChangesOptions, open: OpenFeeds) {
+    warnOfUnknownOptions("db.changes", options, [
+      "prefix",
+      "from",
+      "copy",
+      "consumer",
+      "onPosition",
+      "signal",
+    ]);
     requireOptions(options);
     const { prefix = "", from = null, copy = false, consumer, signal } = options;
     this.#link = link;

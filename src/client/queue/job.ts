@@ -38,7 +38,7 @@ export interface Job<T> {
    * attempts left.
    *
    * @param reason An error or a string, which is stored as the failure reason.
-   * @throws DbError `BAD_CALL` for an unknown or invalid option.
+   * @throws DbError `BAD_CALL` for an invalid option.
    */
   fail(reason: unknown, options?: FailOptions): Promise<void>;
 }

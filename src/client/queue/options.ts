@@ -1,6 +1,6 @@
 // Validates the options of queue calls, which JavaScript programs pass without a type check.
 import { DbError } from "../../base/errors.ts";
-import { requireKnownOptions } from "../known-options.ts";
+import { warnOfUnknownOptions } from "../known-options.ts";
 
 /** Options of BullMQ that have another name here. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
@@ -11,18 +11,18 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
 /** Options of BullMQ for features that these queues do not have. */
 const ONLY_IN_BULLMQ: ReadonlySet<string> = new Set(["priority", "repeat", "parent", "limiter"]);
 
-/** Rejects unknown options, with advice for those of BullMQ. @throws DbError `BAD_CALL` */
+/** Warns of unknown options, with advice for those of BullMQ. */
 export function checkOptions<T extends object>(
   call: string,
   options: T,
   known: readonly (keyof T & string)[],
 ): void {
-  requireKnownOptions(call, options, known, adviceFor);
+  warnOfUnknownOptions(call, options, known, adviceFor);
 }
 
 function adviceFor(name: string): string {
-  if (ONLY_IN_BULLMQ.has(name)) return ". BullMQ has this feature, and it runs on Kvorum";
-  return EQUIVALENTS.has(name) ? `. Use ${EQUIVALENTS.get(name)}` : "";
+  if (ONLY_IN_BULLMQ.has(name)) return "BullMQ has this feature, and it runs on Kvorum.";
+  return EQUIVALENTS.has(name) ? `Use ${EQUIVALENTS.get(name)}.` : "";
 }
 
 /** Validates a numeric option and rounds it up. @throws DbError `BAD_CALL` */

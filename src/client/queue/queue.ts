@@ -120,7 +120,7 @@ const DEFAULT_RULES: QueueRules = {
 
 /**
  * A job queue. Create it with `Database.queue`. `T` is the type of the job data, which must be
- * JSON-serializable. Methods fail with `BAD_CALL` if an option is unknown or invalid.
+ * JSON-serializable. Methods fail with `BAD_CALL` if an option is invalid.
  */
 export class Queue<T> {
   /** The name that was passed to `Database.queue`. */

@@ -2,6 +2,7 @@
 import { InvalidArgumentError } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { isSameText } from "../../server/config/values.ts";
+import { closestOf } from "../../base/closest-name.ts";
 
 /** The heading under which the help text lists a setting. */
 export type SettingGroup =
@@ -84,34 +85,12 @@ export function addValue(
 }
 
 /** The maximum edit distance at which a name is suggested. */
-const TYPOS_MAX = 2;
-
 /** Returns the setting name that is closest to a mistyped one, or "" if none is close. */
 export function closestName(typed: string, settings: readonly ServerSetting[]): string {
-  const plain = typed.toLowerCase().replaceAll(/[-_]/g, "");
-  let found = "";
-  let best = TYPOS_MAX + 1;
-  for (const { name } of settings) {
-    const distance = editDistance(plain, name.replaceAll("-", ""));
-    if (distance >= best) continue;
-    best = distance;
-    found = name;
-  }
-  return found;
-}
-
-/** Returns the Levenshtein distance. */
-function editDistance(left: string, right: string): number {
-  let row = Array.from({ length: right.length + 1 }, (_, at) => at);
-  for (let at = 1; at <= left.length; at++) {
-    const next = [at];
-    for (let to = 1; to <= right.length; to++) {
-      const changed = row[to - 1]! + (left[at - 1] === right[to - 1] ? 0 : 1);
-      next.push(Math.min(row[to]! + 1, next[to - 1]! + 1, changed));
-    }
-    row = next;
-  }
-  return row[right.length]!;
+  return closestOf(
+    typed,
+    settings.map(({ name }) => name),
+  );
 }
 
 /** Returns the name of a setting's environment variable. */

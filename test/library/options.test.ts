@@ -1,0 +1,108 @@
+// Tests how library calls treat options that they do not have, and the Redis spellings of `set`.
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { afterAll, expect, test } from "vitest";
+import { sessionStore } from "../../src/adapters/express-session.ts";
+import { KvorumStore } from "../../src/adapters/keyv.ts";
+import { kvorumDriver } from "../../src/adapters/unstorage.ts";
+import { connect, open } from "../../src/index.ts";
+import { Lab } from "../support/lab.ts";
+
+const lab = new Lab();
+const db = await open(lab.freshDirectory("options"), { listen: { port: 0 } });
+const url = `kvorum://127.0.0.1:${db.port}`;
+const queue = db.queue("mail");
+afterAll(async () => {
+  await db.close();
+  await lab.close();
+});
+
+async function warningsOf(run: () => unknown): Promise<string[]> {
+  const messages: string[] = [];
+  const note = ({ code, message }): void => {
+    if (code === "KVORUM_UNKNOWN_OPTION") messages.push(message);
+  };
+  process.on("warning", note);
+  try {
+    await run();
+    await nextTurn();
+  } finally {
+    process.off("warning", note);
+  }
+  return messages;
+}
+
+async function failJob(options): Promise<void> {
+  await db.queue("failing").add(1);
+  for await (const job of db.queue("failing").work()) return job.fail("no", options);
+}
+
+test.each<[string, string, string, (options: object) => unknown]>([
+  ["set", "ttl", '"ttlMs"', (o) => db.set("k", "v", o)],
+  ["tx.set", "expire", '"ttlMs"', (o) => db.transaction(async (tx) => tx.set("k", "v", o))],
+  ["json.set", "ttlMs", "ifAbsent", (o) => db.json("doc").set(1, o)],
+  ["batch", "atomc", '"atomic"', (o) => db.batch([["PING"]], o)],
+  ["transaction", "tries", '"attempts"', (o) => db.transaction(async () => {}, o)],
+  ["script", "readonly", '"readOnly"', (o) => db.script("return 1", o)],
+  ["scan", "pattern", '"match"', (o) => db.scan(o).next()],
+  ["prefix.count", "dryRun", "cursor", (o) => db.prefix("k").count(o)],
+  ["prefix.measure", "dryRun", "cursor", (o) => db.prefix("k").measure(o)],
+  ["list.take", "timeout", '"waitMs"', (o) => db.list("l").take({ ...o, waitMs: 1 })],
+  ["stream.after", "limit", '"count"', (o) => db.stream("s").after("0", { ...o, waitMs: 1 })],
+  ["subscribe", "ongap", '"onGap"', (o) => db.subscribe("c", o).return()],
+  ["watch", "maxAge", '"maxAgeMs"', (o) => db.watch("k", o).return()],
+  ["changes", "form", '"from"', (o) => db.changes(o).return()],
+  ["lock", "ttl", '"ttlMs"', async (o) => (await db.lock("a", o)).release()],
+  ["limit", "duration", '"perMs"', (o) => db.limit("r", { ...o, count: 1, perMs: 1 })],
+  ["queue", "attempts", "option tries", (o) => db.queue("a", o)],
+  ["add", "jobId", "option key", (o) => queue.add(1, o)],
+  ["addAll", "priority", "BullMQ", (o) => queue.addAll([{ ...o, data: 1 }])],
+  ["list", "limit", '"count"', (o) => queue.list("failed", o)],
+  ["work", "limiter", "BullMQ", (o) => queue.work(() => {}, o)[Symbol.asyncDispose]()],
+  ["job.fail", "retries", '"retry"', failJob],
+  ["backup", "force", "force", (o) => db.backup(lab.freshDirectory("copy"), o)],
+  ["open", "fsnyc", '"fsync"', async (o) => (await open(":memory:", o)).close()],
+  ["connect", "timeout", '"connectTimeoutMs"', async (o) => (await connect(url, o)).close()],
+  ["Keyv", "nameSpace", '"namespace"', (o) => new KvorumStore(db, o)],
+  ["unstorage", "ttl", '"ttlMs"', (o) => kvorumDriver(db, o)],
+  ["sessions", "ttl", '"ttlMs"', (o) => sessionStore({ Store: Object }, db, o)],
+])("%s works with the option %s, and warns once", async (_call, name, advice, run) => {
+  expect(await warningsOf(() => run({ [name]: undefined }))).toEqual([]);
+  expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([expect.stringContaining(advice)]);
+  expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([]);
+});
+
+test("a call works as a callback of map, which passes an index as the options", async () => {
+  const mapped = db.queue("mapped");
+  await Promise.all(["a", "b"].map(mapped.add.bind(mapped)));
+  expect((await mapped.stats()).waiting).toBe(2);
+});
+
+test.each([
+  [[{ EX: 60 }], 60_000],
+  [[{ ex: 0.5 }], 500],
+  [[{ PX: 700 }], 700],
+  [["EX", 60], 60_000],
+  [["px", "700", "XX"], 700],
+  [[{ KEEPTTL: true }], 5],
+  [[{ EX: 60, ttlMs: 9 }], 9],
+  [[{ EX: undefined, NX: false }], Infinity],
+])("set with %j leaves a TTL of %d ms", async (options, ttlMs) => {
+  await using timed = await open(":memory:", { clock: "virtual" });
+  await timed.set("k", "old", { ttlMs: 5 });
+  expect(await warningsOf(() => timed.set("k", "new", ...options))).toEqual([]);
+  expect([await timed.get("k"), await timed.ttl("k")]).toEqual(["new", ttlMs]);
+});
+
+test.each([
+  [{ NX: true }, [true, false]],
+  ["NX", [true, false]],
+  [{ ifAbsent: true }, [true, false]],
+  [{ XX: true }, [false, false]],
+  ["XX", [false, false]],
+  [{ other: 1 }, [true, true]],
+])("two writes of a new key with %j return %j", async (option, results) => {
+  await db.del("text", "json");
+  expect([await db.set("text", 1, option), await db.set("text", 2, option)]).toEqual(results);
+  const json = db.json("json");
+  expect([await json.set(1, option), await json.set(2, option)]).toEqual(results);
+});
