@@ -57,13 +57,28 @@ export class Shard implements ShardEndpoint {
   readonly #node: KvorumNode;
 
   /**
-   * An upper bound on how stale this replica's data is. It is 0 on a leader that is serving, and
+   * How far this replica's log lags behind its leader. It is 0 on a leader that is serving, and
    * `Infinity` if it is unknown or the replica has discarded its state.
    */
   get stalenessMs(): number {
     const { serving, raft } = this.replica;
     if (raft.isStateLost) return Infinity;
     return serving ? 0 : this.#node.heartbeats.stalenessMs(raft.leader);
+  }
+
+  /**
+   * An upper bound on the age of the applied data, for stale reads. Unlike {@link stalenessMs}, it
+   * allows for a leader that has been replaced, and for entries that are not applied yet.
+   */
+  get dataAgeMs(): number {
+    const { raft, applier, serving, lease, leaseGuard } = this.replica;
+    const { clock } = this.#node.environment;
+    if (serving) return raft.hasOneVoter ? 0 : lease.expiredForMs(clock.monotonicMs());
+    // A former leader of this shard keeps reporting the lags of the other shards that it leads.
+    const ageMs = Math.max(this.stalenessMs, leaseGuard.silentMs);
+    if (applier.appliedIndex >= raft.commitIndex) return ageMs;
+    const appliedAtMs = applier.hlcMs || applier.timeMs;
+    return Math.max(ageMs, clock.wallMs() - appliedAtMs);
   }
 
   constructor(node: KvorumNode, loaded: LoadedShard) {

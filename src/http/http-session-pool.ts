@@ -5,7 +5,10 @@ import type { Timer } from "../platform/clock.ts";
 import { argsOf } from "../resp/args-builder.ts";
 import { LocalClient, type LocalClientOptions } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import { type ReadConsistency, DEFAULT_READ_CONSISTENCY } from "../server/core/session-state.ts";
+import {
+  type ReadConsistency,
+  DEFAULT_READ_CONSISTENCY,
+} from "../replica/reads/read-consistency.ts";
 import { Problem } from "./problem.ts";
 
 /** The name of the user that sent a request, or null if the request is not authenticated. */

@@ -2,7 +2,7 @@
 // pipelined, so that writes share disk syncs.
 import { limits } from "../base/limits/limits.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
-import type { ReadConsistency } from "../server/core/session-state.ts";
+import type { ReadConsistency } from "../replica/reads/read-consistency.ts";
 import { Problem } from "./problem.ts";
 import type { HttpCall } from "./route.ts";
 import {

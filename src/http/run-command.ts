@@ -2,8 +2,12 @@
 // session otherwise.
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import type { LocalClient } from "../server/local-client.ts";
-import { type ReadConsistency, DEFAULT_READ_CONSISTENCY } from "../server/core/session-state.ts";
+import {
+  type ReadConsistency,
+  DEFAULT_READ_CONSISTENCY,
+} from "../replica/reads/read-consistency.ts";
 import { remoteOf } from "./logins.ts";
+import { latestConsistencyOf } from "./routes/consistency.ts";
 import type { HttpCall } from "./route.ts";
 import { Problem } from "./problem.ts";
 
@@ -41,7 +45,7 @@ export async function runCommand(
 ): Promise<ReplyValue> {
   const kind = commandKindOf(call, args);
   if (kind === "write") return runWrite(call, database, args);
-  if (kind === "other") return runDedicated(call, database, args);
+  if (kind === "other") return runDedicated(call, database, args, freshness);
   const client = call.context.sessionPool.reader(call.user, database, freshness, call.protocol);
   return callTraced(call, client, args);
 }
@@ -66,9 +70,10 @@ async function runDedicated(
   call: HttpCall,
   database: number,
   args: HttpCommand,
+  freshness?: ReadConsistency,
 ): Promise<ReplyValue> {
   const { socket } = call.request.raw;
-  return inDedicatedSession(call, database, async (client) => {
+  const run = async (client: LocalClient): Promise<ReplyValue> => {
     const finish = (): void => client.finish();
     socket.once("end", finish);
     try {
@@ -78,7 +83,8 @@ async function runDedicated(
     } finally {
       socket.off("end", finish);
     }
-  });
+  };
+  return inDedicatedSession(call, database, run, freshness);
 }
 
 /**
@@ -89,7 +95,7 @@ export async function inDedicatedSession<T>(
   call: HttpCall,
   database: number,
   run: (client: LocalClient) => Promise<T>,
-  freshness?: ReadConsistency,
+  freshness: ReadConsistency = latestConsistencyOf(call),
 ): Promise<T> {
   const { context, user, request, protocol } = call;
   const remote = remoteOf(request.socket);

@@ -70,7 +70,7 @@ export class Replica {
   readonly #reads: QueuedReads;
   readonly persister: Persister;
   readonly proposer: Proposer;
-  readonly #leaseGuard: LeaseGuard;
+  readonly leaseGuard: LeaseGuard;
   /** This node is the leader and has applied the no-op of its term, so it may serve. */
   #serving = false;
   /**
@@ -112,7 +112,7 @@ export class Replica {
     this.slotGate = new SlotGate(this);
     this.splitGate = new SplitGate(this, host.clock);
     this.#reads = new QueuedReads(this, host.incarnation * 2 ** 20);
-    this.#leaseGuard = new LeaseGuard(
+    this.leaseGuard = new LeaseGuard(
       host.clock,
       options.electionTimeoutMs,
       host.restarted && options.isFirstReplica !== true,
@@ -372,9 +372,9 @@ export class Replica {
 
   /** Handles a Raft message from a peer. */
   onMessage(message: Message): void {
-    if (this.#leaseGuard.rejects(message) || this.#shouldDropAppend(message)) return;
+    if (this.leaseGuard.rejects(message) || this.#shouldDropAppend(message)) return;
     this.raft.step(message);
-    this.#leaseGuard.onMessage(message, this.raft.term);
+    this.leaseGuard.onMessage(message, this.raft.term);
   }
 
   // ---- proposing

@@ -8,11 +8,10 @@ import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
 import {
-  type ErrorCause,
   type ReadConsistency,
   DEFAULT_READ_CONSISTENCY,
-  SessionState,
-} from "./core/session-state.ts";
+} from "../replica/reads/read-consistency.ts";
+import { type ErrorCause, SessionState } from "./core/session-state.ts";
 
 /** The most bytes passed to the session at a time, as in a socket read. */
 const READ_BYTES_MAX = 256 * 1024;

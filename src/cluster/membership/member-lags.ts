@@ -126,7 +126,7 @@ export class MemberLags {
     nodes: readonly number[],
     isReadReplica: (id: number) => boolean,
   ): readonly MemberLag[] {
-    const { raft, options } = this.#replica;
+    const { raft, options, lease } = this.#replica;
     const members = new Set(membersOf(raft.conf));
     const isArriving = (id: number): boolean =>
       options.shard !== SYSTEM_SHARD &&
@@ -134,7 +134,12 @@ export class MemberLags {
       raft.progress(id)?.match === 0 &&
       !isReadReplica(id);
     const outside = nodes.filter((id) => !members.has(id) || isArriving(id));
-    const lags = this.list().filter(({ nodeId }) => !outside.includes(nodeId));
+    // Since the lease expired, another leader may have committed entries that this one is missing.
+    const expiredMs = Math.round(lease.expiredForMs(this.#clock.monotonicMs()));
+    const ownMs = raft.hasOneVoter || expiredMs === Infinity ? 0 : expiredMs;
+    const lags = this.list()
+      .filter(({ nodeId }) => !outside.includes(nodeId))
+      .map(({ nodeId, bytes, ms }) => ({ nodeId, bytes, ms: Math.max(ms, ownMs) }));
     return [...lags, ...outside.map((nodeId) => ({ nodeId, bytes: 0, ms: 0 }))];
   }
 

@@ -48,7 +48,8 @@ export async function runPipeline(
 ): Promise<PipelineOutcome> {
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
-  const operation = { command: execCommand, args, database: 0, protocol, budgetCode };
+  const needsQuorum = operations.some(({ isWrite }) => isWrite);
+  const operation = { command: execCommand, args, database: 0, protocol, needsQuorum, budgetCode };
   const attempt = (): Promise<CrossShardOutcome> => {
     const owners = slotOwnersOf(map);
     return migrationPauses.during(operation, owners, gateway.run(operation, owners));
@@ -130,7 +131,7 @@ export async function runCrossShard(
   const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const encoded = operationFlags(bytes, 0) === 0 ? bytes : undefined;
-  const operation = { command, args, database, protocol, isGone, encoded };
+  const operation = { command, args, database, protocol, isGone, encoded, needsQuorum: isWrite };
   const attempt = gateway.run(operation, owners, undeclared);
   const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
   const outcome = await (mayUseAll

@@ -14,7 +14,7 @@ export interface LocalShard extends ShardEndpoint {
   readonly replica: Replica;
   readonly longReads: LongReads;
   /** The upper bound on the staleness of this replica's data, in milliseconds. */
-  readonly stalenessMs: number;
+  readonly dataAgeMs: number;
   readonly memory: {
     /** Reads do not count as accesses for eviction while `muted` is set. */
     readonly access: { muted: boolean };

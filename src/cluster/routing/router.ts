@@ -12,9 +12,8 @@ import type {
 } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { isScripted } from "../../commands/internal/script.ts";
-import type { KeySignals } from "../../storage/key-signals.ts";
 import type { KeyPrefetch } from "../../storage/key-prefetch.ts";
-import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
+import { type Keyspace, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { MigratedSlots } from "../../storage/ownership.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { ChangeListener } from "../../replica/notifications/key-change-observer.ts";
@@ -28,6 +27,7 @@ import { SharedDataRecovery } from "../shared-data-recovery.ts";
 import type { LocalShard } from "./local-shard.ts";
 import { SharedLogFrame } from "./shared-log-frame.ts";
 import { QueueDispatcher, type QueueDispatcherOwner } from "./queue-dispatcher.ts";
+import { ReadRouter, type ReadRouterOwner, type RoutedRead } from "./read-router.ts";
 import { SessionQueues } from "./session-queues.ts";
 import { RouteResolver, SlotMap } from "./slot-map.ts";
 import { notExecuted } from "../../replica/outcome.ts";
@@ -74,6 +74,7 @@ export class Router {
   readonly #system: LocalShard;
   readonly #sharedData: SharedDataRecovery;
   readonly #routes: RouteResolver;
+  readonly #reads: ReadRouter;
   readonly #queues: SessionQueues;
   readonly #frame: SharedLogFrame;
   readonly #loads: SlotUseCounter;
@@ -83,7 +84,7 @@ export class Router {
   #openMax: number | null = null;
   #isMuted = false;
 
-  constructor(node: RouterOwner & QueueDispatcherOwner & WriteRejectionsOwner) {
+  constructor(node: RouterOwner & ReadRouterOwner & QueueDispatcherOwner & WriteRejectionsOwner) {
     const { shards, system, environment } = node;
     this.operationLimit = new OperationLimit(node.level);
     this.rejections = new WriteRejections(node);
@@ -96,6 +97,9 @@ export class Router {
     this.#relay = node.keyRelay;
     this.map = new SlotMap(shards, this.#remoteShards.byId);
     this.#routes = new RouteResolver(this.map);
+    this.#reads = new ReadRouter(node, this.#routes, (read, isLogged) => {
+      this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);
+    });
     this.#frame = new SharedLogFrame({
       replicas: shards,
       logPendingBytes: () => node.wal.pendingBytes,
@@ -133,14 +137,16 @@ export class Router {
     command: DataCommand,
     args: Args,
   ): CommandContext | null {
-    const { only } = this.map;
-    const shard = only ?? this.#routes.of(command, args, this.#system);
-    if (typeof shard === "string" || shard.replica === null) return null;
-    const { replica } = shard;
-    // Each shard has its own lease and its own clock.
-    const shardTime = only === null ? replica.leaseReadTime() : time;
-    if (shardTime === null || replica.slotGate.blocksRead(command, args)) return null;
-    return replica.readContext(shardTime, database);
+    return this.#reads.leaseContext(time, database, command, args);
+  }
+
+  staleContext(
+    ageMsMax: number,
+    database: number,
+    command: DataCommand,
+    args: Args,
+  ): CommandContext | null {
+    return this.#reads.staleContext(ageMsMax, database, command, args);
   }
 
   get hasColdValues(): boolean {
@@ -172,7 +178,7 @@ export class Router {
     return (database === SYSTEM_DATABASE ? this.#system : shard).replica.localContext(database);
   }
 
-  get signals(): KeySignals {
+  get signals(): Keyspace["signals"] {
     return this.#system.replica.applier.keyspace.signals;
   }
 
@@ -237,29 +243,18 @@ export class Router {
   }
 
   isLong(command: DataCommand, database: number, args: Args): boolean {
-    if (command.long === undefined) return false;
-    return this.#localShardFor(command, args)?.longReads.isLong(command, database, args) ?? false;
-  }
-
-  /** Returns the local shard that owns all keys of a command, or null if there is none. */
-  #localShardFor(command: DataCommand, args: Args): LocalShard | null {
-    const { only } = this.map;
-    if (only !== null) return only;
-    const route = this.#routes.of(command, args, this.#system);
-    if (typeof route === "string" || route.replica === null) return null;
-    return this.#shards.get(route.id) ?? null;
+    return this.#reads.isLong(command, database, args);
   }
 
   submitLong(
     command: DataCommand,
+    mode: RoutedRead["mode"],
     database: number,
     args: Args,
     target: ReplyTarget,
     sequence: number,
   ): void {
-    const local = this.#localShardFor(command, args);
-    if (local?.longReads.trySubmit(command, database, args, target, sequence) === true) return;
-    this.submit(command, false, database, args, target, sequence);
+    this.#reads.submitLong({ command, database, args, target, sequence, mode });
   }
 
   /**
@@ -353,10 +348,6 @@ export class Router {
     this.#relay.listen(listener, events);
     this.#observer = observer;
     this.observeAll();
-  }
-
-  stalenessMs(slot: number): number {
-    return (this.map.only ?? this.map.shardAt(slot))?.stalenessMs ?? Infinity;
   }
 
   hasReplica(slot: number): boolean {

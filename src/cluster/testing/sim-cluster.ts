@@ -17,6 +17,7 @@ import { MessageFaults } from "../../transport/testing/message-faults.ts";
 import { ClusterNode, type ClusterOptions } from "../cluster-node.ts";
 import { defaultNodeOptions, type NodeOpenOptions } from "../node-environment.ts";
 import type { Failure } from "../../replica/outcome.ts";
+import { DEFAULT_READ_CONSISTENCY } from "../../replica/reads/read-consistency.ts";
 import { overrideFeatures } from "./features.ts";
 
 const PEER_PORT = 17_000;
@@ -133,7 +134,7 @@ export class SimClient implements ReplyTarget {
       // Like a session, run a long read in steps only if no other command is pending. The test must
       // wait for its reply before it sends more.
       if (isAlone && router.isLong(command, 0, args)) {
-        router.submitLong(command, 0, args, this, sequence);
+        router.submitLong(command, DEFAULT_READ_CONSISTENCY, 0, args, this, sequence);
       } else router.submit(command, isLogged, 0, args, this, sequence);
     });
   }

@@ -17,7 +17,9 @@ import {
 } from "../../commands/internal/count-keys.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
-import { bulkOf, isError, type LogPort } from "./log-port.ts";
+import { replyOf } from "../../replica/outcome.ts";
+import { confirmLeaders } from "./confirm-leaders.ts";
+import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { numberAt, type ReplyString, stringAt, stringsAt } from "./reply-parts.ts";
 import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
 
@@ -61,6 +63,28 @@ export class AllKeysReader {
    * null if slots have migrated and it must be routed again.
    */
   read(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
+    if (operation.command.id === CommandId.scan) return this.#scan(operation, map);
+    return this.#confirmed(operation, map, map.shards, () => this.#readAll(operation, map));
+  }
+
+  /** Runs a read of some shards. For a `quorum` read, it first confirms their leaders. */
+  #confirmed(
+    { needsQuorum }: CrossShardOperation,
+    map: SlotOwners,
+    shards: readonly number[],
+    read: () => Promise<Uint8Array | null>,
+  ): Promise<Uint8Array | null> {
+    if (needsQuorum !== true) return read();
+    const owners = new Uint32Array(SLOT_COUNT).map((_, slot) => map.shardOf(slot));
+    return confirmLeaders(this.#port, shards).then((failure) => {
+      if (failure !== null) return failure === SHARD_REMOVED ? null : replyOf(failure);
+      // The read would not notice slots that left these shards before it was sent.
+      const hasLeft = owners.some((id, slot) => map.shardOf(slot) !== id && shards.includes(id));
+      return hasLeft ? null : read();
+    });
+  }
+
+  #readAll(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
     switch (operation.command.id) {
       case CommandId.dbsize:
         return this.#readConsistently(operation, map, async (counts) => {
@@ -68,8 +92,6 @@ export class AllKeysReader {
         });
       case CommandId.keys:
         return this.#readConsistently(operation, map, () => this.#list(operation, map));
-      case CommandId.scan:
-        return this.#scan(operation, map);
       default:
         return this.#randomKey(operation, map);
     }
@@ -158,12 +180,16 @@ export class AllKeysReader {
   #readAt(
     slot: number,
     cursor: number,
-    { command, args, database }: CrossShardOperation,
+    operation: CrossShardOperation,
     map: SlotOwners,
   ): Promise<Uint8Array | null> {
+    const { command, args, database } = operation;
     const options = Array.from({ length: args.count - 2 }, (_, at) => args.bytesAt(at + 2));
     const scanArgs = argsOfParts([Buffer.from(String(cursor)), ...options]);
-    return this.#port.read(map.shardOf(slot), command, scanArgs, database);
+    const shard = map.shardOf(slot);
+    return this.#confirmed(operation, map, [shard], () =>
+      this.#port.read(shard, command, scanArgs, database),
+    );
   }
 
   /**

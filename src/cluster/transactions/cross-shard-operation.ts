@@ -9,6 +9,8 @@ export interface CrossShardOperation {
   readonly database: number;
   /** The RESP version of the reply. */
   readonly protocol: number;
+  /** True for a write or a `quorum` read, which must not rely on leases alone. */
+  readonly needsQuorum?: boolean;
   /** Returns true if the client no longer waits for the reply. */
   readonly isGone?: () => boolean;
   /**

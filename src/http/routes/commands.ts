@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import type { ReadConsistency } from "../../server/core/session-state.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { commandSchema, jsonReply, replySchema, argOf, argSchema } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { type HttpCall, route, type HttpRoute } from "../route.ts";

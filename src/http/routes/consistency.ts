@@ -1,6 +1,6 @@
 // Determines the read consistency of a request from its query and its `Consistency` header.
 import * as z from "zod";
-import type { Consistency, ReadConsistency } from "../../server/core/session-state.ts";
+import type { Consistency, ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCall } from "../route.ts";
 
@@ -20,6 +20,12 @@ export const consistencySchema: z.ZodDefault<z.ZodType<Consistency>> = schema
     "The read mode. The `Consistency` header overrides it and can also bound staleness in " +
       "seconds, as in `stale; max-age=2`",
   );
+
+/** Returns the read mode of an endpoint that never reads stale data, such as a transaction. */
+export function latestConsistencyOf({ request }: HttpCall): ReadConsistency {
+  const isQuorum = request.headers["consistency"] === "quorum";
+  return { consistency: isQuorum ? "quorum" : "linearizable", ageMsMax: Infinity };
+}
 
 /**
  * Returns the read mode and staleness bound of a request.

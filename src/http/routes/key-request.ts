@@ -5,7 +5,7 @@ import * as z from "zod";
 import { encodeCommand } from "../../resp/command-encoder.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
-import type { ReadConsistency } from "../../server/core/session-state.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { textOf, itemsOf } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import type { HttpCall } from "../route.ts";

@@ -1,7 +1,7 @@
 // The endpoints of /v1/keys/{key}, which read and write one key as raw bytes or as JSON.
 import { isAscii } from "node:buffer";
 import * as z from "zod";
-import type { ReadConsistency } from "../../server/core/session-state.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { writeHeaders, type HttpCall, route, type HttpRoute } from "../route.ts";
 import { itemsOf, jsonBytes, jsonOf, textOf } from "../json-values.ts";
 import { parseJson } from "../json-body.ts";

@@ -80,6 +80,11 @@ export class LeaderLease {
     failpoints.reached?.("lease.renewed");
   }
 
+  /** Returns the time since the lease expired: 0 if it is valid, `Infinity` if there is none. */
+  expiredForMs(nowMs: number): number {
+    return Math.max(0, nowMs - this.#untilMs);
+  }
+
   isValid(nowMs: number): boolean {
     return nowMs < this.#untilMs;
   }
@@ -107,6 +112,11 @@ export class LeaseGuard {
     this.#timeoutMs = timeoutMs;
     const waits = restarted && !injectedBugs.voteInsideLease;
     this.#leaderContactMs = waits ? startMs : Number.NEGATIVE_INFINITY;
+  }
+
+  /** The time since the last message from a leader. */
+  get silentMs(): number {
+    return this.#clock.monotonicMs() - this.#leaderContactMs;
   }
 
   /**

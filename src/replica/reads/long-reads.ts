@@ -1,4 +1,4 @@
-// Runs reads that would block the event loop for too long. The leader runs them in short steps over
+// Runs reads that would block the event loop for too long. A replica runs them in short steps over
 // the state as of their start (a pinned view), and does other work between the steps.
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -64,13 +64,28 @@ export interface TimeSource {
   readonly scheduler: Scheduler;
 }
 
-/** A read that has not started. */
-interface WaitingRead {
+/** A long read and the recipient of its reply. */
+export interface LongReadRequest {
   readonly command: DataCommand;
   readonly database: number;
   readonly args: Args;
   readonly target: ReplyTarget;
   readonly sequence: number;
+}
+
+/** The local data from which a stale read is served. */
+export interface StaleSource {
+  /** Returns null if the data is too old, or lacks keys of the read. */
+  contextFor(read: LongReadRequest): CommandContext | null;
+  /** False once the data has been replaced or removed, so that its files may be deleted. */
+  isIntact(): boolean;
+  submitToLeader(read: LongReadRequest): void;
+}
+
+/** A read that has not started. */
+interface WaitingRead extends LongReadRequest {
+  /** This is null for a read that needs the leader lease. */
+  readonly stale: StaleSource | null;
   /** The shard's epoch when the read was routed to it. */
   readonly epoch: number;
 }
@@ -131,14 +146,22 @@ export class LongReads {
     target: ReplyTarget,
     sequence: number,
   ): boolean {
-    const { slotGate, operations } = this.#host;
+    const { slotGate } = this.#host;
     if (this.#host.leaseReadTime() === null || slotGate.blocksLongRead(command, args)) return false;
-    const copy = args.copy();
-    const { epoch } = operations;
-    this.#waiting.push({ command, database, args: copy, target, sequence, epoch });
-    this.pendingBytes += copy.bytes.length;
-    this.#schedule();
+    this.#enqueue({ command, database, args, target, sequence }, null);
     return true;
+  }
+
+  /** Queues a stale read, which needs no lease, and copies its arguments. */
+  submitStale(read: LongReadRequest, source: StaleSource): void {
+    this.#enqueue(read, source);
+  }
+
+  #enqueue(read: LongReadRequest, stale: StaleSource | null): void {
+    const args = read.args.copy();
+    this.#waiting.push({ ...read, args, stale, epoch: this.#host.operations.epoch });
+    this.pendingBytes += args.bytes.length;
+    this.#schedule();
   }
 
   /**
@@ -178,7 +201,7 @@ export class LongReads {
     const running = this.#running.shift();
     if (running === undefined) return;
     if (running.target.isGone?.(running.sequence) === true) this.#end(running);
-    else {
+    else if (!this.#resubmitIfLost(running)) {
       const arrival = running.read.prepare?.() ?? null;
       if (arrival === null) this.#advance(running);
       else void this.#advanceAfter(arrival, running);
@@ -194,8 +217,25 @@ export class LongReads {
     this.#preparing++;
     await arrival;
     this.#preparing--;
-    this.#advance(running);
+    if (!this.#resubmitIfLost(running)) this.#advance(running);
     this.#schedule();
+  }
+
+  /** Sends a stale read to the leader if its data is gone. Returns whether it did. */
+  #resubmitIfLost(running: RunningRead): boolean {
+    if (running.stale === null || running.stale.isIntact()) return false;
+    this.#end(running);
+    running.stale.submitToLeader(running);
+    return true;
+  }
+
+  #contextFor(waiting: WaitingRead): CommandContext | null {
+    const { command, database, args, epoch, stale } = waiting;
+    if (stale !== null) return stale.contextFor(waiting);
+    const host = this.#host;
+    const isHere = epoch === host.operations.epoch && !host.slotGate.blocksLongRead(command, args);
+    const time = isHere ? host.leaseReadTime() : null;
+    return time === null ? null : host.readContext(time, database);
   }
 
   /**
@@ -206,12 +246,11 @@ export class LongReads {
     const { command, database, args, target, sequence, epoch } = waiting;
     const host = this.#host;
     const isGone = target.isGone?.(sequence) === true;
-    const isHere = epoch === host.operations.epoch && !host.slotGate.blocksLongRead(command, args);
-    const time = !isGone && isHere ? host.leaseReadTime() : null;
-    const context = time === null ? null : host.readContext(time, database);
+    const context = isGone ? null : this.#contextFor(waiting);
     if (context === null || !this.isLong(command, database, args)) {
       this.pendingBytes -= args.bytes.length;
       if (isGone) return;
+      if (waiting.stale !== null) return waiting.stale.submitToLeader(waiting);
       const bytes = encoded(command, database, args);
       host.submitEncoded(epoch, false, bytes, viewOf(bytes), target, sequence);
       return;

@@ -1,7 +1,7 @@
 // Connection commands: PING, ECHO, SELECT, HELLO, RESET and QUIT, and READONLY, READWRITE and
 // ASKING from Redis Cluster.
 import { REDIS_VERSION } from "../../base/redis-version.ts";
-import { DEFAULT_READ_CONSISTENCY } from "../core/session-state.ts";
+import { DEFAULT_READ_CONSISTENCY } from "../../replica/reads/read-consistency.ts";
 import { integerArgument } from "../../commands/arguments.ts";
 import { BAD_DATABASE, NOT_AN_INTEGER, wrongArity } from "../../commands/errors.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";

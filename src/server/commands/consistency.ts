@@ -3,7 +3,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { Session } from "../core/session.ts";
-import type { Consistency } from "../core/session-state.ts";
+import type { Consistency } from "../../replica/reads/read-consistency.ts";
 import { family } from "./family.ts";
 
 const KINDS: readonly Consistency[] = ["linearizable", "quorum", "stale"];

@@ -17,6 +17,7 @@ import {
 } from "../../replica/notifications/key-change-observer.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
 import type { Failure } from "../../replica/outcome.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -91,15 +92,20 @@ export interface Backend {
   /** Whether this node has a replica of the slot's shard. The replica may lag behind the leader. */
   hasReplica(slot: number): boolean;
   /**
-   * Returns an upper bound on the staleness of the local replica of the slot's shard, in ms.
-   * Returns `Infinity` if the staleness is unknown.
+   * Returns the context for a stale read, or null if this read must be submitted, because no local
+   * replica has all its keys in a state that is at most `ageMsMax` old.
    */
-  stalenessMs(slot: number): number;
+  staleContext(
+    ageMsMax: number,
+    database: number,
+    command: DataCommand,
+    args: Args,
+  ): CommandContext | null;
   /** Sets whether every operation is timed, or only those that may be slow. */
   timeAll(isAll: boolean): void;
   /**
    * Returns a context on the locally applied data, which may lag behind the leader. Use it for
-   * stale reads, and for results that are verified later.
+   * results that are verified later.
    *
    * @param slot The slot of the key to read. The context contains only the keys of its shard.
    */
@@ -112,7 +118,7 @@ export interface Backend {
    * exactly one reply for `sequence`.
    *
    * @param isWrite Whether the operation goes through the Raft log. This is also true of reads that
-   *   report elapsed time.
+   *   report elapsed time, and of `quorum` reads. No path may serve such a read from a lease alone.
    */
   submit(
     command: DataCommand,
@@ -146,6 +152,7 @@ export interface Backend {
    */
   submitLong(
     command: DataCommand,
+    mode: ReadConsistency,
     database: number,
     args: Args,
     target: ReplyTarget,

@@ -1,25 +1,26 @@
 // Runs reads that bypass the Raft log. A read runs immediately, or after its values have been
 // loaded from disk. A long-running read yields to other clients while it runs.
 import { invariant } from "../../base/invariant.ts";
-import type {
-  CommandContext,
-  DataCommand,
-  KeyRequirements,
-  ReadTime,
-} from "../../commands/command.ts";
+import type { CommandContext, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
 import { INPUT_BATCH_REPLY_BYTES_MAX } from "./output.ts";
-import { firstSlotOf } from "../../commands/internal/operation-keys.ts";
+import {
+  DEFAULT_READ_CONSISTENCY,
+  type ReadConsistency,
+} from "../../replica/reads/read-consistency.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import { type KeyPrefetch, PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import { KeyScanner } from "../../resp/key-scanner.ts";
 
+/** A session pauses after it has buffered a larger reply to a stale read. */
+const EARLY_REPLY_BYTES_MAX = 4096;
+
 /**
- * Runs a read immediately. The session must have no unanswered operation, and this node must be
+ * Runs a read immediately. The session must have no unanswered write, and this node must be
  * allowed to serve the read.
  */
 export function readNow(
@@ -84,23 +85,62 @@ function runTimed(
 }
 
 /**
- * Returns the context for an immediate read under the session's consistency mode, or null if the
- * read must be submitted.
+ * Returns the mode of a session's next read. Reads are not stale while keys are watched. `WATCH`
+ * gets the latest versions, so `EXEC` would commit a write that was computed from older values.
+ */
+export function readModeOf({ state }: Session): ReadConsistency {
+  const mode = state.readConsistency;
+  return mode.consistency === "stale" && state.watched !== null ? DEFAULT_READ_CONSISTENCY : mode;
+}
+
+/** Whether a session's reads must be submitted as logged operations. */
+export function logsReads({ state }: Session): boolean {
+  return state.readConsistency.consistency === "quorum";
+}
+
+/**
+ * Returns the context for a read that runs during the session's input batch, or null if the read
+ * must be submitted.
  */
 export function readContextOf(
-  { server, state }: Session,
-  time: ReadTime,
+  session: Session,
   command: DataCommand,
   args: Args,
+  mode: ReadConsistency = readModeOf(session),
 ): CommandContext | null {
-  const { backend } = server;
-  const { database, readConsistency } = state;
-  const { consistency, ageMsMax } = readConsistency;
-  if (consistency === "linearizable") return backend.readContext(time, database, command, args);
-  const slot = backend.isSharded ? firstSlotOf(command, args) : 0;
-  if (ageMsMax !== Infinity && backend.stalenessMs(slot) > ageMsMax) return null;
-  if (!backend.isSharded) return backend.localContext(database, 0);
-  return backend.hasReplica(slot) ? backend.localContext(database, slot) : null;
+  const { backend, readTime } = session.server;
+  const { database, readConsistency } = session.state;
+  if (mode.consistency === "stale")
+    return backend.staleContext(mode.ageMsMax, database, command, args);
+  // In a stale session, the time of the batch is no proof of a lease.
+  const time = readConsistency.consistency === "stale" ? backend.leaseReadTime() : readTime;
+  return time === null ? null : backend.readContext(time, database, command, args);
+}
+
+/**
+ * Runs or submits a stale read whose reply cannot be written directly. It still runs locally if it
+ * follows only other stale reads. Otherwise, one read that needs a leader would send all those
+ * behind it there too, including those of other HTTP requests that share the session.
+ */
+export function submitStale(session: Session, entry: CommandEntry, args: Args): void {
+  const { order } = session;
+  if (order.issued !== order.staleReadsEnd) order.staleReadsStart = order.issued;
+  order.staleReadsEnd = order.issued + 1;
+  const mayOvertake = order.answered >= order.staleReadsStart;
+  const context = mayOvertake ? readContextOf(session, entry.data!, args) : null;
+  if (context === null) {
+    entry.calls++;
+    session.submit(entry, entry.data!, args);
+    return;
+  }
+  const sequence = order.issued++;
+  session.openReply(sequence);
+  readNow(session, entry, context, args);
+  const bytes = session.server.writer.length - order.replyStart;
+  session.closeReply(sequence);
+  session.applyBackpressure(args.count, 1, args);
+  // The reply is buffered until the earlier ones arrive, so do not let large ones accumulate.
+  if (bytes > EARLY_REPLY_BYTES_MAX && order.open > 0) session.holds.awaitReplies();
 }
 
 /** Whether a command with `mayBeLong` is long-running with these arguments and the current data. */
@@ -117,7 +157,8 @@ export function submitLong(session: Session, entry: CommandEntry, args: Args): F
   const isIdle = order.open === 0;
   if (isIdle) {
     entry.calls++;
-    server.backend.submitLong(entry.data!, state.database, args, session, order.issued++);
+    const mode = readModeOf(session);
+    server.backend.submitLong(entry.data!, mode, state.database, args, session, order.issued++);
   }
   holds.awaitReplies();
   // Keep reading the socket, to detect a disconnection.

@@ -121,7 +121,7 @@ export class RepeatedCommands {
     while (count < countMax && this.#hasSameHeader(at)) {
       const next = this.#parse(at);
       if (next < 0 || (entry.mayBeLong && isLong(session, entry, args))) break;
-      const context = readContextOf(session, readTime, entry.data!, args);
+      const context = readContextOf(session, entry.data!, args);
       if (context === null) break;
       order.answerImmediately();
       readNow(session, entry, context, args);

@@ -17,6 +17,9 @@ export class ReplyOrder {
   issued = 0;
   /** The sequence number of the oldest operation whose reply has not been written. */
   answered = 0;
+  /** The latest run of consecutive stale reads, as a half-open range of sequence numbers. */
+  staleReadsStart = 0;
+  staleReadsEnd = 0;
   /** The sequence number whose reply is suppressed by `CLIENT REPLY SKIP`. */
   #skipped = NONE;
   #parked: Map<number, Uint8Array> | null = null;

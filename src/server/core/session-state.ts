@@ -7,29 +7,10 @@ import { isScripted } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { UNRESTRICTED_USER, type SessionUser } from "./users.ts";
-
-/**
- * The consistency mode of reads:
- * - `linearizable`: the latest data, guaranteed by the leader lease.
- * - `quorum`: the latest data, confirmed by a quorum through the Raft log, independent of clocks.
- * - `stale`: the locally applied data, which may lag behind the leader.
- */
-export type Consistency = "linearizable" | "quorum" | "stale";
-
-/** A consistency mode with a bound on staleness. */
-export interface ReadConsistency {
-  readonly consistency: Consistency;
-  /**
-   * The maximum staleness of `stale` reads. If the local replica is older, they go to the leader.
-   */
-  readonly ageMsMax: number;
-}
-
-/** The default: linearizable reads. */
-export const DEFAULT_READ_CONSISTENCY: ReadConsistency = {
-  consistency: "linearizable",
-  ageMsMax: Infinity,
-};
+import {
+  DEFAULT_READ_CONSISTENCY,
+  type ReadConsistency,
+} from "../../replica/reads/read-consistency.ts";
 
 /** The per-connection state that commands read and modify. */
 export class SessionState {

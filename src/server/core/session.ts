@@ -13,11 +13,24 @@ import { admit } from "./admission.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
-import { awaitValues, isLong, readContextOf, readNow, submitLong } from "./reads.ts";
+import {
+  awaitValues,
+  isLong,
+  logsReads,
+  readContextOf,
+  readModeOf,
+  readNow,
+  submitLong,
+  submitStale,
+} from "./reads.ts";
 import { InputHolds, SessionInput } from "./input.ts";
 import { ReplyOrder } from "./reply-order.ts";
 import { SessionOutput } from "./output.ts";
-import { type ReadConsistency, DEFAULT_READ_CONSISTENCY, SessionState } from "./session-state.ts";
+import {
+  type ReadConsistency,
+  DEFAULT_READ_CONSISTENCY,
+} from "../../replica/reads/read-consistency.ts";
+import { SessionState } from "./session-state.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditSubmitted, auditCommand } from "./audit.ts";
 import type { SessionUser } from "./users.ts";
@@ -211,14 +224,15 @@ export class Session implements ConnectionHandler, ReplyTarget {
   #executeData(entry: CommandEntry, args: Args): void {
     const server = this.server;
     const order = this.order;
-    const { readTime } = server;
-    const readsNow = !entry.isLogged && readTime !== null && order.canReplyDirectly;
-    const context = readsNow ? readContextOf(this, readTime, entry.data!, args) : null;
+    const readsNow = !entry.isLogged && order.canReplyDirectly;
+    const context = readsNow ? readContextOf(this, entry.data!, args) : null;
     if (context !== null) {
       order.answerImmediately();
       readNow(this, entry, context, args);
       return;
     }
+    if (!entry.isLogged && readModeOf(this).consistency === "stale")
+      return submitStale(this, entry, args);
     const rejection = entry.isWrite ? server.writeAdmission.errorForCommand(entry, args) : null;
     if (rejection !== null) {
       entry.rejectedCalls++;
@@ -234,7 +248,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const order = this.order;
     const sequence = order.issued++;
     const { backend } = this.server;
-    const isLogged = entry.isLogged || this.state.readConsistency.consistency === "quorum";
+    const isLogged = entry.isLogged || logsReads(this);
     if (isLogged) this.state.writtenSlots.note(command, args);
     backend.submit(command, isLogged, this.state.database, args, this, sequence);
     this.applyBackpressure(entry.isLogged ? 0 : args.count, 1, args);

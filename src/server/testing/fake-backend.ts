@@ -14,6 +14,7 @@ import { KeySignals } from "../../storage/key-signals.ts";
 import type { KeyPrefetch } from "../../storage/key-prefetch.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import type { BatchObserver } from "../../replica/operations/stage-histograms.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -138,10 +139,8 @@ export class FakeBackend implements Backend {
     this.observer = observer;
   }
 
-  ageNowMs = 0;
-
-  stalenessMs(): number {
-    return this.ageNowMs;
+  staleContext(_ageMsMax: number, database: number): CommandContext {
+    return this.localContext(database);
   }
 
   hasReplica(_slot: number): boolean {
@@ -205,6 +204,7 @@ export class FakeBackend implements Backend {
 
   submitLong(
     command: DataCommand,
+    _mode: ReadConsistency,
     database: number,
     args: Args,
     target: ReplyTarget,

@@ -1,6 +1,6 @@
 // Manages the clients in blocking commands. They are woken, in order of arrival, by the log entries
 // that this node applies.
-import type { BlockingSpec, CommandContext, ReadTime } from "../../../commands/command.ts";
+import type { BlockingSpec, CommandContext } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import {
   readReadyIn,
@@ -20,6 +20,8 @@ import {
   type FeaturePart,
 } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
+import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
+import { DEFAULT_READ_CONSISTENCY } from "../../../replica/reads/read-consistency.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { isKvorumLibrary } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
@@ -115,12 +117,13 @@ export class BlockedClients implements FeaturePart {
     }
     entry.calls++;
     order.issued++;
-    const { readTime } = this.#server;
+    // The read mode does not apply to a command that consumes data.
+    const mode = entry.isWrite ? DEFAULT_READ_CONSISTENCY : readModeOf(session);
+    const currentContext = (): CommandContext | null =>
+      readContextOf(session, entry.data!, args, mode);
     const spec = entry.data!.waits!;
     const resolvedArgs =
-      spec.resolve === undefined
-        ? args.copy()
-        : spec.resolve(() => this.#currentContext(session, entry, args), args);
+      spec.resolve === undefined ? args.copy() : spec.resolve(currentContext, args);
     const alarm = new Alarm(this.#server.scheduler, () => this.#onAlarm(waiter));
     const waiter: BlockedClient = new BlockedClient(
       session,
@@ -136,30 +139,15 @@ export class BlockedClients implements FeaturePart {
     this.#watch(waiter);
     this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));
     // If the current state is not known locally, only an attempt can find it out.
-    if (readTime === null || hasUnresolvedArgs(waiter) || this.#mayFind(waiter, readTime))
-      this.#attempt(waiter);
+    if (hasUnresolvedArgs(waiter) || this.#mayFind(waiter, currentContext())) this.#attempt(waiter);
     else waiter.hasChecked = true;
     return Dispatch.done;
   }
 
   /**
-   * Returns a context on the current data, valid until the next context is requested. Returns null
-   * if the data is not on this node or may lag behind the leader.
-   */
-  #currentContext(
-    { state: { database } }: Session,
-    entry: CommandEntry,
-    args: Args,
-  ): CommandContext | null {
-    const { backend, readTime } = this.#server;
-    return readTime === null ? null : backend.readContext(readTime, database, entry.data!, args);
-  }
-
-  /**
    * Whether a newly blocked command may find data immediately. Returns true if that is uncertain.
    */
-  #mayFind({ database, command, spec, args, isTimed }: BlockedClient, time: ReadTime): boolean {
-    const context = this.#server.backend.readContext(time, database, command, args);
+  #mayFind({ spec, args, isTimed }: BlockedClient, context: CommandContext | null): boolean {
     if (context === null || spec.isReady(context, args)) return true;
     // Do not rely on the read time, which does not advance while nothing is written.
     return isTimed && spec.readyAt!(context, args) !== Infinity;
@@ -340,14 +328,41 @@ export class BlockedClients implements FeaturePart {
     if (query !== null) {
       const { attempt } = waiter;
       const { backend } = this.#server;
-      backend.submit(query.command, false, database, query.args, attempts, attempt);
+      backend.submit(
+        query.command,
+        logsReads(waiter.session),
+        database,
+        query.args,
+        attempts,
+        attempt,
+      );
       return;
     }
     if (isWrite) waiter.session.state.writtenSlots.note(command, args);
-    this.#server.backend.submit(command, isWrite, database, args, attempts, waiter.attempt);
+    else if (this.#attemptStale(waiter)) return;
+    const isLogged = isWrite || logsReads(waiter.session);
+    this.#server.backend.submit(command, isLogged, database, args, attempts, waiter.attempt);
   }
 
-  #attemptsOf({ session }: BlockedClient): Attempts {
+  /** Runs the attempt of a stale read on the local data. Returns false if it must be submitted. */
+  #attemptStale({ session, command, args, attempt }: BlockedClient): boolean {
+    const isStale = readModeOf(session).consistency === "stale";
+    const context = isStale ? readContextOf(session, command, args) : null;
+    if (context === null) return false;
+    const writer = this.#writer;
+    writer.protocol = session.protocol;
+    const isCorrupt = unlessCorrupt(() => command.apply(context, args, writer)) === null;
+    const reply = writer.take();
+    if (isCorrupt) return false;
+    // Like any other attempt, this one must settle after the current work has finished.
+    this.#server.scheduler.soon(() => {
+      this.#attemptsOf({ session }).rawReply(attempt, reply);
+      this.onApplied();
+    });
+    return true;
+  }
+
+  #attemptsOf({ session }: Pick<BlockedClient, "session">): Attempts {
     return this.#attempts[session.protocol === 3 ? 1 : 0];
   }
 

@@ -16,6 +16,7 @@ import { viewOf } from "../../../base/bytes.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Feature } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
+import { readModeOf } from "../../core/reads.ts";
 import type { Session } from "../../core/session.ts";
 import { echoed, family, writeMap } from "../../commands/family.ts";
 
@@ -67,7 +68,7 @@ class Explanation implements Connection, BatchObserver {
     this.#session = session;
     session.logIn(state.user);
     session.state.database = state.database;
-    session.state.readConsistency = state.readConsistency;
+    session.state.readConsistency = readModeOf(this.#caller);
     session.protocol = protocol;
     const { rejectedCalls } = this.#entry;
     session.onData(command, viewOf(command), command.length);
@@ -152,7 +153,7 @@ class Explanation implements Connection, BatchObserver {
   #routeKind(leader: number): string {
     if (this.#wasRejected) return "refused";
     if (!this.#wasSubmitted) {
-      return this.#caller.state.readConsistency.consistency === "stale" ? "stale" : "lease";
+      return readModeOf(this.#caller).consistency === "stale" ? "stale" : "lease";
     }
     if (this.#shards.length > 1) return "shards";
     if (leader !== this.#caller.server.node.identity.nodeId) return "forwarded";

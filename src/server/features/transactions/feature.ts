@@ -20,7 +20,7 @@ import { LEVEL_CHECKED_TOKENS } from "../../../cluster/feature-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
-import { readContextOf } from "../../core/reads.ts";
+import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import { type OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 import { atomicCommands, execCommandOf, atomicLevelErrorOf, rollbackErrorOf } from "./atomic.ts";
@@ -164,12 +164,13 @@ function needsOutcome({ entries }: OpenTransaction): boolean {
 }
 
 /** Whether a transaction goes through the Raft log. */
-function needsLog({ state }: Session, transaction: OpenTransaction): boolean {
-  return transaction.isLogged || state.readConsistency.consistency === "quorum";
+function needsLog(session: Session, transaction: OpenTransaction): boolean {
+  return transaction.isLogged || logsReads(session);
 }
 
 function execute(session: Session, transaction: OpenTransaction, token: Uint8Array | null): void {
   session.state.transaction = null;
+  const mode = readModeOf(session);
   const watched = session.state.watched;
   session.state.watched = null;
   if (transaction.failed) {
@@ -186,7 +187,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const args = execArguments(watched, operations);
   const isLogged = needsLog(session, transaction);
   const command = execCommandOf(transaction);
-  if (token === null) submitExec(session, command, isLogged, database, args);
+  if (token === null) submitExec(session, command, isLogged, mode, database, args);
   else {
     const operation = new OperationBuffer();
     encodeOperation(operation, command.id, database, 0, args);
@@ -205,13 +206,14 @@ function submitExec(
   session: Session,
   command: DataCommand,
   isLogged: boolean,
+  mode: ReturnType<typeof readModeOf>,
   database: number,
   args: Args,
 ): void {
   const { order, server } = session;
-  const { backend, readTime } = server;
-  const readsNow = !isLogged && readTime !== null && order.canReplyDirectly;
-  const context = readsNow ? readContextOf(session, readTime, execCommand, args) : null;
+  const { backend } = server;
+  const readsNow = !isLogged && order.canReplyDirectly;
+  const context = readsNow ? readContextOf(session, execCommand, args, mode) : null;
   const sequence = order.issued++;
   server.work += args.count;
   if (context !== null) {

@@ -1,0 +1,159 @@
+// Decides from a read's mode and all its keys whether a local replica may serve it, and starts long
+// reads. See docs/internals/routing.md.
+import { NO_SLOT } from "../../base/slot.ts";
+import type { CommandContext, DataCommand, ReadTime } from "../../commands/command.ts";
+import type { LongReadRequest, StaleSource } from "../../replica/reads/long-reads.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
+import type { Args } from "../../resp/args.ts";
+import type { FeatureSupport } from "../feature-level.ts";
+import { confirmLeaders } from "../transactions/confirm-leaders.ts";
+import { type LogPort, SHARD_REMOVED } from "../transactions/log-port.ts";
+import type { LocalShard } from "./local-shard.ts";
+import { keySlotsOf, type RouteResolver, type SlotMap } from "./slot-map.ts";
+
+/** What the routing of reads needs of its node. */
+export interface ReadRouterOwner {
+  readonly level: FeatureSupport<"leaderCoordination">;
+  readonly shards: ReadonlyMap<number, LocalShard>;
+  readonly system: LocalShard;
+  readonly transactions: { readonly logs: LogPort };
+}
+
+/** A long read with its mode. */
+export interface RoutedRead extends LongReadRequest {
+  readonly mode: ReadConsistency;
+}
+
+/** Submits a read as an ordinary operation, which goes to the leaders of its shards. */
+type Submit = (read: LongReadRequest, isLogged: boolean) => void;
+
+export class ReadRouter {
+  readonly #node: ReadRouterOwner;
+  readonly #map: SlotMap;
+  readonly #routes: RouteResolver;
+  readonly #submit: Submit;
+
+  constructor(node: ReadRouterOwner, routes: RouteResolver, submit: Submit) {
+    this.#node = node;
+    this.#map = routes.map;
+    this.#routes = routes;
+    this.#submit = submit;
+  }
+
+  /** See `Backend.readContext`. */
+  leaseContext(
+    time: ReadTime,
+    database: number,
+    command: DataCommand,
+    args: Args,
+  ): CommandContext | null {
+    const { only } = this.#map;
+    const shard = only ?? this.#routes.of(command, args, this.#node.system);
+    if (typeof shard === "string" || shard.replica === null) return null;
+    const { replica } = shard;
+    // Each shard has its own lease and its own clock.
+    const shardTime = only === null ? replica.leaseReadTime() : time;
+    if (shardTime === null || replica.slotGate.blocksRead(command, args)) return null;
+    return replica.readContext(shardTime, database);
+  }
+
+  /**
+   * See `Backend.staleContext`. A read that spans shards is never local. Replicas lag by different
+   * amounts, so together they could show a part of a transaction.
+   */
+  staleContext(
+    ageMsMax: number,
+    database: number,
+    command: DataCommand,
+    args: Args,
+  ): CommandContext | null {
+    const shard = this.#localShardFor(command, args);
+    if (shard === null || !servesStale(shard, ageMsMax, command, args)) return null;
+    return shard.replica.localContext(database);
+  }
+
+  isLong(command: DataCommand, database: number, args: Args): boolean {
+    if (command.long === undefined) return false;
+    return this.#localShardFor(command, args)?.longReads.isLong(command, database, args) ?? false;
+  }
+
+  /** See `Backend.submitLong`. */
+  submitLong(read: RoutedRead): void {
+    const { consistency, ageMsMax } = read.mode;
+    const shard = this.#localShardFor(read.command, read.args);
+    if (shard === null) this.#submit(read, consistency === "quorum");
+    else if (consistency === "linearizable") this.#submitToLeader(shard, read);
+    else if (consistency === "stale")
+      shard.longReads.submitStale(read, this.#staleSource(shard, ageMsMax));
+    // Members of the earliest releases may not know the entry that confirms a leader.
+    else if (!this.#node.level.supports("leaderCoordination")) this.#submit(read, true);
+    else void this.#submitConfirmed(shard, { ...read, args: read.args.copy() });
+  }
+
+  #submitToLeader({ longReads }: LocalShard, read: LongReadRequest): void {
+    const { command, database, args, target, sequence } = read;
+    if (!longReads.trySubmit(command, database, args, target, sequence)) this.#submit(read, false);
+  }
+
+  /** In the Raft log, a long read would block the event loop of every replica. */
+  async #submitConfirmed(shard: LocalShard, read: LongReadRequest): Promise<void> {
+    const failure = await confirmLeaders(this.#node.transactions.logs, [shard.id]);
+    const hasMoved = this.#localShardFor(read.command, read.args) !== shard;
+    if (hasMoved || failure === SHARD_REMOVED) this.#submit(read, true);
+    else if (failure === null) this.#submitToLeader(shard, read);
+    else read.target.failReply(read.sequence, failure);
+    this.#node.system.replica.onAnswered();
+  }
+
+  #staleSource(shard: LocalShard, ageMsMax: number): StaleSource {
+    const { replica } = shard;
+    const { applier } = replica;
+    const isIntact = (): boolean =>
+      this.#node.shards.get(shard.id) === shard &&
+      replica.applier === applier &&
+      !replica.raft.isStateLost;
+    return {
+      isIntact,
+      contextFor: ({ command, database, args }) =>
+        isIntact() && servesStale(shard, ageMsMax, command, args)
+          ? replica.localContext(database)
+          : null,
+      submitToLeader: (read) => {
+        this.#submit(read, false);
+        this.#node.system.replica.onAnswered();
+      },
+    };
+  }
+
+  /** Returns the local shard that owns all keys of a command, or null if there is none. */
+  #localShardFor(command: DataCommand, args: Args): LocalShard | null {
+    const { only } = this.#map;
+    if (only !== null) return only;
+    const route = this.#routes.of(command, args, this.#node.system);
+    if (typeof route === "string" || route.replica === null) return null;
+    return this.#node.shards.get(route.id) ?? null;
+  }
+}
+
+/** Whether a replica has all keys of a read, in a state that is recent enough. */
+function servesStale(
+  shard: LocalShard,
+  ageMsMax: number,
+  command: DataCommand,
+  args: Args,
+): boolean {
+  const { raft, applier, slotGate } = shard.replica;
+  const isBounded = ageMsMax !== Infinity;
+  if (raft.isStateLost || (isBounded && shard.dataAgeMs > ageMsMax)) return false;
+  const { ownership } = applier.keyspace;
+  if (ownership.isAllWritable) return true;
+  // The slot map can learn of a migration before this replica has received the keys.
+  const slots = keySlotsOf(command, args);
+  if (slots === "undeclared") return false;
+  const isSingle = typeof slots === "number";
+  const isOwned = isSingle
+    ? slots === NO_SLOT || ownership.has(slots)
+    : slots.every((slot) => ownership.has(slot));
+  // A locked slot may have changed in another shard, so it can be older than the rest of the data.
+  return isOwned && ((isSingle && !isBounded) || !slotGate.blocksRead(command, args));
+}
