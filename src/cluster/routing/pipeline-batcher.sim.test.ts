@@ -125,7 +125,7 @@ test("one connection's oversized keys do not split up the pipelines of others", 
   expect(new Set(read[1])).toEqual(new Set([bulk("1")]));
 });
 
-test.each([1, 2])("a pipeline does not log a large value of shard %i", async (shard) => {
+test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async (shard) => {
   const cluster = await shardedCluster();
   changeLimits({});
   overrideFeatures(cluster.nodeOf(1).level, { pipelineBudgets: true });

@@ -45,6 +45,7 @@ export interface CrossShardRead {
   readonly database: number;
   readonly protocol: number;
   readonly purpose: ReadPurposeCode;
+  readonly budgetCode?: number;
 }
 
 /** The keys of a read that belong to one shard. */
@@ -70,7 +71,7 @@ export class CrossShardReader {
    */
   async read(read: CrossShardRead, groups: readonly ShardKeys[]): Promise<DoneOutcome | null> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read.purpose));
+      const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read));
       const found = (await Promise.all(fetches)).filter((keys) => keys !== null);
       if (found.length < groups.length) return null;
       const nowMs = Math.max(...found.map(({ timeMs }) => timeMs));
@@ -86,9 +87,13 @@ export class CrossShardReader {
   async #fetch(
     shard: number,
     keys: readonly Uint8Array[],
-    purpose: ReadPurposeCode,
+    { purpose, budgetCode }: CrossShardRead,
   ): Promise<KeysReadResult | null> {
-    const outcome = await this.#port.run(shard, readKeysCommand, readArguments(keys, purpose));
+    const outcome = await this.#port.run(
+      shard,
+      readKeysCommand,
+      readArguments(keys, purpose, null, budgetCode),
+    );
     const bytes = bytesOf(outcome);
     const found = bytes === null ? TxnStatus.finished : readKeysReply(bytes);
     return typeof found === "number" ? null : found;

@@ -37,6 +37,7 @@ import {
   corrupt,
   flagBits,
   flagsFrom,
+  recordBytesMax,
   isStatus,
   type PreparedKeys,
   type TxnHeader,
@@ -239,7 +240,7 @@ function loadKeys(
   own: TxnKeyNames,
 ): boolean {
   if (flags.hasAllKeys) scratch.declareAllKeys();
-  const content = keyspace.txnKeys.read(own, limits.loanBytesMax, flags.keysOnly);
+  const content = keyspace.txnKeys.read(own, recordBytesMax(flags.budgetCode), flags.keysOnly);
   if (content === null) return false;
   if (!flags.keysOnly && !flags.hasAllKeys) keyspace.txnKeys.recordAccess(own);
   scratch.keyspace.keepsFieldOrder = keyspace.keepsFieldOrder;
