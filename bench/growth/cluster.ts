@@ -36,12 +36,19 @@ export class Cluster {
   }
 
   /**
-   * Bootstraps three nodes and adds the rest. With more than three nodes, sharding is automatic.
+   * Bootstraps three nodes and adds the rest. An empty cluster shards only on request.
    */
   static async start(children: Children, count: number, isSharded: boolean): Promise<Cluster> {
     const cluster = await Cluster.bootstrap(children, []);
     await cluster.grow(count);
     if (isSharded && count === 3) await request(cluster.ports[0]!, "KV.SHARD", "SPREAD", "3");
+    if (isSharded && count > 3) {
+      await cluster.#until(
+        "all nodes report their capacity",
+        async () => (await cluster.rebalanceStatus()).capacities.length === count,
+      );
+      await request(cluster.ports[0]!, "KV.SHARD", "COPIES", "3");
+    }
     if (isSharded) await cluster.untilBalanced(count);
     await cluster.#fill();
     return cluster;

@@ -37,7 +37,7 @@ export const helpText: string = `Usage: npm run bench:scale-out -- [options]
 Grows a cluster from three nodes to six under a paced write load, and reports the cost. It needs
 Linux, the output of \`npm run build\`, and an otherwise idle machine.
 
-  --mb N           size of the keys and values in MB (default 500)
+  --mb N           size of the keys and values in MB (default 500; below 17, nothing is spread)
   --value-bytes N  size of each value (default 1000, at least ${VALUE_BYTES_MIN})
   --engine NAME    disk or memory (default disk)
   --cache-mb N     cache of the disk engine (default: a fifth of --mb, at least ${CACHE_MB_MIN})

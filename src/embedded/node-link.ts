@@ -97,8 +97,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     this.#get = server.commands.byName("get")!;
     this.#closeNode = closeNode;
     for (const entry of server.commands.all) {
-      const isPlain = entry.data !== null && (!entry.isSpecial || entry.mayBeLong);
-      if (!isPlain || entry.data.waits !== undefined || entry.name.includes("|")) continue;
+      if (!entry.isPlain || entry.data!.waits !== undefined || entry.name.includes("|")) continue;
       this.#direct.set(entry.name.toUpperCase(), entry);
     }
   }
@@ -174,6 +173,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
       return this.#callShared(command, asBytes);
     }
     entry.calls++;
+    if (entry.hasRelatedKeys) this.#server.crossSlotUse?.checkCommand(entry, args);
     const time = entry.isLogged ? null : this.#backend.leaseReadTime();
     const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
     if (context !== null) {

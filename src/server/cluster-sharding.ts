@@ -211,6 +211,11 @@ export class ClusterSharding {
     this.#cluster.node.balancer.mode = mode;
   }
 
+  /** See `DistributionReport.unshardedReason`. */
+  get unshardedReason(): string | null {
+    return this.#cluster.node.balancer.unshardedReason;
+  }
+
   advice(): Omit<BalanceReport, "balance"> {
     const { balancer, loadStats, shardSet } = this.#cluster.node;
     const advice = balancer.recommendation();

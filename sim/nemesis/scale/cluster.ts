@@ -60,6 +60,13 @@ export class ScaleCluster {
       extraNodes.map((node) => retryUntilDone("a node joins", () => idOf(node), STEP_MS_MAX)),
     );
     this.#tally.print(`nodes ${ids.join(" ")} have joined`);
+    // The transfers between accounts span slots, so the balancer does not make the first split.
+    const isSharded = async (): Promise<true | null> => {
+      if ((await this.#shards()).length > 1) return true;
+      await this.#admin.call(["KV.SHARD", "COPIES", "3"]);
+      return null;
+    };
+    await retryUntilDone("the cluster is sharded", isSharded, STEP_MS_MAX);
     const haveReplicas = async (): Promise<true | null> => {
       const shards = await this.#shards();
       const voters = new Set(shards.flatMap((each) => (each.slotCount > 0 ? each.voters : [])));

@@ -23,6 +23,7 @@ export type ReplicationLimit =
   | "movePauseMs"
   | "shardBytesMax"
   | "joinCopyBytesMax"
+  | "crossSlotPeriodMs"
   | "joinWaitMsMax"
   | "splitAttemptMs"
   | "splitLockWaitMsMax"
@@ -198,6 +199,15 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded:
       "The node waits until the balancer has split the shards, and gets only its share.",
     simulatedRange: [1_024, 1 * MIB],
+  },
+  crossSlotPeriodMs: {
+    value: 3_600_000,
+    unit: "ms",
+    description: "Period in which the balancer's record of commands that span slots is renewed.",
+    whenExceeded:
+      "The record ages if clients send only other commands. It lasts for 168 such periods, or " +
+      "24 for commands like `MGET`.",
+    simulatedRange: [500, 10_000],
   },
   joinWaitMsMax: {
     value: 120_000,

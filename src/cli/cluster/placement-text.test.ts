@@ -27,6 +27,7 @@ test.each<[Partial<DistributionReport>, number, string[]]>([
         "run kvorum cluster replication-factor 3",
     ],
   ],
+  [{ unshardedReason: "the reason" }, 4, ["replication factor 3 on 4 hosts", "the reason"]],
   [{ voterSets: [[1, 2, 3]] }, 5, ["replication factor 3 on 5 hosts"]],
   [
     { comingSlots: 901, largeSlots: [7], leftMs: 240_000, comingCopies: 2 },

@@ -32,7 +32,7 @@ export function placementLines(
 }
 
 function replicationLines(
-  { copies, voterSets, balance }: DistributionReport,
+  { copies, voterSets, balance, unshardedReason }: DistributionReport,
   hosts: number,
 ): string[] {
   if (copies === 0 && hosts > FEW_HOSTS) {
@@ -44,6 +44,7 @@ function replicationLines(
   if (copies === 0 || hosts <= copies) return [];
   const what = `replication factor ${copies} on ${hosts} hosts`;
   if (voterSets.length > 0) return [what];
+  if (balance === "on" && unshardedReason !== undefined) return [what, unshardedReason];
   const how =
     balance === "on" ? "See kvorum shard plan" : `Run kvorum cluster replication-factor ${copies}`;
   return [`${what}, but the data is not rebalanced yet. ${how}`];

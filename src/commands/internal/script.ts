@@ -1,5 +1,6 @@
 // The operations that carry scripts to the leader. They are never logged: the leader runs them, and
 // logs their effects instead. See docs/internals/scripts.md.
+import type { Args } from "../../resp/args.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { DataCommand, KeySpecification } from "../command.ts";
 import { internalCommand } from "../define.ts";
@@ -92,3 +93,6 @@ function byRecorder(commandId: number): DataCommand["apply"] {
     context.scripts.run(commandId, context, args, reply);
   };
 }
+
+/** Receives each data command that a script runs. */
+export type ScriptCallObserver = (command: DataCommand, args: Args, database: number) => void;

@@ -58,6 +58,16 @@ export interface ChannelArguments {
 /** The number of arguments before the command that KV.ONCE wraps: its name and the token. */
 export const ONCE_ARGUMENTS = 2;
 
+const INDEPENDENT_KEYS: ReadonlySet<number> = new Set([
+  CommandId.del,
+  CommandId.exists,
+  CommandId.mget,
+  CommandId.mset,
+  CommandId.msetnx,
+  CommandId.touch,
+  CommandId.unlink,
+]);
+
 /** One row of the server's command table. */
 export class CommandEntry {
   readonly description: CommandDescription;
@@ -100,9 +110,13 @@ export class CommandEntry {
   readonly isFlush: boolean;
   /**
    * Whether dispatch must call `runSpecial` in session.ts, as for scripts, flushes, KV.ONCE and
-   * commands that may be long or block.
+   * commands that may be long, block or have related keys.
    */
   readonly isSpecial: boolean;
+  /** Whether this is a data command that can go to the backend without a session. */
+  readonly isPlain: boolean;
+  /** Whether the command can have several keys, and does not treat them independently. */
+  readonly hasRelatedKeys: boolean;
   /** Whether this is KV.ONCE, which wraps another command after its idempotency token. */
   readonly isOnce: boolean;
   /**
@@ -175,7 +189,9 @@ export class CommandEntry {
     // XINFO STREAM can refer to the change feed, as XREAD can.
     const mayWait = data?.waits !== undefined || data?.id === CommandId.xinfoStream;
     const runsSingly = this.isFlush || this.isOnce || mayWait;
-    this.isSpecial = runsSingly || this.mayBeLong || this.operation !== null;
+    this.hasRelatedKeys = data === null ? this.operation !== null : hasRelatedKeys(data);
+    this.isPlain = data !== null && (!runsSingly || this.mayBeLong);
+    this.isSpecial = this.hasRelatedKeys || runsSingly || this.mayBeLong || this.operation !== null;
     // Subcommands are excluded because their name is an argument, which the fast path does not
     // compare. A command with `memoryNeeded` is excluded because each call needs a memory check.
     this.allowsFastPath =
@@ -195,4 +211,11 @@ export class CommandEntry {
 
 function hasKeys({ keys }: CommandDescription): boolean {
   return keys.first > 0 || keys.countAt !== undefined;
+}
+
+function hasRelatedKeys({ id, keys }: DataCommand): boolean {
+  const { first, last, countAt, keyword, namedBy, storeAt } = keys;
+  const hasSeveral = last !== first || (countAt ?? keyword ?? namedBy ?? storeAt) !== undefined;
+  // SORT_RO derives further keys from its patterns.
+  return id === CommandId.sortRo || (hasSeveral && !INDEPENDENT_KEYS.has(id));
 }

@@ -39,6 +39,7 @@ import { WriteAdmission } from "./admission.ts";
 import type {
   ChangeFeedService,
   StandbyService,
+  CrossSlotService,
   HotKeyService,
   FunctionLibraryService,
   Publisher,
@@ -127,6 +128,7 @@ export class RespServer {
   libraries: FunctionLibraryService | null = null;
   tracing: Tracing | null = null;
   keyCounts: HotKeyService | null = null;
+  crossSlotUse: CrossSlotService | null = null;
   feed: ChangeFeedService | null = null;
   redisReplicas: RedisReplicaService | null = null;
   /** Null without the standby feature, and while this cluster is not a standby cluster. */

@@ -5,6 +5,9 @@ import type { SpanExporter } from "../../telemetry/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
 import type { FeedReport, StandbyReport, RedisReplicaReport } from "../report/types.ts";
 import type { CommandEntry } from "./command-entry.ts";
+import type { ScriptCallObserver } from "../../commands/internal/script.ts";
+import type { Args } from "../../resp/args.ts";
+import type { OpenTransaction, WatchedKeys } from "./transaction-state.ts";
 import type { Session } from "./session.ts";
 
 /** Delivers Pub/Sub messages to subscribers. */
@@ -64,6 +67,14 @@ export interface RedisReplicaService {
 /** Counts key accesses, to find hot keys. */
 export interface HotKeyService {
   top(length: number): HotKeysView;
+  observeScript(script: Args): ScriptCallObserver | null;
+}
+
+/** Detects, for the balancer, that clients use keys of several hash slots together. */
+export interface CrossSlotService {
+  /** Call it for every command with `hasRelatedKeys`, and for KV.ONCE. */
+  checkCommand(entry: CommandEntry, args: Args): void;
+  checkTransaction(transaction: OpenTransaction, watched: WatchedKeys | null): void;
 }
 
 /** A key with its access statistics. */

@@ -279,6 +279,8 @@ export interface DistributionReport extends Omit<
 > {
   /** The `balance` setting, which controls automatic rebalancing. */
   readonly balance: BalanceReport["balance"];
+  /** Why the data stays in one shard despite spare hosts, and how to override that, if it does. */
+  readonly unshardedReason?: string;
   /** The number of slots that have yet to migrate. */
   readonly comingSlots: number;
   /** The shards that have a pending split. Absent in earlier releases. */

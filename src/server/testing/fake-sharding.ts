@@ -48,6 +48,7 @@ export class FakeSharding implements ShardingView {
   readonly requests: (ShardingRequest & { readonly isTrial: boolean })[] = [];
   replicationFactor = 3;
   capacityBytes = 0;
+  unshardedReason: string | null = null;
   transferRateMax = 0;
 
   legacyReplicationFactor(): number | null {

@@ -17,10 +17,14 @@ import {
   type NodeLoadStats,
 } from "./load-recommendations.ts";
 import { JOIN_SETTLE_MS, JoiningNodes, type JoiningNodesOwner } from "./joining-nodes.ts";
+import { CrossSlotHistory, type CrossSlotKind } from "./cross-slot-history.ts";
+import { crossSlotReason, reasonToStayUnsharded } from "./growth-policy.ts";
 import { MigrationProgress } from "./migration-progress.ts";
 import { CapacityThrottle, type CapacityThrottleOwner } from "./capacity-throttle.ts";
 import {
+  hasSpareHosts,
   recommendBySize,
+  recommendSplit,
   NEAR_CAPACITY_FRACTION,
   highestUsage,
   isAutomatic,
@@ -79,8 +83,11 @@ export type BalanceMode = "on" | "advise" | "off";
 
 /** What the balancer needs from the node. */
 export interface BalancerOwner extends CapacityThrottleOwner, JoiningNodesOwner {
-  readonly level: FeatureSupport<"replicaPlacement" | "replicationFactor" | "shardSplits">;
+  readonly level: FeatureSupport<
+    "crossSlotHistory" | "replicaPlacement" | "replicationFactor" | "shardSplits"
+  >;
   readonly loadStats: {
+    readonly loads: { readonly commands: number };
     capacityOf(id: number): NodeCapacity | undefined;
     demand(): SlotDemand;
     groupOf(id: number): { readonly leader: number; readonly members: readonly number[] };
@@ -104,6 +111,7 @@ export class Balancer {
   waitFactor = 1;
   readonly progress: MigrationProgress = new MigrationProgress();
   readonly joining: JoiningNodes;
+  readonly crossSlotUse: Readonly<Record<CrossSlotKind, CrossSlotHistory>>;
   readonly #node: BalancerOwner;
   readonly #throttle: CapacityThrottle;
   #checkedMs = 0;
@@ -125,6 +133,10 @@ export class Balancer {
     this.#node = node;
     this.#throttle = new CapacityThrottle(node);
     this.joining = new JoiningNodes(node, this);
+    this.crossSlotUse = {
+      related: new CrossSlotHistory(node, "related"),
+      bulk: new CrossSlotHistory(node, "bulk"),
+    };
   }
 
   /**
@@ -143,7 +155,35 @@ export class Balancer {
     const nodes = [...this.#node.loadStats.nodes().map(({ id }) => id), ...newest].filter(
       (id) => failureDomainOf(id).isReplica !== true && plan.drained?.includes(id) !== true,
     );
-    return countHosts(nodes, failureDomainOf) > replicationFactor;
+    if (countHosts(nodes, failureDomainOf) <= replicationFactor) return false;
+    return this.#reasonToStay(this.sizeView(plan)) === null;
+  }
+
+  /** Why the data stays in one shard despite spare hosts, and how to override that, or null. */
+  get unshardedReason(): string | null {
+    if (!this.#decidesFirstSplit) return null;
+    const { sharding, shardSet } = this.#node;
+    const view = this.sizeView(sharding.withReplicationFactor(shardSet.plan));
+    const reason = hasSpareHosts(view) ? this.#reasonToStay(view) : null;
+    if (reason === null) return null;
+    return (
+      `the data stays in one shard on every host, because ${reason}. It is spread when that changes or a ` +
+      `node nears its capacity. To spread it now, run kvorum cluster replication-factor ${view.plan.copies}`
+    );
+  }
+
+  get #decidesFirstSplit(): boolean {
+    const { sharding, shardSet } = this.#node;
+    return sharding.replicationFactor !== null && shardSet.plan.shards.length === 1;
+  }
+
+  #reasonToStay(view: SizeView): string | null {
+    const { related, bulk } = this.crossSlotUse;
+    const nodes = this.#node.loadStats.nodes();
+    return reasonToStayUnsharded(view, {
+      commandsPerSecond: nodes.reduce((sum, { commands }) => sum + commands, 0),
+      crossSlotCommand: related.command ?? bulk.command,
+    });
   }
 
   /** Whether the balancer was waiting to distribute the data when it last checked. */
@@ -165,9 +205,11 @@ export class Balancer {
     const fit = bySize ? recommendWeights(view) : null;
     if (fit !== null) return fit;
     if (this.#slotsLeft() > 0) return "a slot migration is in progress";
-    const recommendation = (bySize ? recommendBySize(view) : null) ?? this.#recommendByLoad(view);
-    if (typeof recommendation === "string" || this.#node.level.supports("shardSplits"))
-      return recommendation;
+    const { unshardedReason } = this;
+    const recommend = unshardedReason === null ? recommendBySize : recommendSplit;
+    const recommendation = (bySize ? recommend(view) : null) ?? this.#recommendByLoad(view);
+    if (typeof recommendation === "string") return unshardedReason ?? recommendation;
+    if (this.#node.level.supports("shardSplits")) return recommendation;
     return recommendation.plan.lastId === view.plan.lastId && recommendation.kind !== "grow"
       ? recommendation
       : `${recommendation.reason}, but shards can be split only after all nodes are upgraded`;
@@ -212,6 +254,11 @@ export class Balancer {
       demand: () => loadStats.demand(),
     });
     if (typeof recommendation === "string") return recommendation;
+    const command = this.#decidesFirstSplit ? this.crossSlotUse.related.command : null;
+    if (recommendation.kind === "divide" && command !== null) {
+      const override = `To shard anyway, run kvorum shard split ${SYSTEM_SHARD}`;
+      return `${recommendation.reason}, but ${crossSlotReason(command)}. ${override}`;
+    }
     // Transfers keep nodes busy for a while, and the leaders change when they are complete.
     if (this.#replicasLeft > 0 && recommendation.kind !== "workers")
       return "replicas are being moved";
@@ -238,7 +285,10 @@ export class Balancer {
   tick(): void {
     const { system, shardSet, environment } = this.#node;
     const nowMs = environment.clock.monotonicMs();
-    if (nowMs - this.#progressUpdatedMs >= CHECK_MS) this.#updateProgress(nowMs);
+    if (nowMs - this.#progressUpdatedMs >= CHECK_MS) {
+      this.#updateProgress(nowMs);
+      this.#updateHistory();
+    }
     this.#throttle.tick(
       this.progress.slotsLeft + this.#replicasLeft,
       this.mode === "on" && this.#node.level.supports("replicationFactor"),
@@ -318,6 +368,12 @@ export class Balancer {
     const { applier } = this.#node.system.replica;
     const text = readSystemValue(applier.keyspace, CHANGES_NAME);
     return text === undefined ? [] : (JSON.parse(text) as BalanceChange[]);
+  }
+
+  #updateHistory(): void {
+    if (!this.#decidesFirstSplit) return;
+    const commands = (this.#node.loadStats.loads.commands * CHECK_MS) / 1000;
+    for (const history of Object.values(this.crossSlotUse)) history.tick(commands);
   }
 
   #updateProgress(nowMs: number): void {

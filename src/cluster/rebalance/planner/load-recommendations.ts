@@ -26,14 +26,14 @@ const REBALANCE_PERMILLE_MIN = 400;
  * The commands per second below which the load per slot is ignored. A few expensive commands keep a
  * node busy too, but say nothing about which slots will be busy next.
  */
-const COMMANDS_MIN = 1_000;
+export const COMMANDS_MIN = 1_000;
 /** If the busiest node is below this utilization, the cluster does not need to be sharded. */
 const IDLE_PERMILLE = 100;
 /**
  * Sharding slows down commands that span slots. It does not pay off if they exceed this share of
  * all commands, in thousandths.
  */
-const CROSS_SLOT_PERMILLE_MAX = 50;
+export const CROSS_SLOT_PERMILLE_MAX = 50;
 /**
  * The largest fraction of all commands that may arrive through the busiest node if its clients
  * connect only to that node. After sharding, it would still have to forward all of them.

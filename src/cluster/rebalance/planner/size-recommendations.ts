@@ -157,7 +157,7 @@ function recommendRefit(view: SizeView): PlanRecommendation | null {
  * Recommends halving a shard that stores too much, or is running out of addressable memory. If its
  * data is in one slot, that slot ends up alone in a shard.
  */
-function recommendSplit(view: SizeView): PlanRecommendation | null {
+export function recommendSplit(view: SizeView): PlanRecommendation | null {
   const { plan } = view;
   if (plan.shards.length >= SHARDS_MAX) return null;
   for (const shard of plan.shards) {

@@ -4,6 +4,7 @@ import { integerArgument } from "../../../commands/arguments.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { Feature } from "../../core/feature.ts";
+import { CrossSlotDetector } from "./cross-slot-detector.ts";
 import { HotKeys } from "./hot-keys.ts";
 import type { Session } from "../../core/session.ts";
 import { container, writeBytes, writeMap } from "../../commands/family.ts";
@@ -65,7 +66,11 @@ const commands = container(
 );
 
 export const hotKeysFeature: Feature = {
-  parts: [HotKeys],
+  parts: [HotKeys, CrossSlotDetector],
+  attach(server, { node }) {
+    server.get(CrossSlotDetector).onUse = (kind, command) =>
+      node.balancer.crossSlotUse[kind].record(command);
+  },
   commands,
   metricsAfter: {
     kvorum_command_run_seconds: [

@@ -1,16 +1,26 @@
 // Samples the commands of this node's clients to find the most frequently accessed keys. It also
 // passes the sampled slots to the backend, for rebalancing.
-import { NO_SLOT, slotOf } from "../../../base/slot.ts";
-import { firstSlotOfEncoded } from "../../../commands/internal/operation-keys.ts";
-import { lastKeyIndex } from "../../../commands/table.ts";
+import { NO_SLOT } from "../../../base/slot.ts";
+import {
+  firstSlotOf,
+  firstSlotOfEncoded,
+  usesUndeclaredKeys,
+} from "../../../commands/internal/operation-keys.ts";
+import {
+  SCRIPT_KEYS,
+  type ScriptCallObserver,
+  scriptCommand,
+} from "../../../commands/internal/script.ts";
+import { visitKeys } from "../../../commands/table.ts";
 import { topOf, TopSketch } from "../../../telemetry/top-sketch.ts";
 import type { Args } from "../../../resp/args.ts";
-import { argsFrom } from "../../../resp/args-builder.ts";
-import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { HotKeysView, HotKeyService } from "../../core/services.ts";
+import { CrossSlotDetector } from "./cross-slot-detector.ts";
+import { commandSpansSlots, keyedCommandOf, slotAt } from "./key-use.ts";
 
 /** The maximum sampling interval, in commands. */
 const INTERVAL_MAX = 2048;
@@ -20,6 +30,8 @@ const SAMPLES_PER_INTERVAL = 1024;
 const PERIOD_SECONDS = 60;
 /** Longer keys are not counted. */
 const KEY_BYTES_MAX = 1024;
+/** The number of key accesses that are examined in one sampled script. */
+const SCRIPT_ACCESSES_MAX = 64;
 
 interface SlotSample {
   readonly session: Session;
@@ -30,6 +42,7 @@ interface SlotSample {
 
 /** The always-on access counts of one server. */
 export class HotKeys implements FeaturePart, HotKeyService {
+  readonly #server: RespServer;
   #sketch = new TopSketch();
   #last = new TopSketch();
   #interval = 1;
@@ -41,26 +54,61 @@ export class HotKeys implements FeaturePart, HotKeyService {
   #before: SlotSample | null = null;
 
   constructor(server: RespServer) {
+    this.#server = server;
     server.keyCounts = this;
   }
 
   onSample(session: Session, line: Args): number {
-    const { entry, args } = commandOf(session, line);
+    const { entry, args } = keyedCommandOf(session.server, session.lastEntry, line);
     // Commands are sampled in consecutive pairs, to detect pipelines that span slots.
     const isFirst = this.#before === null;
     const weight = isFirst ? this.#interval : 1;
-    if (++this.#samples % SAMPLES_PER_INTERVAL === 0)
-      this.#interval = Math.min(INTERVAL_MAX, this.#interval * 2);
+    this.#countSample();
     // Randomize the interval, because a fixed one could coincide with a pattern in the workload.
     const left = isFirst ? 1 : 1 + this.#randomBelow(2 * this.#interval - 1);
     const index = this.#keyOf(entry, args);
     const slot = index === 0 ? NO_SLOT : slotAt(args, index);
-    const isMultiSlot = isFirst && slot !== NO_SLOT && firstSlotOf(session, entry!, args) !== slot;
+    const spansSlots = index !== 0 && commandSpansSlots(entry!, args);
+    const isMultiSlot = spansSlots || (index !== 0 && leavesTransactionSlot(session, slot));
     this.#countSlots({ session, slot, isMultiSlot, weight });
-    if (index === 0 || args.length(index) > KEY_BYTES_MAX) return left;
-    const key = Buffer.from(args.bytesAt(index)).toString("latin1");
-    this.#sketch.add(`${session.state.database}:${key}`, weight);
+    if (index === 0) return left;
+    this.#server.get(CrossSlotDetector).countSample(entry!, spansSlots, weight);
+    this.#countKey(session.state.database, args, index, weight);
     return left;
+  }
+
+  /** The client's node samples the declared keys of a script. Only the leader sees the others. */
+  observeScript(script: Args): ScriptCallObserver | null {
+    const detector = this.#server.get(CrossSlotDetector);
+    const weight = this.#interval;
+    const isSampled = this.#randomBelow(weight) === 0;
+    if (!isSampled && !detector.isChecking) return null;
+    if (isSampled) this.#countSample();
+    const declaredSlot = firstSlotOf(scriptCommand, script);
+    let accessesLeft = isSampled ? SCRIPT_ACCESSES_MAX : 0;
+    return (command, args, database) => {
+      if (accessesLeft <= 0 && !detector.isChecking) return;
+      let spansSlots = usesUndeclaredKeys(command, args);
+      visitKeys(command.keys, args, (index) => {
+        const slot = slotAt(args, index);
+        spansSlots ||= slot !== declaredSlot;
+        if (accessesLeft-- <= 0 || isDeclared(script, args.bytesAt(index))) return true;
+        this.#countKey(database, args, index, weight);
+        if (slot !== declaredSlot) this.#server.backend.recordSlotAccess(slot, true, weight);
+        return true;
+      });
+      if (spansSlots && detector.isChecking) detector.report("a script");
+    };
+  }
+
+  #countSample(): void {
+    if (++this.#samples % SAMPLES_PER_INTERVAL === 0)
+      this.#interval = Math.min(INTERVAL_MAX, this.#interval * 2);
+  }
+
+  #countKey(database: number, args: Args, index: number, weight: number): void {
+    if (args.length(index) > KEY_BYTES_MAX) return;
+    this.#sketch.add(`${database}:${Buffer.from(args.bytesAt(index)).toString("latin1")}`, weight);
   }
 
   #countSlots(sample: SlotSample): void {
@@ -82,10 +130,13 @@ export class HotKeys implements FeaturePart, HotKeyService {
 
   /** Returns the argument index of a randomly chosen key, or 0 if the command has no keys. */
   #keyOf(entry: CommandEntry | null, args: Args): number {
-    if (entry === null || entry.firstKey === 0) return 0;
-    const { keys } = entry.description;
-    const count = Math.floor((lastKeyIndex(keys, args.count) - keys.first) / keys.step) + 1;
-    return count > 0 ? keys.first + this.#randomBelow(count) * keys.step : 0;
+    if (entry === null) return 0;
+    let [chosen, count] = [0, 0];
+    visitKeys(entry.description.keys, args, (index) => {
+      if (this.#randomBelow(++count) === 0) chosen = index;
+      return true;
+    });
+    return chosen;
   }
 
   /**
@@ -131,30 +182,15 @@ export class HotKeys implements FeaturePart, HotKeyService {
   }
 }
 
-/** Returns the command that has the keys. For KV.ONCE, this is the wrapped command. */
-function commandOf(
-  { lastEntry, server }: Session,
-  line: Args,
-): { readonly entry: CommandEntry | null; readonly args: Args } {
-  if (lastEntry?.isOnce !== true || line.count <= ONCE_ARGUMENTS) {
-    return { entry: lastEntry, args: line };
-  }
-  const args = argsFrom(line, ONCE_ARGUMENTS);
-  const entry = server.findCommand(args);
-  const isWhole = entry !== undefined && args.count >= entry.argumentsMin;
-  return { entry: isWhole ? entry : null, args };
+function isDeclared(script: Args, key: Uint8Array): boolean {
+  const differs = (index: number): boolean =>
+    script.length(index) !== key.length || Buffer.compare(script.bytesAt(index), key) !== 0;
+  return visitKeys(SCRIPT_KEYS, script, differs) !== 0;
 }
 
-function slotAt(args: Args, index: number): number {
-  return slotOf(args.view, args.offset(index), args.length(index));
-}
-
-/** Returns the slot of the first key of the open transaction, or otherwise of the command. */
-function firstSlotOf({ state }: Session, entry: CommandEntry, args: Args): number {
-  const { transaction } = state;
-  if (transaction === null || transaction.starts.length === 0) {
-    return slotAt(args, entry.firstKey);
-  }
+/** Whether the session has an open transaction whose first key is in another slot. */
+function leavesTransactionSlot({ state: { transaction } }: Session, slot: number): boolean {
+  if (transaction === null || transaction.starts.length === 0) return false;
   const { bytes, view } = transaction.operations;
-  return firstSlotOfEncoded(bytes, view);
+  return firstSlotOfEncoded(bytes, view) !== slot;
 }

@@ -1,0 +1,53 @@
+// Decides whether a cluster stays in one shard although it has more hosts than its replication
+// factor. The first split changes the cost of commands that span slots, and is not undone.
+import { limits } from "../../../base/limits/limits.ts";
+import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
+import { countHosts } from "../placement/failure-domains.ts";
+import { COMMANDS_MIN } from "./load-recommendations.ts";
+import { isNearCapacity, type SizeView } from "./size-recommendations.ts";
+
+/**
+ * Below this usage, a forecast that a node will be full does not force a split. A queue that builds
+ * a backlog for a few minutes already causes such a forecast.
+ */
+const FORECAST_USAGE_MIN = 0.5;
+
+/** What is known about the commands of the clients. */
+export interface Workload {
+  readonly commandsPerSecond: number;
+  /** A command that has used keys in several slots, or null. */
+  readonly crossSlotCommand: string | null;
+}
+
+/** Returns why the data should stay in one shard, as a clause, or null if it may be spread. */
+export function reasonToStayUnsharded(view: SizeView, workload: Workload): string | null {
+  const { plan, capacities, failureDomainOf } = view;
+  // An operator who starts several workers on a host has asked for shards.
+  const hasWorkers = countHosts(capacities.keys(), failureDomainOf) < capacities.size;
+  if (plan.shards.length > 1 || hasWorkers || needsCapacity(view)) return null;
+  if (workload.crossSlotCommand !== null) return crossSlotReason(workload.crossSlotCommand);
+  const hasLittleData = view.sizeOf(SYSTEM_SHARD).bytes <= limits.joinCopyBytesMax;
+  return hasLittleData && workload.commandsPerSecond < COMMANDS_MIN
+    ? "there is too little data and traffic to judge whether sharding would help"
+    : null;
+}
+
+/** Explains, as a clause, why a command that spans slots prevents a split. */
+export function crossSlotReason(command: string): string {
+  return (
+    `clients use keys of several hash slots together (for example in ${command}), which ` +
+    "sharding would slow down or, for large values, reject"
+  );
+}
+
+/** Whether a node is near capacity, or would be once it has received all data. */
+function needsCapacity(view: SizeView): boolean {
+  const { bytes } = view.sizeOf(SYSTEM_SHARD);
+  return [...view.capacities.values()].some((capacity) => {
+    if (capacity === undefined) return false;
+    const heldBytes = Math.max(capacity.heldBytes, bytes);
+    return (
+      heldBytes >= capacity.bytes * FORECAST_USAGE_MIN && isNearCapacity({ ...capacity, heldBytes })
+    );
+  });
+}

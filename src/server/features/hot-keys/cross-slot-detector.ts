@@ -1,0 +1,68 @@
+// Tells the balancer that clients use keys of several slots together. Transactions, scripts and
+// commands such as `LMOVE` are all checked, because samples would miss a job queue next to a busy
+// cache. Commands such as `MGET` count only if they are frequent. Pipelines do not count.
+import type { CrossSlotKind } from "../../../cluster/rebalance/planner/cross-slot-history.ts";
+import { CROSS_SLOT_PERMILLE_MAX } from "../../../cluster/rebalance/planner/load-recommendations.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
+import type { FeaturePart } from "../../core/feature.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { CrossSlotService } from "../../core/services.ts";
+import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
+import { commandSpansSlots, keyedCommandOf, transactionSpansSlots } from "./key-use.ts";
+
+/** Bulk commands count from this many samples in a window on, so an operator's `DEL` does not. */
+const BULK_SAMPLES_MIN = 10;
+const WINDOW_SECONDS = 60;
+
+export class CrossSlotDetector implements FeaturePart, CrossSlotService {
+  onUse: ((kind: CrossSlotKind, command: string) => void) | null = null;
+  readonly #server: RespServer;
+  /** One report per second is enough, so further commands in that second are not checked. */
+  #hasReported = false;
+  #window = { seconds: 0, commands: 0, bulkCommands: 0, bulkSamples: 0 };
+
+  constructor(server: RespServer) {
+    this.#server = server;
+    server.crossSlotUse = this;
+  }
+
+  /** Whether a use of related keys would be reported now. It matters only before the first split. */
+  get isChecking(): boolean {
+    return !this.#hasReported && !this.#server.backend.isSharded;
+  }
+
+  checkCommand(outer: CommandEntry, line: Args): void {
+    if (!this.isChecking) return;
+    const { entry, args } = keyedCommandOf(this.#server, outer, line);
+    if (entry?.hasRelatedKeys === true && commandSpansSlots(entry, args))
+      this.report(entry.name.toUpperCase());
+  }
+
+  checkTransaction(transaction: OpenTransaction, watched: WatchedKeys | null): void {
+    if (this.isChecking && transactionSpansSlots(transaction, watched)) this.report("MULTI");
+  }
+
+  /** Reports a use of related keys in several slots. */
+  report(command: string): void {
+    this.#hasReported = true;
+    this.onUse?.("related", command);
+  }
+
+  /** Counts a sampled command with keys, which represents `weight` commands. */
+  countSample(entry: CommandEntry, spansSlots: boolean, weight: number): void {
+    const window = this.#window;
+    window.commands += weight;
+    if (!spansSlots || entry.data === null || entry.hasRelatedKeys) return;
+    window.bulkCommands += weight;
+    const isFrequent = window.bulkCommands * 1000 > window.commands * CROSS_SLOT_PERMILLE_MAX;
+    if (++window.bulkSamples >= BULK_SAMPLES_MIN && isFrequent)
+      this.onUse?.("bulk", entry.name.toUpperCase());
+  }
+
+  onSecond(): void {
+    this.#hasReported = false;
+    if (++this.#window.seconds < WINDOW_SECONDS) return;
+    this.#window = { seconds: 0, commands: 0, bulkCommands: 0, bulkSamples: 0 };
+  }
+}

@@ -1,0 +1,64 @@
+// Finds the keys of a client's command or transaction, and whether they span hash slots.
+import { NO_SLOT, slotOf } from "../../../base/slot.ts";
+import {
+  encodedUsesUndeclaredKeys,
+  usesUndeclaredKeys,
+  visitSlotsOfEncoded,
+} from "../../../commands/internal/operation-keys.ts";
+import { visitWatched } from "../../../commands/internal/transaction.ts";
+import { visitKeys } from "../../../commands/table.ts";
+import type { Args } from "../../../resp/args.ts";
+import { argsFrom, argsOfParts } from "../../../resp/args-builder.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
+
+/**
+ * Returns the command that has the keys, which for KV.ONCE is the wrapped one. Its entry is null if
+ * it is unknown or incomplete.
+ */
+export function keyedCommandOf(
+  server: RespServer,
+  outer: CommandEntry | null,
+  line: Args,
+): { readonly entry: CommandEntry | null; readonly args: Args } {
+  const isWrapped = outer?.isOnce === true && line.count > ONCE_ARGUMENTS;
+  const args = isWrapped ? argsFrom(line, ONCE_ARGUMENTS) : line;
+  const entry = isWrapped ? (server.findCommand(args) ?? null) : outer;
+  return { entry: entry !== null && args.count >= entry.argumentsMin ? entry : null, args };
+}
+
+/** Returns the slot of the key in an argument. */
+export function slotAt(args: Args, index: number): number {
+  return slotOf(args.view, args.offset(index), args.length(index));
+}
+
+/** Whether a command with keys has them in several slots, or derives more keys from a pattern. */
+export function commandSpansSlots({ data, description }: CommandEntry, args: Args): boolean {
+  const isSame = sameSlotCheck();
+  if (visitKeys(description.keys, args, (index) => isSame(slotAt(args, index))) !== 0) return true;
+  return data !== null && usesUndeclaredKeys(data, args);
+}
+
+/** Whether the commands and watched keys of a transaction use several slots. */
+export function transactionSpansSlots(
+  { operations: { bytes, view }, starts }: OpenTransaction,
+  watched: WatchedKeys | null,
+): boolean {
+  const isSame = sameSlotCheck();
+  const spans = (at: number): boolean =>
+    !visitSlotsOfEncoded(bytes, view, at, isSame) || encodedUsesUndeclaredKeys(bytes, view, at);
+  if (starts.some(spans)) return true;
+  if (watched === null) return false;
+  const list = argsOfParts([watched.list.bytes.subarray(0, watched.list.length)]);
+  return !visitWatched(list, (at, length) => isSame(slotOf(list.view, at, length)));
+}
+
+/** Returns a function that tells whether a slot equals the first one that it was given. */
+function sameSlotCheck(): (slot: number) => boolean {
+  let first: number = NO_SLOT;
+  return (slot) => {
+    if (first === NO_SLOT) first = slot;
+    return slot === first;
+  };
+}
