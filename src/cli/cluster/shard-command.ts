@@ -71,6 +71,9 @@ factor, or if one node is saturated while others have spare capacity. The
 balancer rebalances load and data, and merges shards again after an hour of low
 load. The balance setting controls it: on, advise (only recommend) or off.
 
+Until it nears its capacity, a cluster stays in one shard if it is almost empty
+and idle, or if its transactions, scripts or multi-key commands span hash slots.
+
 Examples:
   kvorum shard plan
   kvorum cli config set balance advise`;

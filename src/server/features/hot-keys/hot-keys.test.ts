@@ -62,3 +62,12 @@ test.each(["HOTKEYS GET 0", "HOTKEYS GET 129", "HOTKEYS GET x"])("%s is rejected
   const client = (await ServerTester.start()).connect();
   expect(client.ask(line)).toBe("-ERR count must be between 1 and 128");
 });
+
+test.each(["EVAL return 1 a", "LMPOP 1 a LEFT", "XREAD STREAMS a 0", "ZUNION 1 a"])(
+  "the key of %s is counted",
+  async (line) => {
+    const tester = await ServerTester.start();
+    tester.connect().command(...line.split(" "));
+    expect(tester.server.get(HotKeys).top(3).keys).toMatchObject([{ key: "a", accesses: 1 }]);
+  },
+);
