@@ -428,6 +428,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
  * @returns `Dispatch.proceed` if the command runs like any other with these arguments.
  */
 function runSpecial(session: Session, entry: CommandEntry, args: Args): DispatchResult {
+  session.server.crossSlotUse?.checkCommand(entry, args);
   if (entry.operation !== null) {
     const operation = entry.operation(session, args);
     entry.calls++;

@@ -67,6 +67,7 @@ test.each(["EVAL return 1 a", "LMPOP 1 a LEFT", "XREAD STREAMS a 0", "ZUNION 1 a
   "the key of %s is counted",
   async (line) => {
     const tester = await ServerTester.start();
+    tester.backend.leads = false;
     tester.connect().command(...line.split(" "));
     expect(tester.server.get(HotKeys).top(3).keys).toMatchObject([{ key: "a", accesses: 1 }]);
   },
