@@ -58,6 +58,9 @@ export const LEVEL_SHARD_SPLITS = 12;
 /** From this level on, all members accept the script flag `allow-key-locking`. */
 export const LEVEL_KEY_LOCKING_FLAG = 12;
 
+/** From this level on, a standby cluster reads a large collection from its primary in parts. */
+export const LEVEL_VALUE_PARTS = 13;
+
 /** From this level on, a command has the same checks and outcome in every wrapper. */
 const LEVEL_UNIFORM_CHECKS = 13;
 

@@ -1,8 +1,8 @@
 // Assembles a large value under a temporary key and then renames it, so that the value appears
 // atomically.
-import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
-import { SLOT_COUNT, slotOf, slotOfKey } from "../base/slot.ts";
+import { slotOfKey } from "../base/slot.ts";
+import { tagOf } from "../base/slot-tags.ts";
 import { textOf } from "../resp/reply-reader.ts";
 import { isRejection } from "./context.ts";
 import type { ServerLink } from "./server-link.ts";
@@ -11,28 +11,6 @@ import type { ServerLink } from "./server-link.ts";
 export const IMPORT_KEY_PREFIX = "kvorum-import:";
 /** The TTL of a temporary key, so that one left by a killed import expires after a day. */
 const STAGING_TTL_MS = 86_400_000;
-
-let tags: Int32Array | null = null;
-
-/** Returns a hash tag, including its braces, that maps a key to `slot`. */
-export function tagOf(slot: number): string {
-  tags ??= findTags();
-  return `{${tags[slot]}}`;
-}
-
-/** Finds the smallest number that hashes to each slot. */
-function findTags(): Int32Array {
-  const found = new Int32Array(SLOT_COUNT).fill(-1);
-  const digits = Buffer.alloc(16);
-  const view = viewOf(digits);
-  for (let tag = 0, left = SLOT_COUNT; left > 0; tag++) {
-    const slot = slotOf(view, 0, digits.write(String(tag), "latin1"));
-    if (found[slot] !== -1) continue;
-    found[slot] = tag;
-    left--;
-  }
-  return found;
-}
 
 /** Returns the error for a temporary key that has lost some of the data written to it. */
 export function stagingKeyLost(): DbError {

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { tagOf } from "../../src/import/staging-key.ts";
+import { tagOf } from "../../src/base/slot-tags.ts";
 import { backUp, run, runOk } from "../backup/helpers.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { SINGLE_NODE, KvorumServer } from "../support/kvorum-server.ts";

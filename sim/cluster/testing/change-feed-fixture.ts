@@ -9,7 +9,7 @@ import type { PrimaryAddress, PrimaryConnection } from "../../../src/server/core
 import { LocalClient } from "../../../src/server/local-client.ts";
 import { serveNode } from "../../../src/server/serve-node.ts";
 import { type ClientProcess, WorkloadConnection } from "../../workloads/connection.ts";
-import { CURRENT_CODE, type ServerCode } from "../server.ts";
+import { CURRENT_CODE, type ServerCode, type ServerKnobs } from "../server.ts";
 import { type PlainValue, plain, ClusterFixture } from "./cluster-fixture.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -43,13 +43,18 @@ export class ChangeFeedFixture extends ClusterFixture {
     shards = 1,
     retention = "1mb 1h",
     seed = 1,
+    knobs: Partial<ServerKnobs> = {},
   ): Promise<ChangeFeedFixture> {
-    return new ChangeFeedFixture({}, new SimWorld(seed)).#form(nodes, shards, retention);
+    return new ChangeFeedFixture(knobs, new SimWorld(seed)).#form(nodes, shards, retention);
   }
 
   /** Starts a second cluster in the same world, without change retention. */
-  addCluster(nodes: number, shards = 1): Promise<ChangeFeedFixture> {
-    return new ChangeFeedFixture({}, this.world, "m").#form(nodes, shards, "no");
+  addCluster(
+    nodes: number,
+    shards = 1,
+    knobs: Partial<ServerKnobs> = {},
+  ): Promise<ChangeFeedFixture> {
+    return new ChangeFeedFixture(knobs, this.world, "m").#form(nodes, shards, "no");
   }
 
   async #form(nodes: number, shards: number, retention: string): Promise<ChangeFeedFixture> {

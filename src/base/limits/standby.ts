@@ -7,6 +7,9 @@ export type StandbyLimit =
   | "followBeatMs"
   | "followRetryMs"
   | "followNoticeMs"
+  | "valuePartArgumentsMax"
+  | "valueTransfersMax"
+  | "valueTransferIdleMsMax"
   | "catchUpMsMax"
   | "promoteMsMax"
   | "followStartMsMax"
@@ -47,6 +50,29 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Time for all nodes of a standby cluster to learn that a full resync is about to start.",
     whenExceeded:
       "The resync starts. A node that missed the notice may serve reads from incomplete data.",
+  },
+  valuePartArgumentsMax: {
+    value: 1_024,
+    unit: "number",
+    description:
+      "Arguments in one part of a large hash, set or sorted set that is copied to another " +
+      "cluster. Bounds the pages that the part changes.",
+    whenExceeded: "The next part starts.",
+    simulatedRange: [1, 200],
+  },
+  valueTransfersMax: {
+    value: 16,
+    unit: "number",
+    description: "Large collections that a node sends to standby clusters at the same time.",
+    whenExceeded: "The request fails with `TRYAGAIN`, and the standby retries.",
+    simulatedRange: [2, 4],
+  },
+  valueTransferIdleMsMax: {
+    value: 60_000,
+    unit: "ms",
+    description: "Time that a node waits for a standby to request the next part of a collection.",
+    whenExceeded: "The node releases the collection, and the standby starts its transfer again.",
+    simulatedRange: [2_000, 10_000],
   },
   catchUpMsMax: {
     value: 5_000,

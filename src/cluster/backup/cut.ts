@@ -156,7 +156,7 @@ async function respondingShards(
 }
 
 /** Commits a no-op at the end of a shard's Raft log, and returns its index and timestamp. */
-async function commitNoOp(node: CutOwner, shard: number): Promise<EntryPosition> {
+export async function commitNoOp(node: CutOwner, shard: number): Promise<EntryPosition> {
   const end = await node.transactions.logs.run(shard, entryPositionCommand, NO_ARGUMENTS);
   // The operation changes nothing, so an uncertain outcome can be treated as a failure.
   if (end.outcome !== "done")

@@ -225,6 +225,7 @@ export class ChangeFeed {
 
   close(): void {
     this.#isClosed = true;
+    this.sources.parts.close();
     for (const reader of this.readers) reader.close();
   }
 }

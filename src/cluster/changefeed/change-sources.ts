@@ -12,6 +12,7 @@ import {
   LocalChangeSource,
   type LocalChangeSourceOwner,
 } from "./local-change-source.ts";
+import { type PartQuery, ValueParts } from "./value-parts.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { RemoteShard } from "../routing/remote-shard.ts";
 
@@ -35,6 +36,7 @@ export interface ChangeSourcesOwner extends LocalChangeSourceOwner, RemoteChange
 
 export class ChangeSources {
   readonly remote: RemoteChangeSources;
+  readonly parts: ValueParts;
   readonly #node: ChangeSourcesOwner;
   readonly #local: LocalChangeSource;
   /** The remote node that served the last request, by shard. */
@@ -44,7 +46,8 @@ export class ChangeSources {
   constructor(node: ChangeSourcesOwner) {
     this.#node = node;
     this.#local = new LocalChangeSource(node);
-    this.remote = new RemoteChangeSources(node, this.#local);
+    this.parts = new ValueParts(node);
+    this.remote = new RemoteChangeSources(node, this.#local, this.parts);
     this.#startedMs = node.startedAt.monotonicMs;
   }
 
@@ -84,6 +87,12 @@ export class ChangeSources {
     const found = this.#local.keys(query);
     if (found !== null || leader === 0 || leader === identity.nodeId) return found;
     return this.remote.keys(leader, query);
+  }
+
+  /** Fetches a part of a large collection from a node. See {@link ValueParts.read}. */
+  part(holder: number, query: PartQuery): Promise<Uint8Array | null> {
+    const isLocal = holder === this.#node.identity.nodeId;
+    return isLocal ? this.parts.read(holder, query) : this.remote.part(holder, query);
   }
 
   /**

@@ -195,7 +195,7 @@ function findKeys(
 }
 
 /** Returns the first slot, starting at `from`, whose changes another shard might record. */
-function endOfOwnedSlots(ownership: SlotOwnership, from: number): number {
+export function endOfOwnedSlots(ownership: SlotOwnership, from: number): number {
   if (ownership.isAllWritable) return SLOT_COUNT;
   // A participant in a cross-shard transaction records the changes of its keys itself, when it
   // finalizes. Only flushes and swaps of whole databases are recorded by the coordinator.

@@ -12,6 +12,7 @@ import type {
   KeysQuery,
   LocalChangeSource,
 } from "./local-change-source.ts";
+import type { PartQuery, ValueParts } from "./value-parts.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -42,10 +43,12 @@ export interface RemoteChangeSourcesOwner {
 export class RemoteChangeSources {
   readonly #node: RemoteChangeSourcesOwner;
   readonly #source: LocalChangeSource;
+  readonly #parts: ValueParts;
   readonly #pending = new Map<number, { to: number; end: (reply: FeedReply | null) => void }>();
   #lastRequest: number;
 
-  constructor(node: RemoteChangeSourcesOwner, source: LocalChangeSource) {
+  constructor(node: RemoteChangeSourcesOwner, source: LocalChangeSource, parts: ValueParts) {
+    this.#parts = parts;
     this.#node = node;
     this.#source = source;
     this.#lastRequest = node.counterBase;
@@ -72,6 +75,15 @@ export class RemoteChangeSources {
   async keys(to: number, query: KeysQuery): Promise<CopiedKeys | null> {
     const fields = { ...requestOf(query), question: FeedQuestion.keys, cursor: query.cursor };
     return foundIn(await this.#request(to, fields));
+  }
+
+  async part(to: number, query: PartQuery): Promise<Uint8Array | null> {
+    const { shard, database, key: prefix, transfer, part, index } = query;
+    const after = { timeMs: 0, count: 0 };
+    const fields = requestOf({ shard, after, filter: { database, prefix } });
+    // A timeout repeats the whole transfer, so allow for a node that is busy.
+    const wanted = { part: { transfer, part, index }, waitMs: limits.feedCopyAgeMsMax };
+    return foundIn(await this.#request(to, { ...fields, ...wanted }))?.data ?? null;
   }
 
   #request(to: number, fields: FeedRequestFields): Promise<FeedReply | null> {
@@ -111,7 +123,7 @@ export class RemoteChangeSources {
   async #serve(to: number, fields: FeedRequest & { readonly prefix: Uint8Array }): Promise<void> {
     const node = this.#node;
     const { clock, scheduler } = node.environment;
-    const result = await this.#buildReply(fields);
+    const result = await this.#buildReply(to, fields);
     const orderMs = node.replicas.hlc.latestMs;
     const reply: FeedReply = { kind: "feedReply", request: fields.request, orderMs, ...result };
     const endMs = clock.monotonicMs() + limits.feedCopyAgeMsMax;
@@ -121,9 +133,15 @@ export class RemoteChangeSources {
   }
 
   async #buildReply(
+    from: number,
     fields: FeedRequest & { readonly prefix: Uint8Array },
   ): Promise<Omit<FeedReply, "kind" | "request" | "orderMs">> {
     const { shard, prefix, waitMs, cursor, question, bytesMax } = fields;
+    if (fields.part !== undefined) {
+      const query = { ...fields.part, shard, database: fields.database, key: prefix };
+      const data = await this.#parts.read(from, query);
+      return { ...EMPTY_REPLY, isKnown: data !== null, data: data ?? NOTHING };
+    }
     if (question === FeedQuestion.stretches) {
       const stretches = this.#source.stretches(shard).flatMap(({ after, until }) => {
         return [after.timeMs, after.count, until.timeMs, until.count];
@@ -149,7 +167,8 @@ function requestOf({ shard, after, filter }: Omit<KeysQuery, "cursor">): FeedReq
   const { database, prefix } = filter;
   const wanted = { database: database ?? 0, allDatabases: database === null, prefix };
   const rest = { question: FeedQuestion.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
-  return { shard, afterMs: after.timeMs, afterCount: after.count, ...wanted, ...rest, bytesMax: 0 };
+  const position = { afterMs: after.timeMs, afterCount: after.count };
+  return { shard, ...position, ...wanted, ...rest, bytesMax: 0, part: undefined };
 }
 
 function foundIn(reply: FeedReply | null): CopiedKeys | null {

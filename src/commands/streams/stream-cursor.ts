@@ -56,11 +56,17 @@ export class StreamCursor {
     this.value = context.keyspace.streams.get(this.#poolIndex);
     const [offset, length] = [args.offset(index), args.length(index)];
     this.value.open(context.database, args.bytes, args.view, offset, length, ref);
-    this.#readMetadata(ref);
+    this.#readMetadata(ref !== 0);
   }
 
-  #readMetadata(ref: Ref): void {
-    if (ref === 0) {
+  /** Uses a value that has just been opened outside the pool, such as a pinned one. */
+  attach(value: StreamValue): void {
+    this.value = value;
+    this.#readMetadata(value.exists);
+  }
+
+  #readMetadata(exists: boolean): void {
+    if (!exists) {
       this.lastId.setMin();
       this.maxDeletedId.setMin();
       this.entriesAdded.setNumber(0);

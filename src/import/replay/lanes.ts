@@ -4,7 +4,8 @@
 import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
 import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { fieldsOf } from "../../client/replies.ts";
-import { IMPORT_KEY_PREFIX, tagOf } from "../staging-key.ts";
+import { tagOf } from "../../base/slot-tags.ts";
+import { IMPORT_KEY_PREFIX } from "../staging-key.ts";
 import type { ServerLink } from "../server-link.ts";
 
 /** The position key of the first lane, which serves the shard that has this key's slot. */

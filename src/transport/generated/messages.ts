@@ -1654,6 +1654,7 @@ export interface FeedRequest {
   readonly cursor: number;
   readonly prefix: Uint8Array | undefined;
   readonly bytesMax: number;
+  readonly part: FeedPart | undefined;
 }
 
 /** Decodes `FeedRequest`. Missing fields are zero, empty or undefined. */
@@ -1672,6 +1673,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     cursor: 0,
     prefix: undefined,
     bytesMax: 0,
+    part: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1688,6 +1690,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     else if (field === 11) obj.cursor = pbf.readVarint();
     else if (field === 12) obj.prefix = pbf.readBytes();
     else if (field === 13) obj.bytesMax = pbf.readVarint();
+    else if (field === 14) obj.part = readFeedPart(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1707,6 +1710,37 @@ export function writeFeedRequest(obj: FeedRequest, pbf: PbfWriter): void {
   if (obj.cursor) pbf.writeVarintField(11, obj.cursor);
   if (obj.prefix != null) pbf.writeBytesField(12, obj.prefix);
   if (obj.bytesMax) pbf.writeVarintField(13, obj.bytesMax);
+  if (obj.part) pbf.writeMessage(14, writeFeedPart, obj.part);
+}
+
+/** `FeedPart` in proto/kvorum.proto. */
+export interface FeedPart {
+  readonly transfer: number;
+  readonly part: number;
+  readonly index: number;
+}
+
+/** Decodes `FeedPart`. Missing fields are zero, empty or undefined. */
+export function readFeedPart(pbf: PbfReader, end?: number): FeedPart {
+  const obj: Filling<FeedPart> = {
+    transfer: 0,
+    part: 0,
+    index: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.transfer = pbf.readVarint();
+    else if (field === 2) obj.part = pbf.readVarint();
+    else if (field === 3) obj.index = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `FeedPart`, omitting zero and empty fields. */
+export function writeFeedPart(obj: FeedPart, pbf: PbfWriter): void {
+  if (obj.transfer) pbf.writeVarintField(1, obj.transfer);
+  if (obj.part) pbf.writeVarintField(2, obj.part);
+  if (obj.index) pbf.writeVarintField(3, obj.index);
 }
 
 /** `FeedReply` in proto/kvorum.proto. */

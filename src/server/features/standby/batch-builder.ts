@@ -5,14 +5,20 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { BatchWriter } from "./batch.ts";
 import { INITIAL_POSITION, type KeyAhead, type StandbyPosition, timeOf } from "./standby-state.ts";
-import { type PrimaryLink, byteArgsOf } from "./primary-link.ts";
+import { type FetchedParts, type PrimaryLink, byteArgsOf } from "./primary-link.ts";
 
 /** Stores a batch and applies it. */
 type StoreBatch = (batch: BatchWriter, position: StandbyPosition) => Promise<void>;
+/**
+ * Assembles a collection under a temporary key in the slot of `key`, and returns its name. The next
+ * batch must rename it.
+ */
+type StageValue = (database: number, key: Uint8Array, value: FetchedParts) => Promise<string>;
 
 export class BatchBuilder {
   readonly #link: Pick<PrimaryLink, "readKey" | "nowMs">;
   readonly #store: StoreBatch;
+  readonly #stage: StageValue;
   #batch = new BatchWriter();
   #id: string | null;
   #copiedKeys: number | null;
@@ -23,7 +29,9 @@ export class BatchBuilder {
     from: StandbyPosition,
     link: Pick<PrimaryLink, "readKey" | "nowMs">,
     store: StoreBatch,
+    stage: StageValue,
   ) {
+    this.#stage = stage;
     this.#link = link;
     this.#store = store;
     this.#id = from.id;
@@ -87,11 +95,27 @@ export class BatchBuilder {
 
   async #fetchLargeValue(event: FeedEvent, key: Uint8Array): Promise<void> {
     const { database } = event;
-    const { command, version } = await this.#link.readKey(database, key);
+    const fetched = await this.#link.readKey(database, key);
+    const { version } = fetched;
     const readMs = await this.#link.nowMs();
-    if (!this.#hasSpaceFor(command)) await this.#flush();
-    this.#add({ ...event, command });
+    if ("parts" in fetched) await this.#addInParts(event, key, fetched);
+    else {
+      if (!this.#hasSpaceFor(fetched.command)) await this.#flush();
+      this.#add({ ...event, command: fetched.command });
+    }
     this.#ahead = [...this.#ahead, { database, key: base64Of(key), version, readMs }];
+  }
+
+  async #addInParts(event: FeedEvent, key: Uint8Array, value: FetchedParts): Promise<void> {
+    // The start of a transaction waits for the value, unless it would remove the temporary key.
+    const waits = this.#isInTransaction && !this.#batch.affectsAllKeys;
+    if (this.#batch.count > 0 && !waits) await this.#flush();
+    let command = byteArgsOf("RENAME", await this.#stage(event.database, key, value), key);
+    if (value.expireAtMs > 0) {
+      this.#batch.add(event.database, key, command, true);
+      command = byteArgsOf("PEXPIREAT", key, `${value.expireAtMs}`);
+    }
+    this.#add({ ...event, command });
   }
 
   /**

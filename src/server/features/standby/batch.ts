@@ -50,6 +50,8 @@ export interface StoredChange extends NumberedChange {
 export class BatchWriter {
   readonly buffer: OperationBuffer = new OperationBuffer();
   count = 0;
+  /** Whether a change flushes or swaps databases. */
+  affectsAllKeys = false;
 
   /**
    * @throws DbError {@link CANNOT_FOLLOW} if the command is unsupported or too large for the log.
@@ -91,6 +93,7 @@ export class BatchWriter {
     buffer.view.setUint16(buffer.length - HEAD_BYTES, head, true);
     encodeOperation(buffer, command.id, database, 0, args);
     this.count++;
+    this.affectsAllKeys ||= key === null;
   }
 }
 

@@ -15,6 +15,7 @@ import { startStandby, promote } from "./admin-operations.ts";
 import type { PrimaryConfig } from "./standby-state.ts";
 import { StandbyNode } from "./standby-node.ts";
 import { primaryInfoFor } from "./primary-link.ts";
+import { ValueTransfers } from "./value-transfers.ts";
 
 const HOST = /^(?:\[([\w:.%]+)\]|([\w.-]+)):(\d{1,5})$/;
 
@@ -103,6 +104,16 @@ const commands = container(
           reply,
         ),
     },
+    {
+      name: "part",
+      flags: ["noscript", "no_multi"],
+      categories: ["read"],
+      since: "0.5.0",
+      barrier: true,
+      summary: "Returns the next commands with which a standby rebuilds a large collection.",
+      syntax: "database:integer name number:integer",
+      run: (session, args, reply) => session.server.get(ValueTransfers).read(session, args, reply),
+    },
   ],
 );
 
@@ -134,7 +145,7 @@ function gauge(
 }
 
 export const standbyFeature: Feature = {
-  parts: [StandbyNode],
+  parts: [StandbyNode, ValueTransfers],
   commands,
   infoAfter: { repl_backlog_histlen: infoFields },
   metricsAfter: {
@@ -153,5 +164,8 @@ export const standbyFeature: Feature = {
       ),
     ],
   },
-  attach: (server, cluster) => server.get(StandbyNode).attach(cluster),
+  attach: (server, cluster) => {
+    server.get(StandbyNode).attach(cluster);
+    server.get(ValueTransfers).attach(cluster.node);
+  },
 };

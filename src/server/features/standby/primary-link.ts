@@ -3,6 +3,7 @@
 import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
+import { LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
@@ -33,6 +34,8 @@ const TRANSIENT_ERRORS: ReadonlySet<string> = new Set([
 ]);
 /** The maximum number of events per reply. */
 const EVENTS_MAX = 16_384;
+/** The number of parts of a collection that are requested in advance, to hide the round trips. */
+const PARTS_AHEAD = 4;
 const ADVICE: Readonly<Record<string, string>> = {
   NOAUTH: "the primary cluster requires a password. Use kvorum://USER:PASSWORD@HOST",
   WRONGPASS: "the primary cluster rejected the username or password",
@@ -72,6 +75,17 @@ export interface FetchedKey {
   readonly version: string | null;
 }
 
+/** Commands that add to a collection. Null stands for its key. */
+export type ValuePart = readonly (readonly (Uint8Array | null)[])[];
+
+/** A collection that is being fetched in parts. */
+export interface FetchedParts {
+  readonly version: string;
+  /** Unix ms, or 0 for no expiration. */
+  readonly expireAtMs: number;
+  readonly parts: AsyncIterable<ValuePart>;
+}
+
 /**
  * A connection to one node of the primary. It throws `DbError`s with readable messages that include
  * the node's address.
@@ -79,10 +93,10 @@ export interface FetchedKey {
 export class PrimaryLink {
   readonly #connection: PrimaryConnection;
   readonly #name: string;
-  readonly #ownId: string;
+  readonly #server: RespServer;
 
-  private constructor(connection: PrimaryConnection, name: string, ownId: string) {
-    this.#ownId = ownId;
+  private constructor(connection: PrimaryConnection, name: string, server: RespServer) {
+    this.#server = server;
     this.#connection = connection;
     this.#name = name;
   }
@@ -111,7 +125,7 @@ export class PrimaryLink {
       let link: PrimaryLink | null = null;
       try {
         const connection = await connect({ host, port, tls: tls && tlsOf(tls) });
-        link = new PrimaryLink(connection, hostName(host, port), server.node.identity.clusterId);
+        link = new PrimaryLink(connection, hostName(host, port), server);
         if (password !== "" || user !== "") await link.#logIn(user || "default", password);
         await link.check(sourceId);
         await link.nowMs();
@@ -139,7 +153,8 @@ export class PrimaryLink {
     if (info.length < 3)
       throw this.#rejection("the server is not Kvorum, or runs an older release");
     const [clusterId = "", follows, lacks] = info.map(textOf);
-    if (clusterId === this.#ownId) throw this.#rejection("a cluster cannot be its own standby");
+    if (clusterId === this.#server.node.identity.clusterId)
+      throw this.#rejection("a cluster cannot be its own standby");
     if (lacks !== "") {
       throw this.#rejection(
         `the user has no permission to ${lacks}. Grant these rules with ACL SETUSER: ${RULES}`,
@@ -193,13 +208,15 @@ export class PrimaryLink {
    *
    * @throws DbError {@link CANNOT_FOLLOW}, in addition to the usual errors.
    */
-  async readKey(database: number, key: Uint8Array): Promise<FetchedKey> {
+  async readKey(database: number, key: Uint8Array): Promise<FetchedKey | FetchedParts> {
     const reads = [
       ["KV.RECORD", key],
       ["PEXPIRETIME", key],
     ];
     // Try without DUMP first, because the record of a string already contains its value.
     for (const commands of [reads, [...reads, ["DUMP", key]]]) {
+      const inParts = commands === reads ? null : await this.#readInParts(database, key);
+      if (inParts !== null) return inParts;
       const all = [["SELECT", `${database}`], ["MULTI"], ...commands, ["EXEC"]];
       const replies = await Promise.all(all.map((words) => this.#send(words)));
       const results = itemsOf(replies.at(-1));
@@ -225,6 +242,42 @@ export class PrimaryLink {
 
   close(): void {
     this.#connection.close();
+  }
+
+  /** Returns null if the key has no parts, or if either cluster does not support them yet. */
+  async #readInParts(database: number, key: Uint8Array): Promise<FetchedParts | null> {
+    // A reader of an earlier release would not delete the temporary key after an interruption.
+    if (!this.#server.level.has(LEVEL_VALUE_PARTS)) return null;
+    let number = 0;
+    const request = (): Promise<ReplyValue> =>
+      this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${++number}`]);
+    const first = await request();
+    // The rules of a user from an earlier release may list only the commands of that release.
+    if (first.kind === "error" && ["ERR", "NOPERM"].includes(errorCodeOf(first.text))) return null;
+    const [version, expiry] = itemsOf(this.#valueOf(first)).map(textOf);
+    if (version === undefined) return null;
+    return { version, expireAtMs: Number(expiry), parts: this.#partsFrom(first, request) };
+  }
+
+  async *#partsFrom(
+    first: ReplyValue,
+    request: () => Promise<ReplyValue>,
+  ): AsyncGenerator<ValuePart, void> {
+    // Requests beyond the last part fail, and their replies are not used.
+    const ahead: Promise<[PromiseSettledResult<ReplyValue>]>[] = [];
+    for (let reply = first; ;) {
+      const [, , more, commands] = itemsOf(this.#valueOf(reply));
+      if (commands?.kind !== "array") throw this.#rejection("a part of a collection is invalid");
+      const isLast = textOf(more) === "0";
+      if (!isLast) while (ahead.length < PARTS_AHEAD) ahead.push(Promise.allSettled([request()]));
+      yield commands.items.map((command) =>
+        itemsOf(command).map((word) => (word.kind === "bulk" ? word.bytes : null)),
+      );
+      if (isLast) return;
+      const [next] = await ahead.shift()!;
+      if (next.status === "rejected") throw next.reason;
+      reply = next.value;
+    }
   }
 
   async #logIn(user: string, password: string): Promise<void> {

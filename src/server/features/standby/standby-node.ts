@@ -18,7 +18,7 @@ import { StandbyApplier } from "./standby-applier.ts";
 import { getsAllChanges } from "./primary-link.ts";
 
 /** The commands that return data although they are not data commands. */
-const READS: ReadonlySet<string> = new Set(["kv.changes", "sync", "psync"]);
+const READS: ReadonlySet<string> = new Set(["kv.changes", "kv.follow|part", "sync", "psync"]);
 
 export class StandbyNode implements FeaturePart, StandbyService {
   writeRejection = "";

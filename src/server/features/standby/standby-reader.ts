@@ -3,20 +3,23 @@
 // continues after it.
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { slotOfKey } from "../../../base/slot.ts";
+import { tagOf } from "../../../base/slot-tags.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { sleep } from "../../../platform/clock.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { type BatchWriter, CANNOT_FOLLOW, readBatch } from "./batch.ts";
+import { BatchWriter, CANNOT_FOLLOW, readBatch } from "./batch.ts";
 import {
   StandbyStateStore,
   type StandbyPosition,
+  type StandbyState,
   type PrimaryConfig,
   SUPERSEDED,
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
 import { BatchBuilder } from "./batch-builder.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
-import { PrimaryLink } from "./primary-link.ts";
+import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
 
 const NO_BATCH = new Uint8Array(0);
 
@@ -76,10 +79,11 @@ export class StandbyReader {
     const state = store.state!;
     if (state.stage === "stopped" || state.stage === "promoted") return;
     const { source, batch } = store;
-    await this.#applier.apply(readBatch(batch, state.changes), state.isForced);
+    await this.#apply(store, batch);
+    await this.#deleteStaged(store);
     const isRestored = state.followerId !== this.#server.node.identity.clusterId;
     if (state.stage === "promoting" || (isRestored && state.isWhole)) {
-      const promoted = { ...state, stage: "promoted", problem: null } as const;
+      const promoted = { ...store.state!, stage: "promoted", problem: null } as const;
       await store.put(promoted, { batch: NO_BATCH, source: null });
     } else if (isRestored) {
       throw new DbError(
@@ -101,7 +105,12 @@ export class StandbyReader {
       state.sourceId,
       this.#hostIndex,
     ));
-    const builder = new BatchBuilder(state, link, (batch, next) => this.#store(store, batch, next));
+    const builder = new BatchBuilder(
+      state,
+      link,
+      (batch, next) => this.#store(store, batch, next),
+      (database, key, value) => this.#stage(store, database, key, value),
+    );
     let from = state.id;
     let events: FeedEvent[] = [];
     let isQuiet = true;
@@ -130,25 +139,96 @@ export class StandbyReader {
   async #store(store: StandbyStateStore, batch: BatchWriter, next: StandbyPosition): Promise<void> {
     const server = this.#server;
     const before = store.state!;
-    // Stall instead of evicting, because evicted keys would be missing permanently.
-    const rejection = batch.count > 0 ? server.backend.writeRejection(true) : null;
-    if (rejection !== null)
-      throw new DbError("REFUSED", `the standby cluster is rejecting writes: ${rejection}`);
+    // A batch that renames temporary keys may free the values that they replace.
+    const isStaged = (before.staged ?? []).length > 0;
+    const rejection = batch.count > 0 && !isStaged ? this.#writeRejection() : null;
+    if (rejection !== null) throw rejection;
     if (!next.isWhole && (before.isWhole || before.id === null)) {
       await store.put({ ...before, isLoading: true, problem: null });
       await sleep(server.scheduler, limits.followNoticeMs);
     }
+    const isLoading = !next.isWhole || before.isLoading;
+    await this.#commit(store, batch, { ...next, isLoading, staged: [], problem: null });
+    await this.#endLoading(store);
+  }
+
+  /** A standby stalls instead of evicting, because evicted keys would be missing permanently. */
+  #writeRejection(): DbError | null {
+    const rejection = this.#server.backend.writeRejection(true);
+    if (rejection === null) return null;
+    return new DbError("REFUSED", `the standby cluster is rejecting writes: ${rejection}`);
+  }
+
+  /** Writes a collection to a temporary key, in batches that do not advance the position. */
+  async #stage(
+    store: StandbyStateStore,
+    database: number,
+    key: Uint8Array,
+    { parts }: FetchedParts,
+  ): Promise<string> {
+    const { followerId, changes, staged: earlier = [] } = store.state!;
+    const name = `kvorum-standby:${tagOf(slotOfKey(key))}${followerId}:${changes}`;
+    const [nameBytes, staged] = [Buffer.from(name), [...earlier, { database, name }]];
+    const rejection = earlier.length === 0 ? this.#writeRejection() : null;
+    if (rejection !== null) throw rejection;
+    let bytes = 0;
+    for await (const part of parts) {
+      // Like any single write, a value may exceed the memory limit by up to this size. After a
+      // RENAME on the primary, it exists twice until its transfer ends.
+      if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
+      const batch = new BatchWriter();
+      for (const command of part) {
+        const words = command.map((word) => word ?? nameBytes);
+        batch.add(database, key, words, false);
+      }
+      bytes += batch.buffer.length;
+      await this.#commit(store, batch, { staged, problem: null });
+    }
+    return name;
+  }
+
+  /** Waits, because a retry would delete the temporary key and fill the memory again. */
+  async #untilWritable(store: StandbyStateStore): Promise<void> {
+    while (!this.#isEnded) {
+      const rejection = this.#writeRejection();
+      if (rejection === null) return;
+      await this.#recordProblem(store, rejection);
+      await sleep(this.#server.scheduler, limits.followRetryMs);
+    }
+  }
+
+  /** Deletes the temporary keys of an interrupted transfer. */
+  async #deleteStaged(store: StandbyStateStore): Promise<void> {
+    const batch = new BatchWriter();
+    for (const { database, name } of store.state!.staged ?? []) {
+      batch.add(database, Buffer.from(name), byteArgsOf("DEL", name), false);
+    }
+    if (batch.count > 0) await this.#commit(store, batch, { staged: [] });
+  }
+
+  /** Stores a batch together with an update of the state, and applies it. */
+  async #commit(
+    store: StandbyStateStore,
+    batch: BatchWriter,
+    update: Partial<StandbyState>,
+  ): Promise<void> {
+    const server = this.#server;
     if (this.#confirmationToken !== server.systemData.get(CONFIRMATION_KEY)) {
       this.#confirmationToken = server.systemData.get(CONFIRMATION_KEY);
       await sleep(server.scheduler, limits.followRetryMs);
     }
     if (this.#isEnded) throw new DbError(SUPERSEDED, "another node has taken over replication");
-    const bytes = batch.buffer.share();
+    const [before, bytes] = [store.state!, batch.buffer.share()];
     const changes = before.changes + batch.count;
-    const isLoading = !next.isWhole || before.isLoading;
-    await store.put({ ...before, ...next, changes, isLoading, problem: null }, { batch: bytes });
-    await this.#applier.apply(readBatch(bytes, changes), false);
-    await this.#endLoading(store);
+    await store.put({ ...before, ...update, changes }, { batch: bytes });
+    await this.#apply(store, bytes);
+  }
+
+  /** Applies the stored batch. A large one is then cleared, because it cannot be offloaded. */
+  async #apply(store: StandbyStateStore, batch: Uint8Array): Promise<void> {
+    const state = store.state!;
+    await this.#applier.apply(readBatch(batch, state.changes), state.isForced);
+    if (batch.length > 2 * limits.followBatchBytes) await store.put(state, { batch: NO_BATCH });
   }
 
   /**

@@ -44,6 +44,12 @@ export interface KeyAhead {
   readonly readMs: number;
 }
 
+/** A temporary key in which a large collection is assembled. */
+export interface StagedKey {
+  readonly database: number;
+  readonly name: string;
+}
+
 /** The replication position that the data has once the stored batch is applied. */
 export interface StandbyPosition {
   /** The feed ID of the last event from the primary. Null if an initial snapshot must start. */
@@ -91,6 +97,8 @@ export interface StandbyState extends StandbyPosition {
   readonly problem: string | null;
   /** Whether the promotion proceeds even if changes fail. */
   readonly isForced: boolean;
+  /** The temporary keys that exist once the stored batch is applied. Absent before 0.5.0. */
+  readonly staged?: readonly StagedKey[];
 }
 
 export const INITIAL_POSITION: StandbyPosition = {

@@ -1,0 +1,227 @@
+// Tests how a simulated standby cluster receives collections that are too large for the feed.
+import { afterEach, assert, beforeEach, expect, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import type { PlainValue } from "./testing/cluster-fixture.ts";
+
+const ON_DISK = { onDisk: "all" } as const;
+const FUTURE_MS = 4e12;
+const NAMES = Array.from({ length: 300 }, (_, at) => `element-${at}-`.padEnd(70, "x"));
+const LIMITS = {
+  changeValueBytesMax: 1_024,
+  followBatchBytes: 1_024,
+  // No batch can hold a whole collection.
+  valueBytesMax: 16_384,
+  pagedValueBytesMin: 1_024,
+  pageBytesMax: 512,
+  catchUpMsMax: 1,
+};
+
+beforeEach(() => changeLimits(LIMITS));
+afterEach(() => changeLimits({}));
+
+async function run(site: ChangeFeedFixture, lines: readonly string[]): Promise<void> {
+  const client = site.client();
+  const replies = await site.world.settle(client.callAll(lines.map((line) => line.split(" "))));
+  client.close();
+  expect(replies.filter(({ kind }) => kind === "error")).toEqual([]);
+}
+
+async function follow(standby: ChangeFeedFixture, primary: ChangeFeedFixture, ...rest: string[]) {
+  const host = `${primary.fleet.names.at(-1)}:${CLIENT_PORT}`;
+  assert.equal(await standby.send("KV.FOLLOW", "START", host, ...rest), "OK");
+}
+
+async function catchUp(standby: ChangeFeedFixture, primary: ChangeFeedFixture): Promise<void> {
+  const value = await primary.send("INCR", "marker");
+  await standby.poll("it arrives", async () => (await standby.send("GET", "marker")) === value);
+}
+
+function hasPins({ fleet }: ChangeFeedFixture): boolean {
+  return fleet.serving
+    .flatMap(({ server }) => Array.from(server!.cluster.node.shards.values()))
+    .some(({ replica }) => replica.applier.keyspace.store.nodes.frozenGeneration > 0);
+}
+
+const ALL_TYPES = [
+  ...NAMES.flatMap((name, at) => [
+    `RPUSH list ${name}`,
+    `SADD set ${name}`,
+    `ZADD zset ${["-inf", "inf", "1e300"][at] ?? at / 7} ${name}`,
+    `HSET hash ${name} ${at}`,
+    `XADD stream ${at + 1}-1 field ${name}`,
+  ]),
+  ...NAMES.slice(0, 40).flatMap((name, at) => [
+    `SPEXPIREAT set ${FUTURE_MS + at} MEMBERS 1 ${name}`,
+    `ZPEXPIREAT zset ${FUTURE_MS + at} MEMBERS 1 ${name}`,
+    `HPEXPIREAT hash ${FUTURE_MS + at} FIELDS 1 ${name}`,
+    `XADD stream AT ${FUTURE_MS - at} * later ${name}`,
+  ]),
+  `PEXPIREAT list ${FUTURE_MS}`,
+  "XGROUP CREATE stream idle $",
+  "XGROUP CREATE stream workers 0",
+  "XGROUP CREATECONSUMER stream workers new",
+  "XREADGROUP GROUP workers ann COUNT 20 STREAMS stream >",
+  "XREADGROUP GROUP workers bob COUNT 20 STREAMS stream >",
+  "XNACK stream workers FAIL IDS 3 9-1 2-1 7-1",
+  `XNACK stream workers FATAL IDS 1 30-1 AT ${FUTURE_MS}`,
+  "XTRIM stream MINID 4",
+  "XDEL stream 25-1",
+  "XCFGSET stream IDMP-DURATION 5000",
+  `XADD stream IDMP producer z AT ${FUTURE_MS - 100} * field value`,
+  "XADD stream IDMP producer a * field value",
+];
+
+async function contentsOf(site: ChangeFeedFixture): Promise<PlainValue[]> {
+  const names = `50 ${NAMES.slice(0, 50).join(" ")}`;
+  const read = (line: string) => site.send(...line.split(" ")) as Promise<PlainValue[]>;
+  const contents: PlainValue[] = [];
+  for (const line of [
+    "DBSIZE",
+    "LRANGE list 0 -1",
+    "PEXPIRETIME list",
+    "SORT_RO set ALPHA",
+    `SPEXPIRETIME set MEMBERS ${names}`,
+    "ZRANGE zset 0 -1 WITHSCORES",
+    `ZPEXPIRETIME zset MEMBERS ${names}`,
+    "HLEN hash",
+    `HMGET hash ${NAMES.join(" ")}`,
+    `HPEXPIRETIME hash FIELDS ${names}`,
+    "XRANGE stream - +",
+    "XDELAYED stream - +",
+    "XINFO STREAM stream",
+    "XINFO GROUPS stream",
+    "XINFO STREAM stream PRODUCERS 10",
+  ]) {
+    contents.push(await read(line));
+  }
+  // The idle times and the cursors of these listings differ.
+  const without = async (line: string, column: number) =>
+    (await read(line)).map((row) => (row as PlainValue[]).toSpliced(column, 1));
+  contents.push(await without("XPENDING stream workers - + 100", 2));
+  contents.push(await without("XINFO STREAM stream RELEASED workers 10", 3));
+  return contents;
+}
+
+test.each([
+  ["one node with the disk engine", 1, ON_DISK],
+  ["a node that lacks some shards", 3, {}],
+])("all types arrive in parts from %s, while they change", async (_, nodes, knobs) => {
+  const primary = await ChangeFeedFixture.withRetention(nodes, nodes, "10mb", 1, knobs);
+  const standby = await primary.addCluster(1, 2, knobs);
+  if (nodes > 1) {
+    const { sharding } = primary.fleet.leader!.server!.cluster.node;
+    await primary.world.settle(sharding.change((plan) => ({ ...plan, copies: 1 })));
+    const { shards } = primary.fleet.machines.at(-1)!.server!.cluster.node;
+    await primary.poll("replicas are removed", async () => shards.size < nodes);
+    await primary.advance(2_000);
+  }
+  await run(primary, ALL_TYPES);
+  await follow(standby, primary);
+  let writes = 0;
+  while ((await standby.replicationField("following_state")) === "copying") {
+    await primary.advance(1);
+    if (!hasPins(primary)) continue;
+    const name = NAMES[writes++ % NAMES.length]!;
+    await run(primary, [
+      "LMOVE list list RIGHT LEFT",
+      `ZINCRBY zset 9 ${name}`,
+      `HINCRBY hash ${name} 1`,
+      `SADD set ${writes}`,
+      "XADD stream * field value",
+    ]);
+  }
+  expect(await standby.replicationField("following_state")).toBe("following");
+  expect(writes).toBeGreaterThan(5);
+  await catchUp(standby, primary);
+  expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+  expect(hasPins(primary)).toBe(false);
+  await standby.send("KV.FOLLOW", "PROMOTE");
+  const delay = ["XADD", "stream", "AT", `${FUTURE_MS}`, "*", "field", "value"];
+  expect(await standby.send(...delay)).toBe(await primary.send(...delay));
+});
+
+const LONG_LIST = Array.from({ length: 10 }, () => NAMES).flat();
+
+/** Returns two clusters while the standby receives a list that was renamed over another key. */
+async function duringTransfer(standbyNodes: number) {
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const standby = await primary.addCluster(standbyNodes, 2, ON_DISK);
+  await follow(standby, primary);
+  await catchUp(standby, primary);
+  const pushes = Array.from({ length: 30 }, (_, at) => LONG_LIST.slice(at * 100, at * 100 + 100));
+  await run(primary, [...pushes.map((names) => `RPUSH a ${names.join(" ")}`), "RPUSH b old"]);
+  await catchUp(standby, primary);
+  await primary.send("RENAME", "a", "b");
+  await standby.poll("a part arrives", async () => Number(await standby.send("DBSIZE")) === 4);
+  return { primary, standby };
+}
+
+async function listsOf(site: ChangeFeedFixture): Promise<PlainValue[]> {
+  const keys = ((await site.send("KEYS", "*")) as string[]).toSorted();
+  const range = (key: string) => site.send("LRANGE", key, "0", "-1");
+  return [keys.join(), await range("a"), await range("b")];
+}
+
+test("a promotion during a transfer keeps the state from before the change", async () => {
+  const { primary, standby } = await duringTransfer(1);
+  primary.fleet.machines[0]!.kill();
+  expect(await standby.send("KV.FOLLOW", "PROMOTE")).toContain('"isCaughtUp":false');
+  expect(await listsOf(standby)).toEqual(["a,b,marker", LONG_LIST, ["old"]]);
+});
+
+test.each(["primary", "standby"] as const)(
+  "a transfer survives a crash of the %s",
+  async (name) => {
+    const sites = await duringTransfer(name === "standby" ? 3 : 1);
+    const { primary, standby } = sites;
+    const machine = sites[name].fleet.leader!;
+    expect(hasPins(primary)).toBe(true);
+    machine.powerCut();
+    machine.start();
+    await primary.advance(5_000);
+    await catchUp(standby, primary);
+    expect(await listsOf(standby)).toEqual(["b,marker", [], LONG_LIST]);
+  },
+);
+
+test("a flush in the same transaction does not remove the temporary key", async () => {
+  const { primary, standby } = await duringTransfer(1);
+  await catchUp(standby, primary);
+  await run(primary, ["MULTI", "MOVE b 1", "FLUSHDB", "SELECT 1", "COPY b a DB 0", "EXEC"]);
+  await catchUp(standby, primary);
+  expect(await listsOf(standby)).toEqual(["a,marker", LONG_LIST, []]);
+});
+
+test("a user who may not read parts gets the whole value", async () => {
+  changeLimits({ changeValueBytesMax: 1_024 });
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const standby = await primary.addCluster(1);
+  await run(primary, [...ALL_TYPES, "ACL SETUSER u on >pw ~* +@all -kv.follow|part"]);
+  await follow(standby, primary, "AUTH", "u", "pw");
+  await catchUp(standby, primary);
+  expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+});
+
+test("the primary checks requests for parts, and releases abandoned transfers", async () => {
+  changeLimits({ ...LIMITS, valueTransfersMax: 1, valueTransferIdleMsMax: 1_000 });
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  await run(primary, [...ALL_TYPES, "ACL SETUSER u on nopass ~other +@all"]);
+  const [one, other] = [primary.client(), primary.client()];
+  const part = (client: typeof one, line: string) =>
+    primary.reply(client.call("KV.FOLLOW", "PART", ...line.split(" ")));
+  expect(await part(primary.client("u"), "0 list 1")).toMatch(/^NOPERM/);
+  expect(await part(one, "16 list 1")).toMatch(/^ERR/);
+  expect(await part(one, "0 list 2")).toMatch(/must start with part 1/);
+  expect(await part(one, "0 missing 1")).toEqual([]);
+  expect(await part(one, "0 list 1")).toHaveLength(4);
+  expect(await part(one, "0 list 3")).toMatch(/^TRYAGAIN/);
+  expect(await part(other, "0 list 1")).toMatch(/^TRYAGAIN/);
+  await primary.advance(1_100);
+  expect(await part(one, "0 list 2")).toMatch(/^TRYAGAIN/);
+  expect(await part(other, "0 list 1")).toHaveLength(4);
+  other.close();
+  await primary.advance(10);
+  expect(hasPins(primary)).toBe(false);
+});
