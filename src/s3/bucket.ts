@@ -109,6 +109,18 @@ export class Bucket {
     await this.requests.send({ method: "DELETE", name, accepted: [404], guard });
   }
 
+  /**
+   * Deletes an object only if it has the ETag `expected`, unless the server ignores the condition.
+   *
+   * @returns False if the condition was not met, or if the server rejects conditional deletions.
+   */
+  async removeIf(name: string, expected: string, guard: WriteGuard): Promise<boolean> {
+    const headers = { "if-match": expected };
+    const accepted = [400, 404, 412, NOT_IMPLEMENTED];
+    const reply = await this.requests.send({ method: "DELETE", name, headers, accepted, guard });
+    return !accepted.includes(reply.status);
+  }
+
   /** @param markers By query parameter, the element of a page that has its next value. */
   async *#pages(
     element: string,

@@ -26,6 +26,9 @@ export class WriterLease {
   #writes = 0;
   /** When the last successful write of the lease was started. */
   #renewedMs = 0;
+  /** The same by the wall clock, because the monotonic clock stops while the host is suspended. */
+  #renewedWallMs = 0;
+  #etag = "";
   #renewal: Promise<void> | null = null;
   #timer: NodeJS.Timeout | undefined;
   #lost: DbError | null = null;
@@ -62,7 +65,7 @@ export class WriterLease {
   /** Resolves when at least half of the lease is left. @throws DbError `BACKUP_BUSY`. */
   async confirm(): Promise<void> {
     if (this.#lost !== null) throw this.#lost;
-    while (performance.now() - this.#renewedMs > limits.s3LeaseMs / 2) await this.#renew();
+    while (this.#ageMs > limits.s3LeaseMs / 2) await this.#renew();
   }
 
   /** Deletes the lease, so that the next writer need not wait. If that fails, it expires. */
@@ -71,11 +74,26 @@ export class WriterLease {
     await Promise.allSettled([this.#renewal]);
     if (this.#lost !== null) return;
     try {
-      await this.#bucket.remove(LEASE_OBJECT, () => this.confirm());
+      // A repeated or delayed request must not delete the lease of the next writer. The guard stops
+      // the former, and the condition stops the latter.
+      const guard = (): Promise<void> => this.#requireHeld();
+      if (await this.#bucket.removeIf(LEASE_OBJECT, this.#etag, guard)) return;
+      await this.#bucket.remove(LEASE_OBJECT, guard);
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
+      if (error.code === "BACKUP_BUSY") return;
       this.#bucket.warn(`the writer's lease was not released: ${error.message}`);
     }
+  }
+
+  async #requireHeld(): Promise<void> {
+    const present = await this.#bucket.get(LEASE_OBJECT);
+    if (present === null || holderOf(present) !== this.#holder) throw this.#busyError(present);
+    await this.confirm();
+  }
+
+  get #ageMs(): number {
+    return Math.max(performance.now() - this.#renewedMs, Date.now() - this.#renewedWallMs);
   }
 
   /** Returns the ETag of an expired lease, or null if there is no lease. */
@@ -124,10 +142,13 @@ export class WriterLease {
   }
 
   async #write(expected: string | null): Promise<boolean> {
-    const startedMs = performance.now();
+    const [startedMs, startedWallMs] = [performance.now(), Date.now()];
     const body = Buffer.from(`${this.#holder}\n${++this.#writes}\n`);
-    if ((await this.#bucket.putIf(LEASE_OBJECT, body, expected)) === null) return false;
+    const etag = await this.#bucket.putIf(LEASE_OBJECT, body, expected);
+    if (etag === null) return false;
+    this.#etag = etag;
     this.#renewedMs = startedMs;
+    this.#renewedWallMs = startedWallMs;
     return true;
   }
 

@@ -207,6 +207,29 @@ describe.skipIf(programs.weed === null)("conditions and retries", () => {
     await locks[0]!.release();
   });
 
+  test("a repeated release does not delete the lease of the next writer", async () => {
+    changeLimits({});
+    const lock = await storeOf().lock();
+    proxy.inject(/DELETE/, { ...errorReply(503, "SlowDown"), headers: { "retry-after": "2" } });
+    const released = lock.release();
+    await vi.waitFor(() => expect(proxy.injected).toBe(1), SOON);
+    await bucketOf().put(".writer", Buffer.from("the next writer\n1\n"));
+    await released;
+    expect(await storeOf().list("")).toEqual([".writer"]);
+    expect(proxy.matching(/DELETE/)[0]!.headers).toHaveProperty("if-match");
+  });
+
+  test("a writer whose host was suspended checks its lease before it writes", async () => {
+    changeLimits({});
+    const store = storeOf();
+    const lock = await store.lock();
+    await bucketOf().put(".writer", Buffer.from("the next writer\n1\n"));
+    const clock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 30_000);
+    const written = store.createEmpty("late").finally(() => clock.mockRestore());
+    await expect(written).rejects.toMatchObject({ code: "BACKUP_BUSY" });
+    await lock.release();
+  });
+
   test("a conditional write tells its own lost reply from the work of another writer", async () => {
     const [store, name] = [storeOf(), "moments/00000001.json"];
     proxy.inject(/PUT/, "dropReply");
