@@ -7,7 +7,6 @@ import type { BackupStore, FileReader, FileWriter } from "./backup-store.ts";
 import { requireDiskSpace } from "./fetch-base.ts";
 import type { BackupCipher } from "./stored-file.ts";
 
-const LOCK_SOCKET = "LOCK";
 /** Sync regularly, because one large sync would delay the WAL of a node on the same disk. */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -88,19 +87,10 @@ export class DirectoryStore implements BackupStore {
   async lock(): Promise<DiskLock> {
     const { disk, location } = this;
     await makeDirectories(disk, location);
-    const lock = await disk.lock(location).catch((error: unknown) => {
+    return disk.lock(location).catch((error: unknown) => {
       if (codeOf(error) !== "EBUSY") throw error;
       throw new DbError("BACKUP_BUSY", `another kvorum backup is already writing to ${location}`);
     });
-    const release = async (): Promise<void> => {
-      try {
-        // Tools that copy the directory fail on a socket.
-        await this.remove(LOCK_SOCKET);
-      } finally {
-        await lock.release();
-      }
-    };
-    return { release };
   }
 
   #pathOf(name: string): string {

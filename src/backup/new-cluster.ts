@@ -10,14 +10,7 @@ import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import { ReplicaSnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
 import { requireDiskSpace } from "./fetch-base.ts";
 import { FirstStates, type ReplayFiles } from "./first-states.ts";
-import {
-  markUnfinished,
-  copyFiles,
-  markFinished,
-  fillDirectory,
-  metaWithVoters,
-  writeNode,
-} from "./new-node.ts";
+import { copyFiles, fillDirectory, metaWithVoters, writeNode } from "./new-node.ts";
 import { countExpired, renew, type RestoreRepair } from "./renewal.ts";
 import type { RestoreHost } from "./restore.ts";
 import { openValues, OfflineShard } from "./offline-shard.ts";
@@ -105,15 +98,13 @@ export class NewCluster {
     const { directory, nodes } = options;
     const cluster = new NewCluster(host, options, origin);
     const subdirectories = nodes === 1 ? [] : cluster.#directories;
-    return fillDirectory(disk, directory, async () => {
+    const write = async (): Promise<{ created: CreatedCluster; result: T }> => {
       await requireDiskSpace({ disk, directory }, nodes * origin.bytes);
-      for (const each of subdirectories) await markUnfinished(disk, each);
       const result = await fill(cluster);
       await cluster.files.firstStates.remove();
-      const created = await cluster.#writeNodes();
-      for (const each of subdirectories) await markFinished(disk, each);
-      return { created, result };
-    });
+      return { created: await cluster.#writeNodes(), result };
+    };
+    return fillDirectory(disk, directory, write, subdirectories);
   }
 
   /** Where a shard keeps its value log while it is restored. Null for the memory engine. */

@@ -1,9 +1,8 @@
 // Creates the data directory of a node of a new cluster, around restored snapshots. A marker file
 // prevents a server from starting on the directory until it is complete.
-import { DbError } from "../base/errors.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 import { type Identity, saveIdentity } from "../cluster/data-dir/identity.ts";
 import { WalRecovery } from "../cluster/data-dir/wal-recovery.ts";
-import { replaceFile } from "../cluster/data-dir/small-file.ts";
 import { UNFINISHED_FILE } from "../cluster/data-dir/lock-directory.ts";
 import { encodeMemberList } from "../cluster/membership/member-list.ts";
 import type { Engine } from "../cluster/node-environment.ts";
@@ -11,6 +10,7 @@ import { saveShards } from "../cluster/data-dir/shard-list.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { Disk } from "../platform/disk.ts";
 import { makeDirectories, syncFile, writeAll } from "../platform/disk-file.ts";
+import { isLockFile } from "../platform/lock-files.ts";
 import { readAhead } from "../platform/read-ahead.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
@@ -44,35 +44,63 @@ export function metaWithVoters(meta: SnapshotMeta, voters: readonly number[]): S
 /**
  * Runs `fill` for a directory that must be empty or missing, and empties it again on failure.
  *
+ * @param subdirectories The data directories to create inside it, if it is not one itself.
  * @throws DbError `NOT_EMPTY`, `NO_ROOM`, and whatever `fill` throws.
  */
 export async function fillDirectory<T>(
   disk: Disk,
   directory: string,
   fill: () => Promise<T>,
+  subdirectories: readonly string[] = [],
 ): Promise<T> {
-  if ((await disk.list(directory)).some((name) => name !== IGNORED_NAME)) {
-    throw new DbError("NOT_EMPTY", `${directory} is not empty: use a new or empty directory`);
-  }
-  await markUnfinished(disk, directory);
+  await claimDirectory(disk, directory);
+  const claimed = [directory];
   try {
+    for (const each of subdirectories) {
+      await claimDirectory(disk, each);
+      claimed.unshift(each);
+    }
     const result = await fill();
-    await markFinished(disk, directory);
+    for (const each of claimed) await markFinished(disk, each);
     return result;
   } catch (error) {
-    await emptyDirectory(disk, directory);
+    if (codeOf(error) === "NOT_EMPTY" && claimed.length <= subdirectories.length) {
+      // A server has started on a subdirectory. Its files must stay, and only markers were written.
+      for (const each of claimed) await markFinished(disk, each);
+    } else await emptyDirectory(disk, directory);
     throw isNoSpace(error) ? diskFullError(directory) : error;
   }
 }
 
-/** Creates a directory with the marker that prevents a server from starting on it. */
-export async function markUnfinished(disk: Disk, directory: string): Promise<void> {
+/** Creates an empty directory with the marker that keeps servers and other restores out of it. */
+async function claimDirectory(disk: Disk, directory: string): Promise<void> {
+  const text = `${directory} is not empty: use a new or empty directory`;
+  const notEmpty = new DbError("NOT_EMPTY", text);
+  // Check before locking, so that not even a lock is written to an unrelated directory.
+  if ((await contentsOf(disk, directory)).length > 0) throw notEmpty;
   await makeDirectories(disk, directory);
-  await replaceFile(disk, directory, UNFINISHED_FILE, new Uint8Array(0));
+  const lock = await disk.lock(directory).catch((error: unknown) => {
+    // No server can start on such a file system, and only one restore can create the marker.
+    if (codeOf(error) === "NO_LOCKS") return null;
+    throw codeOf(error) === "EBUSY" ? notEmpty : error;
+  });
+  try {
+    if ((await contentsOf(disk, directory)).length > 0) throw notEmpty;
+    await writeFile(disk, `${directory}/${UNFINISHED_FILE}`, []);
+    await disk.syncDirectory(directory);
+  } catch (error) {
+    throw codeOf(error) === "EEXIST" ? notEmpty : error;
+  } finally {
+    await lock?.release();
+  }
+}
+
+async function contentsOf(disk: Disk, directory: string): Promise<string[]> {
+  return (await disk.list(directory)).filter((name) => name !== IGNORED_NAME && !isLockFile(name));
 }
 
 /** Removes the marker, so that a server can start on the directory. */
-export async function markFinished(disk: Disk, directory: string): Promise<void> {
+async function markFinished(disk: Disk, directory: string): Promise<void> {
   await disk.remove(`${directory}/${UNFINISHED_FILE}`);
   await disk.syncDirectory(directory);
 }
@@ -152,7 +180,7 @@ export async function copyFiles(
 export async function writeFile(
   disk: Disk,
   path: string,
-  pieces: AsyncIterable<Uint8Array>,
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<void> {
   const file = await disk.open(path, { mode: "exclusive" });
   try {
@@ -169,7 +197,7 @@ export async function writeFile(
 
 /** Deletes the marker last, so that no server can start on a partly deleted directory. */
 async function emptyDirectory(disk: Disk, directory: string): Promise<void> {
-  const names = (await disk.list(directory)).filter((name) => name !== IGNORED_NAME);
+  const names = await contentsOf(disk, directory);
   const isMarker = (name: string): number => Number(name === UNFINISHED_FILE);
   for (const name of names.toSorted((left, right) => isMarker(left) - isMarker(right))) {
     const path = `${directory}/${name}`;
@@ -182,5 +210,8 @@ async function emptyDirectory(disk: Disk, directory: string): Promise<void> {
 /** Deletes a subdirectory of a data directory, with its contents. */
 export async function removeTree(disk: Disk, directory: string): Promise<void> {
   await emptyDirectory(disk, directory);
+  for (const name of (await disk.list(directory)).filter(isLockFile)) {
+    await disk.remove(`${directory}/${name}`);
+  }
   await disk.removeDirectory(directory);
 }

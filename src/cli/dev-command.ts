@@ -14,6 +14,7 @@ import { readRunningStatus } from "./cluster/cluster-status.ts";
 import { HTTP_PORT_OFFSET, derivedPort, PEER_PORT_OFFSET } from "../bootstrap/node-config.ts";
 import { handleSignals } from "../daemon/signals.ts";
 import { withAddress } from "../client/resp-client.ts";
+import { NodeDisk } from "../platform/system/node-disk.ts";
 import type { StartupMessage } from "../daemon/startup-messages.ts";
 
 const EXAMPLES = `
@@ -82,10 +83,13 @@ class DevCluster {
     });
     handleSignals(() => this.#stop());
     mkdirSync(this.#directory, { recursive: true });
+    // Otherwise, two clusters that start together could each run some of the nodes.
+    const lock = await new NodeDisk().lock(this.#directory);
     const ready = this.#startAll()
       .then(() => this.#whenReady())
       .then((isReady) => this.#printReady(isReady));
     const code = await Promise.race([ended, ready.then(() => ended)]);
+    await lock.release();
     if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
     return code;
   }
@@ -100,6 +104,7 @@ class DevCluster {
     const known = numbers.filter((number) =>
       existsSync(join(this.#directoryOf(number), IDENTITY_FILE)),
     );
+    if (this.#stopping) return;
     for (const number of known) this.#start(number, true);
     for (const number of numbers) {
       if (known.includes(number) || this.#stopping) continue;

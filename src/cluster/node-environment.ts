@@ -18,6 +18,8 @@ export type Engine = "memory" | "disk";
 /** The storage and Raft settings of a node. */
 export interface NodeOptions {
   readonly directory: string;
+  /** Called when the node has locked its directory, before it reads or joins anything. */
+  readonly onLocked?: () => void;
   readonly sync: WalSync;
   /** The size of one WAL segment. */
   readonly segmentBytes: number;

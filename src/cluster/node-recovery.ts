@@ -76,6 +76,7 @@ export async function openDirectory(
   const { directory } = requested;
   const lock = await lockDirectory(disk, directory);
   try {
+    requested.onLocked?.();
     const known = await loadStoredIdentity(disk, directory);
     const engine = chooseEngine(directory, known?.engine ?? null, requested.engine);
     const compresses = checkCompression(directory, engine, requested.compression);

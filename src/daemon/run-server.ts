@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import type { NodeOptions } from "../cluster/node-environment.ts";
 import {
   hostPlatformOf,
   openCluster,
@@ -63,7 +64,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const report = reportTo(logger);
   for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
   const networks = openNetworks(given, report, onFatal);
-  const host = { ...hostPlatformOf(report), nodeOptions: { segmentBytes: given.segmentBytes } };
+  const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
   const progress = new StartProgress(given.data);
   let isStopping = false;
   const state = (): string => (isStopping ? "stopping" : progress.toString());
@@ -110,6 +111,11 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const save = await stop.requested;
   isStopping = true;
   await shutDownNode({ cluster, server, web, sentinel, logger }, save, config.shutdownDelayMs);
+}
+
+function nodeOptionsOf({ segmentBytes, worker }: ServerConfig): Partial<NodeOptions> {
+  if (worker !== 1) return { segmentBytes };
+  return { segmentBytes, onLocked: () => notifyParent({ kind: "locked" }) };
 }
 
 function exitForRejoin(report: NodeLogReporter): void {

@@ -5,8 +5,12 @@ import { clusterName } from "../cluster/names.ts";
 import { release } from "../base/release.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 
-/** `member` means that the node has its ID, and `ready` that all its ports accept requests. */
+/**
+ * `locked` means that worker 1 has locked the data directory, `member` that the node has its ID,
+ * and `ready` that all its ports accept requests.
+ */
 export type StartupMessage =
+  | { readonly kind: "locked" }
   | { readonly kind: "member" }
   | { readonly kind: "ready"; readonly nodeId: number; readonly cluster: string };
 

@@ -46,6 +46,7 @@ const TABLE = {
   differentialEventCommands: { full: 300, release: 3_000 },
 
   // Real processes.
+  alignedStarts: { full: 100, release: 500 },
   serverKills: { full: 20, release: 50 },
   leaderKills: { full: 10, release: 20 },
   leaseRounds: { full: 3, release: 6 },

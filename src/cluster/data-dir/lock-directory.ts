@@ -42,16 +42,25 @@ export async function lockDirectory(disk: Disk, directory: string): Promise<Disk
     throw explainError(error, directory, parentOf(pathOf(error) ?? directory));
   }
   try {
-    if ((await disk.list(directory)).includes(UNFINISHED_FILE)) {
-      const text =
-        `a restore into ${directory} is still running or was interrupted. Wait for it to ` +
-        "finish, or empty the directory and restore again";
-      throw new DbError("RESTORE_UNFINISHED", text, { directory });
-    }
-    return await disk.lock(directory);
+    await requireNoRestore(disk, directory);
+    const lock = await disk.lock(directory);
+    // A restore creates its marker under the lock, so only this second check is conclusive.
+    await requireNoRestore(disk, directory).catch(async (error: unknown) => {
+      await lock.release();
+      throw error;
+    });
+    return lock;
   } catch (error) {
     throw explainError(error, directory, directory);
   }
+}
+
+async function requireNoRestore(disk: Disk, directory: string): Promise<void> {
+  if (!(await disk.list(directory)).includes(UNFINISHED_FILE)) return;
+  const text =
+    `a restore into ${directory} is still running or was interrupted. Wait for it to ` +
+    "finish, or empty the directory and restore again";
+  throw new DbError("RESTORE_UNFINISHED", text, { directory });
 }
 
 /**

@@ -52,6 +52,11 @@ export class WorkerSupervisor {
   readonly #logger: NodeLog;
   readonly #config: ServerConfig;
   readonly #relay = new WorkerQueryRelay();
+  /**
+   * The other workers get their configuration only when worker 1 has locked the data directory.
+   * Otherwise, two servers that start together could each lock some directories, and both fail.
+   */
+  #afterLock: (() => void)[] | null = [];
   #isStopping = false;
   #hasAnnouncedReady = false;
   #status = 0;
@@ -93,8 +98,9 @@ export class WorkerSupervisor {
       void worker.send(message, onSent);
     const link: WorkerLink = { number: state.number, send };
     worker.on("message", (message: FromWorker | StartupMessage | "order") => {
-      if (message === "order") send(state.startConfig);
+      if (message === "order") this.#admit(state, () => send(state.startConfig));
       else if (state.worker !== worker || message.kind === "member") return;
+      else if (message.kind === "locked") this.#onLocked();
       else if (message.kind === "ready") this.#onReady(state, message.nodeId, message.cluster);
       else this.#relay.receive(link, message);
     });
@@ -104,6 +110,16 @@ export class WorkerSupervisor {
       this.#relay.leave(link);
       this.#onExit(state, code, signal);
     });
+  }
+
+  #admit({ number }: WorkerState, sendConfig: () => void): void {
+    if (number === 1 || this.#afterLock === null) sendConfig();
+    else this.#afterLock.push(sendConfig);
+  }
+
+  #onLocked(): void {
+    for (const sendConfig of this.#afterLock ?? []) sendConfig();
+    this.#afterLock = null;
   }
 
   #onReady(state: WorkerState, nodeId: number, clusterId: string): void {

@@ -1,73 +1,44 @@
-// A directory lock that the kernel releases when its holder exits, even after kill -9. It uses Unix
-// sockets, because Node has no flock.
+// A directory lock that the kernel releases when its holder exits, even after kill -9. Node.js has
+// no flock, so it combines several mechanisms. See docs/internals/directory-lock.md.
 import * as fs from "node:fs";
-import * as net from "node:net";
-import * as path from "node:path";
 import { codeOf, DbError } from "../../base/errors.ts";
 import type { DiskLock } from "../disk.ts";
 import { sharedKind } from "./file-systems.ts";
+import { directoryIdOf, lockInKernel } from "./kernel-lock.ts";
 import { lockShared, type SharedLock } from "./shared-lock.ts";
+import { type LockAttempt, lockSocketFile } from "./socket-file-lock.ts";
 
-const LOCK_NAME = "LOCK";
 /**
  * The global key of the locks that this process holds. It is global because an application may load
  * this module twice, by reloading or bundling it.
  */
 const HELD = Symbol.for("kvorum.directories");
-/** The error codes with which a file system rejects socket files. */
-const NO_SOCKETS: ReadonlySet<unknown> = new Set([
-  "EINVAL",
-  "ENOENT",
-  "ENOTSUP",
-  "EOPNOTSUPP",
-  "EPERM",
-  "EROFS",
-]);
+
+type LockPart = DiskLock | SharedLock;
 
 /**
  * Locks a directory for this process.
  *
- * On Linux, an abstract socket excludes other processes of the same network namespace without a
- * race. It is named after the device and inode, so two paths to one directory share a lock. The
- * socket file `LOCK` in the directory excludes processes in other containers, and is the only lock
- * on other systems. A socket file without a listener was left by a killed process and is replaced.
- *
- * Sockets do not work across hosts, so a shared file system also gets a file lock.
- *
- * @throws DbError `EBUSY` if the directory is locked, or `NO_LOCKS` if a shared file system does
- *   not support locks.
+ * @throws DbError `EBUSY` if the directory is locked, or `NO_LOCKS` if its file system does not
+ *   support locks.
  */
 export async function lockDirectory(directory: string): Promise<DiskLock> {
-  const stat = await fs.promises.stat(directory, { bigint: true });
-  const name = `${stat.dev}-${stat.ino}`;
+  const id = await directoryIdOf(directory);
   const held = locksOfProcess();
-  if (held.has(name)) {
+  if (held.has(id)) {
     const text = `${directory} is already open in this process: open it once and share it`;
     throw new DbError("EBUSY", text, { directory });
   }
-  const servers: net.Server[] = [];
-  let shared: SharedLock | null = null;
+  held.add(id);
+  const parts: LockPart[] = [{ release: () => void held.delete(id) }];
   try {
-    if (process.platform === "linux") {
-      servers.push(await bindAbstractSocket(`\0kvorum-lock-${name}`, directory));
-    }
-    const kind = sharedKind(await fs.promises.statfs(directory));
-    if (kind !== null) shared = await lockShared(directory, kind);
-    const fileLock = await bindSocketFile(directory);
-    if (fileLock !== null) servers.push(fileLock);
+    await takeParts(directory, id, parts);
   } catch (error) {
-    shared?.release();
-    await closeAll(servers);
+    await releaseParts(parts);
     throw error;
   }
-  held.add(name);
-  return {
-    release: async () => {
-      shared?.release();
-      await closeAll(servers);
-      held.delete(name);
-    },
-  };
+  let released: Promise<void> | null = null;
+  return { release: () => (released ??= releaseParts(parts)) };
 }
 
 function locksOfProcess(): Set<string> {
@@ -76,87 +47,48 @@ function locksOfProcess(): Set<string> {
   return all[HELD];
 }
 
-async function bindAbstractSocket(name: string, directory: string): Promise<net.Server> {
-  try {
-    return await listenOn(name);
-  } catch (error) {
-    throw codeOf(error) === "EADDRINUSE" ? busy(directory) : error;
-  }
-}
-
-/**
- * Listens on the socket file. On Linux, returns null if the file system does not support sockets
- * (some shared and network mounts) or is read-only. The abstract socket is then the only socket
- * lock. On other systems, these errors are thrown.
- */
-async function bindSocketFile(directory: string): Promise<net.Server | null> {
-  // A socket path has at most 108 bytes. A path through the open directory fits at any depth.
-  const handle = process.platform === "linux" ? await fs.promises.open(directory, "r") : null;
-  const socketPath =
-    handle === null
-      ? path.join(directory, LOCK_NAME)
-      : path.join("/proc/self/fd", String(handle.fd), LOCK_NAME);
-  try {
-    return await listenOn(socketPath);
-  } catch (error) {
-    if (codeOf(error) !== "EADDRINUSE") return ignoreUnsupported(error);
-    if (await isListening(socketPath)) throw busy(directory);
-    try {
-      await fs.promises.unlink(path.join(directory, LOCK_NAME));
-    } catch (failure) {
-      return ignoreUnsupported(failure);
+/** All processes take the parts in the same order, so that one of them gets all. */
+async function takeParts(directory: string, id: string, parts: LockPart[]): Promise<void> {
+  const keep = (attempt: LockAttempt): boolean => {
+    if (attempt === "busy") {
+      throw new DbError("EBUSY", `${directory} is in use by another process`, { directory });
     }
-    return await listenOn(socketPath);
+    if (attempt !== "unsupported") parts.push(attempt);
+    return attempt !== "unsupported";
+  };
+  const hasKernelLock = keep(await lockInKernel(directory, id));
+  if (process.platform === "win32") return;
+  const kind = sharedKind(await fs.promises.statfs(directory));
+  if (kind !== null) parts.push(await lockShared(directory, kind));
+  if (keep(await lockSocketFile(directory)) || kind !== null) return;
+  if (!hasKernelLock) {
+    const text = `the file system of ${directory} supports neither locks nor sockets`;
+    throw new DbError("NO_LOCKS", `${text}. Store the data on a local disk`, { directory });
+  }
+  if (process.platform === "linux") await lockWithoutSockets(directory, parts);
+}
+
+/** Excludes other containers, which do not see the abstract socket, with `flock`. */
+async function lockWithoutSockets(directory: string, parts: LockPart[]): Promise<void> {
+  try {
+    parts.push(await lockShared(directory, "without sockets"));
+  } catch (error) {
+    // A process that cannot write to the directory cannot harm another one.
+    if (codeOf(error) === "EROFS" || codeOf(error) === "EPERM") return;
+    if (codeOf(error) !== "NO_LOCKS") throw error;
+    process.emitWarning(
+      `${directory} is not locked against other containers, because its file system does not ` +
+        "support sockets and flock (util-linux) is missing or has failed",
+    );
+  }
+}
+
+/** Releases in reverse order, and continues after a failure. */
+async function releaseParts([first, ...rest]: readonly LockPart[]): Promise<void> {
+  if (first === undefined) return;
+  try {
+    await releaseParts(rest);
   } finally {
-    await handle?.close();
+    await first.release();
   }
-}
-
-function ignoreUnsupported(error: unknown): null {
-  const code = codeOf(error);
-  if (process.platform === "linux" && NO_SOCKETS.has(code)) return null;
-  throw error;
-}
-
-function listenOn(socketPath: string): Promise<net.Server> {
-  return new Promise((resolve, reject) => {
-    const server = net.createServer((socket) => socket.destroy());
-    server.once("error", reject);
-    // Without `exclusive`, the workers of `node:cluster` would share the socket.
-    server.listen({ path: socketPath, exclusive: true }, () => {
-      server.off("error", reject);
-      // A failed accept, such as for lack of descriptors, does not affect the lock.
-      server.on("error", () => server.unref());
-      server.unref();
-      resolve(server);
-    });
-  });
-}
-
-/** Whether a process is listening on a socket file. */
-function isListening(socketPath: string): Promise<boolean> {
-  return new Promise((resolve, reject) => {
-    const socket = net.connect({ path: socketPath });
-    socket.once("connect", () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once("error", (error) => {
-      const code = codeOf(error);
-      if (code === "ECONNREFUSED" || code === "ENOENT") resolve(false);
-      // A full accept queue means that there is a listener.
-      else if (code === "EAGAIN") resolve(true);
-      else reject(error);
-    });
-  });
-}
-
-async function closeAll(servers: net.Server[]): Promise<void> {
-  for (const server of servers) {
-    await new Promise<void>((resolve) => server.close(() => resolve()));
-  }
-}
-
-function busy(directory: string): DbError {
-  return new DbError("EBUSY", `${directory} is in use by another process`, { directory });
 }

@@ -5,8 +5,8 @@ import * as fs from "node:fs";
 import { hostname } from "node:os";
 import * as path from "node:path";
 import { DbError } from "../../base/errors.ts";
+import { HOLDER_FILE } from "../lock-files.ts";
 
-const HOLDER_FILE = "HOLDER";
 /** The exit status of `flock` if another process has the lock. */
 const TAKEN = 1;
 /** The descriptor under which `flock` inherits the open file, after stdin, stdout and stderr. */

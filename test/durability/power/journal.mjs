@@ -34,7 +34,7 @@ function note(...step) {
  */
 function nameOf(path) {
   const name = relative(data, resolve(String(path)));
-  return name.startsWith("..") || name === "LOCK" ? null : name;
+  return name.startsWith("..") || name.startsWith("LOCK") ? null : name;
 }
 
 /** Wraps the callback `done` so that `onSuccess` runs first if the operation succeeded. */
