@@ -2,11 +2,13 @@
 // holds a lease that has outlived its term.
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { slotOfKey } from "../../src/base/slot.ts";
+import { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { LONG_READ_KEYS } from "../../src/commands/long-reads.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
 import type { Machine } from "./machine.ts";
+import type { ServerKnobs } from "./server.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
 
 type Version = "old" | "new";
@@ -57,8 +59,12 @@ class ReadFixture extends ClusterFixture {
   leader!: Machine;
   #tags: Record<string, string> = {};
 
-  static async start(shards: number, copies = 3): Promise<ReadFixture> {
-    const site = new ReadFixture({});
+  static async start(
+    shards: number,
+    copies = 3,
+    onDisk: ServerKnobs["onDisk"] = "none",
+  ): Promise<ReadFixture> {
+    const site = new ReadFixture({ onDisk });
     await site.fleet.form(3, false);
     await site.advance(3_000);
     const { sharding } = nodeOf(site.fleet.leader!);
@@ -131,6 +137,21 @@ class ReadFixture extends ClusterFixture {
     return Object.fromEntries(await this.run(Promise.all(reads)));
   }
 
+  async addReadReplica(): Promise<Machine> {
+    const machine = this.fleet.add();
+    const open = ClusterNode.open.bind(ClusterNode);
+    const spy = vi
+      .spyOn(ClusterNode, "open")
+      .mockImplementation((environment, options) =>
+        open(environment, { ...options, address: { ...options.address, isReplica: true } }),
+      );
+    machine.start();
+    await this.until(() => machine.server !== null);
+    spy.mockRestore();
+    await this.advance(10_000);
+    return machine;
+  }
+
   isolate({ name }: Machine): void {
     this.world.fabric.partition(
       [name],
@@ -172,6 +193,39 @@ describe.each(LAYOUTS)("a cluster with $name", ({ shards }) => {
       const expected = forAllPaths((path) => (mode === "stale" && isLocal(path) ? "old" : "fails"));
       expect({ mode, ...(await site.readAll(follower, mode)) }).toEqual({ mode, ...expected });
     }
+  });
+
+  test("a read replica with cold values serves only stale reads locally", async () => {
+    const site = await ReadFixture.start(shards, 3, "all");
+    const replica = await site.addReadReplica();
+    expect(nodeOf(replica).router.hasColdValues).toBe(true);
+    stopApplying(replica);
+    await site.write(site.leader, "new");
+    for (const mode of ["stale", "stale 60000", "stale 0", "linearizable", "quorum"]) {
+      const allowsOld = mode === "stale" || mode === "stale 60000";
+      const expected = forAllPaths((path) => (allowsOld && isLocal(path) ? "old" : "new"));
+      expect({ mode, ...(await site.readAll(replica, mode)) }).toEqual({ mode, ...expected });
+    }
+  });
+
+  test("a read replica that hears only a deposed leader keeps the maximum age", async () => {
+    const site = await ReadFixture.start(shards);
+    const others = site.followers;
+    const replica = await site.addReadReplica();
+    site.leader.host.process!.pause();
+    site.world.fabric.partition(
+      [site.leader.name, replica.name],
+      others.map(({ name }) => name),
+    );
+    await site.write(others[0]!, "new");
+    await site.advance(2_100);
+    site.leader.host.process!.resume();
+    const reads: Promise<string>[] = [];
+    while (reads.length < 30) {
+      await site.advance(100);
+      reads.push(site.read(replica, "stale 2000", { lines: "GET {a}" }));
+    }
+    expect(new Set(await site.run(Promise.all(reads)))).toEqual(new Set(["fails"]));
   });
 
   test("no quorum read is answered under the lease alone", async () => {

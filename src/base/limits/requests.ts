@@ -24,6 +24,7 @@ export type RequestLimit =
   | "silentReaderMsMax"
   | "tracedRequestsMax"
   | "longReadsMax"
+  | "earlyReplyBytesMax"
   | "skippedArgumentBytesMax"
   | "skippedArgumentsMax"
   | "commandNamesMax"
@@ -183,6 +184,13 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     unit: "number",
     description: "Concurrent long reads per shard. Each one makes writes slightly more expensive.",
     whenExceeded: "The next long read waits.",
+  },
+  earlyReplyBytesMax: {
+    value: 4 * KIB,
+    unit: "bytes",
+    description: "Size of a stale read's reply that is buffered behind unanswered reads.",
+    whenExceeded: "The connection's next command waits for those reads.",
+    simulatedRange: [1, 256],
   },
   skippedArgumentBytesMax: {
     value: 512 * MIB,

@@ -18,10 +18,11 @@ import { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
-import type { DoneOutcome } from "../../replica/outcome.ts";
+import type { DoneOutcome, Outcome } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { bytesOf, type LogPort } from "./log-port.ts";
+import { confirmLeaders } from "./confirm-leaders.ts";
+import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 
 /** After this many failed validations, the read runs as a transaction. */
 const ATTEMPTS_MAX = 2;
@@ -45,6 +46,8 @@ export interface CrossShardRead {
   readonly database: number;
   readonly protocol: number;
   readonly purpose: ReadPurposeCode;
+  /** True for a `quorum` read. */
+  readonly needsQuorum?: boolean;
   readonly budgetCode?: number;
 }
 
@@ -66,10 +69,15 @@ export class CrossShardReader {
   }
 
   /**
-   * Returns the reply, or null if the read must run as a transaction: its keys kept changing, a
+   * Returns the outcome, or null if the read must run as a transaction: its keys kept changing, a
    * shard could not send them, or it uses undeclared keys.
    */
-  async read(read: CrossShardRead, groups: readonly ShardKeys[]): Promise<DoneOutcome | null> {
+  async read(read: CrossShardRead, groups: readonly ShardKeys[]): Promise<Outcome | null> {
+    if (read.needsQuorum === true) {
+      const shards = groups.map(({ shard }) => shard);
+      const failure = await confirmLeaders(this.#port, shards);
+      if (failure !== null) return failure === SHARD_REMOVED ? null : failure;
+    }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read));
       const found = (await Promise.all(fetches)).filter((keys) => keys !== null);

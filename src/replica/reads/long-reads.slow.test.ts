@@ -330,3 +330,23 @@ test("a scan of offloaded keys reads them without blocking the event loop", asyn
   expect(target.replies[0]).toMatch(new RegExp(`^7 \\*${KEYS}\r`));
   expect(stats.awaited).toBe(awaited);
 });
+
+test.each([true, false])("a stale read needs no lease, but intact data: %s", (staysIntact) => {
+  const leader = new FakeLeader();
+  leader.hasLease = false;
+  const target = new Target();
+  const resubmitted: number[] = [];
+  let steps = 0;
+  leader.reads.submitStale(
+    { command: MGET, database: 0, args: manyKeys(), target, sequence: 5 },
+    {
+      contextFor: () => leader.applier.context,
+      isIntact: () => staysIntact || steps++ === 0,
+      submitToLeader: ({ sequence }) => void resubmitted.push(sequence),
+    },
+  );
+  leader.finish();
+  expect(target.replies).toHaveLength(staysIntact ? 1 : 0);
+  expect(resubmitted).toEqual(staysIntact ? [] : [5]);
+  expect(leader.reads.pendingBytes).toBe(0);
+});

@@ -1,6 +1,7 @@
 // Runs reads that bypass the Raft log. A read runs immediately, or after its values have been
 // loaded from disk. A long-running read yields to other clients while it runs.
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
@@ -15,9 +16,6 @@ import {
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import { type KeyPrefetch, PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import { KeyScanner } from "../../resp/key-scanner.ts";
-
-/** A session pauses after it has buffered a larger reply to a stale read. */
-const EARLY_REPLY_BYTES_MAX = 4096;
 
 /**
  * Runs a read immediately. The session must have no unanswered write, and this node must be
@@ -140,7 +138,7 @@ export function submitStale(session: Session, entry: CommandEntry, args: Args): 
   session.closeReply(sequence);
   session.applyBackpressure(args.count, 1, args);
   // The reply is buffered until the earlier ones arrive, so do not let large ones accumulate.
-  if (bytes > EARLY_REPLY_BYTES_MAX && order.open > 0) session.holds.awaitReplies();
+  if (bytes > limits.earlyReplyBytesMax && order.open > 0) session.holds.awaitReplies();
 }
 
 /** Whether a command with `mayBeLong` is long-running with these arguments and the current data. */

@@ -16,7 +16,7 @@ import { viewOf } from "../../../base/bytes.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { Feature } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
-import { readModeOf } from "../../core/reads.ts";
+import { readContextOf, readModeOf } from "../../core/reads.ts";
 import type { Session } from "../../core/session.ts";
 import { echoed, family, writeMap } from "../../commands/family.ts";
 
@@ -38,6 +38,8 @@ class Explanation implements Connection, BatchObserver {
   readonly #shards: readonly number[];
   readonly #startedMs: number;
   #session: Session | null = null;
+  /** A long stale read is submitted, although it runs on the local data. */
+  isStale = false;
   #wasRejected = false;
   #wasSubmitted = false;
   #leader = 0;
@@ -152,6 +154,7 @@ class Explanation implements Connection, BatchObserver {
   /** Returns how the command reached the data, or "refused" if it did not. */
   #routeKind(leader: number): string {
     if (this.#wasRejected) return "refused";
+    if (this.isStale && this.#leader === 0) return "stale";
     if (!this.#wasSubmitted) {
       return readModeOf(this.#caller).consistency === "stale" ? "stale" : "lease";
     }
@@ -188,6 +191,8 @@ function explain(session: Session, args: Args, reply: ReplyWriter): void {
     const slot = hasKey ? slotOfKey(key) : -1;
     const shards = server.backend.shardsOf(entry.data, inner);
     const explanation = new Explanation(session, entry, slot, shards);
+    if (entry.mayBeLong && readModeOf(session).consistency === "stale")
+      explanation.isStale = readContextOf(session, entry.data, inner) !== null;
     // Defer it, because all sessions share the parser, the arguments and the reply buffer.
     server.scheduler.soon(() => explanation.run(encodeCommand(words)));
   }
