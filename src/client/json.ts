@@ -1,6 +1,6 @@
 // The library's handle for a JSON document. It is bound to one key, and typed at compile time only.
 import { DbError } from "../base/errors.ts";
-import { type DatabaseLink, RetryPolicy } from "./link.ts";
+import { type DatabaseLink, latestOf, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 
@@ -65,7 +65,9 @@ export class JsonDocument<T = unknown> {
    * `.books[?(@.price < 10)].title`.
    */
   async select<Found = unknown>(steps: string): Promise<Found[]> {
-    const text = await this.#atValue((path) => this.#read("JSON.GET", path + steps));
+    const text = await this.#atValue(this.#link, (path) =>
+      this.#read(this.#link, "JSON.GET", path + steps),
+    );
     return text === null ? [] : (JSON.parse(text as string) as Found[]);
   }
 
@@ -116,28 +118,31 @@ export class JsonDocument<T = unknown> {
     return text === null ? undefined : (JSON.parse(text) as ElementOf<T>);
   }
 
-  #read(name: string, path: string): Promise<ReplyOrError> {
-    return this.#link.call([name, this.key, path], RetryPolicy.idempotent, false);
+  #read(link: DatabaseLink, name: string, path: string): Promise<ReplyOrError> {
+    return link.call([name, this.key, path], RetryPolicy.idempotent, false);
   }
 
   /** Runs a command that changes an existing value. */
   #write(name: string, args: readonly Word[]): Promise<ReplyOrError> {
-    return this.#atValue((path) =>
+    return this.#atValue(latestOf(this.#link), (path) =>
       this.#link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false),
     );
   }
 
   /** Runs a command that may create the value. */
   async #put(name: string, args: readonly Word[]): Promise<ReplyOrError> {
-    const path = this.#hasNumbers ? await this.#resolvedPath() : this.path;
+    const path = this.#hasNumbers ? await this.#resolvedPath(latestOf(this.#link)) : this.path;
     return this.#link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false);
   }
 
   /** Treats numbers as indexes first, so that an array element costs only one round trip. */
-  async #atValue(run: (path: string) => Promise<ReplyOrError>): Promise<ReplyOrError> {
+  async #atValue(
+    link: DatabaseLink,
+    run: (path: string) => Promise<ReplyOrError>,
+  ): Promise<ReplyOrError> {
     const reply = await run(this.path);
     if (!this.#hasNumbers || !isNoMatch(reply)) return reply;
-    const path = await this.#resolvedPath();
+    const path = await this.#resolvedPath(link);
     return path === this.path ? reply : run(path);
   }
 
@@ -146,18 +151,18 @@ export class JsonDocument<T = unknown> {
   }
 
   /** Returns the path with each number that applies to an object turned into a member name. */
-  async #resolvedPath(): Promise<string> {
+  async #resolvedPath(link: DatabaseLink): Promise<string> {
     const steps: JsonPathSegment[] = [];
     for (const step of this.#steps) {
-      const isName = typeof step === "string" || (await this.#isObject(pathOf(steps)));
+      const isName = typeof step === "string" || (await this.#isObject(link, pathOf(steps)));
       steps.push(isName ? String(step) : step);
     }
     return pathOf(steps);
   }
 
-  async #isObject(path: string): Promise<boolean> {
+  async #isObject(link: DatabaseLink, path: string): Promise<boolean> {
     try {
-      return [await this.#read("JSON.TYPE", path)].flat(2)[0] === "object";
+      return [await this.#read(link, "JSON.TYPE", path)].flat(2)[0] === "object";
     } catch (error) {
       // A user who may only write the key can still write array elements.
       if (error instanceof DbError && error.code === "NOPERM") return false;

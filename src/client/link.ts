@@ -67,6 +67,8 @@ export interface DatabaseLink {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
   readonly random: Random;
+  /** If this link's reads can be stale, a link whose reads are not. Use {@link latestOf}. */
+  readonly latest?: DatabaseLink | undefined;
   /**
    * Resolves with the reply.
    * @throws DbError for an error reply, `UNCERTAIN`, `UNREACHABLE` or `CLOSED`.
@@ -94,6 +96,11 @@ export interface DatabaseLink {
   /** Sleeps, and keeps the process alive during that time. */
   pause(ms: number): Promise<void>;
   close(): Promise<void>;
+}
+
+/** Returns a link with linearizable reads, for those reads that decide what the library writes. */
+export function latestOf(link: DatabaseLink): DatabaseLink {
+  return link.latest ?? link;
 }
 
 /** Adds the channel or pattern to a `NOPERM` error. Other errors are returned unchanged. */

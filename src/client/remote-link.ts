@@ -57,6 +57,8 @@ export class RemoteLink implements DatabaseLink {
   /** An open socket also keeps the process alive, but there is none during a reconnect. */
   readonly keepAlive: DatabaseLink["keepAlive"] = keepAlive;
   readonly pause: DatabaseLink["pause"] = pause;
+  /** It connects when it is first used. */
+  readonly latest: RemoteLink | undefined;
   readonly #target: ConnectionTarget;
   readonly #options: ConnectOptions;
   readonly #idle = new SessionPool<RemoteConnection>(
@@ -88,6 +90,8 @@ export class RemoteLink implements DatabaseLink {
   constructor(target: ConnectionTarget, options: ConnectOptions) {
     this.#target = target;
     this.#options = options;
+    if (options.read === "near")
+      this.latest = new RemoteLink(target, { ...options, read: "latest" });
     this.#router = new SlotRouter(
       (address) => (address === null ? this.#open() : this.#openAt(address)),
       (wire) => this.#end(wire),
@@ -224,7 +228,7 @@ export class RemoteLink implements DatabaseLink {
     const shared = [this.#shared, ...this.#redirected.values()].map((each) =>
       this.#closeGracefully(each),
     );
-    await keepAlive(Promise.all([...shared, this.#router.quit()]));
+    await keepAlive(Promise.all([...shared, this.#router.quit(), this.latest?.close()]));
     for (const wire of this.#all) wire.close();
   }
 

@@ -3,7 +3,7 @@
 // down.
 import { DbError } from "../../base/errors.ts";
 import type { ConnectOptions, ConnectionTarget } from "../connect.ts";
-import { isTransientError, type DatabaseLink, RetryPolicy } from "../link.ts";
+import { isTransientError, type DatabaseLink, RetryPolicy, latestOf } from "../link.ts";
 import type { RespClient } from "../resp-client.ts";
 import { ConnectionError } from "../remote-connection.ts";
 import { ClientCache } from "./client-cache.ts";
@@ -146,7 +146,8 @@ export class CachingReader implements CachedReads {
   }
 
   #readLatest(key: CachedKey): Promise<Buffer | null> {
-    return this.#link.call(["GET", key], RetryPolicy.idempotent, true) as Promise<Buffer | null>;
+    const link = latestOf(this.#link);
+    return link.call(["GET", key], RetryPolicy.idempotent, true) as Promise<Buffer | null>;
   }
 
   // ---- the tracking connection

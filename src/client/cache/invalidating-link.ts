@@ -21,6 +21,7 @@ export class InvalidatingLink implements DatabaseLink {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
   readonly random: Random;
+  readonly latest: DatabaseLink | undefined;
   readonly #link: DatabaseLink;
   readonly #reads: CachingReader;
 
@@ -28,6 +29,7 @@ export class InvalidatingLink implements DatabaseLink {
     this.scheduler = link.scheduler;
     this.clock = link.clock;
     this.random = link.random;
+    this.latest = link.latest && new InvalidatingLink(link.latest, reads);
     this.#link = link;
     this.#reads = reads;
   }
