@@ -37,17 +37,17 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
     rules: [],
   },
   {
-    name: "accepts a pipelined read that sees a write sent after it",
+    name: "reports a pipelined read that sees a write sent after it",
     history: ["1 0..9 write x 1", "1 0..9 read x 1:2", "1 0..9 write x 2", "1 10..11 read x 1:2"],
-    rules: [],
+    rules: ["later write seen"],
   },
   {
-    name: "accepts a pipelined read that sees the overwrite of a write sent after it",
+    name: "reports a pipelined read that sees the overwrite of a write sent after it",
     history: ["2 0..9 write x 1", "1 0..9 read x 2:1", "1 0..9 write x 1", "1 10..11 read x 2:1"],
-    rules: [],
+    rules: ["own write not seen"],
   },
   {
-    name: "accepts two concurrent reads that run in reverse order",
+    name: "reports two pipelined reads that run in reverse order",
     history: [
       "2 0..9 write x 1",
       "3 0..9 write x 1",
@@ -55,7 +55,7 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
       "1 0..9 read x 3:1",
       "1 10..11 read x 2:1",
     ],
-    rules: [],
+    rules: ["read went back"],
   },
   {
     name: "accepts an indeterminate write that becomes visible late",

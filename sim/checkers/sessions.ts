@@ -41,8 +41,7 @@ export function parseStamp(text: string): Stamp | null {
 
 /**
  * Checks each connection separately. Operations with the same invocation time were sent in the
- * order of the history. A pipelined read may run late and see writes that were sent after it, so it
- * constrains only the operations that are invoked after it returns.
+ * order of the history.
  *
  * @remarks O(n log n).
  */
@@ -111,18 +110,6 @@ interface KnownKey {
   current: Stamp | null;
   /** For each client, the highest sequence number that the key is known to have had. */
   readonly newest: Map<number, number>;
-  /** The number of writes to the key that this session has sent. */
-  writeCount: number;
-  /** The return time of the last read that updated `current`. */
-  readAt: number;
-}
-
-/** A read that constrains later operations once it has returned. */
-interface Observation {
-  readonly read: SessionOperation;
-  readonly stamp: Stamp;
-  /** The number of writes to the key that the session had sent before the read. */
-  readonly writeCount: number;
 }
 
 class Session {
@@ -130,7 +117,8 @@ class Session {
   readonly #keys = new Map<string, KnownKey>();
   /** For each client, the highest sequence number that this session has read from any key. */
   readonly #newest = new Map<number, number>();
-  #observations: Observation[] = [];
+  /** The sequence number of the last write that this session has sent. */
+  #sentCount = 0;
 
   constructor(writes: Writes) {
     this.#writes = writes;
@@ -138,10 +126,9 @@ class Session {
 
   /** Processes the next operation in the order sent. Returns the rule that it violates, or null. */
   step(one: SessionOperation): string | null {
-    this.#observe(one.invokedAt);
     const known = this.#key(one.keys[0] ?? "");
     if (one.action.kind === "read") return one.outcome === "ok" ? this.#read(one, known) : null;
-    known.writeCount++;
+    this.#sentCount = one.action.count;
     if (one.outcome === "ok") setCurrent(known, { client: one.client, count: one.action.count });
     return null;
   }
@@ -150,36 +137,24 @@ class Session {
     const stamp = one.reply;
     if (stamp === null) return known.current === null ? null : "value gone";
     if (!this.#writes.isPossible(one, stamp)) return "value from nowhere";
-    this.#observations.push({ read: one, stamp, writeCount: known.writeCount });
     const { client, count } = stamp;
+    if (client === one.client && count > this.#sentCount) return "later write seen";
     const isCurrent = known.current?.client === client && known.current.count === count;
     if (!isCurrent && count <= (known.newest.get(client) ?? 0)) {
       return known.current?.client === one.client ? "own write not seen" : "read went back";
     }
     const seenCount = this.#newest.get(client) ?? 0;
     const latest = this.#writes.latest(client, one.keys[0] ?? "", seenCount);
-    return latest > count ? "writes out of order" : null;
-  }
-
-  /** Applies the observations of the reads that returned before `time`. */
-  #observe(time: number): void {
-    this.#observations = this.#observations.filter(({ read, stamp, writeCount }) => {
-      if (read.returnedAt >= time) return true;
-      this.#newest.set(stamp.client, Math.max(stamp.count, this.#newest.get(stamp.client) ?? 0));
-      // The order of a read is unknown relative to a concurrent read, or to a write that was sent
-      // while it was in flight.
-      const known = this.#key(read.keys[0] ?? "");
-      if (known.writeCount !== writeCount || read.invokedAt <= known.readAt) return false;
-      setCurrent(known, stamp);
-      known.readAt = read.returnedAt;
-      return false;
-    });
+    if (latest > count) return "writes out of order";
+    this.#newest.set(client, Math.max(count, seenCount));
+    setCurrent(known, stamp);
+    return null;
   }
 
   #key(key: string): KnownKey {
     let known = this.#keys.get(key);
     if (known === undefined) {
-      known = { current: null, newest: new Map(), writeCount: 0, readAt: -Infinity };
+      known = { current: null, newest: new Map() };
       this.#keys.set(key, known);
     }
     return known;

@@ -173,6 +173,7 @@ export const FAILPOINTS = [
 
   // Forwarding, session queues ("lanes"), cross-shard transactions ("loan") and slot migration.
   "forward.batch.sent",
+  "forward.readLogged",
   "forward.received",
   "forward.answered",
   "forward.answeredLong",

@@ -48,6 +48,8 @@ export const injectedBugs = {
   uncertainReportedNotApplied: false,
   /** A read overtakes an earlier, already proposed write of the same connection. */
   localReadOutOfOrder: false,
+  /** A write is forwarded while an earlier read of its connection could still run again. */
+  resentReadSeesLaterWrite: false,
   /** SUBSCRIBE is confirmed before the other nodes have recorded the subscription. */
   subscribeConfirmedEarly: false,
   /** A client receives the invalidation of a key before the old value that it read. */

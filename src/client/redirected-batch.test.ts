@@ -31,6 +31,12 @@ test.each<[string, string[], ReplyOrError[], number[]]>([
     [MOVED, "OK"],
     [],
   ],
+  [
+    "does not resend a read of all keys after a later write",
+    ["SET a 1", "DBSIZE", "SET b 1"],
+    [MOVED, 0, "OK"],
+    [],
+  ],
   ["treats a script as an overtaking write", ["SET a 1", "EVAL x 2 b a"], [MOVED, null], []],
   ["treats a flush as overtaking every write", ["SET a 1", "FLUSHDB"], [MOVED, "OK"], []],
   ["resends a whole transaction", ["MULTI", "INCR a", "EXEC"], ["OK", MOVED, ABORTED], [0, 1, 2]],

@@ -37,8 +37,8 @@ class Streamer {
   }
 
   /**
-   * Returns the violations in the replies and the final value. A read that was resent after a
-   * leader change may see later writes. The check stops at the first unknown outcome.
+   * Returns the violations in the replies and the final value. The check stops at the first unknown
+   * outcome.
    */
   violations(value: string): string[] {
     let tokens = 0;
@@ -49,7 +49,7 @@ class Streamer {
       if (!isRead) tokens++;
       const bytes = Number(/\d+/.exec(reply)?.[0] ?? 0);
       const expected = tokens * TOKEN_CHARACTERS;
-      if (isRead ? bytes < expected : bytes !== expected) {
+      if (bytes !== expected) {
         return [`${this.key}: reply ${place} is ${reply.slice(0, 20)}, not ${expected} bytes`];
       }
       if (!isRead && !value.startsWith(token(tokens - 1), expected - TOKEN_CHARACTERS)) {

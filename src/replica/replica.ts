@@ -24,13 +24,13 @@ import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/admission.ts";
 import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
 import { OperationQueue } from "./operations/operation-queue.ts";
-import type { HybridClock } from "./hybrid-clock.ts";
 import { trimLog } from "./log/trim-log.ts";
 import { Persister } from "./log/persister.ts";
 import { Proposer } from "./operations/proposer.ts";
 import { QueuedReads } from "./reads/queued-reads.ts";
 import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
+import { RoleCounts } from "./role-counts.ts";
 import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
 import { SplitGate } from "./operations/split-gate.ts";
@@ -52,8 +52,7 @@ export class Replica {
   applier: Applier;
   readonly lease: LeaderLease;
   readonly clock: ShardClock;
-  /** For metrics: the elections that this node has stood in, and the new leaders it has seen. */
-  readonly roles: { elections: number; leaderChanges: number } = { elections: 0, leaderChanges: 0 };
+  readonly roles: RoleCounts = new RoleCounts();
   /** Called before writes are proposed. The node may add its own, such as evictions. */
   beforeWrites: () => void = () => {};
   /** If this returns false, the entry is not applied until `raft.resumeApplying` is called. */
@@ -88,8 +87,6 @@ export class Replica {
   #hasBackpressure: boolean | null = null;
   readonly #leaseTime = { unixMs: 0 };
   readonly #appliedTime = { unixMs: 0 };
-  #electionTerm = 0;
-  #lastLeader = 0;
 
   constructor(
     options: ReplicaOptions,
@@ -135,7 +132,7 @@ export class Replica {
     return this.raft.isIsolated ? "alone" : "leader";
   }
 
-  get hlc(): HybridClock {
+  get hlc(): ReplicaHost["hlc"] {
     return this.#host.hlc;
   }
 
@@ -282,9 +279,13 @@ export class Replica {
     return this.#serving && membersOf(this.raft.conf).size === 1;
   }
 
-  /** Forwarding waits for the outcome of batches proposed here, so that it cannot overtake them. */
+  /** Forwarding must wait while this is true, so that it overtakes nothing accepted as leader. */
+  get hasLeaderWork(): boolean {
+    return this.isLeader || this.#serving || this.#awaitsEntry || !!this.operations.proposed.first;
+  }
+
   #canForward(): boolean {
-    return !this.isLeader && this.raft.leader !== 0 && this.operations.proposed.first === null;
+    return !this.hasLeaderWork && this.raft.leader !== 0;
   }
 
   /** Second half: sends, applies and reads. It stops after a time limit, unless `appliesAll`. */
@@ -385,7 +386,7 @@ export class Replica {
       if (this.#serving) this.#propose();
     } else if (this.#canForward()) {
       const batch = this.operations.takeOpen();
-      this.#forwarder.forward(batch, this.raft.leader, this.raft.term);
+      this.#forwarder.forward(batch, this.raft.leader, this.raft.term, true);
       this.operations.recycle(batch);
     }
   }
@@ -519,6 +520,7 @@ export class Replica {
       if (this.#awaitsEntry && entry.term === this.raft.term) this.#startServing();
       return;
     }
+    this.#reads.answerBefore(entry.data);
     operations.takeProposed();
     const { readsAfter } = batch;
     try {
@@ -554,20 +556,8 @@ export class Replica {
     this.#host.onLeadership(this);
   }
 
-  #countRole(): void {
-    const { role, term, leader } = this.raft;
-    const isCampaigning = role === Role.candidate || role === Role.leader;
-    if (isCampaigning && term !== this.#electionTerm) {
-      this.#electionTerm = term;
-      this.roles.elections++;
-    }
-    if (leader === 0 || leader === this.#lastLeader) return;
-    this.#lastLeader = leader;
-    this.roles.leaderChanges++;
-  }
-
   #onRoleChanged(): void {
-    this.#countRole();
+    this.roles.onRoleChanged(this.raft);
     this.lease.reset();
     this.proposer.abortLongScript();
     this.splitGate.cancel();

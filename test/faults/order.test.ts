@@ -78,8 +78,7 @@ function isConsistent(reply: Reply, effect: boolean | "read", bytes: number): bo
     if (reply.text.startsWith("CLUSTERDOWN")) return effect !== true;
     return reply.text.startsWith("UNCERTAIN") && effect !== "read";
   }
-  // A read that was retried after a leader change may see writes that were sent after it.
-  return effect === "read" ? reply.text.length >= bytes : effect && Number(reply.text) === bytes;
+  return effect === "read" ? reply.text.length === bytes : effect && Number(reply.text) === bytes;
 }
 
 function token(number: number): string {

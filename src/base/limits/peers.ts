@@ -11,6 +11,8 @@ export type PeerLimit =
   | "controlQueueBytesMax"
   | "bulkQueueBytesMax"
   | "partsQueueBytesMax"
+  | "loggedReadsMax"
+  | "loggedReplyBytesMax"
   | "answerPartBytes"
   | "waitingAnswerBytesMax"
   | "wholeAnswerBytesMax"
@@ -82,6 +84,21 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Queued chunks of large replies, so that they do not delay other messages.",
     whenExceeded: "The next chunk waits at the leader until earlier chunks have been sent.",
     simulatedRange: [1 * KIB, 256 * KIB],
+  },
+  loggedReadsMax: {
+    value: 64,
+    unit: "number",
+    description:
+      "Consecutive forwarded reads of a pipeline that go through the Raft log with the next write.",
+    whenExceeded: "The reads are not logged, and the write waits for their replies.",
+    simulatedRange: [1, 4],
+  },
+  loggedReplyBytesMax: {
+    value: 8 * KIB,
+    unit: "bytes",
+    description: "Average size of the recent replies to the reads that a node forwards to a shard.",
+    whenExceeded: "No reads are logged, and a pipelined write waits for the reads before it.",
+    simulatedRange: [4, 256],
   },
   answerPartBytes: {
     value: 256 * KIB,

@@ -21,6 +21,7 @@ export type ScriptedBug =
   | "rejectedTxnPreparedLater"
   | "tokensNotMigrated"
   | "rejectionCoversAllAttempts"
+  | "resentReadSeesLaterWrite"
   | "resentAfterReplyExpiry"
   | "migrationUnderStalePlan"
   | "removedShardAcceptsSlots"

@@ -154,7 +154,7 @@ export class RemoteShards {
     const shard = shards.get(id);
     if (shard !== undefined && !this.byId.has(id)) {
       const isNeeded = needsProxy(shard.replica, status, status.atMs);
-      if (!isNeeded || !mayBypass(shard.replica)) return;
+      if (!isNeeded || shard.replica.hasLeaderWork) return;
     }
     const remote = this.#remoteOf(id);
     const known = remote.status;
@@ -229,7 +229,7 @@ export class RemoteShards {
   isRemovedFrom(shard: ForwardingShard): boolean {
     const { raft } = shard.replica;
     const status = this.byId.get(shard.id)?.status;
-    if (!status || isMember(raft.id, status) || !mayBypass(shard.replica)) return false;
+    if (!status || isMember(raft.id, status) || shard.replica.hasLeaderWork) return false;
     // Ignore a status update that is older than the local log: this node may have been added again.
     const lastTerm = raft.termAt(raft.lastIndex);
     return status.term > lastTerm || (status.term === lastTerm && status.index >= raft.lastIndex);
@@ -335,11 +335,6 @@ function needsProxy(
 
 function isMember(node: number, { voters, learners }: ReceivedShardStatus): boolean {
   return voters.includes(node) || learners.includes(node);
-}
-
-/** Returns whether a replica can be bypassed: it does not lead and has no outstanding proposals. */
-function mayBypass({ isLeader, operations }: Replica): boolean {
-  return !isLeader && operations.proposed.first === null;
 }
 
 function isLater(known: ReceivedShardStatus | undefined, term: number, index: number): boolean {

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -63,6 +64,7 @@ describe("Forwarder", () => {
   let nowMs: number;
   let term: number;
   let isUp: boolean;
+  let isLegacy: boolean;
   /** The sent operations, each as `node:session.sequence`. */
   let sent: string[];
   /** The canceled reads. */
@@ -76,6 +78,7 @@ describe("Forwarder", () => {
     nowMs = 100;
     term = 1;
     isUp = true;
+    isLegacy = true;
     sent = [];
     left = [];
     requests = new Map();
@@ -98,7 +101,7 @@ describe("Forwarder", () => {
         forward: send,
         cancel: (to, given) => left.push(`${to}:${given.join()}`),
         reportsUndeclaredAsText: () => false,
-        rejectsAsText: () => true,
+        rejectsAsText: () => isLegacy,
       },
       () => nowMs,
       numbers,
@@ -127,7 +130,8 @@ describe("Forwarder", () => {
       args.count = 2;
       args.offsets.fill(0, 0, 2);
       args.lengths.fill(bytes.length, 0, 2);
-      batch.add(name.endsWith("r") ? LOCAL : LOGGED, 1, 0, args, target(session!), sequence!);
+      const [kind, id] = name.endsWith("r") ? [LOCAL, CommandId.get] : [LOGGED, CommandId.incr];
+      batch.add(kind, id, 0, args, target(session!), sequence!);
     }
     forwarder.forward(batch, leader, term);
   }
@@ -160,6 +164,73 @@ describe("Forwarder", () => {
     expect(newlySent()).toEqual(["3:1.1"]);
     answer(3, "1.1", DONE);
     expect(newlySent()).toEqual(["3:1.2", "3:1.3"]);
+  });
+
+  describe("a read before a write", () => {
+    const REFUSED: ForwardResponse = { kind: "refused", error: "MISCONF the disk is full" };
+
+    beforeEach(() => {
+      isLegacy = false;
+      forward(2, "9.0");
+      answer(2, "9.0", DONE);
+      newlySent();
+    });
+
+    test.each<ForwardResponse>([DONE, REFUSED, { kind: "moved" }])(
+      "that is already in flight holds back the write until it is $kind",
+      (response) => {
+        forward(2, "1.0r");
+        forward(2, "1.1", "1.2r", "1.3", "2.0");
+        expect(newlySent()).toEqual(["2:1.0", "2:2.0"]);
+        answer(2, "1.0", response);
+        expect(newlySent()).toEqual(["2:1.1", "2:1.2", "2:1.3"]);
+      },
+    );
+
+    test("is not logged after large replies", () => {
+      forward(2, "1.0r");
+      answer(2, "1.0", { kind: "done", reply: Buffer.alloc(100 * limits.loggedReplyBytesMax) });
+      forward(2, "1.1r", "1.2");
+      expect(newlySent()).toEqual(["2:1.0", "2:1.1"]);
+    });
+
+    test("is served by a leader that rejects writes", () => {
+      forward(2, "1.0r", "1.1", "1.2r", "1.3");
+      expect(newlySent()).toHaveLength(4);
+      for (const name of ["1.0", "1.1", "1.2"]) answer(2, name, REFUSED);
+      expect(newlySent()).toEqual([]);
+      answer(2, "1.3", REFUSED);
+      expect(newlySent()).toEqual(["2:1.0", "2:1.2"]);
+      for (const name of ["1.0", "1.2"]) answer(2, name, DONE);
+      expect(target(1).replies).toEqual(["1-MISCONF", "3-MISCONF", "0+OK", "2+OK"]);
+      expect(forwarder.pendingBytes).toBe(0);
+    });
+
+    test("is not retried if it was rejected and the write has run", () => {
+      forward(2, "1.0r", "1.1");
+      answer(2, "1.0", REFUSED);
+      answer(2, "1.1", DONE);
+      forwarder.tick(nowMs);
+      expect(newlySent()).toEqual(["2:1.0", "2:1.1"]);
+      expect(target(1).replies).toEqual(["1+OK", "0-MISCONF"]);
+    });
+
+    test("is never reported as uncertain", () => {
+      forward(2, "1.0r", "1.1");
+      forwarder.tick(nowMs + TOO_LATE_MS);
+      expect(target(1).replies).toEqual(["0-CLUSTERDOWN", "1-UNCERTAIN"]);
+    });
+  });
+
+  test("discards the old reply to a read that follows a resent read", () => {
+    forward(2, "1.0", "1.1r", "1.2r");
+    answer(2, "1.0", DONE);
+    forwarder.resendTo(2);
+    newlySent();
+    answer(2, "1.2", DONE);
+    answer(2, "1.1", DONE);
+    expect(target(1).replies).toEqual(["0+OK", "1+OK"]);
+    expect(newlySent()).toEqual(["2:1.2"]);
   });
 
   test("treats the same node in a later term as a new leader", () => {

@@ -2,6 +2,7 @@
 // them until they are answered, and resends them after a failover or a lost connection.
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { convertLegacyUndeclared } from "../../commands/internal/legacy-undeclared.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
@@ -11,6 +12,7 @@ import {
   type LeaderTransport,
   type RequestIds,
 } from "./leader-transport.ts";
+import { readsToLog } from "./logged-reads.ts";
 import {
   OutstandingOperation,
   type ReplyPart,
@@ -55,6 +57,9 @@ const REPLY_BYTES_INITIAL = 256 * 1024;
  * preserves their order, and a leader rejects operations that were sent for an earlier term. After
  * a leader change or a rejection, each session sends only its first operation, until a response
  * confirms that the leader accepts them.
+ *
+ * A resent read runs again, so a write is not sent while an earlier read of its client is
+ * unanswered, unless that read is logged (see logged-reads.ts).
  */
 export class Forwarder {
   readonly #leaders: LeaderTransport;
@@ -68,6 +73,8 @@ export class Forwarder {
   #gatheredBytes = 0;
   /** The moving average of reply sizes. */
   #replyBytes = REPLY_BYTES_INITIAL;
+  /** The same for the reads of clients only. */
+  #readReplyBytes = 0;
   #leader = 0;
   /** The latest term with a known leader. */
   #term = 0;
@@ -131,8 +138,12 @@ export class Forwarder {
     return count * this.#replyBytes;
   }
 
-  /** Copies the operations of a batch, and sends them to the leader. */
-  forward(batch: Batch, leader: number, term: number): void {
+  /**
+   * Copies the operations of a batch, and sends them to the leader.
+   *
+   * @param hasReplica This node has a replica, in which sessions can recognize long reads.
+   */
+  forward(batch: Batch, leader: number, term: number, hasReplica = false): void {
     // Earlier operations must reach a new leader first.
     if (leader !== this.#leader || term !== this.#term) this.resendAll(leader, term);
     const nowMs = this.#now();
@@ -161,6 +172,7 @@ export class Forwarder {
         queue,
         nowMs,
       );
+      operation.isKnownShort = hasReplica;
       const origin = isWrite && target.isIdempotent !== true ? operation : null;
       // An operation that already has an origin (session ID and sequence number) was forwarded
       // before, so it may have run. It was taken back when this node became leader.
@@ -178,13 +190,18 @@ export class Forwarder {
     const bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
     this.#pendingBytes += bytes.length;
     let at = 0;
+    let deferred: Set<OutstandingQueue> | undefined;
     for (const [place, end] of ends.entries()) {
       const operation = operations[place]!;
       operation.bytes = bytes.subarray(at, end);
       operation.queue.add(operation);
-      this.#sendNew(operation);
+      // How a read is sent depends on whether a write follows it.
+      if (batch.loggedCount > 0 && operation.blocksWrites && operation.target.openOperations !== 1)
+        (deferred ??= new Set()).add(operation.queue);
+      else this.#sendNew(operation);
       at = end;
     }
+    if (deferred !== undefined) for (const queue of deferred) this.#sendInOrder(queue);
     failpoints.reached?.("forward.batch.sent");
   }
 
@@ -196,6 +213,7 @@ export class Forwarder {
       failpoints.reached?.("forward.answer.moved");
       this.#remove(operation);
       this.#reroute(batchOf(operation));
+      if (operation.queue.awaitsReads) this.#sendInOrder(operation.queue);
       return true;
     }
     if (response.kind === "part") {
@@ -203,7 +221,10 @@ export class Forwarder {
       return true;
     }
     if (response.kind === "refused") {
-      this.#endRejected(from, operation, notExecuted(response.error));
+      const failure = notExecuted(response.error);
+      if (operation.unloggedBytes === null || operation.attempts > 1 || operation.needsSending)
+        this.#endRejected(from, operation, failure);
+      else this.#unlog(from, operation, failure);
       return true;
     }
     if (response.kind !== "done") {
@@ -214,6 +235,7 @@ export class Forwarder {
       operation.notBeforeMs = Math.max(operation.notBeforeMs, this.#now() + RETRY_MS);
       return true;
     }
+    if (this.#discardIfOutdated(from, operation)) return true;
     const { target, sequence, isWrite, bytes } = operation;
     const isLegacy = isWrite && this.#leaders.reportsUndeclaredAsText(from);
     const reply = isLegacy ? convertLegacyUndeclared(bytes, response.reply) : response.reply;
@@ -227,14 +249,55 @@ export class Forwarder {
       return true;
     }
     this.#endAnswered(operation, response.reply.length);
-    target.rawReply(sequence, reply, !isWrite);
+    target.rawReply(sequence, reply, operation.isRead);
     this.#sendNext(from, operation);
     return true;
   }
 
+  /** Discards the reply to a read if an earlier read was resent, and so may see newer data. */
+  #discardIfOutdated(from: number, operation: OutstandingOperation): boolean {
+    if (!operation.blocksWrites) return false;
+    const { before, needsSending, attempts } = operation;
+    if (from !== this.#leader) return needsSending || attempts > 1;
+    if (before?.blocksWrites !== true || (!before.needsSending && before.attempts < 2))
+      return false;
+    this.#markUnsent(operation);
+    return true;
+  }
+
+  /** Turns a logged read into an ordinary one, which a leader serves while it rejects writes. */
+  #unlog(from: number, read: OutstandingOperation, rejection: Failure): void {
+    this.#markUnsent(read);
+    this.#pendingBytes -= read.bytes.length - read.unloggedBytes!.length;
+    read.bytes = read.unloggedBytes!;
+    read.unloggedBytes = null;
+    read.isWrite = false;
+    read.attempts = 0;
+    read.rejection = rejection;
+    this.#sendNext(from, read);
+  }
+
+  /** Logs the reads from `first` up to the next write, if that is better than waiting for them. */
+  #logReads(first: OutstandingOperation): void {
+    if (this.#readReplyBytes > limits.loggedReplyBytesMax) return;
+    if (this.#leader === 0 || this.#leaders.rejectsAsText(this.#leader)) return;
+    const scratch = this.#scratch;
+    for (const read of readsToLog(first)) {
+      failpoints.reached?.("forward.readLogged");
+      const { bytes } = read;
+      scratch.clear();
+      encodeWithOrigin(scratch, bytes, viewOf(bytes), 0, bytes.length, read);
+      this.#pendingBytes += scratch.length - bytes.length;
+      read.bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
+      read.unloggedBytes = bytes;
+      read.isWrite = true;
+    }
+  }
+
   #endRejected(from: number, operation: OutstandingOperation, failure: Failure): void {
-    const { target, sequence, isWrite, attempts } = operation;
-    const mayHaveRun = isWrite && attempts > 1 && !injectedBugs.rejectionCoversAllAttempts;
+    const { target, sequence, isRead, attempts } = operation;
+    const mayHaveRun = !isRead && attempts > 1 && !injectedBugs.rejectionCoversAllAttempts;
+    operation.attempts--;
     this.#endAnswered(operation, 0);
     target.failReply(sequence, mayHaveRun ? REJECTED_ON_RETRY : failure);
     this.#sendNext(from, operation);
@@ -245,10 +308,14 @@ export class Forwarder {
     if (operation.isWrite) operation.queue.noteReply(replyBytes);
     this.#remove(operation);
     this.#replyBytes += (replyBytes - this.#replyBytes) * REPLY_WEIGHT;
+    if (operation.blocksWrites || operation.unloggedBytes !== null)
+      this.#readReplyBytes += (replyBytes - this.#readReplyBytes) * REPLY_WEIGHT;
   }
 
   /** Sends the operations that were waiting for this response. */
   #sendNext(from: number, { queue }: OutstandingOperation): void {
+    // The session is making progress, so the operations that are held back must not time out.
+    if (queue.awaitsReads) queue.keepaliveMs = this.#now();
     if (from === this.#leader && !this.#confirmed) {
       this.#confirmed = true;
       this.#sendUnsent();
@@ -256,10 +323,10 @@ export class Forwarder {
   }
 
   #receivePart(from: number, operation: OutstandingOperation, part: ReplyPart): void {
-    const { target, sequence, isWrite, request, queue } = operation;
+    const { target, sequence, isRead, request, queue } = operation;
     queue.keepaliveMs = this.#now();
     const rejection =
-      isWrite || part.at > 0 ? null : (target.longReplyError?.(part.length) ?? null);
+      !isRead || part.at > 0 ? null : (target.longReplyError?.(part.length) ?? null);
     if (rejection !== null) {
       this.#leaders.cancel(from, [request]);
       this.#endRejected(from, operation, notExecuted(rejection));
@@ -271,8 +338,8 @@ export class Forwarder {
     if (parts === null) return;
     failpoints.reached?.("forward.answer.gathered");
     this.#endAnswered(operation, part.length);
-    if (isWrite || target.longReply === undefined) {
-      target.rawReply(sequence, Buffer.concat(parts), !isWrite);
+    if (!isRead || target.longReply === undefined) {
+      target.rawReply(sequence, Buffer.concat(parts), isRead);
     } else target.longReply(sequence, parts);
     this.#sendNext(from, operation);
   }
@@ -324,8 +391,13 @@ export class Forwarder {
     this.#leader = 0;
     const batches: Batch[] = [];
     for (const operation of this.#outstanding.values()) {
+      const { isWrite, bytes, target, sequence, rejection } = operation;
+      const isOvertaken = rejection !== null && operation.laterWrite !== "none";
       this.#remove(operation);
-      const { isWrite, bytes, target, sequence } = operation;
+      if (isOvertaken) {
+        target.failReply(sequence, rejection);
+        continue;
+      }
       const kind = isWrite ? LOGGED : LOCAL;
       let batch = batches.at(-1);
       if (batch === undefined || batch.isFull || batch.epoch !== operation.epoch) {
@@ -361,8 +433,8 @@ export class Forwarder {
       if (!isLate && operation.notBeforeMs !== NEVER) continue;
       this.#remove(operation);
       failpoints.reached?.("forward.givenUp");
-      const { target, sequence, attempts, isWrite } = operation;
-      target.failReply(sequence, waitFailure("answer", isWrite && attempts > 0));
+      const { target, sequence, attempts, isRead, rejection } = operation;
+      target.failReply(sequence, rejection ?? waitFailure("answer", !isRead && attempts > 0));
       answered = true;
     }
     this.#hasUnsendable = false;
@@ -398,7 +470,9 @@ export class Forwarder {
 
   /** Sends a session's unsent operations, up to the first one that has to wait. */
   #sendInOrder(queue: OutstandingQueue): void {
+    if (queue.awaitsReads && queue.readsInFlight > 0) return;
     const nowMs = this.#now();
+    queue.awaitsReads = false;
     let isFirst = true;
     let afterLarge = false;
     let next = queue.oldest;
@@ -419,17 +493,29 @@ export class Forwarder {
   }
 
   #sendOne(operation: OutstandingOperation): boolean {
-    const { isWrite, attempts, arrivedMs } = operation;
-    if (isWrite && attempts > 0 && isTooOldToResend(arrivedMs, this.#now())) {
+    const { queue, attempts, arrivedMs } = operation;
+    const laterWrite = operation.rejection === null ? "none" : operation.laterWrite;
+    const isTooOld = operation.isWrite && attempts > 0 && isTooOldToResend(arrivedMs, this.#now());
+    if (isTooOld || laterWrite === "mayHaveRun") {
       operation.notBeforeMs = NEVER;
       this.#hasUnsendable = true;
       return false;
+    }
+    if (laterWrite === "pending") return false;
+    operation.rejection = null;
+    if (!injectedBugs.resentReadSeesLaterWrite) {
+      queue.awaitsReads = operation.isWrite && queue.readsInFlight > 0;
+      if (queue.awaitsReads) return false;
+      if (operation.after !== null && queue.readsInFlight === 0 && operation.blocksWrites)
+        this.#logReads(operation);
     }
     if (this.#leader === 0) return false;
     if (!this.#leaders.forward(this.#leader, this.#term, operation)) return false;
     operation.attempts++;
     operation.needsSending = false;
-    operation.queue.unsent--;
+    operation.wasSent = true;
+    queue.unsent--;
+    if (operation.blocksWrites) queue.readsInFlight++;
     return true;
   }
 
@@ -439,6 +525,8 @@ export class Forwarder {
     operation.dropParts();
     operation.needsSending = true;
     operation.queue.unsent++;
+    operation.queue.awaitsReads = false;
+    if (operation.blocksWrites) operation.queue.readsInFlight--;
   }
 
   #queueOf(session: number): OutstandingQueue {

@@ -3,7 +3,9 @@
 import { viewOf } from "../../base/bytes.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
+import type { Failure } from "../outcome.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import { isClientSession } from "./writer-identities.ts";
 
 /**
  * Operations of at least this size may use the transport's bulk connection. To preserve the order,
@@ -53,7 +55,15 @@ export class OutstandingOperation implements ForwardedOperation {
   readonly sequence: number;
   readonly acknowledged: number;
   readonly protocol: number;
-  readonly isWrite: boolean;
+  /** Whether it is sent as a write, which a logged read is too. */
+  isWrite: boolean;
+  /** For a logged read, its bytes without the session ID and sequence number. Otherwise null. */
+  unloggedBytes: Uint8Array | null = null;
+  /** The failure with which the leader rejected this read when it was sent as a write. */
+  rejection: Failure | null = null;
+  /** The session has found in a local replica that this is not a long read. */
+  isKnownShort = false;
+  wasSent = false;
   readonly epoch: number;
   readonly target: ReplyTarget;
   readonly sinceMs: number;
@@ -130,8 +140,27 @@ export class OutstandingOperation implements ForwardedOperation {
     return this.target.isFullyUnordered === true;
   }
 
+  /** Whether it is a read, logged or not. */
+  get isRead(): boolean {
+    return !this.isWrite || this.unloggedBytes !== null;
+  }
+
+  /** Whether it is a client's read that would run again if it were resent. */
+  get blocksWrites(): boolean {
+    return !this.isWrite && isClientSession(this.session);
+  }
+
+  /** Whether a later write of its session may have run. "pending" means that it is in flight. */
+  get laterWrite(): "none" | "pending" | "mayHaveRun" {
+    if (this.queue.lastWritten > this.sequence) return "mayHaveRun";
+    for (let later = this.queue.newest!; later !== this; later = later.before!) {
+      if (later.isWrite && later.attempts > 0) return later.needsSending ? "mayHaveRun" : "pending";
+    }
+    return "none";
+  }
+
   get isLarge(): boolean {
-    return this.bytes.length >= LARGE_BYTES_MIN;
+    return (this.unloggedBytes ?? this.bytes).length >= LARGE_BYTES_MIN;
   }
 }
 
@@ -143,6 +172,12 @@ export class OutstandingQueue {
   newest: OutstandingOperation | null = null;
   /** The number of operations that need to be sent. */
   unsent = 0;
+  /** The number of operations in flight for which `blocksWrites` is true. */
+  readsInFlight = 0;
+  /** The next operation to send is a write that waits for those reads. */
+  awaitsReads = false;
+  /** The highest sequence number of a write that has left the queue and may have run. */
+  lastWritten = -1;
   /** The number of large operations, which use a different connection. */
   large = 0;
   /** At least one of the operations was a write, so the shard stores its reply. */
@@ -172,6 +207,9 @@ export class OutstandingQueue {
     if (after === null) this.newest = before;
     else after.before = before;
     if (operation.needsSending) this.unsent--;
+    else if (operation.blocksWrites) this.readsInFlight--;
+    if (operation.isWrite && operation.attempts > 0)
+      this.lastWritten = Math.max(this.lastWritten, operation.sequence);
     if (operation.isLarge) this.large--;
   }
 }

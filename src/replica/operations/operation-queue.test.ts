@@ -116,15 +116,28 @@ describe("the operation queue", () => {
     expect(takeAll(operations)).toEqual([0, 1, 2]);
   });
 
-  test("also retries those reads if the later writes have committed", () => {
+  test("hands out those reads before the later writes are applied", () => {
     const { operations, add } = setUp();
     add(0, false);
     const reads = operations.takeReads()!;
     add(1, true);
     operations.onProposed(1, 10);
     operations.retryReads([reads]);
+    expect(sequencesOf(operations.takeReadsBeforeProposed())).toEqual([0]);
     expect(sequencesOf(operations.takeProposed())).toEqual([1]);
-    expect(sequencesOf(operations.open)).toEqual([0]);
+    expect(operations.open.count).toBe(0);
+  });
+
+  test("does not retry those reads if the later writes are uncertain", () => {
+    const { operations, add, target } = setUp();
+    add(0, false);
+    const reads = operations.takeReads()!;
+    add(1, true);
+    operations.onProposed(1, 10);
+    operations.retryReads([reads]);
+    operations.failProposed(() => true);
+    expect(target.failed.join(" ")).toBe("0,CLUSTERDOWN 1,UNCERTAIN");
+    expect(operations.open.count).toBe(0);
   });
 
   test("splits more operations than fit into an entry into several batches, in order", () => {

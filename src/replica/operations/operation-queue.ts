@@ -30,9 +30,8 @@ export class OperationQueue {
   readonly times: StageHistograms = new StageHistograms();
   #reads: Batch | null = null;
   /**
-   * Reads that must be retried after a loss of leadership, and that precede the proposed batches.
-   * They wait for the outcome of those batches, so that they stay in front if the batches are
-   * retried.
+   * Reads that this node could not serve after a loss of leadership, and that precede the proposed
+   * batches. They run here if the first batch commits, and are retried with it if it is overwritten.
    */
   #retriedReads: Batch[] = [];
   readonly #spare: Batch[] = [];
@@ -247,12 +246,13 @@ export class OperationQueue {
     return batch;
   }
 
-  /**
-   * Removes the oldest proposed batch, which is about to be applied. Reads that were to be retried
-   * before it can no longer precede it, so they are requeued.
-   */
+  /** Removes and returns the next batch of reads that must run before the oldest proposed batch. */
+  takeReadsBeforeProposed(): Batch | null {
+    return this.#retriedReads.shift() ?? this.takeReads();
+  }
+
+  /** Removes the oldest proposed batch, which is about to be applied. */
   takeProposed(): Batch {
-    this.#requeueRetriedReads();
     const batch = this.proposed.shift();
     batch.committedMs = this.#clock.monotonicMs();
     return batch;
@@ -357,8 +357,9 @@ export class OperationQueue {
    */
   failProposed(isLost: (batch: Batch) => boolean): boolean {
     let failed = false;
+    const { first } = this.proposed;
+    if (first !== null && isLost(first)) this.#releaseRetriedReads();
     this.proposed.dropWhile(isLost, (batch) => {
-      this.#requeueRetriedReads();
       failpoints.reached?.("batch.uncertain");
       batch.failUncertain();
       batch.readsAfter?.failWaiting("leader");
@@ -369,14 +370,20 @@ export class OperationQueue {
   }
 
   /**
-   * Requeues the waiting reads. A retried read may see later writes of its session, but it never
-   * misses an earlier one.
+   * Requeues the reads that precede a batch with an unknown outcome. Those whose sessions have
+   * proposed operations fail instead, because a retry could see these later writes.
    */
-  #requeueRetriedReads(): void {
+  #releaseRetriedReads(): void {
     if (this.#retriedReads.length === 0) return;
-    const ahead = this.#retriedReads;
-    this.#retriedReads = [];
-    this.putFirst(ahead);
+    const writers = new Set<number>();
+    for (const { replyTargets } of this.proposed)
+      replyTargets.forEach((_kind, { sessionId }) => writers.add(sessionId));
+    const kept = this.#retriedReads.splice(0).map((reads) => {
+      const [overtaken, others] = this.partition(reads, ({ sessionId }) => writers.has(sessionId));
+      overtaken.failWaiting("leader");
+      return others;
+    });
+    this.putFirst(kept.filter(({ count }) => count > 0));
   }
 
   /**

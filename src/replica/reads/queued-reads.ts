@@ -1,6 +1,8 @@
 // Serves the linearizable reads that had to be queued. They run under the leader lease if it is
 // valid. Otherwise, their replies are withheld until a quorum confirms the leadership (ReadIndex).
 import { failpoints } from "../../base/failpoints.ts";
+import { viewOf } from "../../base/bytes.ts";
+import { emptyHeader, readEntryHeader } from "../apply/entry-header.ts";
 import type { Batch } from "../operations/batch.ts";
 import type { Replica } from "../replica.ts";
 
@@ -35,9 +37,11 @@ export class QueuedReads {
    */
   run(given: Batch): void {
     const replica = this.#replica;
-    const batch = replica.slotGate.admitReads(given);
+    // Only a leader may hold reads at the gate. Another node would forward later writes past them.
+    const batch = replica.serving ? replica.slotGate.admitReads(given) : given;
     if (batch === null) return;
     if (replica.readable()) {
+      this.#confirmAll();
       replica.applier.runLocal(batch, replica.clock.readMs());
       this.#answered(batch);
       return;
@@ -51,6 +55,29 @@ export class QueuedReads {
     const replies = replica.applier.captureLocal(batch, replica.clock.readMs());
     this.#waiting.set(context, { batch, replies });
     failpoints.reached?.("reads.captured");
+  }
+
+  /**
+   * Answers the reads that precede the oldest proposed batch, whose entry is about to be applied.
+   * That entry was proposed after they arrived, so its commit proves that the state before it was
+   * the latest, even if this node is no longer the leader. A retry would see the entry's writes.
+   */
+  answerBefore(entry: Uint8Array): void {
+    this.#confirmAll();
+    const { operations, slotGate, applier } = this.#replica;
+    for (let reads; (reads = operations.takeReadsBeforeProposed()) !== null;) {
+      const batch = slotGate.admitReads(reads);
+      if (batch === null) continue;
+      const header = emptyHeader();
+      readEntryHeader(viewOf(entry), header);
+      applier.runLocal(batch, Math.max(applier.timeMs, header.timeMs));
+      operations.recycle(batch);
+    }
+  }
+
+  #confirmAll(): void {
+    if (this.#waiting.size === 0) return;
+    for (const context of this.#waiting.keys()) this.onReadState(context);
   }
 
   /** Delivers the withheld replies of a context, after a quorum has confirmed the leadership. */
@@ -74,12 +101,13 @@ export class QueuedReads {
 
   /**
    * Called when the role or term changes. Retries the unconfirmed reads, as no confirmation will
-   * come.
+   * come, and then those that have not run.
    */
   onRoleChanged(): void {
-    if (this.#waiting.size === 0) return;
     const batches = [...this.#waiting.values()].map(({ batch }) => batch);
     this.#waiting.clear();
-    this.#replica.retryReads(batches);
+    const ready = this.#replica.operations.takeReads();
+    if (ready !== null) batches.push(ready);
+    if (batches.length > 0) this.#replica.retryReads(batches);
   }
 }
