@@ -7,7 +7,7 @@ import {
   type DatabaseLink,
   RetryPolicy,
 } from "./link.ts";
-import { type ReplyOrError, valueOrThrow } from "../resp/values.ts";
+import { isBytes, type ReplyOrError, valueOrThrow } from "../resp/values.ts";
 
 /** Options of blocking reads. */
 export interface WaitOptions {
@@ -21,6 +21,33 @@ export interface WaitOptions {
 
 /** The delay before a retry, because finding an available node may take some time. */
 const PAUSE_MS = 50;
+
+/** Commands that can wait, and would then delay all later commands on a shared connection. */
+const BLOCKING_COMMANDS: ReadonlySet<string> = new Set([
+  ...["BLMOVE", "BLMOVEM", "BLMPOP", "BLPOP", "BRPOP", "BRPOPLPUSH"],
+  ...["BZMPOP", "BZPOPMAX", "BZPOPMIN", "WAIT", "WAITAOF"],
+]);
+/** Commands that can block if they have the given option. */
+const BLOCKING_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ["KV.CHANGES", "BLOCK"],
+  ["KV.LOCK", "WAIT"],
+  ["XREAD", "BLOCK"],
+  ["XREADGROUP", "BLOCK"],
+]);
+
+/**
+ * Whether a command can block. The library does not load the server's command table, so a test
+ * compares these lists with it.
+ */
+export function mayBlock([name, ...args]: Command): boolean {
+  const command = String(name).toUpperCase();
+  if (BLOCKING_COMMANDS.has(command)) return true;
+  const wanted = BLOCKING_OPTIONS.get(command);
+  if (wanted === undefined) return false;
+  return args.some(
+    (word) => String(isBytes(word) ? Buffer.from(word) : word).toUpperCase() === wanted,
+  );
+}
 
 /**
  * Runs a blocking command. If its node goes away, the command is retried on another node, provided

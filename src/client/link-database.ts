@@ -24,7 +24,7 @@ import {
   valueOrThrow,
   type Word,
 } from "../resp/values.ts";
-import { runBlocking } from "./blocking-command.ts";
+import { mayBlock, runBlocking } from "./blocking-command.ts";
 import { type Watch, Watches, type WatchOptions } from "./watch.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 
@@ -52,26 +52,6 @@ const CONNECTION_STATE_COMMANDS: ReadonlySet<string> = new Set([
   "UNSUBSCRIBE",
   "UNWATCH",
   "WATCH",
-]);
-
-/** Commands that can block, and would then delay all later commands on a shared connection. */
-const BLOCKING_COMMANDS: ReadonlySet<string> = new Set([
-  "BLMOVE",
-  "BLMOVEM",
-  "BLMPOP",
-  "BLPOP",
-  "BRPOP",
-  "BRPOPLPUSH",
-  "BZMPOP",
-  "BZPOPMAX",
-  "BZPOPMIN",
-  "WAIT",
-]);
-/** Commands that can block if they have the given option. */
-const BLOCKING_OPTIONS: ReadonlyMap<string, string> = new Map([
-  ["KV.LOCK", "WAIT"],
-  ["XREAD", "BLOCK"],
-  ["XREADGROUP", "BLOCK"],
 ]);
 
 /** A `Database` that sends its commands over a link. */
@@ -318,13 +298,6 @@ function withTextName(command: Command): Command {
   const name = command[0];
   const isText = typeof name === "string" || !isBytes(name);
   return isText ? command : command.with(0, Buffer.from(name).toString());
-}
-
-function mayBlock([name, ...args]: Command): boolean {
-  const command = String(name).toUpperCase();
-  if (BLOCKING_COMMANDS.has(command)) return true;
-  const wanted = BLOCKING_OPTIONS.get(command);
-  return wanted !== undefined && args.some((word) => String(word).toUpperCase() === wanted);
 }
 
 /**
