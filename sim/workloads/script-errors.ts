@@ -108,7 +108,9 @@ export class ScriptErrorWorkload implements Workload {
   #record(call: ScriptCall, reply: ReplyValue | undefined): void {
     if (reply === undefined) return;
     const replyText = reply.kind === "error" ? reply.text : `a reply of the kind ${reply.kind}`;
-    if (replyText === call.text) call.outcome = "ok";
+    // From feature level 13, a code which means that nothing was applied is replaced by ERR.
+    const replaced = `ERR ${call.text} (the script's earlier writes were applied)`;
+    if (replyText === call.text || replyText === replaced) call.outcome = "ok";
     else if (reply.kind === "error" && !replyText.includes(MARKER)) call.outcome = outcomeOf(reply);
     else
       this.#findings.push({

@@ -42,6 +42,9 @@ const STATUSES: ReadonlyMap<string, number> = new Map([
   ["UNCERTAIN", 504],
 ]);
 
+/** The errors with which a node rejects a command that a script calls. */
+const SCRIPT_REJECTIONS: ReadonlySet<string> = new Set(["MISCONF", "OOM", "READONLY", "TRYAGAIN"]);
+
 /** All error codes with a status other than 400, for the reference documentation. */
 export const problemStatuses: readonly (readonly [string, number])[] = [...STATUSES];
 
@@ -75,12 +78,15 @@ export class Problem extends Error {
 
   /**
    * Creates a problem from the error of a script that has run. A 5xx error becomes ERR (400), so
-   * that no proxy retries the script and repeats its writes. OOM is exempt.
+   * that no proxy retries the script and repeats its writes.
+   *
+   * @param isCodeReliable Whether the leader replaces the code of a rejection if the script has
+   *   written. A rejection then keeps its status.
    */
-  static ofScript(text: string): Problem {
+  static ofScript(text: string, isCodeReliable: boolean): Problem {
     const problem = Problem.ofReply(text);
-    // OOM keeps status 503, although earlier writes of the script may have been applied.
-    return problem.status < 500 || problem.code === "OOM" ? problem : new Problem("ERR", text);
+    const isRejection = isCodeReliable && SCRIPT_REJECTIONS.has(problem.code);
+    return problem.status < 500 || isRejection ? problem : new Problem("ERR", text);
   }
 
   /** Converts a thrown value. Returns null if it is unexpected, which indicates a bug in Kvorum. */

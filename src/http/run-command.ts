@@ -33,7 +33,8 @@ const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "f
 
 /** Whether a command runs a script or a function. */
 export function isScript(args: HttpCommand): boolean {
-  return SCRIPTS.has(args[0]!.toString().toLowerCase());
+  const name = String(args[0]).toLowerCase();
+  return SCRIPTS.has(name === "kv.once" ? String(args[2]).toLowerCase() : name);
 }
 
 /** Runs one command and resolves with its reply, which may be an error reply. */

@@ -14,6 +14,15 @@ export const TOO_MANY_CLIENTS = "ERR max number of clients reached";
  */
 export const NODE_STOPPING = "CLUSTERDOWN this node stops: ask another one";
 
+/**
+ * The codes which guarantee that a command had no effect, so that clients and proxies may send it
+ * again.
+ */
+export const NOT_APPLIED_CODES: ReadonlySet<string> = new Set([
+  ...["ASK", "BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "MASTERDOWN", "MAX_CLIENTS"],
+  ...["MISCONF", "MOVED", "NOSCRIPT", "OOM", "READONLY", "TOKENUSED", "TRYAGAIN"],
+]);
+
 /** Returns the first word of an error, such as `WRONGTYPE`, by which Redis counts errors. */
 export function errorCodeOf(text: string): string {
   const space = text.indexOf(" ");

@@ -107,6 +107,19 @@ export class WriteRejections {
     return rejection ?? this.#memoryRejection(neededBytes);
   }
 
+  /**
+   * Whether a script that has already written may continue with a write that {@link of} rejects. It
+   * may exceed `maxmemory` and `maxdisk`, but not a resource that is really exhausted. Nor may it
+   * create a value that is larger than all of `maxmemory`.
+   */
+  mayExceedLimit(neededBytes: number): boolean {
+    if (this.of(false) !== null || this.#diskRejection() !== null) return false;
+    for (const { memory } of this.#node.shards.values()) {
+      if (memory.isAddressSpaceFull || memory.cache?.isStuckOnDisk === true) return false;
+    }
+    return neededBytes <= (this.#node.system.memory.settings.maxMemoryBytes || Infinity);
+  }
+
   #logRejection(): string | null {
     const full = this.#blockingVoters((id) => this.#node.heartbeats.isLogFull(id), this.isLogFull);
     return (

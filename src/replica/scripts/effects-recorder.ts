@@ -119,6 +119,7 @@ export class EffectsRecorder implements ScriptRecorder {
    * False if the operation has no effect, so that it may be resent with the same idempotency token.
    */
   #takesEffect = true;
+  #hasToken = false;
   /**
    * In a pipeline, the number of scripts that ran before the current one, and the maximum to run.
    */
@@ -263,6 +264,7 @@ export class EffectsRecorder implements ScriptRecorder {
 
   #runOnce(context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { database } = context;
+    this.#hasToken = true;
     stampedOnceCommand.apply(context, args, reply);
     if (!this.#takesEffect) return;
     const stamp = this.#isUndone ? rolledBackStamp(args.bytesAt(2)) : args.bytesAt(2);
@@ -401,6 +403,7 @@ export class EffectsRecorder implements ScriptRecorder {
       user: args.text(1),
       isReadOnly: flags.includes(ScriptFlag.onlyReads),
       ignoresFullMemory: flags.includes(ScriptFlag.ignoresFullMemory),
+      followsWrite: this.#steps > 0 && !this.#effects.isEmpty,
       limitMs,
       callsMsMax,
       killed,
@@ -424,13 +427,21 @@ export class EffectsRecorder implements ScriptRecorder {
     }
     this.#abortReason = run.abortReason;
     this.diskRead = run.diskRead;
-    const isAtomic = this.#isAtomic || flags.includes(ScriptFlag.isAtomic);
-    const error = isAtomic && run.abortReason === null ? takeError(this.#reply, from) : null;
-    if (error !== null) {
-      this.#failure = { error, culprit: scriptCulprit(run.lastCommand), position: this.#steps };
-    }
+    const error = run.abortReason === null ? takeError(this.#reply, from) : null;
+    if (error !== null)
+      this.#fail(run, error, this.#isAtomic || flags.includes(ScriptFlag.isAtomic));
     // A script that will run again writes to the server log only then, to avoid duplicate lines.
     if (run.isTimedOut) this.isTimedOut = true;
     else if (run.diskRead === null) run.flushLog();
+  }
+
+  /** Handles the error that a script has raised or returned. */
+  #fail(run: ScriptRun, error: string, isAtomic: boolean): void {
+    // Like a rejected command, a rejected script does not use up its idempotency token.
+    if (this.#hasToken && this.#steps === 0 && run.hasRejectedWrite && !run.hasEffects)
+      this.#takesEffect = false;
+    if (isAtomic) {
+      this.#failure = { error, culprit: scriptCulprit(run.lastCommand), position: this.#steps };
+    } else this.#reply.raw(Buffer.from(`-${run.errorForClient(error)}\r\n`, "latin1"));
   }
 }

@@ -16,7 +16,7 @@ import {
   visitSlots,
 } from "../../commands/internal/operation-keys.ts";
 import { packUndeclared } from "../../commands/internal/txn-format.ts";
-import { UPGRADE_REQUIRED } from "../../commands/semantics.ts";
+import { Semantics, UPGRADE_REQUIRED } from "../../commands/semantics.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT, type Keyspace } from "../../storage/keyspace.ts";
@@ -25,6 +25,7 @@ import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
+import { errorCodeOf, NOT_APPLIED_CODES } from "../../resp/error-replies.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import type { ScriptHost } from "../../lua/script-engine.ts";
 import {
@@ -81,6 +82,8 @@ export interface ScriptRunOptions {
   readonly isReadOnly: boolean;
   /** The script may write even if memory is full. */
   readonly ignoresFullMemory: boolean;
+  /** An earlier command of the script's transaction has written. */
+  readonly followsWrite: boolean;
   readonly limitMs: number;
   /**
    * The time limit if the script constantly calls commands. If 0, `limitMs` applies in that case
@@ -190,6 +193,8 @@ export class ScriptRun implements ScriptHost {
   diskRead: Promise<unknown> | null = null;
   /** The name of the last command that it called. Empty if there was none, or it was unknown. */
   lastCommand = "";
+  /** The node rejected one of its writes, for example because memory is full. */
+  hasRejectedWrite = false;
   readonly #services: ScriptServices;
   readonly #clock: Clock;
   readonly #microseconds: MicrosecondClock;
@@ -227,6 +232,24 @@ export class ScriptRun implements ScriptHost {
     this.#startMs = clock.monotonicMs();
     this.abortReason = options.killed;
     this.#from = effects.position;
+  }
+
+  /** Whether the script has called a write command or published a message. */
+  get hasEffects(): boolean {
+    const { writes, messages } = this.#effects.position;
+    return writes > this.#from.writes || messages > this.#from.messages;
+  }
+
+  /**
+   * Returns the error of a script that is not rolled back. If its code would wrongly tell the client
+   * that nothing was applied, it gets the code ERR, so that no client runs the script again.
+   */
+  errorForClient(error: string): string {
+    const isMisleading =
+      this.hasEffects &&
+      NOT_APPLIED_CODES.has(errorCodeOf(error)) &&
+      this.#contexts.writing.semantics >= Semantics.uniformChecks;
+    return isMisleading ? `ERR ${error} (the script's earlier writes were applied)` : error;
   }
 
   /**
@@ -347,7 +370,23 @@ export class ScriptRun implements ScriptHost {
     }
     if (!isWrite) return null;
     const growsMemory = (traits & Trait.growsMemory) !== 0;
-    return this.#services.writeRejection(growsMemory && !this.#options.ignoresFullMemory);
+    return this.#admitWrite(command, args, growsMemory && !this.#options.ignoresFullMemory);
+  }
+
+  /**
+   * Returns the error if the node rejects a write. A script never stops between two writes for that
+   * reason: it either runs to its end above the limit, as in Redis, or is aborted without effect.
+   */
+  #admitWrite({ memoryNeeded }: DataCommand, args: Args, growsMemory: boolean): string | null {
+    const neededBytes = memoryNeeded?.bind(null, args);
+    const rejection = this.#services.writeRejection(growsMemory, neededBytes);
+    if (rejection === null) return null;
+    if (!this.hasEffects && !this.#options.followsWrite) {
+      this.hasRejectedWrite = true;
+      return rejection;
+    }
+    if (this.#services.mayExceedLimit(neededBytes?.() ?? 0)) return null;
+    return (this.abortReason = rejection);
   }
 
   /**
@@ -428,6 +467,11 @@ export class ScriptRun implements ScriptHost {
       channel: Uint8Array.from(args.bytesAt(1)),
       data: Uint8Array.from(args.bytesAt(2)),
     };
+    const rejection = this.#services.messageRejection(message);
+    if (rejection !== null) {
+      reply.error(rejection);
+      return;
+    }
     this.#effects.addMessage(message);
     reply.integer(this.#services.countSubscribers(message));
   }

@@ -29,8 +29,16 @@ export interface ScriptServices {
   missingPermission(user: string, args: Args): MissingPermission | null;
   /** Checks whether a user may run a command, without running it. */
   mayRun(user: string, args: Args): CommandPermission;
-  /** Returns the error with which writes are currently rejected, or null. */
-  writeRejection(growsMemory: boolean): string | null;
+  /**
+   * Returns the error with which a write is currently rejected, or null.
+   *
+   * @param neededBytes Returns the memory that the write needs beyond its arguments.
+   */
+  writeRejection(growsMemory: boolean, neededBytes?: () => number): string | null;
+  /** Whether a script that has already written may continue with a write that is rejected. */
+  mayExceedLimit(neededBytes: number): boolean;
+  /** Returns the error if a message is too large to be published, or null. */
+  messageRejection(message: ScriptMessage): string | null;
   /** Returns the number of subscribers that a message would reach. */
   countSubscribers(message: ScriptMessage): number;
   publish(message: ScriptMessage): void;
@@ -51,6 +59,8 @@ export const noServices: ScriptServices = {
   missingPermission: () => null,
   mayRun: () => "allowed",
   writeRejection: () => null,
+  mayExceedLimit: () => true,
+  messageRejection: () => null,
   countSubscribers: () => 0,
   publish() {},
   serverCommand: () => null,

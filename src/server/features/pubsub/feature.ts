@@ -1,5 +1,4 @@
 // The Pub/Sub feature: PUBLISH, SUBSCRIBE, their variants, and PUBSUB.
-import { limits } from "../../../base/limits/limits.ts";
 import {
   channelMatches,
   ChannelScope,
@@ -9,13 +8,13 @@ import {
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
-import { LEVEL_LONG_MESSAGES } from "../../../cluster/feature-level.ts";
+import { messageErrorOf } from "../../core/message-limits.ts";
 import { masterScopeOf } from "../../core/cluster-masters.ts";
 import { container, family, writeTexts } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
 import { PubSub } from "./pubsub.ts";
-import { nameTooLong, subscribe, unsubscribe } from "./subscribing.ts";
+import { subscribe, unsubscribe } from "./subscribing.ts";
 
 type PubSubHandler = SessionCommand["run"];
 
@@ -23,18 +22,9 @@ function publish(scope: ChannelScope): PubSubHandler {
   return (session, args, reply) => {
     const { server, state } = session;
     const [channel, data] = [args.bytesAt(1), args.bytesAt(2)];
-    if (channel.length > limits.channelNameBytesMax) {
-      reply.error(nameTooLong());
-      return;
-    }
-    const bytesMax = server.level.has(LEVEL_LONG_MESSAGES)
-      ? limits.channelMessageBytesMax
-      : limits.earlierChannelMessageBytesMax;
-    if (data.length > bytesMax) {
-      reply.error(
-        `ERR the message is ${data.length} bytes, which ` +
-          `exceeds the limit of ${bytesMax} bytes`,
-      );
+    const rejection = messageErrorOf(server, channel, data);
+    if (rejection !== null) {
+      reply.error(rejection);
       return;
     }
     if (state.afterCommit !== null) {

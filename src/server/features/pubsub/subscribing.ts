@@ -8,6 +8,7 @@ import { RespWriter } from "../../../resp/writer.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import { writeBytes } from "../../commands/family.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
+import { nameTooLong } from "../../core/message-limits.ts";
 import type { Session } from "../../core/session.ts";
 import { PubSub, takeChunk } from "./pubsub.ts";
 
@@ -22,11 +23,6 @@ interface SubscriptionChange {
   readonly confirm: Confirm;
   /** Called after the wait. Returns false, and rolls back, if the client has disconnected. */
   readonly shouldContinue: () => boolean;
-}
-
-/** Returns the error for a channel name that is too long. */
-export function nameTooLong(): string {
-  return `ERR channel names are limited to ${limits.channelNameBytesMax} bytes`;
 }
 
 /** Returns the handler of SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */

@@ -244,5 +244,6 @@ export const scriptsFeature: Feature = {
       ];
     },
   },
-  attach: (server, { node }) => node.shardSet.setScriptServices(new ServerScripts(server)),
+  attach: (server, { node }) =>
+    node.shardSet.setScriptServices(new ServerScripts(server, node.router.rejections)),
 };

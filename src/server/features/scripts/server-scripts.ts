@@ -2,6 +2,7 @@
 // checks, Pub/Sub, session commands and logging.
 import type { Connection } from "../../../platform/network.ts";
 import { ChannelScope } from "../../../cluster/pubsub/channel-relay.ts";
+import type { WriteRejections } from "../../../cluster/routing/write-rejections.ts";
 import type {
   CommandPermission,
   ScriptServerCommand,
@@ -12,6 +13,7 @@ import type {
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { debugInScript } from "../../commands/debug.ts";
+import { messageErrorOf } from "../../core/message-limits.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { Session } from "../../core/session.ts";
 
@@ -33,8 +35,10 @@ const NO_CONNECTION: Connection = {
 
 export class ServerScripts implements ScriptServices {
   readonly #server: RespServer;
+  readonly #rejections: WriteRejections;
 
-  constructor(server: RespServer) {
+  constructor(server: RespServer, rejections: WriteRejections) {
+    this.#rejections = rejections;
     this.#server = server;
   }
 
@@ -58,9 +62,17 @@ export class ServerScripts implements ScriptServices {
       : "denied";
   }
 
-  writeRejection(growsMemory: boolean): string | null {
+  writeRejection(growsMemory: boolean, neededBytes?: () => number): string | null {
     const { backend, standby } = this.#server;
-    return standby?.writeRejection ?? backend.writeRejection(growsMemory);
+    return standby?.writeRejection ?? backend.writeRejection(growsMemory, neededBytes);
+  }
+
+  mayExceedLimit(neededBytes: number): boolean {
+    return this.#server.standby === null && this.#rejections.mayExceedLimit(neededBytes);
+  }
+
+  messageRejection({ channel, data }: ScriptMessage): string | null {
+    return messageErrorOf(this.#server, channel, data);
   }
 
   countSubscribers({ isSharded, channel }: ScriptMessage): number {
