@@ -5,9 +5,7 @@ import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { bufferPool } from "../base/buffer-pool.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
-import { appliedCommands, atomicExecCommand } from "../commands/internal/applied-commands.ts";
 import { OPERATION_HEADER_BYTES, operationCommandId } from "../commands/internal/operation.ts";
-import { execCommand } from "../commands/internal/transaction.ts";
 import type { ForwardResponse } from "../replica/forwarding/leader-transport.ts";
 import type { ForwardedOperation } from "../replica/forwarding/outstanding.ts";
 import { isClientSession } from "../replica/forwarding/writer-identities.ts";
@@ -19,6 +17,7 @@ import { ChannelRelay } from "./pubsub/channel-relay.ts";
 import { CommandId } from "../commands/ids.ts";
 import type { KvorumNode } from "./node.ts";
 import { isFlush } from "./resources/flush-operations.ts";
+import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
 
 /**
@@ -373,15 +372,6 @@ function responseOf(reply: ForwardReply): ForwardResponse {
   }
   if (reply.outcome === ForwardOutcome.moved) return { kind: "moved" };
   return { kind: reply.outcome === ForwardOutcome.notLeader ? "notLeader" : "uncertain" };
-}
-
-/** Whether an encoded operation may increase memory use. A transaction is assumed to. */
-function growsMemory(operation: Uint8Array): boolean {
-  if (operation.length < OPERATION_HEADER_BYTES) return true;
-  const command = appliedCommands.byId(operationCommandId(viewOf(operation), 0));
-  if (command === undefined || command === execCommand || command === atomicExecCommand)
-    return true;
-  return command.flags.includes("denyoom");
 }
 
 /**

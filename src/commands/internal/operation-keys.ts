@@ -7,7 +7,7 @@ import { isBlind } from "../blind-writes.ts";
 import type { DataCommand, KeySpecification } from "../command.ts";
 import { CommandId } from "../ids.ts";
 import { fenceKeyOf } from "../locks/fences.ts";
-import { countedKeys, keysAfterKeyword, visitKeys } from "../table.ts";
+import { countedKeys, keywordKeysAt, visitKeys } from "../table.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import { isSlotStep } from "./proposal-checks.ts";
 import { replicatedSlots, lastNumberName } from "./standby-changes.ts";
@@ -175,7 +175,7 @@ function firstKeyOf(keys: KeySpecification, args: Args): number {
   const { first, countAt, countStep = 1, keyword } = keys;
   if (first > 0) return first < args.count ? first : 0;
   if (countAt !== undefined) return countedKeys(args, countAt, countStep) > 0 ? countAt + 1 : 0;
-  return keyword === undefined ? 0 : keysAfterKeyword(args, keyword.word, keyword.from);
+  return keyword === undefined ? 0 : keywordKeysAt(keys, args);
 }
 
 /** Whether a command scans or counts all keys of a shard. */

@@ -4,7 +4,7 @@
 import { unknownCommand, unknownSubcommand, wrongArity } from "../../commands/errors.ts";
 import { UPGRADE_REQUIRED } from "../../commands/semantics.ts";
 import type { Args } from "../../resp/args.ts";
-import type { CommandEntry } from "./command-entry.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
 import type { Session } from "./session.ts";
 import type { Backend } from "./backend.ts";
@@ -35,30 +35,30 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
   const named = server.commands.lookup(args.bytes, args.offsets[0]!, args.lengths[0]!);
   if (named === undefined) return rejectUnknown(session, args);
   const entry = named.isContainer && args.count > 1 ? server.findSubcommand(named, args) : named;
-  if (entry === undefined) return reject(session, named, unknownSubcommand(named.name, args));
+  if (entry === undefined) return reject(session, named, args, unknownSubcommand(named.name, args));
   if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
-    return reject(session, entry, wrongArity(entry.name));
+    return reject(session, entry, args, wrongArity(entry.name));
   }
   if (server.removalError !== null && state.authenticated && needsCluster(entry)) {
-    return reject(session, entry, server.removalError);
+    return reject(session, entry, args, server.removalError);
   }
   if (!state.isUnlimited) {
     const rejection = permissionErrorOf(session, entry, args, "comes");
-    if (rejection !== null) return reject(session, entry, rejection, state.authenticated);
+    if (rejection !== null) return reject(session, entry, args, rejection, state.authenticated);
     if (state.observer !== null) state.observer(entry, args);
   }
   if (server.standby !== null) {
     const rejection = server.standby.rejectionOf(session, entry);
-    if (rejection !== null) return reject(session, entry, rejection);
+    if (rejection !== null) return reject(session, entry, args, rejection);
   }
   if (server.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
   if (entry.semantics > 0 && needsHigherLevel(session, entry)) {
-    return reject(session, entry, UPGRADE_REQUIRED);
+    return reject(session, entry, args, UPGRADE_REQUIRED);
   }
   session.lastEntry = entry;
   if (entry.firstKey > 0 && server.mayRedirect) {
     const redirection = redirectionOf(session, entry, args);
-    if (redirection !== null) return reject(session, entry, redirection);
+    if (redirection !== null) return reject(session, entry, args, redirection);
   }
   if (server.hasCommandHooks) for (const part of server.activeParts) part.beforeCommand?.(session);
   return entry;
@@ -117,19 +117,33 @@ function rejectUnknown(session: Session, args: Args): FinalDispatch {
 function reject(
   session: Session,
   entry: CommandEntry,
+  args: Args,
   error: string,
   mayAbort = true,
 ): FinalDispatch {
   entry.rejectedCalls++;
   if (entry.name === "exec" && mayAbort) abortTransaction(session, error);
-  else session.reject(error);
+  else {
+    // With a token, the error keeps its code, by which the library decides whether to retry.
+    if (mayAbort && isOnceExec(entry, args)) endTransaction(session);
+    session.reject(error);
+  }
   return Dispatch.done;
+}
+
+/** Whether the command is `KV.ONCE token EXEC`, which ends a transaction as EXEC does. */
+export function isOnceExec({ isOnce }: CommandEntry, args: Args): boolean {
+  return isOnce && args.count > ONCE_ARGUMENTS && args.is(ONCE_ARGUMENTS, "EXEC");
+}
+
+function endTransaction({ state }: Session): void {
+  state.transaction = null;
+  state.watched = null;
 }
 
 /** Rejects an EXEC and discards its transaction, as Redis does. */
 export function abortTransaction(session: Session, error: string): void {
-  session.state.transaction = null;
-  session.state.watched = null;
+  endTransaction(session);
   const why = error.replace(/^ERR /, "");
   session.replyError(`EXECABORT Transaction discarded because of: ${why}`);
 }

@@ -15,18 +15,22 @@ import type { OpenTransaction } from "../../core/transaction-state.ts";
 
 /**
  * The session commands (those that act on the connection or the server) that an atomic transaction
- * allows. Session commands run on EXEC, before the outcome is known. The listed ones either change
- * nothing, or take effect only if the transaction commits.
+ * allows. They either change nothing, or know their reply before they take effect.
  */
 const ROLLBACK_SAFE: ReadonlySet<string> = new Set([
   ...["echo", "info", "ping", "time", "unwatch"],
   ...["publish", "select", "spublish"],
 ]);
 
+/** Whether a command can run before it is known that its transaction commits. */
+export function canRollBack({ name, data, operation }: CommandEntry): boolean {
+  return data !== null || operation !== null || ROLLBACK_SAFE.has(name);
+}
+
 /** Returns the error if a command cannot be queued in an atomic transaction, and otherwise null. */
-export function rollbackErrorOf({ name, data, operation }: CommandEntry): string | null {
-  if (data !== null || operation !== null || ROLLBACK_SAFE.has(name)) return null;
-  return `ERR '${name}' cannot be rolled back. Send it outside the atomic transaction`;
+export function rollbackErrorOf(entry: CommandEntry): string | null {
+  if (canRollBack(entry)) return null;
+  return `ERR '${entry.name}' cannot be rolled back. Send it outside the atomic transaction`;
 }
 
 /**

@@ -12,22 +12,27 @@ import {
 import { execCommand } from "../../../commands/internal/transaction.ts";
 import { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { abortTransaction, permissionErrorOf } from "../../core/admission.ts";
+import { abortTransaction, isOnceExec, permissionErrorOf } from "../../core/admission.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
 import { auditSubmitted } from "../../core/audit.ts";
-import { RawReplyTarget } from "../../core/backend.ts";
 import { LEVEL_CHECKED_TOKENS } from "../../../cluster/feature-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
-import { deferReply } from "../../core/deferred-replies.ts";
 import { type OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
-import { atomicCommands, execCommandOf, atomicLevelErrorOf, rollbackErrorOf } from "./atomic.ts";
-import { onceCommands, tokenErrorOf, wrapOnce, submitOnce } from "./once.ts";
-import { execArguments, withReplies } from "./queued-commands.ts";
+import {
+  atomicCommands,
+  canRollBack,
+  execCommandOf,
+  atomicLevelErrorOf,
+  rollbackErrorOf,
+} from "./atomic.ts";
+import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
+import { execArguments, withReplies, writeErrorOf } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
-import type { Failure } from "../../../replica/outcome.ts";
+import { SessionRequest } from "./session-request.ts";
+import { WaitingExec } from "./waiting-exec.ts";
 import {
   WATCH_VERSION_BYTES,
   watchVersionsCommand,
@@ -44,9 +49,10 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
   const transaction = session.state.transaction!;
   switch (entry.name) {
     case "exec":
-      return runQueued(session, entry, transaction, null);
+      runQueued(session, entry, transaction, null);
+      return true;
     case "kv.once":
-      if (args.count === 3 && args.is(2, "EXEC")) return runOnce(session, entry, transaction, args);
+      if (isOnceExec(entry, args)) return runOnce(session, entry, transaction, args);
       break;
     case "discard":
     case "reset":
@@ -106,9 +112,12 @@ function runOnce(
   args: Args,
 ): boolean {
   const inner = argsFrom(args, ONCE_ARGUMENTS);
-  const rejection = permissionErrorOf(session, session.server.findCommand(inner)!, inner);
+  const rejection =
+    inner.count > 1
+      ? wrongArity("exec")
+      : permissionErrorOf(session, session.server.findCommand(inner)!, inner);
   if (rejection !== null) abortTransaction(session, rejection);
-  else if (needsOutcome(transaction)) {
+  else if (transaction.entries.some(({ name }) => NEED_OUTCOME.has(name))) {
     abortTransaction(
       session,
       "ERR KV.ONCE does not support transactions that contain SELECT or PUBLISH",
@@ -118,8 +127,7 @@ function runOnce(
 }
 
 /**
- * Handles EXEC. Returns false if EXEC must run as a session command, because the session's input
- * has to wait for its outcome.
+ * Handles EXEC.
  *
  * @param token The idempotency token, or null if there is none.
  */
@@ -128,39 +136,34 @@ function runQueued(
   entry: CommandEntry,
   transaction: OpenTransaction,
   token: Uint8Array | null,
-): boolean {
+): void {
   const { entries, failed, writes } = transaction;
   if (!failed) {
-    // With an idempotency token, the reply is stored, which uses memory.
-    const growsMemory =
-      token !== null || entries.some(({ deniesOutOfMemory }) => deniesOutOfMemory);
     const { server } = session;
     const rejection =
       (token === null ? null : server.standby?.writeRejection) ??
-      (writes || token !== null ? server.writeAdmission.errorFor(growsMemory) : null) ??
+      (writes || token !== null ? writeErrorOf(session, transaction) : null) ??
       (token === null ? null : tokenErrorOf(session, token));
     if (rejection !== null) {
       entry.rejectedCalls++;
       abortTransaction(session, rejection);
-      return true;
+      return;
     }
     for (const queued of entries) {
       queued.calls++;
       if (queued.isFlush) auditSubmitted(session, queued);
     }
-    if (needsOutcome(transaction)) return false;
   }
   entry.calls++;
   if (failed) entry.failedCalls++;
   execute(session, transaction, token);
-  return true;
 }
 
-/** The commands whose effect on the session or on other clients depends on the outcome. */
+/** The commands that can be rolled back, but must know whether their transaction has committed. */
 const NEED_OUTCOME: ReadonlySet<string> = new Set(["select", "publish", "spublish"]);
 
 function needsOutcome({ entries }: OpenTransaction): boolean {
-  return entries.some(({ name }) => NEED_OUTCOME.has(name));
+  return entries.some((entry) => !canRollBack(entry) || NEED_OUTCOME.has(entry.name));
 }
 
 /** Whether a transaction goes through the Raft log. */
@@ -182,6 +185,10 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const isChecked = transaction.user === session.state.user;
   const keepsProtocol = token === null || session.server.level.has(LEVEL_CHECKED_TOKENS);
   const protocol = keepsProtocol ? session.protocol : 2;
+  if (!isData && needsOutcome(transaction)) {
+    executeAndWait(session, transaction, watched, token, protocol);
+    return;
+  }
   const operations =
     isData && isChecked ? transaction : withReplies(session, transaction, protocol);
   const args = execArguments(watched, operations);
@@ -189,16 +196,39 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const command = execCommandOf(transaction);
   if (token === null) submitExec(session, command, isLogged, mode, database, args);
   else {
-    const operation = new OperationBuffer();
-    encodeOperation(operation, command.id, database, 0, args);
-    // The fingerprint omits the watched versions, which differ when the transaction is resent.
-    const once = wrapOnce(session, token, operation.share(), transaction.operations.share());
+    const once = wrapExec(session, token, transaction, args);
     const sequence = session.order.issued++;
     session.state.writtenSlots.note(once.command, once.args);
     session.server.backend.submit(once.command, true, database, once.args, session, sequence);
   }
   const isRead = token === null && !transaction.isLogged;
   session.applyBackpressure(isRead ? args.count : 0, transaction.entries.length + 2, args);
+}
+
+/** Runs or submits a transaction whose session commands depend on its outcome. */
+function executeAndWait(
+  session: Session,
+  transaction: OpenTransaction,
+  watched: WatchedKeys | null,
+  token: Uint8Array | null,
+  protocol: number,
+): void {
+  const { order, server, state } = session;
+  const { database } = state;
+  const mayReadNow = watched === null && order.canReplyDirectly;
+  const sequence = order.issued++;
+  const target = new WaitingExec(session, transaction, protocol);
+  const plain = execArguments(watched, target.prepared);
+  const { command, args } =
+    token === null
+      ? { command: execCommandOf(transaction), args: plain }
+      : wrapExec(session, token, transaction, plain);
+  const isLogged = token !== null || needsLog(session, transaction);
+  const context = mayReadNow && !isLogged ? readContextOf(session, command, args) : null;
+  if (context === null) {
+    if (isLogged) state.writtenSlots.note(command, args);
+    server.backend.submit(command, isLogged, database, args, target, sequence);
+  } else target.readNow(command, context, args);
 }
 
 /** Runs a read-only transaction immediately if that is allowed, and otherwise submits it. */
@@ -257,10 +287,8 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
-function exec(session: Session, _args: Args, reply: ReplyWriter): void {
-  const { transaction } = session.state;
-  if (transaction === null) reply.error("ERR EXEC without MULTI");
-  else void new WaitingExec(session, transaction);
+function exec(_session: Session, _args: Args, reply: ReplyWriter): void {
+  reply.error("ERR EXEC without MULTI");
 }
 
 function discard(session: Session, _args: Args, reply: ReplyWriter): void {
@@ -281,77 +309,6 @@ function watch(session: Session, args: Args, reply: ReplyWriter): void {
 function unwatch(session: Session, _args: Args, reply: ReplyWriter): void {
   session.state.watched = null;
   reply.ok();
-}
-
-/** Receives the reply to an operation on behalf of a session, whose input is paused until then. */
-abstract class SessionRequest extends RawReplyTarget {
-  protected readonly session: Session;
-  protected readonly finish: (write: (reply: ReplyWriter) => void) => void;
-
-  constructor(session: Session, protocol: number) {
-    super(protocol, session.sessionId);
-    this.session = session;
-    this.finish = deferReply(session);
-  }
-
-  /**
-   * The session's count of answered operations. It can advance during the wait, because earlier
-   * commands may be in flight in another shard.
-   */
-  get acknowledged(): number {
-    return this.session.acknowledged;
-  }
-
-  failReply(_sequence: number, { error }: Failure): void {
-    this.finish((reply) => reply.error(error));
-  }
-}
-
-/**
- * An EXEC that contains SELECT or PUBLISH, so the session's input waits for it. If it aborts, the
- * session stays in its previous database and no message is published.
- */
-class WaitingExec extends SessionRequest {
-  readonly #databaseBefore: number;
-  readonly #afterCommit: (() => void)[] = [];
-
-  constructor(session: Session, transaction: OpenTransaction) {
-    super(session, session.protocol);
-    const { state, server } = session;
-    this.#databaseBefore = state.database;
-    const { watched } = state;
-    state.transaction = null;
-    state.watched = null;
-    state.afterCommit = this.#afterCommit;
-    const operations = withReplies(session, transaction, session.protocol);
-    state.afterCommit = null;
-    const args = execArguments(watched, operations);
-    const sequence = session.order.last;
-    const isLogged = needsLog(session, transaction);
-    const command = execCommandOf(transaction);
-    if (isLogged) state.writtenSlots.note(command, args);
-    server.backend.submit(command, isLogged, this.#databaseBefore, args, this, sequence);
-  }
-
-  override failReply(sequence: number, failure: Failure): void {
-    this.session.state.database = this.#databaseBefore;
-    super.failReply(sequence, failure);
-  }
-
-  isAbandoned(): boolean {
-    return this.session.isAbandoned();
-  }
-
-  onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
-    this.session.onTimed(command, usec, args, sampledRuns);
-  }
-
-  rawReply(_sequence: number, bytes: Uint8Array): void {
-    const isRun = bytes[0] === 0x2a && bytes[1] !== 0x2d;
-    if (!isRun) this.session.state.database = this.#databaseBefore;
-    else for (const publish of this.#afterCommit) publish();
-    this.finish((reply) => reply.raw(bytes));
-  }
 }
 
 function tooMany(): string {
@@ -452,9 +409,6 @@ const commands = family("transactions", [
 export const transactionsFeature: Feature = {
   commands: [...commands, ...onceCommands],
   commandsAfter: { "client|no-evict": atomicCommands },
-  runSpecial: (session, entry, args) => {
-    if (!entry.isOnce) return Dispatch.proceed;
-    submitOnce(session, entry, args);
-    return Dispatch.done;
-  },
+  runSpecial: (session, entry, args) =>
+    entry.isOnce ? submitOnce(session, entry, args) : Dispatch.proceed,
 };

@@ -27,8 +27,12 @@ import { needsHigherLevel, permissionErrorOf } from "../../core/admission.ts";
 import { auditSubmitted } from "../../core/audit.ts";
 import { LEVEL_CHECKED_TOKENS, LEVEL_SLOT_MIGRATION } from "../../../cluster/feature-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
+import { Dispatch, type FinalDispatch } from "../../core/feature.ts";
+import { awaitValues } from "../../core/reads.ts";
 import type { Session } from "../../core/session.ts";
 import { scriptedIf } from "../../../commands/internal/applied-commands.ts";
+import type { OpenTransaction } from "../../core/transaction-state.ts";
+import { execCommandOf } from "./atomic.ts";
 
 const NOT_A_WRITE =
   "ERR KV.ONCE supports only a command that writes data, or EXEC at the end of a transaction";
@@ -50,50 +54,50 @@ export const onceCommands: readonly DataCommand[] = [
  * Checks the wrapped command as if it had been sent alone, and submits it with its token. The input
  * is not paused and replies keep their order, so these writes can be pipelined.
  */
-export function submitOnce(session: Session, entry: CommandEntry, args: Args): void {
+export function submitOnce(session: Session, entry: CommandEntry, args: Args): FinalDispatch {
   const inner = argsFrom(args, ONCE_ARGUMENTS);
   const { server, state } = session;
   const wrapped = server.findCommand(inner);
-  if (wrapped === undefined) {
-    session.replyError(unknownCommand(inner));
-    return;
-  }
-  const { data, name } = wrapped;
+  if (wrapped === undefined) return fail(session, unknownCommand(inner));
+  const { data, name, need } = wrapped;
   const isData = data === null ? wrapped.operation !== null : !wrapped.isOnce;
-  if (!isData || !wrapped.isWrite) {
-    session.replyError(NOT_A_WRITE);
-    return;
-  }
-  if (inner.count < wrapped.argumentsMin || inner.count > wrapped.argumentsMax) {
-    session.replyError(wrongArity(name));
-    return;
-  }
+  if (!isData || !wrapped.isWrite) return fail(session, NOT_A_WRITE);
+  if (inner.count < wrapped.argumentsMin || inner.count > wrapped.argumentsMax)
+    return fail(session, wrongArity(name));
+  const token = args.bytesAt(1);
   const rejection =
-    permissionErrorOf(session, wrapped, inner) ??
+    permissionErrorOf(session, wrapped, inner, "comes") ??
     (needsHigherLevel(session, wrapped) ? UPGRADE_REQUIRED : null) ??
-    // The reply is stored, which uses memory.
-    server.writeAdmission.errorFor(true) ??
-    tokenErrorOf(session, args.bytesAt(1));
+    // Only a plain flush may use the reserve of a full log.
+    server.writeAdmission.errorFor(false) ??
+    server.writeAdmission.errorForCommand(wrapped, inner) ??
+    // Stored replies have their own memory limit.
+    tokenErrorOf(session, token);
   if (rejection !== null) {
     wrapped.rejectedCalls++;
-    session.replyError(rejection);
-    return;
+    return fail(session, rejection);
+  }
+  if (server.hasColdValues && need !== null) {
+    const result = awaitValues(session, need, inner);
+    if (result !== Dispatch.proceed) return result;
   }
   entry.calls++;
   wrapped.calls++;
   if (wrapped.isFlush) auditSubmitted(session, wrapped);
-  const token = args.bytesAt(1);
   const operation = new OperationBuffer();
   const converted = wrapped.operation?.(session, inner);
-  if (typeof converted === "string") {
-    session.replyError(converted);
-    return;
-  }
+  if (typeof converted === "string") return fail(session, converted);
   const { id } = converted?.command ?? data!;
   encodeOperation(operation, id, state.database, 0, converted?.args ?? inner);
   const bytes = operation.share();
   const once = wrapOnce(session, token, bytes, bytes);
   session.submit(entry, once.command, once.args);
+  return Dispatch.done;
+}
+
+function fail(session: Session, error: string): FinalDispatch {
+  session.replyError(error);
+  return Dispatch.done;
 }
 
 /**
@@ -110,13 +114,26 @@ export interface OnceOperation {
   readonly args: Args;
 }
 
+/** Wraps the EXEC operation of a transaction, whose arguments are `args`. */
+export function wrapExec(
+  session: Session,
+  token: Uint8Array,
+  transaction: OpenTransaction,
+  args: Args,
+): OnceOperation {
+  const operation = new OperationBuffer();
+  encodeOperation(operation, execCommandOf(transaction).id, session.state.database, 0, args);
+  // The fingerprint omits the watched versions, which differ when the transaction is resent.
+  return wrapOnce(session, token, operation.share(), transaction.operations.share());
+}
+
 /**
  * Wraps an encoded operation so that it runs once per token. Tokens are scoped by user, so one user
  * cannot retrieve another's replies.
  *
  * @param fingerprint The bytes that identify the write. They must be the same when it is resent.
  */
-export function wrapOnce(
+function wrapOnce(
   session: Session,
   token: Uint8Array,
   operation: Uint8Array,

@@ -1,10 +1,15 @@
 // Builds the arguments that EXEC submits: the watch list and the queued operations. Session
 // commands (those that act on the connection or the server) run locally and are replaced by their
-// replies.
-import { viewOf } from "../../../base/bytes.ts";
-import { encodeOperation, OperationBuffer } from "../../../commands/internal/operation.ts";
+// replies. Those that may have an effect are postponed until the transaction has committed.
+import {
+  decodeOperation,
+  encodeOperation,
+  OperationBuffer,
+} from "../../../commands/internal/operation.ts";
+import { SOURCE_INDEX, scriptCommand } from "../../../commands/internal/script.ts";
 import { rawReplyCommand } from "../../../commands/internal/steps.ts";
 import { Args } from "../../../resp/args.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 import { permissionErrorOf } from "../../core/admission.ts";
 import { auditCommand } from "../../core/audit.ts";
@@ -15,6 +20,7 @@ import {
   type OpenTransaction,
   type WatchedKeys,
 } from "../../core/transaction-state.ts";
+import { canRollBack } from "./atomic.ts";
 
 const PERMISSIONS_CHANGED =
   "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC " +
@@ -43,64 +49,123 @@ export function execArguments(
   return args;
 }
 
+/** Returns the error if the node cannot accept all queued writes together, and otherwise null. */
+export function writeErrorOf(
+  { server }: Session,
+  { entries, operations, starts }: OpenTransaction,
+): string | null {
+  const rejection = server.writeAdmission.errorFor(entries.some((each) => each.deniesOutOfMemory));
+  if (rejection !== null || !entries.some(({ data }) => data?.memoryNeeded)) return rejection;
+  const args = new Args();
+  return server.backend.writeRejection(true, () =>
+    entries.reduce((bytes, { data }, index) => {
+      decodeOperation(operations.bytes, operations.view, starts[index]!, args);
+      return bytes + (data?.memoryNeeded?.(args) ?? 0);
+    }, 0),
+  );
+}
+
+/** A session command that runs only after its transaction has committed. */
+export interface PostponedCommand {
+  /** Its position in the transaction. */
+  readonly index: number;
+  /** The database that is selected at that position. */
+  readonly database: number;
+  /** Runs it, and returns its encoded reply. */
+  readonly run: () => Buffer;
+}
+
+/** The operations of a transaction as EXEC submits them. */
+export interface PreparedOperations extends Pick<OpenTransaction, "operations" | "starts"> {
+  readonly postponed: PostponedCommand[];
+}
+
+/** These commands affect the data commands, so they run first, and are undone after an abort. */
+const RUN_FIRST: ReadonlySet<string> = new Set(["select", "kv.consistency"]);
+/** These commands run first because they postpone their own effect. */
+const PUBLISHERS: ReadonlySet<string> = new Set(["publish", "spublish"]);
+
 /**
- * Runs the session commands of a transaction, and returns its operations with those commands
- * replaced by their replies. Commands that are no longer allowed are replaced by errors.
+ * Returns the operations of a transaction, with its session commands replaced by their replies. A
+ * postponed command has OK as a placeholder. Commands that are no longer allowed are replaced by
+ * errors.
  */
 export function withReplies(
   session: Session,
   transaction: OpenTransaction,
   protocol: number,
-): Pick<OpenTransaction, "operations" | "starts"> {
-  const result = { operations: new OperationBuffer(), starts: [] as number[] };
-  const { operations, starts } = transaction;
+): PreparedOperations {
+  const result: PreparedOperations = {
+    operations: new OperationBuffer(),
+    starts: [],
+    postponed: [],
+  };
+  const { state } = session;
+  const { operations, starts, entries, user } = transaction;
+  const needsCheck = user !== state.user && !state.isUnlimited;
   const args = new Args();
   const writer = new RespWriter(4096);
   writer.protocol = protocol;
-  for (let i = 0; i < starts.length; i++) {
-    const at = starts[i]!;
-    const end = starts[i + 1] ?? operations.length;
+  const run = (index: number): Buffer => {
+    const entry = entries[index]!;
+    decodeQueued(operations, starts[index]!, entry.name, args);
+    const errorsBefore = writer.errors;
+    entry.session!.run(session, args, writer);
+    if (entry.isAudited) auditCommand(session, entry, writer.errors !== errorsBefore);
+    return writer.take();
+  };
+  const addReply = (reply: Buffer): void => {
+    encodeOperation(result.operations, rawReplyCommand.id, 0, 0, argsOf(["", reply]));
+  };
+  for (const [index, entry] of entries.entries()) {
+    const at = starts[index]!;
+    const { name, data, operation } = entry;
+    const { database } = state;
     result.starts.push(result.operations.length);
-    const entry = transaction.entries[i]!;
-    const { name, operation } = entry;
-    const own = operation === null ? entry.session : null;
-    const lost = lostPermissionErrorOf(session, transaction, entry, at, args);
-    if (own === null && lost === null) {
+    if (needsCheck) decodeQueued(operations, at, name, args);
+    const lost = needsCheck ? lostPermissionErrorOf(session, entry, args) : null;
+    if (lost !== null) {
+      writer.error(lost);
+      addReply(writer.take());
+      if (entry.isAudited) auditCommand(session, entry, true);
+    } else if (needsCheck && operation !== null) {
+      // A script that was queued with all permissions names no user, so it would not be checked.
+      const named = argsOf(["", Buffer.from(state.user.name, "latin1"), ...wordsFrom(args, 2)]);
+      encodeOperation(result.operations, scriptCommand.id, database, 0, named);
+    } else if (data !== null || operation !== null) {
+      const end = starts[index + 1] ?? operations.length;
       const to = result.operations.reserve(end - at);
       operations.bytes.copy(result.operations.bytes, to, at, end);
-      result.operations.bytes[to + 6] = session.state.database;
+      result.operations.bytes[to + 6] = database;
       result.operations.length = to + end - at;
-      continue;
-    }
-    decodeQueued(operations, at, name, args);
-    const errorsBefore = writer.errors;
-    if (lost !== null) writer.error(lost);
-    else own!.run(session, args, writer);
-    if (entry.isAudited) auditCommand(session, entry, writer.errors !== errorsBefore);
-    const reply = writer.take();
-    args.setMemory(reply, viewOf(reply));
-    args.count = 2;
-    args.offsets[1] = 0;
-    args.lengths[1] = reply.length;
-    encodeOperation(result.operations, rawReplyCommand.id, 0, 0, args);
+    } else if (mustPostpone(entry, result)) {
+      result.postponed.push({ index, database, run: () => run(index) });
+      writer.ok();
+      addReply(writer.take());
+    } else addReply(run(index));
   }
   return result;
+}
+
+function mustPostpone(entry: CommandEntry, { postponed }: PreparedOperations): boolean {
+  if (RUN_FIRST.has(entry.name) || PUBLISHERS.has(entry.name)) return false;
+  // A command without effects must still see those of the commands before it.
+  return !canRollBack(entry) || postponed.length > 0;
 }
 
 /**
  * Returns the error if the user has lost the permission for a command since it was queued, or null.
  */
-function lostPermissionErrorOf(
-  session: Session,
-  { user, operations }: OpenTransaction,
-  entry: CommandEntry,
-  at: number,
-  args: Args,
-): string | null {
-  const { state } = session;
-  // A script's permissions are checked when it runs.
-  if (user === state.user || state.isUnlimited || entry.operation !== null) return null;
-  decodeQueued(operations, at, entry.name, args);
+function lostPermissionErrorOf(session: Session, entry: CommandEntry, queued: Args): string | null {
+  // See `scriptCommand` for the arguments of a queued script. Only a function has a name.
+  const args =
+    entry.operation === null
+      ? queued
+      : argsOf([entry.name, queued.text(2).split(":")[1]!, ...wordsFrom(queued, SOURCE_INDEX + 1)]);
   const rejection = permissionErrorOf(session, entry, args, "queued");
   return rejection === null ? null : `${PERMISSIONS_CHANGED} ${rejection.replace(/^[A-Z]+ /, "")}`;
+}
+
+function wordsFrom(args: Args, from: number): Uint8Array[] {
+  return Array.from({ length: args.count - from }, (_, at) => args.bytesAt(from + at));
 }

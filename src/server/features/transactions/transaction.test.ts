@@ -1,6 +1,7 @@
 // Tests the limits on the queued commands and the watched keys of a transaction.
 import { afterEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../../../base/limits/limits.ts";
+import { joined, payloadOf } from "../../../commands/testing/payloads.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
@@ -71,6 +72,27 @@ test("detects a change between two WATCH commands for the same key", async () =>
   const ask = await withData();
   await ask("SET a 1", "WATCH a", "SET a 2", "WATCH a");
   expect(await ask("MULTI", "INCR x", "EXEC")).toBe("+OK +QUEUED *-1");
+});
+
+test("a client that kills itself in a transaction gets the reply first", async () => {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const client = tester.connect();
+  client.send("MULTI\r\nCLIENT KILL TYPE normal SKIPME no\r\n");
+  client.ask("INCR n");
+  expect(await tester.replyOf(client, "EXEC")).toBe("*2 :1 :1");
+  expect(client.closed).toBe(true);
+});
+
+test("EXEC checks the memory that its RESTORE commands need together", async () => {
+  const tester = await ServerTester.start();
+  tester.backend.writeRejection = (_grows, needed?: () => number) =>
+    (needed?.() ?? 0) > 5 ? "OOM full" : null;
+  const client = tester.connect();
+  const payload = Buffer.from(payloadOf(joined("01 01 04 61626364"))).toString("latin1");
+  client.ask("MULTI");
+  for (const key of ["a", "b"]) expect(client.call("RESTORE", key, "0", payload)).toBe("+QUEUED");
+  expect(client.ask("EXEC")).toMatch(/^-EXECABORT .*OOM full/);
 });
 
 test("rejects WATCH beyond the limit, and aborts the following transaction", async () => {

@@ -1,0 +1,29 @@
+// Receives the reply to an operation on behalf of a session, whose input is paused until then.
+import type { Failure } from "../../../replica/outcome.ts";
+import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import { RawReplyTarget } from "../../core/backend.ts";
+import { deferReply } from "../../core/deferred-replies.ts";
+import type { Session } from "../../core/session.ts";
+
+export abstract class SessionRequest extends RawReplyTarget {
+  protected readonly session: Session;
+  protected readonly finish: (write: (reply: ReplyWriter) => void) => void;
+
+  constructor(session: Session, protocol: number) {
+    super(protocol, session.sessionId);
+    this.session = session;
+    this.finish = deferReply(session);
+  }
+
+  /**
+   * The session's count of answered operations. It can advance during the wait, because earlier
+   * commands may be in flight in another shard.
+   */
+  get acknowledged(): number {
+    return this.session.acknowledged;
+  }
+
+  failReply(_sequence: number, { error }: Failure): void {
+    this.finish((reply) => reply.error(error));
+  }
+}

@@ -1,0 +1,82 @@
+// An EXEC whose session commands depend on its outcome, so the session's input waits for it. If it
+// does not commit, the session and the server stay as they were, and no message is published.
+import type { CommandContext, DataCommand } from "../../../commands/command.ts";
+import { type Failure, notExecuted } from "../../../replica/outcome.ts";
+import type { Args } from "../../../resp/args.ts";
+import { replaceElements } from "../../../resp/replace-elements.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import type { SessionState } from "../../core/session-state.ts";
+import type { Session } from "../../core/session.ts";
+import type { OpenTransaction } from "../../core/transaction-state.ts";
+import { type PreparedOperations, withReplies } from "./queued-commands.ts";
+import { SessionRequest } from "./session-request.ts";
+
+export class WaitingExec extends SessionRequest {
+  /** The operations to submit, with this object as their reply target. */
+  readonly prepared: PreparedOperations;
+  readonly #before: Pick<SessionState, "database" | "readConsistency">;
+  readonly #afterCommit: (() => void)[] = [];
+
+  /** @param protocol The RESP version for the replies of session commands. */
+  constructor(session: Session, transaction: OpenTransaction, protocol: number) {
+    super(session, session.protocol);
+    const { state } = session;
+    this.#before = { database: state.database, readConsistency: state.readConsistency };
+    state.afterCommit = this.#afterCommit;
+    this.prepared = withReplies(session, transaction, protocol);
+    state.afterCommit = null;
+  }
+
+  /** Runs a read-only transaction locally instead of submitting it. */
+  readNow(command: DataCommand, context: CommandContext, args: Args): void {
+    const { session } = this;
+    const writer = new RespWriter(4096);
+    writer.protocol = session.protocol;
+    command.apply(context, args, writer);
+    const error = session.longReplyError(writer.length);
+    if (error === null) this.rawReply(session.order.last, writer.take());
+    else this.failReply(session.order.last, notExecuted(error));
+  }
+
+  override failReply(sequence: number, failure: Failure): void {
+    Object.assign(this.session.state, this.#before);
+    super.failReply(sequence, failure);
+  }
+
+  isAbandoned(): boolean {
+    return this.session.isAbandoned();
+  }
+
+  onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
+    this.session.onTimed(command, usec, args, sampledRuns);
+  }
+
+  rawReply(_sequence: number, bytes: Uint8Array): void {
+    const { starts, postponed } = this.prepared;
+    const { server, state } = this.session;
+    // Compare the length too, because a token that a status query has used returns an empty array.
+    const header = Buffer.from(`*${starts.length}\r\n`);
+    const isCommitted = header.equals(bytes.subarray(0, header.length));
+    if (isCommitted) for (const publish of this.#afterCommit) publish();
+    else Object.assign(state, this.#before);
+    if (!isCommitted || postponed.length === 0) {
+      this.finish((reply) => reply.raw(bytes));
+      return;
+    }
+    // A batch may be in the middle of being applied, so arbitrary commands cannot run now.
+    const copy = Buffer.from(bytes);
+    server.scheduler.soon(() => this.#runPostponed(copy));
+  }
+
+  #runPostponed(bytes: Buffer): void {
+    const { state } = this.session;
+    const selected = state.database;
+    const replies = new Map<number, Uint8Array>();
+    for (const { index, database, run } of this.prepared.postponed) {
+      state.database = database;
+      replies.set(index, run());
+    }
+    state.database = selected;
+    this.finish((reply) => reply.raw(replaceElements(bytes, replies)));
+  }
+}
