@@ -1,11 +1,14 @@
 // `node --import ./tools/strip-types.mjs` runs the TypeScript sources with only their types
 // removed. The alternatives slow down simulations: vitest's runner turns each use of an import into
 // a call, and tsx sets the name of each closure when it is created.
-import { readFileSync } from "node:fs";
+import { createHash, randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
 import { fileURLToPath } from "node:url";
-import { transform } from "esbuild";
+import { transform, version } from "esbuild";
 
+/** Holds the results by a hash of their inputs, because each test process loads all sources. */
+const CACHE = fileURLToPath(new URL("../.build/stripped/", import.meta.url));
 const AS_HOOKS = "?hooks";
 if (!import.meta.url.endsWith(AS_HOOKS)) {
   process.setSourceMapsEnabled(true);
@@ -16,13 +19,23 @@ if (!import.meta.url.endsWith(AS_HOOKS)) {
 export async function load(url, context, loadOther) {
   if (!new URL(url).pathname.endsWith(".ts")) return loadOther(url, context);
   const sourcefile = fileURLToPath(url);
-  const { code } = await transform(readFileSync(sourcefile, "utf8"), {
+  const text = readFileSync(sourcefile, "utf8");
+  const options = {
     loader: "ts",
     target: `node${process.versions.node}`,
     sourcefile,
     sourcemap: "inline",
     sourcesContent: false,
     tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
-  });
-  return { format: "module", source: code, shortCircuit: true };
+  };
+  const hash = createHash("sha256").update(version + JSON.stringify(options));
+  const cached = CACHE + hash.update(text).digest("hex");
+  if (!existsSync(cached)) {
+    // Other processes must never read a partly written file.
+    const partial = CACHE + randomUUID();
+    mkdirSync(CACHE, { recursive: true });
+    writeFileSync(partial, (await transform(text, options)).code);
+    renameSync(partial, cached);
+  }
+  return { format: "module", source: readFileSync(cached, "utf8"), shortCircuit: true };
 }
