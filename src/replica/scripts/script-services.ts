@@ -1,4 +1,5 @@
 // The services that scripts need from the server layer: permissions, Pub/Sub and the server log.
+import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 
@@ -49,6 +50,8 @@ export interface ScriptServices {
    * false.
    */
   debug(args: Args, reply: ReplyWriter): boolean;
+  /** Returns an observer if this run is sampled. `script` has the arguments of `scriptCommand`. */
+  observeScript(script: Args): ScriptCallObserver | null;
   /** Implements `redis.log`. The log level is 0 to 3. */
   log(logLevel: number, text: string): void;
 }
@@ -65,5 +68,6 @@ export const noServices: ScriptServices = {
   publish() {},
   serverCommand: () => null,
   debug: () => false,
+  observeScript: () => null,
   log() {},
 };

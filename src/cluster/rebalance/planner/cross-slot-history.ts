@@ -74,14 +74,15 @@ export class CrossSlotHistory {
   tick(commands: number): void {
     if (this.#isSaving || !this.#node.level.supports("crossSlotHistory")) return;
     const text = this.#read();
-    this.#commands = text === this.#text ? this.#commands + commands : 0;
+    const isNew = text !== this.#text;
+    this.#commands = isNew ? 0 : this.#commands + commands;
     this.#text = text;
     const stored = decode(text);
     const sinceMs = this.#node.environment.clock.wallMs();
     // The record may come from a node whose clock is ahead, so a future time is not due.
     const isDue = stored !== null && sinceMs - stored.sinceMs >= limits.crossSlotPeriodMs;
     if (this.#unsaved !== null) {
-      if (stored?.age === 0 && !isDue) this.#unsaved = null;
+      if (stored?.age === 0 && (isNew || !isDue)) this.#unsaved = null;
       else this.#save({ command: this.#unsaved, sinceMs, age: 0 });
     } else if (isDue && this.#commands >= PERIOD_COMMANDS_MIN) {
       const age = stored.age + 1;

@@ -1,5 +1,6 @@
 // The services that the server provides to scripts that run on this node as the leader: permission
 // checks, Pub/Sub, session commands and logging.
+import type { ScriptCallObserver } from "../../../commands/internal/script.ts";
 import type { Connection } from "../../../platform/network.ts";
 import { ChannelScope } from "../../../cluster/pubsub/channel-relay.ts";
 import type { WriteRejections } from "../../../cluster/routing/write-rejections.ts";
@@ -73,6 +74,10 @@ export class ServerScripts implements ScriptServices {
 
   messageRejection({ channel, data }: ScriptMessage): string | null {
     return messageErrorOf(this.#server, channel, data);
+  }
+
+  observeScript(script: Args): ScriptCallObserver | null {
+    return this.#server.keyCounts?.observeScript(script) ?? null;
   }
 
   countSubscribers({ isSharded, channel }: ScriptMessage): number {
