@@ -3,9 +3,13 @@ import { defaultNodeOptions } from "../cluster/node-environment.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
 import { ValueFiles } from "../storage/disk/value-files.ts";
+import { NO_CACHE_LIMIT } from "../storage/disk/value-log.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import { Applier } from "../replica/apply/applier.ts";
+
+/** The first scan may be partial, and the next one spares the data that was recently used. */
+const SCANS_MAX = 2;
 
 /** The platform services with which a shard's state is built. */
 export interface StateHost {
@@ -34,6 +38,10 @@ export class OfflineShard {
   /** Null if all values are in memory. */
   readonly values: ValueFiles | null;
   readonly #cacheBytes: number;
+  /** The usage when nothing more could be offloaded. The cache is in addition to it. */
+  #floorBytes = 0;
+  /** The bytes that have been loaded since memory was last freed. */
+  #loadedBytes = 0;
 
   constructor(
     { cacheBytes }: StateHost,
@@ -47,6 +55,21 @@ export class OfflineShard {
     const keyspace = new MemoryKeyspace({ seed0, seed1, shard, ...valueLog });
     values?.addUser(keyspace.store.arena.logUsage);
     this.applier = new Applier(keyspace, appliedCommands);
+    if (keyspace.store.residency === null) return;
+    // A command that passes over a large collection stops caching its pages when the cache is full.
+    const isFull = (): boolean => this.isCacheFull;
+    keyspace.store.residency.reader.cache = {
+      ...NO_CACHE_LIMIT,
+      get isFull() {
+        return isFull();
+      },
+      onLoad: (bytes) => void (this.#loadedBytes += bytes),
+    };
+  }
+
+  /** Whether {@link freeMemory} is due. A few short writes can load many pages. */
+  get isCacheFull(): boolean {
+    return this.#loadedBytes > this.#cacheBytes / 4;
   }
 
   /** Frees garbage and, with the disk engine, offloads the values that exceed the cache. */
@@ -55,11 +78,15 @@ export class OfflineShard {
     while (keyspace.needsCleaning && keyspace.cleanStep(Infinity));
     const { offloader } = keyspace;
     if (offloader === null) return;
-    for (const from = offloader.scanCount; offloader.scanCount - from <= 1;) {
-      const excessBytes = keyspace.stats().liveBytes - this.#cacheBytes;
+    this.#loadedBytes = 0;
+    for (const from = offloader.scanCount; offloader.scanCount - from <= SCANS_MAX;) {
+      const excessBytes = keyspace.stats().liveBytes - this.#floorBytes - this.#cacheBytes;
       if (excessBytes <= 0) return;
       await offloader.offload(excessBytes);
     }
+    // Without this, indexes that exceed the cache would make every call scan all data.
+    const { liveBytes } = keyspace.stats();
+    if (liveBytes > this.#floorBytes + this.#cacheBytes) this.#floorBytes = liveBytes;
   }
 
   async close(): Promise<void> {

@@ -15,7 +15,6 @@ import { fenceOfClock, raiseFences, readFences, skipLostFences } from "../comman
 import { type DroppedLock, dropHeldLocks } from "../commands/locks/held-locks.ts";
 import { readSystemData, systemSetCommand } from "../commands/internal/system.ts";
 import { DATABASE_COUNT, NO_EXPIRY, SYSTEM_DATABASE } from "../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../storage/memory-keyspace.ts";
 import { SYSTEM_SHARD, versionAbove } from "../storage/ownership.ts";
 import { expiringPoolOf } from "../storage/values.ts";
 import type { Applier } from "../replica/apply/applier.ts";
@@ -25,6 +24,8 @@ import type { OfflineShard } from "./offline-shard.ts";
 
 /** The number of keys processed between checks of the memory usage. */
 const STEP_KEYS = 10_000;
+/** The same for the elements of one collection, each of which may be in its own page. */
+const STEP_ELEMENTS = 256;
 
 /**
  * Extra changes for a shard that was restored to a different time than others, or with other shards
@@ -188,7 +189,7 @@ async function changeExpiries(
       return ++seen < STEP_KEYS;
     });
     for (const { key, atMs, hasTimedFields } of found) {
-      if (hasTimedFields) changeFields(keyspace, database, key, change);
+      if (hasTimedFields) await changeFields(state, database, key, change);
       if (atMs === NO_EXPIRY) continue;
       keyspace.setExpiry(database, key, viewOf(key), 0, key.length, change(atMs));
     }
@@ -196,22 +197,33 @@ async function changeExpiries(
   }
 }
 
-function changeFields(
-  keyspace: MemoryKeyspace,
+/** Changes the TTLs of a collection in steps. A new TTL does not move its element. */
+async function changeFields(
+  state: OfflineShard,
   database: number,
   key: Uint8Array,
   change: (atMs: number) => number,
-): void {
+): Promise<void> {
+  const { keyspace } = state.applier;
   const view = viewOf(key);
-  const ref = keyspace.find(database, view, 0, key.length);
-  const value = expiringPoolOf(keyspace, keyspace.typeOf(ref))!.get(0);
-  value.open(database, key, view, 0, key.length, ref);
-  const names: Uint8Array[] = [];
-  for (let more = value.first(); more; more = value.next()) {
-    if (value.expireAt !== NO_EXPIRY && !value.isExpired) names.push(Uint8Array.from(value.name));
-  }
-  for (const name of names) {
-    value.find(name, viewOf(name), 0, name.length);
-    value.setExpiry(change(value.expireAt));
+  for (let next: Uint8Array | null = null; ; await state.freeMemory()) {
+    const ref = keyspace.find(database, view, 0, key.length);
+    const value = expiringPoolOf(keyspace, keyspace.typeOf(ref))!.get(0);
+    value.open(database, key, view, 0, key.length, ref);
+    const names: Uint8Array[] = [];
+    let more: boolean =
+      next === null ? value.first() : value.find(next, viewOf(next), 0, next.length);
+    // A step ends at a live element, because `find` skips expired ones.
+    for (let seen = 0; more; more = value.next()) {
+      if (value.isExpired) continue;
+      if (seen++ === STEP_ELEMENTS || (seen > 1 && state.isCacheFull)) break;
+      if (value.expireAt !== NO_EXPIRY) names.push(Uint8Array.from(value.name));
+    }
+    next = more ? Uint8Array.from(value.name) : null;
+    for (const name of names) {
+      value.find(name, viewOf(name), 0, name.length);
+      value.setExpiry(change(value.expireAt));
+    }
+    if (next === null) return;
   }
 }

@@ -119,6 +119,7 @@ export class ShardReplay {
           if (targets !== undefined && isNext && timestampOf(frame)! <= timeMs) {
             await firstStates.split(state, [...targets], () => this.#apply(frame, timeMs, path));
           } else hasPassed ||= !this.#apply(frame, timeMs, path);
+          if (state.isCacheFull) await state.freeMemory();
         }
         this.#host.onRead?.(piece.length);
         await state.freeMemory();

@@ -5,7 +5,7 @@ import type { ClientAddress } from "../client/resp-client.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import type { ImportProgress } from "./import-progress.ts";
 import { ServerLink, type LinkAddress } from "./server-link.ts";
-import type { ValuePage } from "./pages.ts";
+import type { PagedCopy, ValuePage } from "./pages.ts";
 import type { Omissions } from "./summary.ts";
 import { DbError } from "../base/errors.ts";
 import { setTimeout as pause } from "node:timers/promises";
@@ -52,6 +52,8 @@ export interface RetryContext {
 
 /** The connections and callbacks for importing one database. */
 export interface ImportContext extends RetryContext {
+  /** Replaces `ValueType.copy` for a source in this process, unless it returns false. */
+  readonly copyLocal?: (copy: PagedCopy) => Promise<boolean>;
   readonly source: ServerLink;
   readonly target: ServerLink;
   /** See {@link ImportPlan.catchUp}. */

@@ -126,7 +126,8 @@ async function copyInPages(
       context.onPage(key, { start: 0, end: 0, elements });
       await staging.ensureTtl();
     };
-    await type.copy({ source, target, key, pageSize, staging, endPage });
+    const copy = { source, target, key, pageSize, staging, endPage };
+    if ((await context.copyLocal?.(copy)) !== true) await type.copy(copy);
     const expireAt = await expiryOf(source, key);
     if (expireAt === null) return { kind: "gone" };
     return { kind: (await staging.publish(expireAt, keepsExisting)) ? "copied" : "kept" };

@@ -1,5 +1,6 @@
 // The interface and helpers for reading, writing and comparing a value of any type one page at a
 // time.
+import { limits } from "../base/limits/limits.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
 import type { StagingKey } from "./staging-key.ts";
 import { bytesOf, type ServerLink, ServerRejection, type CommandArg } from "./server-link.ts";
@@ -141,12 +142,13 @@ export async function addAll(
   key: Buffer,
   elements: readonly ValueElement[],
 ): Promise<number> {
+  const argsMax = command === "RPUSH" ? Infinity : limits.valuePartArgumentsMax;
   let sum = 0;
   let args: CommandArg[] = [];
   let bytes = 0;
   for (const element of elements) {
     const length = element.reduce((total, word) => total + word.length, 0);
-    if (bytes > 0 && bytes + length > COMMAND_BYTES) {
+    if (args.length >= argsMax || (bytes > 0 && bytes + length > COMMAND_BYTES)) {
       sum += numberOf(await link.send([command, key, ...args]));
       args = [];
       bytes = 0;

@@ -213,7 +213,7 @@ export class StoredReplica implements RestorableShard {
       if (type === EntryType.normal) applier.apply(index, term, data, null);
       else applier.skip(index, term);
       if (index === this.#commitIndex) onCommitted();
-      if ((bytes += data.length) < STEP_BYTES) continue;
+      if ((bytes += data.length) < STEP_BYTES && !state.isCacheFull) continue;
       bytes = 0;
       await state.freeMemory();
     }

@@ -26,6 +26,8 @@ export type BackupLimit =
   | "s3LeaseMs"
   | "historyChangesMax"
   | "exportNamedKeysMax"
+  | "temporaryCacheBytes"
+  | "restorePartBytes"
   | "restoredTokenMs"
   | "redisReplicaSilentMsMax"
   | "redisReplicaPauseMsMax"
@@ -197,6 +199,20 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Keys that `kvorum export` lists for each warning in its report.",
     whenExceeded: "Further keys are only counted.",
+  },
+  temporaryCacheBytes: {
+    value: 32 * MIB,
+    unit: "bytes",
+    description:
+      "Cache of an export or a restore by prefix with the disk engine, in addition to the " +
+      "indexes of keys and pages.",
+    whenExceeded: "Data is offloaded to the work directory.",
+  },
+  restorePartBytes: {
+    value: MIB,
+    unit: "bytes",
+    description: "Part of a large list or stream that a restore by prefix sends at a time.",
+    whenExceeded: "The next part is sent when the cluster has acknowledged this one.",
   },
   restoredTokenMs: {
     value: HOUR_MS,

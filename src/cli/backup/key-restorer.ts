@@ -19,6 +19,7 @@ import {
 import { isPositionKey, POSITION_KEY } from "../../import/replay/lanes.ts";
 import { PAGE_KEYS, scan, visitAll } from "../../import/walk.ts";
 import { numberOf } from "../../client/replies.ts";
+import { copySequence } from "./copy-sequence.ts";
 import { type KeyPredicate, keyOf, type TemporaryDatabase } from "./temporary-database.ts";
 
 /** The options of one restore, shared by all its databases. */
@@ -49,7 +50,8 @@ class BackupLink extends ServerLink {
   }
 
   override async send(args: readonly CommandArg[]): Promise<ReplyValue> {
-    const reply = await this.#client.send(args);
+    // A sample can miss the large elements, and a value that seems small is copied as a whole.
+    const reply = await this.#client.send(args[0] === "MEMORY" ? [...args, "SAMPLES", "0"] : args);
     if (reply.kind === "error") throw new ServerRejection(this.name, reply.text);
     return reply;
   }
@@ -200,7 +202,11 @@ export class KeyRestorer {
     const target = new ServerLink("Kvorum", this.#options.target, this.database);
     try {
       await source.call("SELECT", String(this.database));
-      await use(this.#contextOf(source, target));
+      await use({
+        ...this.#contextOf(source, target),
+        copyLocal: async (copy) =>
+          copySequence(await tempDb.keyspaceOf(copy.key), this.database, copy),
+      });
     } finally {
       source.close();
       target.close();

@@ -3,7 +3,8 @@
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import type { RestoreResult } from "../../backup/restore.ts";
 import { DbError } from "../../base/errors.ts";
-import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { SLOT_COUNT, slotOf, slotOfKey } from "../../base/slot.ts";
 import { systemSetCommand } from "../../commands/internal/system.ts";
 import { type OpenedNode, openNode } from "../../embedded/open-node.ts";
 import { DATABASE_COUNT, type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
@@ -23,6 +24,8 @@ import { restoreHost } from "./open-store.ts";
  * Replaces the cluster's shared settings, so that no keys are evicted and no slots are migrated.
  */
 const SETTINGS = JSON.stringify([["balance", "off"]]);
+/** Upper estimates of the memory that the disk engine keeps for each key and each page. */
+const INDEX_BYTES = { key: 16, page: 128 } as const;
 const BATCH_KEYS = 256;
 /** How often a walk yields to the event loop, so that the node and signal handlers can run. */
 const YIELD_MS = 20;
@@ -82,12 +85,15 @@ export class TemporaryDatabase {
     use: (tempDb: TemporaryDatabase) => Promise<T>,
   ): Promise<T> {
     const imports: string[] = [];
+    let cacheBytes = limits.temporaryCacheBytes;
     const host = {
       ...restoreHost(),
+      cacheBytes,
       onProgress: (done: number) => progress.show("reading the data", done),
       onShard: (applier: Applier, nowMs: number) => {
         imports.push(...unfinishedImports(applier));
         prepare(applier, nowMs, onExpiring);
+        cacheBytes += indexBytesOf(applier);
       },
     };
     // The keys of application locks are kept, because this database serves no clients and the
@@ -98,7 +104,8 @@ export class TemporaryDatabase {
     progress.end();
     for (const line of notices) process.stderr.write(`${line}\n`);
     progress.show("loading", null);
-    const node = await openNode(options.directory, { fsync: "no" });
+    const memoryMax = restored.engine === "disk" ? cacheBytes : 0;
+    const node = await openNode(options.directory, { fsync: "no", memoryMax });
     try {
       return await keepAlive(use(new TemporaryDatabase(restored, node)));
     } finally {
@@ -159,6 +166,13 @@ export class TemporaryDatabase {
     }
   }
 
+  /** Returns the keyspace of the shard that owns a key. */
+  async keyspaceOf(key: Uint8Array): Promise<Applier["keyspace"]> {
+    const slot = slotOfKey(key);
+    await this.#untilSettled(slot);
+    return this.#ownerOf(slot)!.keyspace;
+  }
+
   get #appliers(): Applier[] {
     return [...this.#node.cluster.node.shards.values()].map(({ replica }) => replica.applier);
   }
@@ -189,6 +203,11 @@ export class TemporaryDatabase {
 export function keyOf(keyspace: Keyspace, ref: Ref): Buffer {
   const { buffer, byteOffset } = keyspace.bytesOf(ref);
   return Buffer.from(buffer, byteOffset + keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
+}
+
+function indexBytesOf({ keyspace }: Applier): number {
+  const pages = keyspace.store.nodes.handles.count;
+  return keyspace.stats().keys * INDEX_BYTES.key + pages * INDEX_BYTES.page;
 }
 
 function prepare(

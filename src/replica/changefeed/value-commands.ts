@@ -14,7 +14,7 @@ const COMMAND_BYTES = 16 * 1024;
 
 /** A pinned collection. Reading its commands can throw DbError `VALUE_CORRUPT`. */
 export interface ValueCommands {
-  /** The arguments of a command are valid until the next one is read or the keyspace changes. */
+  /** The arguments of a command are valid until the next one is read. */
   readonly commands: Iterator<RebuildCommand, void>;
   /** Whether the elements have another order in the copy, so that each may write its own page. */
   readonly isScattered: boolean;
@@ -24,8 +24,8 @@ export interface ValueCommands {
 }
 
 /**
- * Returns null for a string, a JSON document, and a collection that is stored in its record. The
- * keyspace's clock must be 0, so that no element is hidden.
+ * Returns null for a string, a JSON document, and a collection that is stored in its record. For
+ * a set or sorted set, the keyspace's clock must be 0, so that no member is hidden.
  */
 export function pinCommands(keyspace: MemoryKeyspace, found: LiveKey): ValueCommands | null {
   const { database, key, ref } = found;

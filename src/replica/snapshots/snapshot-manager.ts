@@ -59,6 +59,8 @@ export class SnapshotInstaller implements SectionSink {
   #meta: SnapshotMeta | null = null;
   #sessions = new SessionReader();
   #checkedRecords = 0;
+  /** By how much the data exceeded the limit after the last scans. */
+  #stuckBytes = 0;
   /** The number of snapshot bytes that have been loaded. */
   addedBytes = 0;
 
@@ -103,11 +105,14 @@ export class SnapshotInstaller implements SectionSink {
       if (partial !== null) await partial;
       // While one large value is being loaded, there are no new records to offload.
       if (this.loader.loadedRecords === this.#checkedRecords) return;
+      // If the indexes alone exceed the limit, scans after every chunk would take quadratic time.
+      if (this.#stuckBytes > 0 && excessBytes() < this.#stuckBytes + this.#limitBytes / 4) return;
       this.#checkedRecords = this.loader.loadedRecords;
       const end = offloader.scanCount + 2;
       while (excessBytes() > 0 && offloader.scanCount < end && this.loader.tryMakeReadable()) {
         await offloader.offload(excessBytes());
       }
+      this.#stuckBytes = offloader.scanCount < end ? 0 : excessBytes();
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       // Stop offloading, because a node with a full disk must still start.
