@@ -10,6 +10,7 @@ import {
   RDB_VERSION_WRITTEN,
   RdbHashType,
 } from "../../commands/rdb/rdb-format.ts";
+import { runAllSteps } from "../../commands/rdb/payload-writer.ts";
 import { RdbValueWriter, RdbWriter } from "../../commands/rdb/rdb-writer.ts";
 import { release } from "../../base/release.ts";
 import { DATABASE_COUNT, RecordType, type Ref } from "../../storage/keyspace.ts";
@@ -89,7 +90,7 @@ async function survey(
     await tempDb.walk(database, MAY_NEED_NEWER_FORMAT, ({ applier, keys }) => {
       for (const key of keys) {
         const ref = refOf(applier, database, key);
-        version = Math.max(version, values.prepare(applier.reading, ref));
+        version = Math.max(version, runAllSteps(values.prepare(applier.reading, ref)));
         if (values.type === RdbHashType.timed) timedHashes++;
         if (isKvorumRdbType(values.type)) timedSets++;
       }

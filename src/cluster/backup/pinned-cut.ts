@@ -13,7 +13,10 @@ import {
   committedTxns,
 } from "../../commands/internal/txn-records.ts";
 import { changesFor } from "../../commands/internal/txn-steps.ts";
+import { runAllSteps, type WriteSteps } from "../../commands/rdb/payload-writer.ts";
 import { DATABASE_COUNT, type Keyspace, type Ref } from "../../storage/keyspace.ts";
+import type { ValueFiles } from "../../storage/disk/value-files.ts";
+import { NO_CACHE_LIMIT } from "../../storage/disk/value-log.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
 import { SnapshotRecordReader } from "../../storage/snapshots/snapshot-record-reader.ts";
@@ -30,8 +33,11 @@ import type { ShardPlan } from "../rebalance/shard-plan.ts";
 const CHUNK_BYTES = 64 * 1024;
 const RETRY_MS = 50;
 
-/** Called once for each key, including keys that have expired but have not been deleted yet. */
-export type CutVisitor = (context: CommandContext, database: number, ref: Ref) => void;
+/**
+ * Called once for each key, including keys that have expired but have not been deleted yet. If it
+ * returns steps, they all run before the next call.
+ */
+export type CutVisitor = (context: CommandContext, database: number, ref: Ref) => WriteSteps | void;
 
 /** The state of one shard at the cut. */
 interface PinnedShardState {
@@ -59,6 +65,7 @@ export interface PinnedCutOwner extends CutOwner {
 export interface PinnedCutShard {
   readonly id: number;
   readonly replica: Replica;
+  readonly values: ValueFiles | null;
 }
 
 /**
@@ -119,27 +126,63 @@ export class PinnedCut {
    * @throws DbError `REFUSED` if a replica was removed or replaced, or `VALUE_CORRUPT`.
    */
   async walk(visit: CutVisitor, pause: () => Promise<void>): Promise<void> {
-    const keyspace = emptyKeyspace(this.#node);
-    const context = new ApplyContext(keyspace);
-    const buffer = new Uint8Array(CHUNK_BYTES);
     for (const state of [...this.#states.values(), null]) {
-      const stream = state?.stream ?? this.#pendingResults.pin();
-      const records = new SnapshotRecordReader(keyspace, (database, ref) => {
-        if (database >= DATABASE_COUNT) return;
-        if (state !== null && !this.#isLatest(state.shard.id, keyspace, database, ref)) return;
-        if (keyspace.footprintOf(ref) >= limits.longWorkBytes) this.#node.router.announceLongWork();
-        context.beginRead(database, 0, Infinity);
-        visit(context, database, ref);
-      });
-      for (;;) {
-        this.#requireReplica(state);
-        await stream.prepare();
-        this.#requireReplica(state);
-        const length = stream.next(buffer);
-        if (length === 0) break;
-        records.add(buffer.subarray(0, length));
-        await pause();
+      const values = state?.shard.values ?? null;
+      const keyspace = emptyKeyspace(this.#node, values);
+      values?.addUser(keyspace.store.arena.logUsage);
+      try {
+        await this.#walkShard(state, keyspace, visit, pause);
+      } finally {
+        values?.removeUser(keyspace.store.arena.logUsage);
       }
+    }
+  }
+
+  /** Loads each record into `keyspace`. The pages of a large collection stay in the value log. */
+  async #walkShard(
+    state: PinnedShardState | null,
+    keyspace: MemoryKeyspace,
+    visit: CutVisitor,
+    pause: () => Promise<void>,
+  ): Promise<void> {
+    const [context, buffer] = [new ApplyContext(keyspace), new Uint8Array(CHUNK_BYTES)];
+    const stream = state?.stream ?? this.#pendingResults.pin();
+    stream.referToPages(limits.changeValueBytesMax);
+    const begin = (database: number, ref: Ref): WriteSteps | void => {
+      if (keyspace.footprintOf(ref) >= limits.longWorkBytes) this.#node.router.announceLongWork();
+      context.beginRead(database, 0, Infinity);
+      return visit(context, database, ref);
+    };
+    const large: [database: number, ref: Ref][] = [];
+    const records = new SnapshotRecordReader(keyspace, (database, ref) => {
+      if (database >= DATABASE_COUNT) return false;
+      if (state !== null && !this.#isLatest(state.shard.id, keyspace, database, ref)) return false;
+      if (
+        keyspace.store.arena.isTree(ref) &&
+        keyspace.footprintOf(ref) >= limits.changeValueBytesMax
+      ) {
+        large.push([database, ref]);
+        return true;
+      }
+      const steps = begin(database, ref);
+      if (steps !== undefined) runAllSteps(steps);
+      return false;
+    });
+    for (;;) {
+      this.#requireReplica(state);
+      await stream.prepare();
+      this.#requireReplica(state);
+      const length = stream.next(buffer);
+      if (length === 0) return;
+      records.add(buffer.subarray(0, length));
+      for (const [database, ref] of large.splice(0)) {
+        for (const _ of begin(database, ref) ?? []) {
+          await pause();
+          this.#requireReplica(state);
+        }
+      }
+      records.releaseKept();
+      await pause();
     }
   }
 
@@ -295,9 +338,16 @@ function expiringElementsIn({
 }
 
 /** Returns a keyspace whose clock stays at 0, so that no key in it counts as expired. */
-function emptyKeyspace({ identity }: PinnedCutOwner): MemoryKeyspace {
+function emptyKeyspace(
+  { identity }: PinnedCutOwner,
+  valueLog: ValueFiles | null = null,
+): MemoryKeyspace {
   const [seed0, seed1] = identity.hashSeed;
-  return new MemoryKeyspace({ seed0, seed1 });
+  if (valueLog === null) return new MemoryKeyspace({ seed0, seed1 });
+  const keyspace = new MemoryKeyspace({ seed0, seed1, valueLog });
+  // Nothing offloads this keyspace, so it must not cache the pages that it reads.
+  keyspace.store.residency!.reader.cache = { ...NO_CACHE_LIMIT, isFull: true };
+  return keyspace;
 }
 
 function keyOf(keyspace: Keyspace, ref: Ref): Uint8Array {

@@ -12,7 +12,7 @@ import { Int64 } from "../streams/int64.ts";
 import { withDelayed } from "./delayed-payload.ts";
 import { writeJson } from "./json-payload.ts";
 import { isAmbiguousString, listpackEntryBytes } from "./listpack-writer.ts";
-import { PayloadWriter } from "./payload-writer.ts";
+import { PayloadWriter, runAllSteps, type WriteSteps } from "./payload-writer.ts";
 import {
   type DumpTarget,
   NODE_PACKED,
@@ -88,23 +88,34 @@ export function writeRdbValue(
   out: PayloadWriter,
   target: DumpTarget,
 ): number {
+  return runAllSteps(rdbValueSteps(context, args, ref, out, target));
+}
+
+/** Like {@link writeRdbValue}, in steps. Nothing else may use the keyspace between them. */
+export function* rdbValueSteps(
+  context: CommandContext,
+  args: Args,
+  ref: Ref,
+  out: PayloadWriter,
+  target: DumpTarget,
+): WriteSteps<number> {
   const { keyspace } = context;
   switch (keyspace.typeOf(ref)) {
     case RecordType.list:
-      writeList(context, args, ref, out);
+      yield* writeList(context, args, ref, out);
       break;
     case RecordType.set:
-      writeMembers(openValue(keyspace.sets, context, args, 1, ref), out, target);
+      yield* writeMembers(openValue(keyspace.sets, context, args, 1, ref), out, target);
       break;
     case RecordType.stream:
-      return writeStream(context, args, ref, out, target);
+      return yield* writeStream(context, args, ref, out, target);
     case RecordType.json:
       writeJson(context, args, ref, out);
       break;
     case RecordType.hash:
-      return writeHash(openValue(keyspace.hashes, context, args, 1, ref), out, target);
+      return yield* writeHash(openValue(keyspace.hashes, context, args, 1, ref), out, target);
     case RecordType.zset:
-      writeMembers(openValue(keyspace.sortedSets, context, args, 1, ref), out, target);
+      yield* writeMembers(openValue(keyspace.sortedSets, context, args, 1, ref), out, target);
       break;
     default: {
       const bytes = keyspace.bytesOf(ref);
@@ -120,7 +131,7 @@ export function writeRdbValue(
   return RDB_VERSION_WRITTEN;
 }
 
-function writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadWriter): void {
+function* writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadWriter): WriteSteps {
   const list = openValue(context.keyspace.lists, context, args, 1, ref);
   out.byte(RdbType.list);
   const nodesAt = out.lateCount();
@@ -138,17 +149,18 @@ function writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadWr
     }
     if (isPacking) out.packed(bytes, view, elementOffset, elementLength);
     else out.string(bytes, view, elementOffset, elementLength);
+    if (out.endsStep(elementLength)) yield;
   }
   if (isPacking) out.endPack();
   out.setLateCount(nodesAt, nodes);
 }
 
 /** Writes a set or sorted set. Member expiration times are omitted for Redis 7 and Valkey 9. */
-function writeMembers(
+function* writeMembers(
   set: SetValue | SortedSetValue,
   out: PayloadWriter,
   target: DumpTarget,
-): void {
+): WriteSteps {
   const isSorted = "score" in set;
   const hasTimes = target !== "redis7" && target !== "valkey9" && set.hasExpiries;
   if (hasTimes) out.byte(isSorted ? RdbKvorumType.timedSortedSet : RdbKvorumType.timedSet);
@@ -158,6 +170,7 @@ function writeMembers(
     out.string(set.bytes, set.view, set.memberOffset, set.memberLength);
     if (hasTimes) out.milliseconds(set.expireAt === NO_EXPIRY ? -1 : set.expireAt);
     if (isSorted) out.double(set.score);
+    if (out.endsStep(set.memberLength)) yield;
   }
 }
 
@@ -165,7 +178,7 @@ function writeMembers(
  * Writes an open hash in the oldest encoding that can represent it, and returns the RDB version for
  * the payload. Field expiration times are omitted for Redis 7.0, which does not support them.
  */
-function writeHash(hash: HashValue, out: PayloadWriter, target: DumpTarget): number {
+function* writeHash(hash: HashValue, out: PayloadWriter, target: DumpTarget): WriteSteps<number> {
   hash.hideExpired();
   const distance = new Int64();
   let first = Infinity;
@@ -173,10 +186,11 @@ function writeHash(hash: HashValue, out: PayloadWriter, target: DumpTarget): num
   for (let more = hash.first(), { spaceLeft } = out; more && spaceLeft >= 0; more = hash.next()) {
     if (hash.expireAt !== NO_EXPIRY) first = Math.min(first, hash.expireAt);
     spaceLeft -= 2 + hash.fieldLength + hash.valueLength;
+    if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
   }
   const hasTimes = first !== Infinity && target !== "redis7";
   if (hasTimes && target === "valkey9") {
-    writeForValkey(hash, out);
+    yield* writeForValkey(hash, out);
     return RDB_VERSION_VALKEY;
   }
   out.byte(hasTimes ? RdbHashType.timed : RdbHashType.plain);
@@ -189,16 +203,18 @@ function writeHash(hash: HashValue, out: PayloadWriter, target: DumpTarget): num
       out.integer(distance);
     }
     writeField(hash, out);
+    if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
   }
   return RDB_VERSION_WRITTEN;
 }
 
-function writeForValkey(hash: HashValue, out: PayloadWriter): void {
+function* writeForValkey(hash: HashValue, out: PayloadWriter): WriteSteps {
   out.byte(RdbHashType.timedOfValkey);
   out.count(hash.count);
   for (let more = hash.first(); more && !out.isFull; more = hash.next()) {
     writeField(hash, out);
     out.milliseconds(hash.expireAt === NO_EXPIRY ? -1 : hash.expireAt);
+    if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
   }
 }
 

@@ -22,6 +22,19 @@ const LATE_LENGTH_BYTES = 5;
 const ID_BYTES = 16;
 /** A writer with a sink flushes its buffer when it reaches this size. */
 const FLUSH_BYTES = 1024 * 1024;
+/** The size of the elements that one step of a serialization reads. */
+const STEP_BYTES = 64 * 1024;
+
+/** A serialization that yields between elements, where its caller may pause it. */
+export type WriteSteps<Result = void> = Generator<void, Result>;
+
+/** Runs a serialization without pausing. */
+export function runAllSteps<Result>(steps: WriteSteps<Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
 
 /** Receives the bytes of a value while it is written, so that the value can have any size. */
 export interface PayloadSink {
@@ -50,6 +63,7 @@ export class PayloadWriter {
   /** The start offset of the open listpack, and its element count. */
   #packAt = 0;
   #packCount = 0;
+  #stepBytes = 0;
   readonly #number = new ByteRange();
 
   get bytes(): Uint8Array {
@@ -84,6 +98,14 @@ export class PayloadWriter {
     this.#out.recycle();
     this.#bytesMax = bytesMax;
     this.isFull = false;
+  }
+
+  /** Counts an element that was read, and returns whether the serialization should yield. */
+  endsStep(elementBytes: number): boolean {
+    this.#stepBytes += LATE_LENGTH_BYTES + elementBytes;
+    if (this.#stepBytes < STEP_BYTES) return false;
+    this.#stepBytes = 0;
+    return true;
   }
 
   byte(value: number): void {

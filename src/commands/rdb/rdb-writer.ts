@@ -5,8 +5,8 @@ import { NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import type { CommandContext } from "../command.ts";
 import { type Crc64, crc64 } from "./crc64.ts";
-import { writeRdbValue } from "./dump.ts";
-import { type PayloadSink, PayloadWriter } from "./payload-writer.ts";
+import { rdbValueSteps } from "./dump.ts";
+import { type PayloadSink, PayloadWriter, runAllSteps, type WriteSteps } from "./payload-writer.ts";
 import { RDB_CHECKSUM_BYTES, RDB_HEADER_BYTES, RdbMagic, RdbOpcode } from "./rdb-file-format.ts";
 import { type DumpTarget, FOOTER_BYTES, RDB_VERSION_VALKEY } from "./rdb-format.ts";
 
@@ -42,29 +42,30 @@ export class RdbValueWriter {
   }
 
   /** Runs the first pass over a record's value. Returns the RDB version that DUMP would use. */
-  prepare(context: CommandContext, ref: Ref): number {
+  *prepare(context: CommandContext, ref: Ref): WriteSteps<number> {
     this.#context = context;
     this.#ref = ref;
-    const version = this.#write(this.#discardingSink);
+    const version = yield* this.#write(this.#discardingSink);
     this.#recordType(this.#out.bytes);
     return version;
   }
 
   /** Emits the value that was last passed to `prepare`, without its type byte. */
-  emit(write: (bytes: Uint8Array) => void): void {
+  *emit(write: (bytes: Uint8Array) => void): WriteSteps {
     const out = this.#out;
     let from = 1;
     const take = (bytes: Uint8Array): void => {
       write(bytes.subarray(from));
       from = 0;
     };
-    if (out.hasFlushed) this.#write({ lateCount: this.#discardingSink.lateCount, write: take });
+    if (out.hasFlushed)
+      yield* this.#write({ lateCount: this.#discardingSink.lateCount, write: take });
     take(out.bytes.subarray(0, out.byteCount));
   }
 
-  #write(outlet: PayloadSink): number {
+  #write(outlet: PayloadSink): WriteSteps<number> {
     this.#out.begin(outlet);
-    return writeRdbValue(this.#context!, ANY_KEY, this.#ref, this.#out, this.#target);
+    return rdbValueSteps(this.#context!, ANY_KEY, this.#ref, this.#out, this.#target);
   }
 
   #recordType(bytes: Uint8Array): void {
@@ -104,6 +105,11 @@ export class RdbWriter {
 
   /** Appends a key. Databases may occur in any order, and more than once. */
   add(context: CommandContext, database: number, ref: Ref): void {
+    runAllSteps(this.addInSteps(context, database, ref));
+  }
+
+  /** Like {@link add}. Nothing else may use the keyspace or this writer between the steps. */
+  *addInSteps(context: CommandContext, database: number, ref: Ref): WriteSteps {
     const { keyspace } = context;
     const [out, values] = [this.#out, this.#values];
     if (database !== this.#database) {
@@ -111,7 +117,7 @@ export class RdbWriter {
       out.count(database);
       this.#database = database;
     }
-    values.prepare(context, ref);
+    yield* values.prepare(context, ref);
     const expireAtMs = keyspace.expireAtOf(ref);
     if (expireAtMs !== NO_EXPIRY) {
       out.byte(RdbOpcode.expiryMs);
@@ -120,7 +126,7 @@ export class RdbWriter {
     out.byte(values.type);
     const [keyAt, keyLength] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
     out.string(keyspace.bytesOf(ref), keyspace.viewOf(ref), keyAt, keyLength);
-    values.emit((bytes) => out.raw(bytes));
+    yield* values.emit((bytes) => out.raw(bytes));
     this.keys++;
   }
 

@@ -12,7 +12,7 @@ import { Producers } from "../streams/producers.ts";
 import { IdList, StreamId } from "../streams/stream-id.ts";
 import { StreamCursor } from "../streams/stream-cursor.ts";
 import { isAmbiguousString } from "./listpack-writer.ts";
-import type { PayloadWriter } from "./payload-writer.ts";
+import type { PayloadWriter, WriteSteps } from "./payload-writer.ts";
 import {
   type DumpTarget,
   ENTRY_SHARES_FIELDS,
@@ -31,7 +31,7 @@ export function writeStream(
   ref: Ref,
   out: PayloadWriter,
   target: DumpTarget,
-): number {
+): WriteSteps<number> {
   return new StreamWriter(context, args, ref, out).write(target);
 }
 
@@ -57,16 +57,16 @@ class StreamWriter {
     }
   }
 
-  write(target: DumpTarget): number {
+  *write(target: DumpTarget): WriteSteps<number> {
     const out = this.#out;
     const type = this.#typeFor(target);
     out.byte(type);
     const nodes = new StreamNodeWriter(out, target === "redis7");
-    nodes.write(this.#stream);
+    yield* nodes.write(this.#stream);
     this.#writeMetadata();
     out.count(this.#stream.groupCount);
     for (let more = this.#groups.groups(); more && !out.isFull; more = this.#groups.next()) {
-      this.#writeGroup(type);
+      yield* this.#writeGroup(type);
     }
     if (type === RdbStreamType.redis88) this.#writeProducers();
     // Redis before 8.8 would load a listpack entry with an ambiguous back length and then misread
@@ -141,7 +141,7 @@ class StreamWriter {
   }
 
   /** Writes the group at the position of `#groups`. */
-  #writeGroup(type: number): void {
+  *#writeGroup(type: number): WriteSteps {
     const hasActiveTimes = type >= RdbStreamType.redis72;
     const out = this.#out;
     const group = this.#group;
@@ -161,6 +161,7 @@ class StreamWriter {
       out.id(id);
       out.milliseconds(pending.timeMs);
       out.integer(pending.deliveries);
+      if (out.endsStep(ID_BYTES)) yield;
       value.next();
     }
     const count = group.consumerCount;
@@ -170,7 +171,8 @@ class StreamWriter {
     out.count(needsUnnamed && !hasUnnamed ? count + 1 : count);
     if (needsUnnamed) this.#writeUnnamedConsumer(hasUnnamed, hasActiveTimes);
     if (needsUnnamed && hasUnnamed) more = this.#consumers.next();
-    for (; more && !out.isFull; more = this.#consumers.next()) this.#writeConsumer(hasActiveTimes);
+    for (; more && !out.isFull; more = this.#consumers.next())
+      yield* this.#writeConsumer(hasActiveTimes);
     if (type !== RdbStreamType.redis88) return;
     const ids = this.#ids;
     pending.listReleased(ids);
@@ -205,7 +207,7 @@ class StreamWriter {
   }
 
   /** Writes the consumer at the position of `#consumers`, with the IDs of its pending entries. */
-  #writeConsumer(hasActiveTimes: boolean): void {
+  *#writeConsumer(hasActiveTimes: boolean): WriteSteps {
     const out = this.#out;
     const id = this.#id;
     const pending = this.#pending;
@@ -220,6 +222,7 @@ class StreamWriter {
     for (; more && !out.isFull; more = pending.isOnOwned(number)) {
       pending.readOwnedId(id);
       out.id(id);
+      if (out.endsStep(ID_BYTES)) yield;
       this.#stream.value.next();
     }
   }
@@ -266,7 +269,7 @@ class StreamNodeWriter {
     this.#out = out;
   }
 
-  write(stream: StreamCursor): void {
+  *write(stream: StreamCursor): WriteSteps {
     const out = this.#out;
     const { value } = stream;
     const nodesAt = out.lateCount();
@@ -279,6 +282,7 @@ class StreamNodeWriter {
         nodes++;
       }
       this.#writeEntry(stream);
+      if (out.endsStep(value.valueLength)) yield;
     }
     this.#endNode();
     out.setLateCount(nodesAt, nodes);

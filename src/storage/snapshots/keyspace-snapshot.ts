@@ -184,6 +184,14 @@ export class KeyspaceSnapshot {
     return length;
   }
 
+  /**
+   * Writes the locations of pages instead of their contents for collections from this size on. The
+   * chunks must then be loaded into a keyspace with the same value log.
+   */
+  referToPages(bytesMin: number): void {
+    this.#out.referredBytesMin = bytesMin;
+  }
+
   /** Releases the pinned state. This is needed only if the stream is not read to its end. */
   release(): void {
     this.#leaves?.release();

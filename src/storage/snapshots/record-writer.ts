@@ -43,6 +43,8 @@ export class RecordWriter {
   readsAhead = false;
   /** Whether collections with pages are written page by page. It requires `readsAhead`. */
   writesPages = false;
+  /** From this size on, a collection with pages is written as in a local snapshot. */
+  referredBytesMin: number = Infinity;
   readonly #store: KeyspaceStore;
   readonly #arena: Arena;
   readonly #reader: PlainReader;
@@ -130,7 +132,8 @@ export class RecordWriter {
     const isInPieces = isTree || need > target.length - CHUNK_HEADER_BYTES;
     if (this.freeBytes < (isInPieces ? headerBytes + PIECE_LENGTH_BYTES + 1 : need))
       return NO_SPACE;
-    const isByPage = this.writesPages && isPaged(arena, ref);
+    const isReferred = valueLength >= this.referredBytesMin;
+    const isByPage = (this.writesPages || isReferred) && isPaged(arena, ref);
     const treeItem = isByPage ? ChunkItem.paged : ChunkItem.tree;
     view.setUint8(at, isTree ? treeItem : isInPieces ? ChunkItem.start : ChunkItem.record);
     view.setUint8(at + 1, arena.kindOf(ref));
@@ -147,7 +150,7 @@ export class RecordWriter {
     this.at = at + headerBytes;
     if (isInPieces) {
       this.#isUnread = this.readsAhead && !this.#isLocal && isPaged(arena, ref);
-      if (isByPage) this.#paged = new PagedWriter(this.#store, ref, this.#isLocal);
+      if (isByPage) this.#paged = new PagedWriter(this.#store, ref, this.#isLocal || isReferred);
       else this.#reader.open(ref);
       return STARTED;
     }

@@ -1,4 +1,4 @@
-// Passes each record of a snapshot to a visitor, fully loaded into memory, without keeping any.
+// Passes each record of a snapshot to a visitor, without keeping any.
 import type { Ref } from "../keyspace.ts";
 import type { MemoryKeyspace } from "../memory-keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -7,13 +7,17 @@ import { SnapshotLoader } from "./snapshot-loader.ts";
 /** A generous budget, because freeing a value takes less time than loading it did. */
 const CLEAN_MS_MAX = 1_000;
 
-/** Receives a record that is in no table, and is valid only during the call. */
-export type SnapshotRecordVisitor = (database: number, ref: Ref) => void;
+/**
+ * Receives a record that is in no table, and is valid only during the call. If it returns true, the
+ * record stays valid until `releaseKept`.
+ */
+export type SnapshotRecordVisitor = (database: number, ref: Ref) => boolean;
 
 /** Accepts chunks like a `SnapshotLoader`, but `finish` must not be called. */
 export class SnapshotRecordReader extends SnapshotLoader {
   readonly #keyspace: MemoryKeyspace;
   readonly #visit: SnapshotRecordVisitor;
+  readonly #kept: Ref[] = [];
 
   /** @param keyspace An empty keyspace that only provides memory, and stays empty. */
   constructor(keyspace: MemoryKeyspace, visit: SnapshotRecordVisitor) {
@@ -22,12 +26,23 @@ export class SnapshotRecordReader extends SnapshotLoader {
     this.#visit = visit;
   }
 
+  releaseKept(): void {
+    for (const ref of this.#kept.splice(0)) this.#free(ref);
+    // Unlike a compaction, this does not affect a record that is partly loaded.
+    this.store.nodes.freeSome(Infinity);
+  }
+
   protected override adopt(db: StoredDatabase, ref: Ref): void {
+    if (this.#visit(this.store.databases.indexOf(db), ref)) this.#kept.push(ref);
+    else this.#free(ref);
+    // Compact now, while no record is partly loaded.
+    if (this.#kept.length === 0 && this.#keyspace.needsCleaning)
+      this.#keyspace.cleanStep(CLEAN_MS_MAX);
+  }
+
+  #free(ref: Ref): void {
     const { store } = this;
-    this.#visit(store.databases.indexOf(db), ref);
     if (store.arena.isTree(ref)) store.freeTreesLater(ref);
     store.arena.retire(ref);
-    // Compact now, while no record is partly loaded.
-    if (this.#keyspace.needsCleaning) this.#keyspace.cleanStep(CLEAN_MS_MAX);
   }
 }

@@ -89,7 +89,7 @@ export async function sendFile(
   link.phase = "send_bulk";
   file.begin(head);
   await cut?.walk(
-    (context, database, ref) => file.add(context, database, ref),
+    (context, database, ref) => file.addInSteps(context, database, ref),
     async () => {
       await send();
       await link.pause();
