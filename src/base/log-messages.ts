@@ -77,6 +77,7 @@ export const LOG_MESSAGES = [
   "received snapshot not saved",
   "snapshot file not removed",
   "corrupt data: repaired",
+  "corrupt data: logged writes skipped",
   "corrupt data: resyncing from another replica",
   "corrupt data: no replica can repair it, so commands that need it fail",
   "corrupt data: these keys lost their values; set or delete them",

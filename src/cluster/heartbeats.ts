@@ -173,7 +173,8 @@ export class Heartbeats {
   readonly #busySinceMs = new Map<number, number>();
   /** Each peer's wall clock minus the local monotonic clock, for its last few heartbeats. */
   readonly #clockSamples = new Map<number, readonly number[]>();
-  readonly #peersOnDisk = new Set<number>();
+  /** The cache size of each peer with the disk engine. */
+  readonly #peersOnDisk = new Map<number, number>();
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
@@ -186,12 +187,20 @@ export class Heartbeats {
     return this.#peersOnDisk.has(id);
   }
 
+  /**
+   * Returns a peer's last reported cache size, or `Infinity` if it has reported none. Earlier
+   * releases report only an explicit `maxmemory`.
+   */
+  cacheBytesOf(id: number): number {
+    return this.#peersOnDisk.get(id) || Infinity;
+  }
+
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData): void {
     const { clock } = this.#owner;
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isEnding } = data;
     this.hasPeersOnDisk ||= data.isOnDisk;
-    if (data.isOnDisk) this.#peersOnDisk.add(from);
+    if (data.isOnDisk) this.#peersOnDisk.set(from, maxMemoryBytes);
     else this.#peersOnDisk.delete(from);
     // Around long-running work, the peer's memory use differs from the local one by the effect of
     // that work, so the two are not comparable. The other fields of the announcement are therefore

@@ -193,7 +193,8 @@ export class KvorumNode {
       clock: environment.clock,
       send: (fields) => this.#sendHeartbeat(fields),
       memoryPressurePermille: () => this.#pressurePermille(),
-      maxMemoryBytes: () => this.system.memory.settings.maxMemoryBytes,
+      maxMemoryBytes: () =>
+        this.shardSet.cache?.limitBytes ?? this.system.memory.settings.maxMemoryBytes,
       isLogFull: () => this.isLogFull,
       isDiskFull: () => this.shardSet.diskSpace.isFull,
       dataBytes: () => this.shardSet.dataBytesExcept(null),

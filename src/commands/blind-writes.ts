@@ -6,6 +6,7 @@ import { CommandId } from "./ids.ts";
 
 const BLIND_WRITES: ReadonlySet<number> = new Set([
   CommandId.del,
+  CommandId.evictKeys,
   CommandId.expireKeys,
   CommandId.mset,
   CommandId.psetex,

@@ -175,6 +175,13 @@ export interface Keyspace {
   readonly hasColdValues: boolean;
   /** Null with the memory engine. */
   readonly pages: PageAccess | null;
+  /**
+   * Reports an element or value that the command keeps in memory until it ends. This interrupts a
+   * dry run that has exceeded its memory budget.
+   */
+  reportCopy(bytes: number): void;
+  /** Like {@link peek}, but the record's value may be only on disk. */
+  peekKey(database: number, view: DataView, offset: number, length: number): Ref;
   /** Estimates the bytes to read from disk for a key. Returns 0 if it is in memory or missing. */
   coldBytesOf(
     database: number,

@@ -272,6 +272,11 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     return residency === null ? ref : residency.use(store.databases[database]!, ref);
   }
 
+  peekKey(database: number, view: DataView, offset: number, length: number): Ref {
+    const ref = this.store.prefetcher.search(database, view, offset, length);
+    return ref === 0 || this.store.isExpired(ref) ? 0 : ref;
+  }
+
   putString(
     database: number,
     bytes: Uint8Array,

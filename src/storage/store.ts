@@ -49,7 +49,7 @@ import {
 import { HashTable } from "./tables/hash-table.ts";
 import { TableCursor } from "./tables/table-cursor.ts";
 import { TableGrowth } from "./tables/table-growth.ts";
-import { UndoKind, UndoLog } from "./tentative-writes.ts";
+import { logPut, UndoKind, UndoLog } from "./tentative-writes.ts";
 import { LOGGED_BYTES_MIN } from "./disk/value-log-usage.ts";
 import { Residency, type ValueLog } from "./disk/residency.ts";
 import type { DetachedSlots, SlotAdoption } from "./slots/split-keyspace.ts";
@@ -262,12 +262,22 @@ export class KeyspaceStore {
     const expireAt =
       words[base + WORD_EXPIRY_HIGH]! * TWO_32 + (words[base + WORD_EXPIRY_LOW]! >>> 0);
     if (expireAt !== NO_EXPIRY && expireAt <= nowMs) return true;
-    return this.arena.hasExpiringElements(ref) && this.elementExpiries.areAllExpired(ref, nowMs);
+    return this.arena.hasExpiringElements(ref) && this.#areAllExpired(ref, nowMs);
+  }
+
+  /** A key whose expiration times are lost for good stays alive, so that it can be deleted. */
+  #areAllExpired(ref: Ref, nowMs: number): boolean {
+    try {
+      return this.elementExpiries.areAllExpired(ref, nowMs);
+    } catch (error) {
+      if (this.residency?.reader.isBeyondRepair(error) === true) return false;
+      throw error;
+    }
   }
 
   /** Returns whether the located record can be overwritten in place with this length and expiry. */
   fitsInPlace(db: StoredDatabase, ref: Ref, valueLength: number, expireAtMs: number): boolean {
-    if (this.isTentative) return false;
+    if (this.isTentative && !this.undo.created.has(ref)) return false;
     const isTimed = (this.arena.words[ref >>> 16]![(ref & 0xffff) << 2]! & FLAG_TIME) !== 0;
     if (!isTimed && expireAtMs !== NO_EXPIRY) return false;
     if (this.arena.unitsWith(ref, valueLength) !== this.arena.unitsOf(ref)) return false;
@@ -453,7 +463,7 @@ export class KeyspaceStore {
       this.table.replace(ref);
     }
     replaceExpiry(this, db, old, ref);
-    if (this.isTentative) this.undo.push(UndoKind.put, db, old, ref, 0);
+    if (this.isTentative) logPut(this, db, old, ref);
     else if (old !== 0) this.releaseRecord(db, old);
   }
 

@@ -1,5 +1,7 @@
 // Tentative writes: a series of changes that `commit` makes final, or that `rollback` reverts with
 // an undo log. Scripts and atomic transactions run on them.
+import { RecordType, type Ref } from "./keyspace.ts";
+import { lastRootOf, setRoot } from "./collections/tree-roots.ts";
 import { invariant } from "../base/invariant.ts";
 import { linkExpiry, unlinkExpiry } from "./expiry/expiry-links.ts";
 import type { KeyspaceStore } from "./store.ts";
@@ -29,6 +31,8 @@ export const UndoKind = {
 
 /** The maximum length of undo arrays that are kept for reuse. Together they then take 8 MiB. */
 const KEPT_MAX = 262_144;
+/** Copying a string of up to this length for each change is cheaper than tracking its record. */
+const COPIED_BYTES_MAX = 256;
 
 /** The undo log. It consists of reused parallel arrays, to avoid an object per change. */
 export class UndoLog {
@@ -38,6 +42,11 @@ export class UndoLog {
   readonly oldRefs: number[] = [];
   readonly newRefs: number[] = [];
   readonly removalIndexes: number[] = [];
+  /**
+   * The collections and long strings that the tentative writes have created. A rollback discards
+   * them, so they can be changed in place.
+   */
+  readonly created: Set<number> = new Set();
 
   push(
     kind: number,
@@ -59,6 +68,7 @@ export class UndoLog {
     const keep = this.length <= KEPT_MAX;
     this.length = 0;
     this.databases.length = 0;
+    if (this.created.size > 0) this.created.clear();
     if (keep) return;
     this.kinds.length = 0;
     this.oldRefs.length = 0;
@@ -67,12 +77,24 @@ export class UndoLog {
   }
 }
 
-/** Starts tentative writes. Until they end, no record is overwritten in place or freed. */
+/** Starts tentative writes. Until they end, no earlier record is overwritten in place or freed. */
 export function beginTentative(store: KeyspaceStore): void {
   invariant(!store.isTentative, "tentative writes are not nested");
   store.freePending();
   store.nodes.beginTentative();
   store.isTentative = true;
+}
+
+/** Records that a tentative write has replaced the record `old`, which may be 0, with `ref`. */
+export function logPut(
+  { arena, undo }: KeyspaceStore,
+  db: StoredDatabase,
+  old: Ref,
+  ref: Ref,
+): void {
+  undo.push(UndoKind.put, db, old, ref, 0);
+  if (arena.typeOf(ref) !== RecordType.string || arena.valueLength(ref) > COPIED_BYTES_MAX)
+    undo.created.add(ref);
 }
 
 /** Makes the tentative writes final, and releases what they replaced. Takes O(changes). */
@@ -97,7 +119,12 @@ export function rollbackTentative(store: KeyspaceStore): void {
   store.isTentative = false;
   store.nodes.rollbackTentative();
   store.table.changes++;
-  const { undo } = store;
+  const { arena, undo } = store;
+  // The undo passes through these records, and must not read their nodes, which have been freed.
+  for (const ref of undo.created) {
+    if (arena.isTree(ref) && arena.hasExpiringElements(ref))
+      setRoot(arena, ref, lastRootOf(arena.kindOf(ref)), 0);
+  }
   for (let at = undo.length - 1; at >= 0; at--) undoChange(store, at);
   undo.clear();
 }

@@ -21,6 +21,8 @@ export type DataLimit =
   | "pagedValueBytesMin"
   | "pageBytesMax"
   | "pageWaitsMax"
+  | "changedPageBytesMax"
+  | "writeMemoryBytesMax"
   | "formerPagesMax"
   | "busyValuesMax"
   | "busyValueIdleMs"
@@ -181,6 +183,22 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Pages that one command or Raft log entry waits for, one after the other.",
     whenExceeded: "Its other pages are read while it runs, which blocks the node.",
     simulatedRange: [1, 4],
+  },
+  changedPageBytesMax: {
+    value: 4 * MIB,
+    unit: "bytes",
+    description: "Pages of one tree that a Raft log entry changes and keeps in a full cache.",
+    whenExceeded: "They are written to disk while the entry runs, which blocks the node.",
+    simulatedRange: [64, 4 * KIB],
+  },
+  writeMemoryBytesMax: {
+    value: 96 * MIB,
+    unit: "bytes",
+    description:
+      "Memory that a write may need with the disk engine, in addition to half of the smallest " +
+      "cache among the replicas.",
+    whenExceeded: "The write is rejected with `OOM` before it is logged.",
+    simulatedRange: [2 * MIB, 16 * MIB],
   },
   formerPagesMax: {
     value: 16_384,

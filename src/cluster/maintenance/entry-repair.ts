@@ -231,7 +231,8 @@ export class EntryRepair {
    * usable.
    */
   salvageFor(error: DbError): boolean {
-    return this.#salvage(this.#repairs.get(error)!.corruptEntry, null);
+    const { corruptEntry } = this.#repairs.get(error)!;
+    return corruptEntry.page === undefined && this.#salvage(corruptEntry, null);
   }
 
   /**

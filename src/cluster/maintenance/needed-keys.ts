@@ -9,6 +9,7 @@ import { needsValues } from "../../commands/blind-writes.ts";
 import { operationLength } from "../../commands/internal/operation.ts";
 import { visitSteps } from "../../commands/internal/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/internal/transaction.ts";
+import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Ref } from "../../storage/keyspace.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
@@ -20,19 +21,27 @@ import {
 } from "../../replica/apply/entry-header.ts";
 import type { Args } from "../../resp/args.ts";
 
+/** The operation at offset `at` of an entry needs corrupt data. */
+export interface CorruptUse {
+  readonly error: DbError;
+  readonly at: number;
+}
+
 const header = emptyHeader();
 
 /**
  * Loads the keys of a normal entry, and the values that its commands need. Returns the corruption
- * error that prevents applying the entry, or null if everything was loaded.
+ * that prevents applying the entry, or null if everything was loaded.
  *
  * @param onRecord Called with each existing record that the entry refers to.
+ * @param isChecked Selects the operations by their offsets.
  */
 export function loadEntryKeys(
   { keyspace, context }: Applier,
   data: Uint8Array,
   onRecord: ((database: number, ref: Ref) => void) | null,
-): DbError | null {
+  isChecked: (at: number) => boolean = () => true,
+): CorruptUse | null {
   const { store } = keyspace;
   const view = viewOf(data);
   const load = (database: number, offset: number, length: number, withValue: boolean): true => {
@@ -45,7 +54,9 @@ export function loadEntryKeys(
     return true;
   };
   const visit = (command: DataCommand, args: Args, database: number): void => {
-    const withValue = needsValues(context, command, args);
+    // `corruptionOfStep` has read the values that a step of a transaction needs.
+    const isStep = command.id === CommandId.lendKeys || command.id === CommandId.borrow;
+    const withValue = !isStep && needsValues(context, command, args);
     visitKeys(command.keys, args, (at) =>
       load(database, args.offset(at), args.length(at), withValue),
     );
@@ -53,13 +64,16 @@ export function loadEntryKeys(
     visitWatched(args, (at, length) => load(watchedDatabase(data, at), at, length, true));
   };
   readEntryHeader(view, header);
+  let at = ENTRY_HEADER_BYTES;
   try {
-    for (let left = header.operations, at = ENTRY_HEADER_BYTES; left > 0; left--) {
+    for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
+      if (!isChecked(at)) continue;
+      const error = corruptionOfStep(keyspace, data, view, at);
+      if (error !== null) return { error, at };
       visitSteps(data, view, at, visit);
-      at += operationLength(view, at);
     }
   } catch (error) {
-    if (isValueCorruption(error)) return error;
+    if (isValueCorruption(error)) return { error, at };
     throw error;
   }
   return null;

@@ -2,11 +2,11 @@
 // data, so the entry's operations on paged collections first run as a dry run, which is rolled
 // back. See docs/internals/paged-collections.md.
 import { viewOf } from "../../base/bytes.ts";
-import type { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { operationLength } from "../../commands/internal/operation.ts";
-import { visitSteps } from "../../commands/internal/operation-keys.ts";
-import { visitKeys } from "../../commands/table.ts";
+import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
+import { usesUndeclaredKeys, visitSteps } from "../../commands/internal/operation-keys.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { dataCommands, visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import {
@@ -15,20 +15,20 @@ import {
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
 import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
+import { STORES } from "../../replica/write-memory/memory-traits.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { PageAccess } from "../../storage/page-access.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-
-/** The operation at offset `at` of an entry needs a corrupt page. */
-export interface CorruptPageUse {
-  readonly error: DbError;
-  readonly at: number;
-}
+import type { CorruptUse } from "./needed-keys.ts";
 
 /** Null if the entry has all of its pages, a promise if some are being read, or the corruption. */
-export type NeededPagesResult = Promise<unknown> | CorruptPageUse | null;
+export type NeededPagesResult = Promise<unknown> | CorruptUse | null;
 
 const header = emptyHeader();
+/** The commands that neither read other keys than their own, nor change what those are. */
+const USE_OWN_KEYS: ReadonlySet<number> = new Set(
+  dataCommands.map(({ id }) => id).filter((id) => id !== CommandId.sort && id !== CommandId.swapdb),
+);
 const NONE: ReadonlySet<number> = new Set();
 
 /** Makes the dry runs of one state machine. */
@@ -58,18 +58,14 @@ export class NeededPages {
     const { access, pages } = this.#applier.keyspace;
     const view = viewOf(data);
     readEntryHeader(view, header);
-    let [first, left] = [ENTRY_HEADER_BYTES, header.operations];
-    for (; left > 0 && !usesPages(pages!, data, view, first); left--) {
-      first += operationLength(view, first);
-    }
-    if (left === 0) return null;
+    const offsets = operationsToRun(pages!, data, view).filter((at) => !skipped.has(at));
+    if (offsets.length === 0) return null;
     if (index !== this.#waitingIndex) [this.#waitingIndex, this.#waits] = [index, 0];
     const waits = mayWait && this.#waits++ < limits.pageWaitsMax;
     if (access !== null) access.muted = true;
     const result = this.#speculative.runAt(header, index, [], () => {
       const arrivals: Promise<void>[] = [];
-      for (let at = first; left > 0; left--, at += operationLength(view, at)) {
-        if (skipped.has(at) || !usesPages(pages!, data, view, at)) continue;
+      for (const at of offsets) {
         const outcome = this.#run(data, view, at, waits);
         if (outcome instanceof Promise) arrivals.push(outcome);
         else if (outcome !== null) return outcome;
@@ -85,7 +81,7 @@ export class NeededPages {
     view: DataView,
     at: number,
     waits: boolean,
-  ): Promise<void> | CorruptPageUse | null {
+  ): Promise<void> | CorruptUse | null {
     const speculative = this.#speculative;
     const { keyspace } = this.#applier;
     try {
@@ -104,13 +100,38 @@ export class NeededPages {
   }
 }
 
-/** Returns whether an encoded operation, or one nested in it, has a key that may have pages. */
-function usesPages(pages: PageAccess, data: Uint8Array, view: DataView, at: number): boolean {
-  let isFound = false;
-  visitSteps(data, view, at, (command, args, database) => {
-    const isOther = (index: number): boolean =>
-      !pages.isPaged(database, view, args.offset(index), args.length(index));
-    isFound ||= visitKeys(command.keys, args, isOther) !== 0;
-  });
-  return isFound;
+/**
+ * Returns the offsets of the operations that may read data other than whole values of their keys.
+ * If what one of them reads depends on other keys or on random numbers, all earlier operations are
+ * included.
+ */
+function operationsToRun(pages: PageAccess, data: Uint8Array, view: DataView): number[] {
+  const [all, found]: [number[], number[]] = [[], []];
+  let [completeCount, hasMoved] = [0, false];
+  let at = ENTRY_HEADER_BYTES;
+  for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
+    all.push(at);
+    if (!pages.hasPages && USE_OWN_KEYS.has(operationCommandId(view, at))) continue;
+    let [isFound, isDependent, keys] = [hasMoved, hasMoved, 0];
+    visitSteps(data, view, at, (command, args, database) => {
+      const { id } = command;
+      visitKeys(command.keys, args, (index) => {
+        isFound ||=
+          pages.hasPages && pages.isPaged(database, view, args.offset(index), args.length(index));
+        keys++;
+        return true;
+      });
+      const isSort = id === CommandId.sort || id === CommandId.sortRo;
+      if (id === CommandId.swapdb || (isSort && usesUndeclaredKeys(command, args)))
+        isFound = isDependent = true;
+      isDependent ||= keys > 1 || id === CommandId.spop || id === CommandId.exec;
+      // Any later key may now have pages.
+      hasMoved ||= isFound && STORES.has(id);
+    });
+    if (isFound) found.push(at);
+    if (!isFound || !(isDependent || hasMoved)) continue;
+    completeCount = all.length;
+    found.length = 0;
+  }
+  return all.slice(0, completeCount).concat(found);
 }

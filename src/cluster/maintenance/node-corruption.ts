@@ -24,13 +24,13 @@ export interface NodeCorruptionShard extends RepairReplyShard {
   readonly transfers: SnapshotTransfers;
   readonly values: ValueFiles | null;
   readonly valueMaintenance: {
-    readonly startupIndex: number;
     readonly isTorn: boolean;
     readonly corruptEntries: number;
     blockApplyOn(error: DbError): void;
     loadPages(entry: Entry): boolean;
     onRepairReply(from: number, reply: RepairReply): void;
-    salvageFor(error: DbError): boolean;
+    loadOnOnlyReplica(entry: Entry): boolean;
+    waitsForCache(index: number): boolean;
   } | null;
 }
 
@@ -82,23 +82,16 @@ export class NodeCorruption {
     const { keyspace } = applier;
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
-    if (type !== EntryType.normal || !(keeps || keyspace.hasColdValues)) return true;
-    if (isSoleVoter(raft.conf, raft.id) && raft.conf.learners.length === 0) {
-      // On the only replica, sessions reject commands that need corrupt data, and waiting would not
-      // help. But if the keys of a corrupt hash table leaf were salvaged just before a crash, no
-      // snapshot has them, so a replayed entry must salvage them again.
-      const isReplayed = index <= (valueMaintenance?.startupIndex ?? 0);
-      let error = isReplayed ? loadEntryKeys(applier, data, null) : null;
-      while (error !== null && valueMaintenance!.salvageFor(error)) {
-        error = loadEntryKeys(applier, data, null);
-      }
-      return valueMaintenance?.loadPages(entry) ?? true;
-    }
+    if (type !== EntryType.normal) return true;
+    if (valueMaintenance?.waitsForCache(index) === true) return false;
+    if (!(keeps || keyspace.hasColdValues)) return true;
+    if (isSoleVoter(raft.conf, raft.id) && raft.conf.learners.length === 0)
+      return valueMaintenance?.loadOnOnlyReplica(entry) ?? true;
     const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
     const keep = keeps ? this.#replacedRecords.beginEntry(keyspace.store, applied, nowMs) : null;
-    const error = loadEntryKeys(applier, data, keep);
-    if (error !== null) valueMaintenance!.blockApplyOn(error);
-    return error === null && (valueMaintenance?.loadPages(entry) ?? true);
+    const corrupt = loadEntryKeys(applier, data, keep);
+    if (corrupt !== null) valueMaintenance!.blockApplyOn(corrupt.error);
+    return corrupt === null && (valueMaintenance?.loadPages(entry) ?? true);
   }
 
   nextRequest(): number {

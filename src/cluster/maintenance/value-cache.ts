@@ -46,6 +46,8 @@ const FUTILE_SCANS_MAX = 3;
 /** A value can become busy if it exceeds this fraction of the limit. See `BusyValues`. */
 const BUSY_FRACTION = 1 / 4;
 const BUSY_CHECK_MS = 1_000;
+/** The cache is overfull if it exceeds its limit by this fraction of what one write may need. */
+const OVERFULL_FRACTION = 1 / 8;
 
 /** The progress of offloading one shard since the cache exceeded its limit. */
 interface OffloadProgress {
@@ -166,6 +168,16 @@ export class ValueCache implements CacheLimit {
     if (!this.isFull || injectedBugs.fullCacheKeepsLoading) return null;
     this.waits++;
     return new Promise((admit) => this.#waiters.push({ bytes, admit }));
+  }
+
+  /**
+   * Like `waitForSpace`, but only if the last entries have taken the cache far beyond its limit.
+   * Backpressure alone does not stop a series of entries that are already committed.
+   */
+  waitIfOverfull(): Promise<void> | null {
+    if (this.excessBytes < limits.writeMemoryBytesMax * OVERFULL_FRACTION) return null;
+    this.#checkUsage();
+    return this.waitForSpace(0);
   }
 
   onLoad(bytes: number): void {

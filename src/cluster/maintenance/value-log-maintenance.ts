@@ -12,7 +12,12 @@ import { flushPages } from "./flush-pages.ts";
 import { NeededPages } from "./needed-pages.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Entry } from "../../raft/types.ts";
-import { isSoleVoter } from "../../raft/conf-change.ts";
+import { viewOf } from "../../base/bytes.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { operationCommandId } from "../../commands/internal/operation.ts";
+import { isChecksumMismatch } from "../../storage/disk/value-log.ts";
+import { loadEntryKeys } from "./needed-keys.ts";
+import type { ValueCache } from "./value-cache.ts";
 
 /** What value log maintenance needs from the node. */
 export interface ValueLogMaintenanceOwner
@@ -24,25 +29,29 @@ export interface ValueLogMaintenanceOwner
 export interface ValueLogMaintenanceShard
   extends ValueLogGcShard, ResyncRepairShard, EntryRepairShard {
   readonly maintenance: ValueLogGcShard["maintenance"];
+  readonly memory: ValueLogGcShard["memory"] & { readonly cache: ValueCache | null };
 }
 
 export class ValueLogMaintenance {
   /** The last index of the Raft log at startup. Entries up to it are being replayed. */
-  readonly startupIndex: number;
+  readonly #startupIndex: number;
   readonly #files: ValueFiles;
   readonly #gc: ValueLogGc;
   readonly #resync: ResyncRepair;
   readonly #entries: EntryRepair;
   readonly #replica: Replica;
   readonly #node: ValueLogMaintenanceOwner;
+  readonly #cache: ValueCache | null;
+  #cacheCheckedIndex = 0;
   #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
     const { replica } = shard;
-    this.startupIndex = replica.raft.lastIndex;
+    this.#startupIndex = replica.raft.lastIndex;
     this.#files = files;
     this.#replica = replica;
     this.#node = node;
+    this.#cache = shard.memory.cache;
     this.#gc = new ValueLogGc(files, shard, node);
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
@@ -82,29 +91,74 @@ export class ValueLogMaintenance {
     this.#entries.blockApplyOn(error);
   }
 
+  /** Returns whether the next Raft log entry must wait until the cache has offloaded data. */
+  waitsForCache(index: number): boolean {
+    const { serving } = this.#replica;
+    // A leader with followers must not wait, but its write budget covers all its unapplied entries.
+    if (index === this.#cacheCheckedIndex || (serving && !this.#replica.isAlone)) return false;
+    this.#cacheCheckedIndex = index;
+    const space = this.#cache?.waitIfOverfull() ?? null;
+    void space?.then(() => this.#resumeApplying());
+    return space !== null;
+  }
+
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
   loadPages(entry: Entry): boolean {
-    const replica = this.#replica;
-    const { applier, raft } = replica;
-    if (!applier.keyspace.pages!.hasPages) return true;
-    const needed = (this.#neededPages ??= new NeededPages(applier, this.#node.environment));
-    const isAlone = isSoleVoter(raft.conf, raft.id) && raft.conf.learners.length === 0;
+    if (!this.#replica.applier.keyspace.hasColdValues) return true;
     // A leader does not wait for the disk. A follower could apply the entry first, and tell a
     // client of a change that the leader's reads do not see yet.
-    const mayWait = isAlone || !replica.isLeader;
-    let result = needed.load(entry, mayWait);
-    const skipped = new Set<number>();
-    // Nothing can repair the only replica, so only the operations that need the page fail.
-    if (isAlone) {
-      while (result !== null && "at" in result) {
-        result = needed.load(entry, false, skipped.add(result.at));
-      }
-      if (skipped.size > 0) applier.skipOperations(skipped);
-    }
+    const result = this.#needed.load(entry, !this.#replica.isLeader);
     if (result === null) return true;
     if ("error" in result) this.#entries.blockApplyOn(result.error);
     else void result.then(() => this.#resumeApplying());
     return false;
+  }
+
+  /** Like `loadPages`, but nothing can repair corrupt data, so its operations are skipped. */
+  loadOnOnlyReplica(entry: Entry): boolean {
+    const { applier, options } = this.#replica;
+    const skipped = this.#operationsWithCorruptKeys(entry);
+    let result = this.#needed.load(entry, true, skipped);
+    while (result !== null && "at" in result) {
+      result = this.#needed.load(entry, false, skipped.add(result.at));
+    }
+    if (result !== null) void result.then(() => this.#resumeApplying());
+    else if (skipped.size > 0) {
+      applier.skipOperations(skipped);
+      // Otherwise, the clients get the error.
+      if (entry.index <= this.#startupIndex) {
+        const fields = { shard: options.shard, index: entry.index, count: skipped.size };
+        this.#node.environment.report("error", "corrupt data: logged writes skipped", fields);
+      }
+    }
+    return result === null;
+  }
+
+  #operationsWithCorruptKeys({ data, index }: Entry): Set<number> {
+    const { applier } = this.#replica;
+    const view = viewOf(data);
+    const skipped = new Set<number>();
+    const checksAll = index <= this.#startupIndex || this.corruptEntries > 0;
+    let from = 0;
+    // The only key of a `SET` has been prefetched, which would have found its corruption.
+    const isChecked = (at: number): boolean =>
+      at >= from && (checksAll || operationCommandId(view, at) !== CommandId.set);
+    for (;;) {
+      const corrupt = loadEntryKeys(applier, data, null, isChecked);
+      if (corrupt === null) return skipped;
+      const { error, at } = corrupt;
+      // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
+      const isSalvaged = index <= this.#startupIndex && this.#entries.salvageFor(error);
+      from = isSalvaged ? at : at + 1;
+      // A prepare step must still lock its slots, because its transaction may have committed.
+      if (isSalvaged || operationCommandId(view, at) === CommandId.lendKeys) continue;
+      // A missing file or a failed read may be temporary, and must not cost an acknowledged write.
+      if (isChecksumMismatch(error)) skipped.add(at);
+    }
+  }
+
+  get #needed(): NeededPages {
+    return (this.#neededPages ??= new NeededPages(this.#replica.applier, this.#node.environment));
   }
 
   /** See {@link flushPages}. */
@@ -116,11 +170,6 @@ export class ValueLogMaintenance {
     if (this.#files.isClosed) return;
     this.#replica.raft.resumeApplying();
     this.#node.scheduleIteration(this.#replica);
-  }
-
-  /** See {@link EntryRepair.salvageFor}. */
-  salvageFor(error: DbError): boolean {
-    return this.#entries.salvageFor(error);
   }
 
   onRepairReply(from: number, reply: RepairReply): void {

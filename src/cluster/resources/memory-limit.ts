@@ -1,6 +1,8 @@
 // Enforces `maxmemory` and `maxdisk` for one replica: measures usage, decides when writes are
 // rejected, and decides when and how much the leader evicts. The limits of peers count too, because
 // they store the same data.
+import { limits } from "../../base/limits/limits.ts";
+import { membersOf } from "../../raft/conf-change.ts";
 import type { KeyspaceStats } from "../../storage/keyspace.ts";
 import { AccessClocks } from "../../storage/records/access-clocks.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
@@ -120,6 +122,18 @@ export class MemoryLimit {
     this.#evictor = new Evictor(replica, sessionId, this.settings, this.access, random);
     // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.
     replica.beforeWrites = () => this.maybeEvict();
+    replica.proposer.budget.bytesMax = () => this.#writeBytesMax;
+    replica.proposer.budget.onRejected = () => replica.onAnswered();
+  }
+
+  /** The memory that a write may need, which the replica with the smallest cache determines. */
+  get #writeBytesMax(): number {
+    let cacheBytes = this.cache?.limitBytes ?? Infinity;
+    if (this.#peers.hasPeersOnDisk) {
+      for (const id of membersOf(this.#replica.raft.conf))
+        cacheBytes = Math.min(cacheBytes, this.#peers.cacheBytesOf(id));
+    }
+    return limits.writeMemoryBytesMax + cacheBytes / 2;
   }
 
   /** Applies new settings. */

@@ -44,7 +44,7 @@ function evict({ keyspace, database }: CommandContext, args: Args, key: number):
   // The leader chose the key before its slot was locked.
   if (!ownership.isAllWritable && ownership.isLocked(slotOf(args.view, offset, length)))
     return false;
-  const ref = keyspace.peek(database, args.view, offset, length);
+  const ref = keyspace.peekKey(database, args.view, offset, length);
   if (ref !== 0) {
     if (args.length(key + 1) !== VERSION_BYTES) return false;
     const versionAt = args.offset(key + 1);

@@ -6,6 +6,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import {
@@ -260,6 +261,11 @@ export function rejectNoWait(commandId: number, args: Args): boolean {
   return true;
 }
 
+/** Decodes the flags and the keys of a prepare step. */
+export function readPrepare(args: Args): { readonly flags: TxnFlags; readonly own: TxnKeyNames } {
+  return { flags: flagsFrom(args.bytes[afterTxnHeader(args) + 4]!), own: namesIn(args) };
+}
+
 function preparesAllSlots(args: Args): boolean {
   return flagsFrom(args.bytes[afterTxnHeader(args) + 4]!).allSlots;
 }
@@ -298,7 +304,16 @@ export function stateOf({ state }: CommandContext): NonKeyspaceState {
 function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const txn = readTxnHeader(args, PREPARE_BYTES);
   if (isCoordinatorDriven(txn)) {
-    replyBytes(reply, prepareKeys(txn, context, args));
+    try {
+      replyBytes(reply, prepareKeys(txn, context, args));
+    } catch (error) {
+      if (context.keyspace.pages?.isBeyondRepair(error) !== true) throw error;
+      // If this is a replay, the transaction may have committed, and its changes need the lock.
+      // Otherwise the error makes the coordinator abort it.
+      const slots = slotsPreparedBy(args).filter((slot) => context.keyspace.ownership.has(slot));
+      if (preparedTxn(context.keyspace, txn) === null) lockSlots(txn, context, args, slots);
+      reply.error(CORRUPT_VALUE_ERROR);
+    }
     return;
   }
   // Below feature level 8, steps are deduplicated through the table of stored replies.
@@ -317,7 +332,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
 
 /** Locks the slots of the keys and returns their records, or returns only a status if it cannot. */
 function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8Array {
-  const { keyspace, nowMs, index, position } = context;
+  const { keyspace, nowMs } = context;
   const { allSlots, keysOnly, hasAllKeys, isRejected, budgetCode } = flagsFrom(
     args.bytes[afterTxnHeader(args) + 4]!,
   );
@@ -335,15 +350,7 @@ function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8
   const records = names && txnKeys.read(names, recordBytesMax(budgetCode), keysOnly, acceptedMs);
   if (records === null || names === null) return Uint8Array.of(TxnStatus.tooLarge);
   if (!keysOnly && !hasAllKeys) txnKeys.recordAccess(names);
-  const lock = prepared?.lock ?? (allSlots ? ALL_SLOTS_TXN_LOCK : txnLockOf(slots[0]!));
-  const lockNumber = prepared?.lockNumber ?? index * POSITIONS + position;
-  if (prepared === null) {
-    const { owner, number } = txn;
-    const coordinatorShard = args.view.getUint32(afterTxnHeader(args), true);
-    invariant(ownership.lockOf(lock) === undefined, "no two prepared transactions share a lock");
-    txnKeys.lock({ move: lock, to: coordinatorShard, slots });
-    recordPrepared(keyspace, { lock, lockNumber, owner, number, coordinatorShard, sinceMs: nowMs });
-  }
+  const { lock, lockNumber } = prepared ?? lockSlots(txn, context, args, slots);
   invariant(
     ownership.lockOf(lock) !== undefined,
     "a participant sends its keys only while it holds a lock",
@@ -351,6 +358,25 @@ function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8
   const numbered = isCoordinatorDriven(txn) ? withLockNumber(lockNumber, records) : records;
   const content = hasAllKeys ? prependNames(names, numbered) : numbered;
   return packPrepared({ timeMs: nowMs, slots: slots.length, content });
+}
+
+function lockSlots(
+  { owner, number }: TxnHeader,
+  { keyspace, nowMs, index, position }: CommandContext,
+  args: Args,
+  slots: readonly number[],
+): PreparedTxn {
+  const lock = preparesAllSlots(args) ? ALL_SLOTS_TXN_LOCK : txnLockOf(slots[0]!);
+  const lockNumber = index * POSITIONS + position;
+  const coordinatorShard = args.view.getUint32(afterTxnHeader(args), true);
+  invariant(
+    keyspace.ownership.lockOf(lock) === undefined,
+    "no two prepared transactions share a lock",
+  );
+  keyspace.txnKeys.lock({ move: lock, to: coordinatorShard, slots });
+  const prepared = { lock, lockNumber, owner, number, coordinatorShard, sinceMs: nowMs };
+  recordPrepared(keyspace, prepared);
+  return prepared;
 }
 
 function openStatus(

@@ -150,6 +150,7 @@ function moveMany(context: CommandContext, args: Args, move: ListMove, reply: Re
   popped.clear();
   for (let place = 0; place < count; place++) {
     seekFrom(source, from, isSame ? place : 0);
+    context.keyspace.reportCopy(source.elementLength);
     popped.append(source.bytes, source.view, source.elementOffset, source.elementLength);
     if (!isSame) source.remove();
   }

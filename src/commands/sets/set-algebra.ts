@@ -42,7 +42,9 @@ export function unite(sources: SetSources, list: MemberList, seed: number): void
     if (!isIndexed) list.buildIndex(seed);
     isIndexed = true;
     for (let more = set.first(); more; more = set.next()) {
+      const { count } = list;
       list.appendIfAbsent(set.bytes, set.view, set.memberOffset, set.memberLength);
+      if (list.count > count) set.reportCopy();
     }
   }
 }
@@ -114,5 +116,6 @@ function hasMemberOf(set: SetValue, other: SetValue): boolean {
 }
 
 function appendMember(list: MemberList, set: SetValue): void {
+  set.reportCopy();
   list.append(set.bytes, set.view, set.memberOffset, set.memberLength);
 }

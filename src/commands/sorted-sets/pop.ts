@@ -140,12 +140,17 @@ export function popMembers(
   hasPairs: boolean,
   reply: ReplyWriter,
 ): void {
-  if (count > 0) removeExpiredMembers(context, set);
-  for (let left = count; left > 0; left--) {
-    if (isMax) set.last();
-    else set.first();
+  if (count === 0) return;
+  removeExpiredMembers(context, set);
+  if (isMax) set.last();
+  else set.first();
+  for (let left = count; ;) {
     if (hasPairs) reply.array(2);
     replyMemberAndScore(set, reply);
-    set.remove();
+    if (--left === 0) break;
+    if (isMax) set.previous();
+    else set.next();
   }
+  if (count === 1) set.remove();
+  else set.removeRange(isMax ? set.count - count : 0, count);
 }

@@ -85,8 +85,7 @@ function removeRange(kind: RangeKind): DataCommand["apply"] {
       set.removeKey();
     } else if (count > 0) {
       removeExpiredMembers(context, set);
-      set.seekIndex(from);
-      for (let left = count; left > 0; left--) set.remove();
+      set.removeRange(from, count);
     }
     reply.integer(count);
   };

@@ -1,6 +1,7 @@
 // The BY and GET patterns of SORT. `weight_*` refers to a string key, `user_*->name` to a hash
 // field, and `#` to the element itself.
 import { copyBytes, viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import { recordMiss } from "../arguments.ts";
@@ -81,7 +82,13 @@ export class SortPattern extends ByteRange {
     const nameLength = this.#substitute(bytes, view, offset, length);
     const ref = this.#recordOf(nameLength);
     if (ref === 0) return false;
-    return this.#fieldLength > 0 ? this.#findField(ref, nameLength) : this.#findString(ref);
+    const { keyspace } = this.#context;
+    const isFound =
+      this.#fieldLength > 0 ? this.#findField(ref, nameLength) : this.#findString(ref);
+    const size = keyspace.footprintOf(ref);
+    const isPaged = keyspace.typeOf(ref) !== RecordType.string && size >= limits.pagedValueBytesMin;
+    keyspace.reportCopy(isPaged ? limits.pageBytesMax + (isFound ? this.length : 0) : size);
+    return isFound;
   }
 
   #recordOf(nameLength: number): Ref {

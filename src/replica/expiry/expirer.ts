@@ -5,6 +5,7 @@ import { slotOf } from "../../base/slot.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { EXPIRED_FIELDS_MAX, expireKeysCommand } from "../../commands/internal/expire-keys.ts";
 import { type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
+import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
@@ -94,7 +95,17 @@ export class Expirer implements ReplyTarget {
     this.#keysMax = this.#hasMore ? Math.min(2 * this.#keysMax, KEYS_MAX) : KEYS_INITIAL;
     // The scan may first have to get past keys that expire only in a few milliseconds.
     if (found.size === 0 && this.#hasMore) this.#scheduleScan();
-    for (const [database, refs] of found) this.#propose(database, refs);
+    // A removal that needs corrupt data fails as a whole, which must not affect other keys.
+    const { arena, residency } = keyspace.store;
+    const isSeparate = (ref: Ref): boolean =>
+      residency?.reader.hasCorruption === true &&
+      (arena.hasExpiringElements(ref) ||
+        (arena.isCold(ref) && residency.reader.corruptionAt(locationOf(arena, ref)) !== undefined));
+    for (const [database, refs] of found) {
+      const [separate, others] = [refs.filter(isSeparate), refs.filter((ref) => !isSeparate(ref))];
+      if (others.length > 0) this.#propose(database, others);
+      for (const ref of separate) this.#propose(database, [ref]);
+    }
   }
 
   #propose(database: number, refs: readonly Ref[]): void {

@@ -1,4 +1,5 @@
 // Chooses the keys to evict according to an eviction policy. It only reads the keyspace.
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import type { Ref } from "../../storage/keyspace.ts";
 import type { AccessClocks } from "../../storage/records/access-clocks.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
@@ -85,7 +86,10 @@ export class VictimSelector {
     };
     const sample = (): void => {
       const isExpiring = rule.from === "expiring";
-      keyspace.sample(random.uint32(), random.uint32(), samples, isExpiring, offer);
+      // A sample ends at a corrupt leaf. The next one starts elsewhere.
+      unlessCorrupt(() =>
+        keyspace.sample(random.uint32(), random.uint32(), samples, isExpiring, offer),
+      );
     };
     pool.clear();
     // Fill the pool first, so that the first victim is as good a choice as the last.

@@ -1,5 +1,6 @@
 // Tracks the hash fields that a command's keyspace notifications list: those that it affects, and
 // those that are removed as expired. It is used only if notifications with fields are enabled.
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import { type KeyListener, RecordType } from "../../storage/keyspace.ts";
@@ -32,7 +33,10 @@ export class ObservedFields implements KeyListener {
   constructor(keys: readonly ObservedKey[], find: FindFields | undefined) {
     this.#keys = keys;
     const [first] = keys;
-    this.touched = find?.(first!).map((index) => Uint8Array.from(first!.args.bytesAt(index))) ?? [];
+    this.touched =
+      unlessCorrupt(() => find?.(first!))?.map((index) =>
+        Uint8Array.from(first!.args.bytesAt(index)),
+      ) ?? [];
     for (const key of keys) {
       // If all fields have expired, the hash is removed as a whole, and the keyspace reports no
       // fields.
@@ -117,7 +121,10 @@ function storedFields({ context: { keyspace }, database, args, index }: Observed
   keyspace.nowMs = 0;
   const fields: Uint8Array[] = [];
   const hash = openTimed(keyspace, database, args, index)!;
-  for (let more = hash.first(); more; more = hash.next()) fields.push(Uint8Array.from(hash.name));
+  // The removal of the hash does not need its pages, so a corrupt one only shortens the event.
+  unlessCorrupt(() => {
+    for (let more = hash.first(); more; more = hash.next()) fields.push(Uint8Array.from(hash.name));
+  });
   keyspace.nowMs = nowMs;
   return fields;
 }

@@ -19,8 +19,9 @@ import {
 import type { OperationQueue } from "./operation-queue.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import { LongScript } from "../scripts/long-script.ts";
-import { ScriptRunner } from "../scripts/script-runner.ts";
+import { ScriptRunner, type SealedEntry } from "../scripts/script-runner.ts";
 import type { ScriptSettings } from "../scripts/effects-recorder.ts";
+import { type EntryCost, WriteBudget } from "../write-memory/write-budget.ts";
 import type { ShardClock } from "../shard-clock.ts";
 import { limits } from "../../base/limits/limits.ts";
 
@@ -72,6 +73,7 @@ export class Proposer {
   readonly #clock: ShardClock;
   readonly #host: ProposerHost;
   readonly scripts: ScriptRunner;
+  readonly budget: WriteBudget;
   readonly throttle: WriteThrottle = new WriteThrottle();
   readonly #header: EntryHeader = emptyHeader();
   readonly #emptyBatch = new Batch();
@@ -98,6 +100,8 @@ export class Proposer {
     this.#clock = clock;
     this.#host = host;
     this.scripts = new ScriptRunner(host);
+    this.budget = new WriteBudget(raft, host.clock, host.random);
+    this.scripts.budgetBytes = () => this.budget.bytesMax();
   }
 
   /**
@@ -155,6 +159,41 @@ export class Proposer {
     this.canContinue = false;
     if (open.isLong) return this.#proposeLong(open, applier);
     if (!this.#canPropose(operations)) return 0;
+    if (this.budget.bytesMax() === Infinity) return this.#proposeAdmitted(operations, applier);
+    const cost = this.#admit(operations, applier);
+    const index = cost === null ? 0 : this.#proposeAdmitted(operations, applier);
+    if (index !== 0) this.budget.onProposed(index, cost!);
+    return index;
+  }
+
+  /** Cuts the open batch to the memory budget. Returns null if it has nothing to propose now. */
+  #admit(operations: OperationQueue, applier: Applier): EntryCost | null {
+    const verdict = this.budget.judge(operations.open, applier, () => {
+      const { workMax, semantics, random } = this.#host;
+      // The shard clock does not stamp this header, because no entry may follow.
+      return {
+        ...emptyHeader(),
+        timeMs: this.#clock.nowMs(),
+        seed1: random.uint32(),
+        workMax,
+        semantics,
+      };
+    });
+    if (verdict === null) return null;
+    const count = Math.max(1, verdict.count);
+    if (count < operations.open.count) operations.splitOpen(count);
+    if (verdict.count === 0) {
+      const rejected = operations.takeOpen();
+      rejected.reject(verdict.error!);
+      operations.recycle(rejected);
+      this.budget.onRejected();
+    } else if (operations.open.loggedCount > 0) return verdict;
+    this.canContinue = true;
+    return null;
+  }
+
+  #proposeAdmitted(operations: OperationQueue, applier: Applier): number {
+    const { open } = operations;
     if (open.scripts === 0) return this.propose(open);
     const header = this.#newHeader();
     const { lastIndex } = this.#raft;
@@ -180,7 +219,13 @@ export class Proposer {
     }
     if (sealed.count < open.count) operations.splitOpen(sealed.count);
     operations.open.messages = sealed.messages;
-    return this.#proposeData(sealed.data);
+    return this.#proposeSealed(sealed);
+  }
+
+  #proposeSealed({ data, cost }: SealedEntry): number {
+    const index = this.#proposeData(data);
+    this.budget.onProposed(index, cost);
+    return index;
   }
 
   async #awaitDisk(arrival: Promise<unknown>): Promise<void> {
@@ -234,7 +279,7 @@ export class Proposer {
     this.longScript = null;
     longScript.end();
     batch.messages = sealed.messages;
-    longScript.entryIndex = this.#proposeData(sealed.data);
+    longScript.entryIndex = this.#proposeSealed(sealed);
     return longScript.entryIndex;
   }
 

@@ -193,7 +193,7 @@ export class EffectsRecorder implements ScriptRecorder {
 
   step(command: DataCommand, args: Args, reply: ReplyWriter): void {
     if (this.#abortReason !== null || this.#failure !== null) return;
-    const { writing } = this.#contexts;
+    const { writing, meter } = this.#contexts;
     const { database } = writing;
     this.#steps++;
     if (command.id === CommandId.script) {
@@ -203,11 +203,12 @@ export class EffectsRecorder implements ScriptRecorder {
     if (this.#abortsForDisk(command, args)) return;
     const from = this.#reply.length;
     const run = (): void => {
-      if (this.#isDryRun) command.apply(writing, args, reply);
-      else this.#effects.run(this.#contexts, command, database, args, reply);
+      if (!this.#isDryRun) this.#effects.run(this.#contexts, command, database, args, reply);
+      else if (meter === null) command.apply(writing, args, reply);
+      else meter.run(command, writing, args, reply);
     };
     const { pages } = writing.keyspace;
-    if (pages === null) run();
+    if (pages === null && meter === null) run();
     else if (this.#aborts(runWithPages(pages, this.#settings.yieldsForDisk === true, reply, run)))
       return;
     const error = this.#isAtomic ? takeError(this.#reply, from) : null;
@@ -291,7 +292,7 @@ export class EffectsRecorder implements ScriptRecorder {
     const outer = this.#contexts;
     const scratch = outer.writing.scratchKeyspace!;
     const reading = new ScratchContext(outer.reading, writing.keyspace, writing.nowMs);
-    this.#contexts = { writing, reading, scratch };
+    this.#contexts = { writing, reading, scratch, meter: outer.meter };
     let isClean = false;
     try {
       this.#record(id, args, reply);

@@ -1,5 +1,6 @@
 // Collects the effects of one operation's scripts: the writes, which are logged for every replica
 // to apply, and the Pub/Sub messages, which are published after that.
+import type { WriteMeter } from "../write-memory/write-meter.ts";
 import { MIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -35,6 +36,8 @@ export interface ScriptContexts {
    */
   readonly writing: CommandContext;
   readonly reading: CommandContext;
+  /** Measures the commands that will be logged. Null if their memory has no limit. */
+  readonly meter: WriteMeter | null;
   /** In a cross-shard transaction, the keyspace with copies of the keys that it has fetched. */
   readonly scratch?: ScratchKeyspace;
 }
@@ -164,7 +167,8 @@ export class Effects {
     context.database = database;
     context.work = 0;
     if (isWrite) this.#add(command.id, database, args);
-    command.apply(context, args, reply);
+    if (isWrite && contexts.meter) contexts.meter.run(command, context, args, reply);
+    else command.apply(context, args, reply);
   }
 
   #add(commandId: number, database: number, args: Args): void {

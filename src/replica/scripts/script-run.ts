@@ -1,5 +1,6 @@
 // The host of one running script. It checks and runs the commands that the script calls, and
 // records their effects. They run on tentative writes, which are rolled back afterward.
+import { OverBudget } from "../write-memory/write-meter.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { MicrosecondClock } from "../../base/microsecond-clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -38,7 +39,6 @@ import {
 import type { MissingPermission, ScriptServices } from "./script-services.ts";
 import { Trait, traitsOf } from "./command-traits.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import type { PageAccess } from "../../storage/page-access.ts";
 
 const commands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 
@@ -121,7 +121,7 @@ export interface DiskAbort {
  * partial reply, and returns why its script must be aborted.
  */
 export function runWithPages(
-  pages: PageAccess,
+  pages: Keyspace["pages"],
   yieldsForDisk: boolean,
   reply: ReplyWriter,
   run: () => void,
@@ -129,7 +129,7 @@ export function runWithPages(
   const from = reply instanceof RespWriter ? reply.length : 0;
   let abort: DiskAbort;
   try {
-    if (!pages.hasPages) {
+    if (pages?.hasPages !== true) {
       run();
       return null;
     }
@@ -137,8 +137,9 @@ export function runWithPages(
     if (arrival === null) return null;
     abort = { end: NEEDS_DISK, arrival };
   } catch (error) {
-    if (!isValueCorruption(error)) throw error;
-    abort = { end: CORRUPT_VALUE_ERROR, arrival: null };
+    if (error instanceof OverBudget) abort = { end: error.message, arrival: null };
+    else if (isValueCorruption(error)) abort = { end: CORRUPT_VALUE_ERROR, arrival: null };
+    else throw error;
   }
   if (reply instanceof RespWriter) reply.length = from;
   return abort;
@@ -279,13 +280,17 @@ export class ScriptRun implements ScriptHost {
     this.#usec = progress.usec;
     this.lastCommand = progress.lastCommand;
     const { bytes, view, length } = progress.operations;
-    const context = this.#contexts.writing;
+    const { writing: context, meter } = this.#contexts;
+    if (meter !== null) meter.isEnforced = false;
     for (let at = 0; at < length; at += 4 + view.getUint32(at, true)) {
       decodeOperation(bytes, view, at + 4, replayArgs);
       context.database = operationDatabase(bytes, at + 4);
       context.work = 0;
-      commands.byId(operationCommandId(view, at + 4))!.apply(context, replayArgs, noReply);
+      const command = commands.byId(operationCommandId(view, at + 4))!;
+      if (meter === null) command.apply(context, replayArgs, noReply);
+      else meter.run(command, context, replayArgs, noReply);
     }
+    if (meter !== null) meter.isEnforced = true;
   }
 
   /** Writes the buffered lines to the server log. */
@@ -342,11 +347,17 @@ export class ScriptRun implements ScriptHost {
     const rejection = this.#rejectionOf(command, args) ?? this.#abortForDisk(command, args);
     const { pages } = this.#contexts.writing.keyspace;
     if (rejection !== null) reply.error(rejection);
-    else if (pages !== null) this.#callWithPages(pages, command, args, reply);
+    else if (pages !== null || this.#contexts.meter !== null)
+      this.#callWithPages(pages, command, args, reply);
     else this.#effects.run(this.#contexts, command, this.#database, args, reply);
   }
 
-  #callWithPages(pages: PageAccess, command: DataCommand, args: Args, reply: ReplyWriter): void {
+  #callWithPages(
+    pages: Keyspace["pages"],
+    command: DataCommand,
+    args: Args,
+    reply: ReplyWriter,
+  ): void {
     const found = runWithPages(pages, this.#options.yieldsForDisk, reply, () => {
       this.#effects.run(this.#contexts, command, this.#database, args, reply);
     });

@@ -18,11 +18,14 @@ import type { Threads } from "../../platform/threads.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { FunctionEngine, ScriptLibrary } from "../../lua/script-engine.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import { BySource } from "../../lua/by-source.ts";
 import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
+import type { EntryCost } from "../write-memory/write-budget.ts";
+import { WriteMeter } from "../write-memory/write-meter.ts";
 import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
@@ -32,6 +35,8 @@ import { SpeculativeState, adoptTimeOfSteps } from "./speculative-state.ts";
 
 /** The approximate time limit for all scripts of one entry. The first script always runs. */
 const ENTRY_MS_MAX = 20;
+/** An entry ends when its scripts have used this fraction of the memory budget. */
+const ENTRY_BUDGET_FRACTION = 1 / 8;
 const LIBRARIES_MAX = 64;
 /** A library of this size takes about 100 ms to load. */
 const LONG_LIBRARY_BYTES = 256 * 1024;
@@ -43,6 +48,8 @@ export interface SealedEntry {
   readonly count: number;
   /** The Pub/Sub messages to publish when the entry has been applied. */
   readonly messages: readonly ScriptMessage[];
+  /** The memory that the effects of its scripts need. */
+  readonly cost: EntryCost;
 }
 
 /** No entry was built, because the script at this index of the batch must run in a thread. */
@@ -72,6 +79,8 @@ interface BatchPass {
   readonly aborted: Map<number, AbortedScript>;
   readonly entry: OperationBuffer;
   readonly messages: ScriptMessage[];
+  readonly budgetBytes: number;
+  readonly cost: { bytes: number; hasStored: boolean };
   /** The tentative writes include changes that were undone, and so are not in the entry. */
   hasUndoneWrites: boolean;
 }
@@ -85,6 +94,8 @@ export interface ScriptRunnerHost {
 
 export class ScriptRunner {
   services: ScriptServices = noServices;
+  /** Returns the memory that the writes of one operation may need. See `WriteBudget`. */
+  budgetBytes: () => number = () => Infinity;
   readonly clock: Clock;
   readonly random: Random;
   readonly microseconds: MicrosecondClock = new MicrosecondClock();
@@ -162,7 +173,16 @@ export class ScriptRunner {
     const aborted = new Map<number, AbortedScript>();
     for (;;) {
       const entry = new OperationBuffer(undefined, bufferPool);
-      const pass = { batch, settings, aborted, entry, messages: [], hasUndoneWrites: false };
+      const memory = { budgetBytes: this.budgetBytes(), cost: { bytes: 0, hasStored: false } };
+      const pass = {
+        ...memory,
+        batch,
+        settings,
+        aborted,
+        entry,
+        messages: [],
+        hasUndoneWrites: false,
+      };
       const run = (): Sealed => this.#run(speculative, header, pass);
       const sealed = speculative.runAt(header, index, unapplied, run);
       if (sealed !== "void") return sealed;
@@ -170,7 +190,7 @@ export class ScriptRunner {
   }
 
   #run(speculative: SpeculativeState, header: EntryHeader, pass: BatchPass): Sealed {
-    const { batch, entry, messages } = pass;
+    const { batch, entry, messages, cost, budgetBytes } = pass;
     entry.skip(ENTRY_HEADER_BYTES);
     const startMs = this.clock.monotonicMs();
     let [count, logged, scriptsLeft] = [0, 0, batch.scripts];
@@ -184,7 +204,10 @@ export class ScriptRunner {
         const isLate = this.clock.monotonicMs() - startMs > ENTRY_MS_MAX;
         const isFull = entry.length + (isScript ? 0 : length) > limits.scriptedEntryBytesMax;
         speculative.discardedReply.protocol = target.protocol;
-        if (logged > 0 && (isTorn || isFull || (isScript && isLate))) stop = "cut";
+        // The memory of a plain write was estimated without the values that scripts have stored.
+        const isCostly =
+          cost.bytes > budgetBytes * ENTRY_BUDGET_FRACTION || (cost.hasStored && !isScript);
+        if (logged > 0 && (isTorn || isCostly || isFull || (isScript && isLate))) stop = "cut";
         else if (isScript && pass.hasUndoneWrites && !speculative.redo(entry, logged)) stop = "cut";
         else if (isScript) {
           scriptsLeft--;
@@ -205,7 +228,7 @@ export class ScriptRunner {
     if (stop === "void" || (stop !== null && stop !== "cut" && logged === 0)) return stop;
     header.operations = logged;
     writeEntryHeader(entry.view, header);
-    return { data: entry.share(), count, messages };
+    return { data: entry.share(), count, messages, cost };
   }
 
   /** Runs an operation with scripts, and appends its effects to the entry. */
@@ -222,16 +245,22 @@ export class ScriptRunner {
     const logged = hasOrigin(bytes, at) ? this.#logged : entry;
     const { length } = entry;
     this.#logged.recycle();
+    const meter = pass.budgetBytes === Infinity ? null : new WriteMeter(pass.budgetBytes);
     const recording = new EffectsRecorder(
       this,
       settings,
-      { writing, reading },
+      { writing, reading, meter },
       logged,
       aborted.get(position),
     );
     recording.sharedSource = pass.batch.sourceAt(buffer, at);
     writing.scripts = recording;
-    speculative.run(bytes, view, at, speculative.discardedReply);
+    if (aborted.has(position)) speculative.run(bytes, view, at, speculative.discardedReply);
+    else if (!speculative.tryRun(bytes, view, at)) {
+      // Data outside of the scripts is corrupt, such as a watched key.
+      aborted.set(position, { reason: CORRUPT_VALUE_ERROR, before: 0 });
+      return "void";
+    }
     writing.scripts = null;
     const end = recording.aborted;
     if (end !== null) {
@@ -248,6 +277,8 @@ export class ScriptRunner {
       if (isCommit || recording.hasWritten) return "void";
     }
     pass.hasUndoneWrites = recording.hasUndoneWrites;
+    pass.cost.bytes += meter?.cost.bytes ?? 0;
+    pass.cost.hasStored ||= meter?.cost.hasStored === true;
     recording.complete();
     if (logged !== entry) {
       encodeWithOrigin(entry, logged.bytes, logged.view, 0, logged.length, speculative.origin);

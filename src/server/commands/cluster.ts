@@ -1,5 +1,6 @@
 // The CLUSTER command, for Redis Cluster clients and tools. Most subcommands that reconfigure a
 // cluster by hand are rejected, because Kvorum does that work automatically.
+import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { integerArgument, NO_KEYS } from "../../commands/arguments.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
@@ -85,9 +86,12 @@ function getKeys(session: Session, args: Args, reply: ReplyWriter): void {
   if (Number.isNaN(slot) || Number.isNaN(count)) reply.error(NOT_AN_INTEGER);
   else if (!isSlot(slot) || count < 0) reply.error(BAD_SLOT_OR_COUNT);
   else {
-    const keys = session.server.node.keysInSlot(slot, Math.min(count, SLOT_KEYS_MAX));
-    reply.array(keys.length);
-    for (const key of keys) reply.bulk(key, viewOf(key), 0, key.length);
+    const keys = unlessCorrupt(() =>
+      session.server.node.keysInSlot(slot, Math.min(count, SLOT_KEYS_MAX)),
+    );
+    if (keys === null) reply.error(CORRUPT_VALUE_ERROR);
+    else reply.array(keys.length);
+    for (const key of keys ?? []) reply.bulk(key, viewOf(key), 0, key.length);
   }
 }
 

@@ -1,5 +1,6 @@
 // The DEBUG command, for tests. Subcommands that can block the node require `--debug-commands`.
 // Those that are specific to Redis internals return an error that suggests an alternative.
+import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { slotOf } from "../../base/slot.ts";
 import { findKey } from "../../commands/arguments.ts";
 import { encodingOf } from "../../commands/keys/encoding.ts";
@@ -41,14 +42,15 @@ function object(session: Session, args: Args, reply: ReplyWriter): void {
   const { backend } = session.server;
   const slot = slotOf(args.view, args.offset(2), args.length(2));
   const context = backend.localContext(session.state.database, slot);
-  const ref = findKey(context, args, 2);
-  if (ref === 0) {
-    reply.error("ERR no such key");
+  const ref = unlessCorrupt(() => findKey(context, args, 2));
+  const encoding = ref ? unlessCorrupt(() => encodingOf(context, args, 2, ref)) : null;
+  if (ref === null || encoding === null) {
+    reply.error(ref === 0 ? "ERR no such key" : CORRUPT_VALUE_ERROR);
     return;
   }
   const fields = {
     refcount: 1,
-    encoding: encodingOf(context, args, 2, ref),
+    encoding,
     serializedlength: context.keyspace.valueLengthOf(ref),
     lru: 0,
     lru_seconds_idle: 0,

@@ -360,7 +360,7 @@ export class CollectionCursor {
     if (!entries.isAtEnd) entries.read(entries.at);
   }
 
-  /** Removes `count` entries from `index` on. The type must have no secondary tree. */
+  /** Removes `count` entries from `index` on. It does not change secondary trees. */
   removeRange(index: number, count: number): void {
     // The last entry is removed separately, because the tree may become empty.
     const together = this.isTree ? count - 1 : 0;

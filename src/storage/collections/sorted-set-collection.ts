@@ -1,6 +1,6 @@
 // The sorted set data type. Entries are ordered by (score, member). A large set also has a member
 // tree, which is ordered by (hash, member) and stores the scores.
-import { equalBytes, viewOf } from "../../base/bytes.ts";
+import { compareBytes, equalBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
@@ -28,6 +28,9 @@ const BULK_BYTES = 64 * 1024;
 const BULK_MEMBER_BYTES_MAX = 512;
 /** One call of `scan` ends after this many expired members, because each one costs a lookup. */
 const SKIPPED_MAX = 1024;
+/** The sizes of a range whose members are removed in hash order. Each member takes four bytes. */
+const RANGE_MEMBERS_MIN = 64;
+const RANGE_MEMBERS_MAX = 2 ** 22;
 const SIGN = 0x8000_0000;
 
 /** Scratch memory for converting between a score and two words that sort like scores. */
@@ -230,6 +233,61 @@ export class SortedSetCollection extends ExpiringCollection {
   override remove(): void {
     this.#switchToScoreTree();
     super.remove();
+  }
+
+  /** Removes `count` members from a rank on. This invalidates the cursor. */
+  removeRange(from: number, count: number): void {
+    const { collection } = this;
+    if (count === this.count) this.removeKey();
+    else if (
+      count < RANGE_MEMBERS_MIN ||
+      !collection.isTree ||
+      this.hidden > 0 ||
+      this.hasExpiries
+    ) {
+      this.seekIndex(from);
+      for (let left = count; left > 0; left--) this.remove();
+    } else {
+      for (let left = count; left > 0; left -= RANGE_MEMBERS_MAX) {
+        this.#removeFromMemberTree(from, Math.min(left, RANGE_MEMBERS_MAX));
+        collection.removeRange(from, Math.min(left, RANGE_MEMBERS_MAX));
+      }
+    }
+  }
+
+  /** A range is scattered over the member tree. In hash order, each page changes only once. */
+  #removeFromMemberTree(from: number, count: number): void {
+    const members = this.#members;
+    const hashes = new Uint32Array(count);
+    this.seekIndex(from);
+    const [firstScore, firstName] = [this.score, Buffer.from(this.name)];
+    for (let at = 0; at < count; at++) {
+      if (at > 0) this.next();
+      hashes[at] = this.store.hashOf(this.view, this.memberOffset, this.memberLength);
+    }
+    const [lastScore, lastName] = [this.score, Buffer.from(this.name)];
+    for (const hash of hashes.sort()) {
+      this.#byHash.setPrefixOnly(hash, 0);
+      members.seek(this.#byHash);
+      members.skipLeafEnd();
+      // Members outside the range can have the same hash.
+      while (
+        this.#compareMember(firstScore, firstName) < 0 ||
+        this.#compareMember(lastScore, lastName) > 0
+      ) {
+        invariant(members.next(), "every member of the score tree is also in the member tree");
+      }
+      members.remove();
+    }
+  }
+
+  /** Compares the current entry of the member tree with an element, in the order of ranks. */
+  #compareMember(score: number, name: Uint8Array): number {
+    const { bytes, view, keyAt, keyLength, valueAt } = this.#members.entries;
+    const own = view.getFloat64(valueAt);
+    if (own !== score) return own - score;
+    const [at, length] = [keyAt + NAME_HASH_BYTES, keyLength - NAME_HASH_BYTES];
+    return compareBytes(bytes, at, length, name, 0, name.length);
   }
 
   protected override removeExpiredEntry(): void {

@@ -5,7 +5,7 @@ import { relinkFields } from "../expiry/expiry-links.ts";
 import { FLAG_TREE } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { copyTree } from "./copy-tree.ts";
-import { eachRoot, setRoot } from "./tree-roots.ts";
+import { eachRoot, markPaged, setRoot } from "./tree-roots.ts";
 
 /** A key and its database. */
 export interface DatabaseKey {
@@ -48,9 +48,14 @@ export function transferValue(
     store.locate(from.db, from.bytes, from.view, from.offset, from.length);
     store.detachRecord(from.db, source);
   } else if (isTree) {
+    const { handles } = store.nodes;
+    const { count } = handles;
+    const pager = store.residency?.pager;
+    const spill = pager?.usesPages(made) === true ? pager.spill : null;
     eachRoot(arena, source, (root, height, index) => {
-      setRoot(arena, made, index, copyTree(store, store, root, height));
+      setRoot(arena, made, index, copyTree(store, store, root, height, undefined, spill));
     });
+    if (handles.count > count) markPaged(arena, made);
   }
   if (arena.hasExpiringElements(made)) relinkFields(store, made);
 }

@@ -53,8 +53,20 @@ export interface PageSource {
   readAhead(tree: Tree, step: 1 | -1): Promise<void> | null;
   /** See `ExpiringCollection.expectNames`. The keys of `tree` start with the hashes of names. */
   expectNames(tree: Tree, names: NameList, from: number, step: number): void;
+  /** Called when a write has replaced the page at the cursor of `tree` with an ordinary leaf. */
+  onChanged(tree: Tree): void;
   /** Called when a page has left its tree. */
   onRemoved(handle: number): void;
+}
+
+/** Observes the leaves that a dry run uses. It may throw to interrupt the command. */
+export interface LeafObserver {
+  /** Called when an iteration has moved to another leaf. */
+  onStep(tree: Tree): void;
+  /** Called before the first change of the current leaf, if it is a page or must be copied. */
+  beforeChange(tree: Tree): void;
+  /** See `Keyspace.reportCopy`. */
+  onCopy(bytes: number): void;
 }
 
 /**
@@ -99,6 +111,7 @@ export class TreeNodes {
   readonly handles: PageHandles;
   /** Null with the memory engine. */
   source: PageSource | null = null;
+  observer: LeafObserver | null = null;
   /** The size from which a tree has leaves of `largeLeafBytes`, which are suitable as pages. */
   largeTreeBytes: number = Infinity;
   largeLeafBytes = 0;
@@ -114,7 +127,7 @@ export class TreeNodes {
    * that those writes have created and released.
    */
   #tentativeGeneration = -1;
-  readonly #tentativeCreated: number[] = [];
+  readonly #tentativeCreated = new Set<number>();
   readonly #tentativeReleased: number[] = [];
 
   constructor(arena: Arena) {
@@ -129,7 +142,7 @@ export class TreeNodes {
   /** Allocates an empty node with at least `capacityBytes` of space after its header. */
   allocate(capacityBytes: number): number {
     const ref = this.#allocate(capacityBytes, this.generation);
-    if (this.#tentativeGeneration !== -1) this.#tentativeCreated.push(ref);
+    if (this.#tentativeGeneration !== -1) this.#tentativeCreated.add(ref);
     return ref;
   }
 
@@ -315,8 +328,9 @@ export class TreeNodes {
 
   /** Releases a node that has left its tree. It is freed once no pin or rollback needs it. */
   release(ref: number): void {
-    if (this.#tentativeGeneration !== -1) this.#tentativeReleased.push(ref);
-    else this.#freeOrRetain(ref, this.generation);
+    if (this.#tentativeGeneration === -1) this.#freeOrRetain(ref, this.generation);
+    else if (this.#tentativeCreated.delete(ref)) this.#free(ref);
+    else this.#tentativeReleased.push(ref);
   }
 
   /** Schedules a detached tree to be freed incrementally. Not allowed during tentative writes. */
@@ -378,7 +392,10 @@ export class TreeNodes {
     const [generation, tentativeGeneration] = [this.generation, this.#tentativeGeneration];
     this.generation = 0;
     this.#tentativeGeneration = -1;
+    const { observer } = this;
+    this.observer = null;
     const made = allocate();
+    this.observer = observer;
     this.generation = generation;
     this.#tentativeGeneration = tentativeGeneration;
     return made;
@@ -395,7 +412,7 @@ export class TreeNodes {
     this.#updateFrozenGeneration();
     for (const ref of this.#tentativeReleased) this.#freeOrRetain(ref, this.generation);
     this.#tentativeReleased.length = 0;
-    this.#tentativeCreated.length = 0;
+    if (this.#tentativeCreated.size > 0) this.#tentativeCreated.clear();
   }
 
   /** Frees the nodes that the tentative writes created. */
@@ -405,7 +422,7 @@ export class TreeNodes {
     this.layoutChanges++;
     for (const ref of this.#tentativeCreated) this.#free(ref);
     this.#tentativeReleased.length = 0;
-    this.#tentativeCreated.length = 0;
+    if (this.#tentativeCreated.size > 0) this.#tentativeCreated.clear();
   }
 
   #updateFrozenGeneration(): void {

@@ -324,6 +324,7 @@ export class Tree {
       if (branch < 0 || branch >= this.childCount(node)) continue;
       this.branches[depth] = branch;
       this.#descend(depth + 1, this.childRef(node, branch), step === -1);
+      this.nodes.observer?.onStep(this);
       return true;
     }
     return false;
@@ -422,10 +423,13 @@ export class Tree {
   makePathWritable(): void {
     const { entries, height, leaf, nodes } = this;
     const isPage = nodes.source !== null && nodes.isHandle(leaf);
+    if (nodes.observer !== null && (isPage || !nodes.isWritable(leaf)))
+      nodes.observer.beforeChange(this);
     if (nodes.frozenGeneration !== 0) this.unshare(isPage ? height - 1 : height);
     if (!isPage) return;
     const body = entries.bytes.subarray(entries.from, entries.to);
     this.replace(height, nodes.allocateLeaf(body, nodes.count(leaf), SPARE_BYTES));
+    nodes.source!.onChanged(this);
   }
 
   /** Copies the nodes of the path, down to a depth, that a pin or a rollback needs as they are. */

@@ -150,6 +150,11 @@ export class TypedCollection {
     return !this.kind.format.hasKeys || tree.isAscending(from);
   }
 
+  /** Calls `Keyspace.reportCopy` for the current element. */
+  reportCopy(): void {
+    this.store.nodes.observer?.onCopy(this.entries.next - this.entries.at);
+  }
+
   /** Prepares this object for reading one value across commands. */
   detach(): void {
     this.collection.tree.isDetached = true;

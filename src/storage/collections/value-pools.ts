@@ -7,6 +7,7 @@ import { ValuePool } from "./value-pool.ts";
 import { SetCollection } from "./set-collection.ts";
 import { SortedSetCollection } from "./sorted-set-collection.ts";
 import { StreamCollection } from "./stream-collection.ts";
+import type { TreeNodes } from "./tree-nodes.ts";
 
 /** The base class of `MemoryKeyspace` that provides its collection pools. */
 export class ValuePools {
@@ -16,13 +17,19 @@ export class ValuePools {
   readonly sortedSets: ValuePool<SortedSetCollection>;
   readonly streams: ValuePool<StreamCollection>;
   readonly documents: ValuePool<JsonCollection>;
+  readonly #nodes: TreeNodes;
 
   constructor(store: KeyspaceStore) {
+    this.#nodes = store.nodes;
     this.hashes = new ValuePool(store.nodes, () => new HashCollection(store));
     this.lists = new ValuePool(store.nodes, () => new ListCollection(store));
     this.sets = new ValuePool(store.nodes, () => new SetCollection(store));
     this.sortedSets = new ValuePool(store.nodes, () => new SortedSetCollection(store));
     this.streams = new ValuePool(store.nodes, () => new StreamCollection(store));
     this.documents = new ValuePool(store.nodes, () => new JsonCollection(store));
+  }
+
+  reportCopy(bytes: number): void {
+    this.#nodes.observer?.onCopy(bytes);
   }
 }

@@ -185,6 +185,11 @@ export class EntryReader {
     this.#readAhead = cached;
   }
 
+  /** Returns whether an error is corruption that no other replica can repair. */
+  isBeyondRepair(error: unknown): boolean {
+    return isValueCorruption(error) && this.onlyReplica?.isOnlyReplica() === true;
+  }
+
   /** Whether any entry is known to be corrupt. */
   get hasCorruption(): boolean {
     return this.#corrupt.size > 0;

@@ -23,7 +23,7 @@ import {
 import type { EntryReader, OwnedEntry } from "./entry-reader.ts";
 import { imageIn, isImageOf, readImage, summaryOfLeaf } from "./leaf-image.ts";
 import { coldLeavesIn, type TablePosition, positionOfLeaf } from "./leaf-walk.ts";
-import { byLocation, type EntryLocation, isValueCorruption } from "./value-log.ts";
+import { byLocation, type EntryLocation } from "./value-log.ts";
 
 /** The maximum memory size of a record from an image, unless its key is long. */
 const RECORD_BYTES = 192;
@@ -99,8 +99,7 @@ export class LeafResidency {
     try {
       return this.#loadNow(cold);
     } catch (error) {
-      if (isValueCorruption(error) && this.#reader.onlyReplica?.isOnlyReplica() === true)
-        return cold;
+      if (this.#reader.isBeyondRepair(error)) return cold;
       throw error;
     }
   }

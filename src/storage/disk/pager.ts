@@ -19,6 +19,7 @@ import { hasLocation } from "./leaf-image.ts";
 import type { CacheStats } from "./leaf-residency.ts";
 import { positionOfRecord, type TablePosition } from "./leaf-walk.ts";
 import { pageIn } from "./page-entry.ts";
+import { PageSpill } from "./page-spill.ts";
 import { RemovedPages } from "./removed-pages.ts";
 
 /** The size of the pages that a scan loads in advance. It exceeds what one of its steps reads. */
@@ -42,6 +43,7 @@ export class Pager implements PageSource, PageAccess {
   isDiskSlow = false;
   /** The pages that recent writes have replaced, which other replicas may need for a repair. */
   readonly removed: RemovedPages = new RemovedPages();
+  readonly spill: PageSpill;
   readonly #store: KeyspaceStore;
   readonly #nodes: TreeNodes;
   readonly #reader: EntryReader;
@@ -56,6 +58,7 @@ export class Pager implements PageSource, PageAccess {
     this.#nodes = store.nodes;
     this.#reader = reader;
     this.#stats = stats;
+    this.spill = new PageSpill(store, reader);
     store.nodes.source = this;
     store.nodes.largeTreeBytes = limits.pagedValueBytesMin;
     store.nodes.largeLeafBytes = limits.pageBytesMax;
@@ -79,6 +82,10 @@ export class Pager implements PageSource, PageAccess {
     // A record with expiring or delayed elements stays in memory, so only its pages can leave.
     const isTimed = arena.hasExpiringElements(ref) || arena.hasDelayed(ref);
     return (isTimed || entriesBytes(arena, ref) >= this.#nodes.largeTreeBytes) && this.isEnabled;
+  }
+
+  isBeyondRepair(error: unknown): boolean {
+    return this.#reader.isBeyondRepair(error);
   }
 
   isPaged(database: number, view: DataView, offset: number, length: number): boolean {
@@ -253,6 +260,10 @@ export class Pager implements PageSource, PageAccess {
       if (arrival !== null) arrivals.push(arrival);
     }
     if (arrivals.length > 0) throw new AttemptStopped(Promise.all(arrivals).then(() => undefined));
+  }
+
+  onChanged(tree: Tree): void {
+    this.spill.onChanged(tree);
   }
 
   onRemoved(handle: number): void {

@@ -1,6 +1,7 @@
 // One file of a value log: its state, and the verified reading of its entries.
 import type { Buffer } from "node:buffer";
 import { DbError } from "../../base/errors.ts";
+import { InvariantError } from "../../base/invariant.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import { isEntryValid } from "./value-log.ts";
 
@@ -30,6 +31,20 @@ export interface ValueFile {
 export function settle(file: ValueFile, length: number): void {
   file.unwrittenBytes -= length;
   if (file.unwrittenBytes === 0) file.settledBytes = file.bytes;
+}
+
+/** Synchronously writes an entry to its reserved space, and returns whether that succeeded. */
+export function writeEntryNow(target: ValueFile, entry: Uint8Array, offset: number): boolean {
+  target.isDirty = true;
+  try {
+    if (target.file.writeNow?.(entry, 0, entry.length, offset) !== entry.length) return false;
+  } catch (error) {
+    if (error instanceof InvariantError) throw error;
+    // The data stays in memory. The cache tries to offload it next, and reports the disk's error.
+    return false;
+  }
+  settle(target, entry.length);
+  return true;
 }
 
 /** Synchronously fills `entry` from a file, and verifies it. */

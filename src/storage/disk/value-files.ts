@@ -17,6 +17,7 @@ import {
   readInto,
   settle,
   type ValueFile,
+  writeEntryNow,
 } from "./value-file.ts";
 import { gatherEntries } from "./gather-entries.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
@@ -266,6 +267,14 @@ export class ValueFiles implements ValueLog {
       throw error;
     }
     return location;
+  }
+
+  appendNow(entry: Uint8Array): EntryLocation | null {
+    if (this.#isClosed || this.#current.bytes + entry.length >= 2 ** 32) return null;
+    const location = this.reserve(entry.length);
+    if (writeEntryNow(this.#current, entry, location.offset)) return location;
+    this.cancelReservation(location);
+    return null;
   }
 
   cancelReservation({ file, offset, length }: EntryLocation): void {

@@ -61,6 +61,8 @@ export interface ValueLog {
   readRange(range: EntryLocation, target: Uint8Array): Promise<number>;
   /** Appends consecutive entries, and resolves to the location of the first. */
   append(entries: Uint8Array): Promise<EntryLocation>;
+  /** Appends an entry synchronously. Returns null if the disk does not accept it. */
+  appendNow?(entry: Uint8Array): EntryLocation | null;
   /** Reserves space for entries. The caller must promptly {@link write} or cancel all of it. */
   reserve(bytes: number): EntryLocation;
   /**
@@ -104,6 +106,11 @@ export function corruptValue({ file, offset }: EntryLocation): DbError {
 /** Returns whether an error means that a value log entry is corrupt or unreadable. */
 export function isValueCorruption(error: unknown): error is DbError {
   return error instanceof DbError && error.code === "VALUE_CORRUPT";
+}
+
+/** Returns whether a corrupt entry was read, as opposed to a read that failed or found no file. */
+export function isChecksumMismatch({ cause, facts }: DbError): boolean {
+  return cause === undefined && "offset" in facts;
 }
 
 /**

@@ -76,6 +76,10 @@ export class MemoryValueLog implements ValueLog {
     Buffer.from(entries).copy(this.#files[file]!, offset);
   }
 
+  appendNow(entry: Uint8Array): EntryLocation {
+    return { ...this.put(entry), length: entry.length };
+  }
+
   async append(entries: Uint8Array): Promise<EntryLocation> {
     return this.put(entries);
   }

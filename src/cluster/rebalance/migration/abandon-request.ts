@@ -1,5 +1,6 @@
 // Validates an operator's request to abandon a shard that has lost its quorum, using this node's
 // view of the cluster, and describes what would be lost. See docs/internals/abandoning-shards.md.
+import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { RUNBOOK } from "../../../base/runbook.ts";
@@ -167,7 +168,8 @@ function sourceRejection(
   // Measuring reads every key. Announce the delay, so that other nodes do not start elections.
   applier.context.onLongWork?.();
   const isLarge = (slot: number): boolean => slotExportBytesOf(applier, slot) > limits.slotBytesMax;
-  const large = applier.keyspace.ownership.slots.find(isLarge);
+  const large = unlessCorrupt(() => applier.keyspace.ownership.slots.find(isLarge));
+  if (large === null) return `ERR the replica of shard ${id} on ${name} is corrupt: ${RESTORE}`;
   if (large === undefined) return null;
   const size = `slot ${large} holds more than ${limitText(limits.slotBytesMax)}`;
   return `ERR ${size}, which cannot be recovered online: ${RESTORE}`;

@@ -1,6 +1,7 @@
 // Finishes slot migrations that were started before the cluster reached feature level 8. In that
 // protocol, the source shard drives all steps, and its slot lock is the only record. See
 // docs/internals/slot-migration.md.
+import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { preparedTxns } from "../../../commands/internal/txn-records.ts";
 import {
@@ -47,7 +48,9 @@ export async function finishLegacyMigration(
     applier.keyspace.ownership.lockOf(lock.move) === lock,
     "the lock of the migration is still held",
   );
-  const delivery = applier.exportSlots(lock, clock.nowMs());
+  const delivery = unlessCorrupt(() => applier.exportSlots(lock, clock.nowMs()));
+  // A later call continues when the data has been repaired.
+  if (delivery === null) return;
   const { keys, tokens, replies, arrivals } = delivery;
   const isTooLong = keys.length + tokens.length + replies.length > limits.deliveryBytesMax;
   const imported = isTooLong

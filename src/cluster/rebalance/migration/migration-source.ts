@@ -1,6 +1,6 @@
 // The source side of slot migrations. On the source shard's leader, it locks a group of the slots
 // that a target shard requests, and replies with their data. See docs/internals/slot-migration.md.
-import { isValueCorruption } from "../../../storage/disk/value-log.ts";
+import { isValueCorruption, unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
@@ -162,7 +162,10 @@ export class MigrationSource {
       lock?.to === prepared.coordinatorShard,
       "slots stay locked as long as their migration has a record",
     );
-    const bytes = packExport(lock.move, applier.exportSlots(lock, clock.nowMs()));
+    const delivery = unlessCorrupt(() => applier.exportSlots(lock, clock.nowMs()));
+    // The corruption is now known, so the next group will not contain its slot.
+    if (delivery === null) return null;
+    const bytes = packExport(lock.move, delivery);
     if (bytes.length <= limits.deliveryBytesMax) return bytes;
     // The slots have grown since they were measured, and no longer fit in one Raft log entry.
     failpoints.reached?.("slots.tooLong");
@@ -200,9 +203,15 @@ export class MigrationSource {
   async #choose(applier: Applier, wanted: readonly number[], version: number): Promise<number[]> {
     const { ownership, store } = applier.keyspace;
     if (!this.#canRead(applier)) return [];
+    // A slot with corrupt data stays until that is repaired, overwritten or deleted.
+    const corrupt = new Set(
+      Array.from(store.residency?.reader.corruptEntries ?? [], ({ slot }) => slot),
+    );
     const candidates = wanted.filter(
       (slot) =>
-        mayMigrate(ownership, slot, version) && (this.#oversized.get(slot) ?? 0) <= this.#ticks,
+        !corrupt.has(slot) &&
+        mayMigrate(ownership, slot, version) &&
+        (this.#oversized.get(slot) ?? 0) <= this.#ticks,
     );
     const slots: number[] = [];
     let bytes = 0;
@@ -212,7 +221,8 @@ export class MigrationSource {
         await reading;
         if (!this.#canRead(applier)) return [];
       }
-      const slotBytes = slotExportBytesOf(applier, slot);
+      const slotBytes = unlessCorrupt(() => slotExportBytesOf(applier, slot));
+      if (slotBytes === null) continue;
       if (slotBytes > limits.slotBytesMax) {
         this.#oversized.set(slot, this.#ticks + REMEASURE_TICKS);
         continue;

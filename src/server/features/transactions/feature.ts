@@ -1,5 +1,6 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH. Queued commands are stored in encoded form, and EXEC
 // submits them as one operation.
+import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { wrongArity } from "../../../commands/errors.ts";
@@ -249,7 +250,10 @@ function submitExec(
   if (context !== null) {
     order.answered++;
     const from = server.writer.length;
-    execCommand.apply(context, args, server.writer);
+    if (unlessCorrupt(() => execCommand.apply(context, args, server.writer)) === null) {
+      server.writer.length = from;
+      server.writer.error(CORRUPT_VALUE_ERROR);
+    }
     session.output.rejectIfTooLong(from);
   } else {
     if (isLogged) session.state.writtenSlots.note(command, args);

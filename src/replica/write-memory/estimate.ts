@@ -1,0 +1,78 @@
+// Estimates the memory of an operation from the sizes of its keys, without running it or reading the
+// disk. The estimate is pessimistic, and only decides whether a dry run is needed.
+import { limits } from "../../base/limits/limits.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { isSlotStep } from "../../commands/internal/proposal-checks.ts";
+import { usesUndeclaredKeys, visitSteps } from "../../commands/internal/operation-keys.ts";
+import type { Args } from "../../resp/args.ts";
+import type { KeyspaceStore } from "../../storage/store.ts";
+import type { ValueSize } from "../../storage/value-size.ts";
+import { COLLECTED_FACTOR, MemoryCost } from "./memory-cost.ts";
+import { COLLECTS, paddedLengthOf, REMOVES_MANY, returnedElementsOf } from "./memory-traits.ts";
+
+/** The estimate for consecutive operations. Its cost is infinite if the sizes are unknown. */
+export class MemoryEstimate {
+  readonly cost: MemoryCost = new MemoryCost();
+  readonly #store: KeyspaceStore;
+  readonly #areSizesStale: boolean;
+  #unappliedBytes: number;
+
+  /**
+   * @param areSizesStale Whether an unapplied entry may move or store a large value.
+   * @param unappliedBytes The size of the unapplied operations, which may add to any collection.
+   */
+  constructor(store: KeyspaceStore, areSizesStale: boolean, unappliedBytes: number) {
+    this.#store = store;
+    this.#areSizesStale = areSizesStale;
+    this.#unappliedBytes = unappliedBytes;
+  }
+
+  add(bytes: Uint8Array, view: DataView, at: number): void {
+    visitSteps(bytes, view, at, (command, args, database) => {
+      if (command.id === CommandId.borrow) this.#addCommit(args);
+      else if (!isSlotStep(command.id)) this.#addCommand(command, args, database);
+    });
+  }
+
+  /** The keys of a cross-shard transaction have a size limit, but what it makes of them has none. */
+  #addCommit(args: Args): void {
+    visitSteps(args.bytes, args.view, args.offset(args.count - 1), (command, own) => {
+      if (growsWithKeys(command, own)) this.cost.add(Infinity);
+      else this.cost.add(paddedLengthOf(command, own));
+    });
+  }
+
+  #addCommand(command: DataCommand, args: Args, database: number): void {
+    const { cost } = this;
+    if (growsWithKeys(command, args)) {
+      const isUnknown = this.#areSizesStale || cost.hasStored || usesUndeclaredKeys(command, args);
+      cost.add(isUnknown ? Infinity : this.#unappliedBytes * COLLECTED_FACTOR);
+      this.#unappliedBytes = 0;
+    }
+    const sizes = cost.beginCommand(this.#store, database, command, args, false);
+    const returned = returnedElementsOf(command, args);
+    for (const size of sizes) {
+      const { bytes, count, hasPages } = size;
+      if (COLLECTS.has(command.id)) cost.addCollected(bytes, count);
+      else if (returned > 0)
+        cost.addReply(bytes * Math.min(1, returned / count), Math.min(returned, count));
+      if (hasPages)
+        this.#addChanges(size, REMOVES_MANY.has(command.id) ? Infinity : args.count + returned);
+    }
+    cost.endCommand(command);
+  }
+
+  /** An element is usually in two trees at most. */
+  #addChanges({ id, bytes }: ValueSize, elements: number): void {
+    const changed = Math.min(bytes, elements * limits.pageBytesMax);
+    this.cost.addChanged(id, changed);
+    this.cost.addChanged(-id, changed);
+  }
+}
+
+function growsWithKeys(command: DataCommand, args: Args): boolean {
+  const { id } = command;
+  if (COLLECTS.has(id) || id === CommandId.copy || id === CommandId.bitop) return true;
+  return returnedElementsOf(command, args) === Infinity;
+}

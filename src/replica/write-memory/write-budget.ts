@@ -1,0 +1,159 @@
+// Keeps the memory that a leader's unapplied entries need within what every replica with the disk
+// engine can afford. It delays and splits batches, and rejects a write that is too large by itself.
+// See docs/internals/paged-collections.md.
+import { CommandId } from "../../commands/ids.ts";
+import { operationArgumentCount, operationCommandId } from "../../commands/internal/operation.ts";
+import { isScripted } from "../../commands/internal/script.ts";
+import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Random } from "../../platform/random.ts";
+import type { Raft } from "../../raft/raft-core.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
+import type { Applier } from "../apply/applier.ts";
+import type { EntryHeader } from "../apply/entry-header.ts";
+import { type Batch, LOGGED } from "../operations/batch.ts";
+import { SpeculativeState } from "../scripts/speculative-state.ts";
+import { MemoryEstimate } from "./estimate.ts";
+import { MeteringObserver, OverBudget, WriteMeter } from "./write-meter.ts";
+
+/** The memory that an entry needs. See `MemoryCost`. */
+export interface EntryCost {
+  readonly bytes: number;
+  readonly hasStored: boolean;
+}
+
+/** The first `count` operations of a batch may be proposed. If it is 0, the first gets `error`. */
+export interface BatchVerdict extends EntryCost {
+  readonly count: number;
+  readonly error: string | null;
+}
+
+/** These writes must take effect, because they have done so elsewhere or their time has come. */
+const NEVER_REJECTED: ReadonlySet<number> = new Set([CommandId.follow, CommandId.releaseEntries]);
+
+/** If this many operations fit by their estimate, a longer entry is not worth a dry run. */
+const UNMEASURED_COUNT_MIN = 64;
+
+export class WriteBudget {
+  /** Returns the budget in bytes, or `Infinity` if no replica uses the disk engine. */
+  bytesMax: () => number = () => Infinity;
+  /** Called when a rejected write has been answered. */
+  onRejected: () => void = () => {};
+  readonly #raft: Raft;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  /** The costs of the entries that were proposed in `#term`, until they are applied. */
+  #unapplied: (EntryCost & { readonly index: number })[] = [];
+  #term = 0;
+  #speculative: SpeculativeState | null = null;
+
+  constructor(raft: Raft, clock: Clock, random: Random) {
+    this.#raft = raft;
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  /**
+   * Decides how much of a batch may be proposed. Its scripts are measured later, while they run.
+   * Returns null if earlier entries must be applied first.
+   */
+  judge(batch: Batch, applier: Applier, newHeader: () => EntryHeader): BatchVerdict | null {
+    const { appliedIndex, lastIndex, term } = this.#raft;
+    const bytesMax = this.bytesMax();
+    this.#unapplied = this.#unapplied.filter(
+      ({ index }) => term === this.#term && index > appliedIndex,
+    );
+    const freeBytes = this.#unapplied.reduce((left, { bytes }) => left - bytes, bytesMax);
+    const estimated = this.#estimate(batch, applier, bytesMax);
+    const isDrained = appliedIndex === lastIndex;
+    if (estimated.count === batch.count) {
+      const bytes = Math.max(estimated.bytes, batch.scripts > 0 ? bytesMax / 2 : 0);
+      return isDrained || bytes <= freeBytes ? estimated : null;
+    }
+    if (!isDrained) return null;
+    const countMin = batch.scripts > 0 ? 1 : UNMEASURED_COUNT_MIN;
+    if (estimated.error !== null || estimated.count >= countMin) return estimated;
+    return this.#measure(batch, applier, newHeader(), bytesMax);
+  }
+
+  onProposed(index: number, { bytes, hasStored }: EntryCost): void {
+    this.#term = this.#raft.term;
+    if (bytes > 0 || hasStored) this.#unapplied.push({ index, bytes, hasStored });
+  }
+
+  #estimate(batch: Batch, applier: Applier, bytesMax: number): BatchVerdict {
+    const areSizesStale = this.#unapplied.some(({ hasStored }) => hasStored);
+    const unappliedBytes = this.#raft.uncommittedBytes + batch.bytes;
+    const estimate = new MemoryEstimate(applier.keyspace.store, areSizesStale, unappliedBytes);
+    const { cost } = estimate;
+    return admitWhile(batch, applier, cost, (bytes, view, at, isFirst) => {
+      const id = operationCommandId(view, at);
+      const isPlainSet = id === CommandId.set && operationArgumentCount(view, at) === 2;
+      if (isPlainSet || isScripted(id)) return true;
+      estimate.add(bytes, view, at);
+      return cost.divisibleBytes <= bytesMax || (isFirst && NEVER_REJECTED.has(id));
+    });
+  }
+
+  /** Makes a dry run, which ends at the first script or when the budget is exhausted. */
+  #measure(batch: Batch, applier: Applier, header: EntryHeader, bytesMax: number): BatchVerdict {
+    if (this.#speculative?.applier !== applier)
+      this.#speculative = new SpeculativeState(applier, this.#clock, this.#random);
+    const speculative = this.#speculative;
+    const meter = new WriteMeter(bytesMax);
+    speculative.context.observer = new MeteringObserver(meter);
+    const run: WriteCheck = (bytes, view, at, isFirst) => {
+      const id = operationCommandId(view, at);
+      if (isScripted(id)) return false;
+      meter.isEnforced = !isFirst || !NEVER_REJECTED.has(id);
+      try {
+        return speculative.tryRun(bytes, view, at) || CORRUPT_VALUE_ERROR;
+      } catch (error) {
+        if (error instanceof OverBudget) return error.message;
+        throw error;
+      }
+    };
+    const { access } = applier.keyspace;
+    if (access !== null) access.muted = true;
+    const verdict = speculative.runAt(header, this.#raft.lastIndex + 1, [], () =>
+      admitWhile(batch, applier, meter.cost, run),
+    );
+    if (access !== null) access.muted = false;
+    return verdict!;
+  }
+}
+
+/** Returns whether an encoded write fits into the entry, or the error if it cannot run. */
+type WriteCheck = (
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  isFirst: boolean,
+) => boolean | string;
+
+/** Admits the operations of a batch up to the first write that fails a check. */
+function admitWhile(
+  batch: Batch,
+  { keyspace }: Applier,
+  cost: EntryCost,
+  check: WriteCheck,
+): BatchVerdict {
+  // The other shards of a transaction could not learn that the only replica has skipped its step.
+  // A step with scripts runs on the leader first, and cannot wait for a repair there.
+  const checksSteps =
+    batch.crossShardSteps + batch.slotSteps > 0 &&
+    (batch.scripts > 0 || keyspace.store.residency?.reader.onlyReplica?.isOnlyReplica() === true);
+  let [count, admittedBytes] = [0, 0];
+  let result = true as boolean | string;
+  batch.forEachStored((kind, { bytes, view }, at) => {
+    if (result === true && kind === LOGGED) {
+      const isCorrupt = checksSteps && corruptionOfStep(keyspace, bytes, view, at) !== null;
+      result = isCorrupt ? CORRUPT_VALUE_ERROR : check(bytes, view, at, count === 0);
+    }
+    if (result !== true) return;
+    count++;
+    admittedBytes = cost.bytes;
+  });
+  const error = typeof result === "string" ? result : null;
+  return { count, error, bytes: admittedBytes, hasStored: cost.hasStored };
+}

@@ -1,0 +1,142 @@
+// Measures the memory of commands while they run tentatively on the leader, and interrupts them as
+// soon as it exceeds the budget.
+import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { bytesText } from "../../base/sizes.ts";
+import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
+import { CommandTable, dataCommands } from "../../commands/table.ts";
+import type { Args } from "../../resp/args.ts";
+import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
+import type { LeafObserver } from "../../storage/collections/tree-nodes.ts";
+import type { Tree } from "../../storage/collections/tree.ts";
+import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { KeyspaceStore } from "../../storage/store.ts";
+import { MemoryCost } from "./memory-cost.ts";
+import { COLLECTS, REPORTS_COPIES } from "./memory-traits.ts";
+
+const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands);
+
+/** Interrupts a command that has exceeded the budget. The message is the error reply. */
+export class OverBudget extends Error {
+  constructor(budgetBytes: number) {
+    super(
+      `OOM the write was not executed, because it needs more than ${bytesText(budgetBytes)} of ` +
+        "memory. Split it into commands, transactions or scripts that process less data, or raise " +
+        "maxmemory on the nodes with the disk engine",
+    );
+  }
+}
+
+export class WriteMeter implements LeafObserver {
+  readonly cost: MemoryCost = new MemoryCost();
+  /** If false, commands are measured but never interrupted. */
+  isEnforced = true;
+  readonly #budgetBytes: number;
+  /** The store of the running command, and its counters when the command started. */
+  #store: KeyspaceStore | null = null;
+  #writeCount = 0;
+  #failedBytes = 0;
+  #collectsLeaves = false;
+
+  constructor(budgetBytes: number) {
+    this.#budgetBytes = budgetBytes;
+  }
+
+  /**
+   * Runs a command that has no nested commands.
+   *
+   * @throws OverBudget Possibly halfway, so the caller must roll back.
+   */
+  run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
+    const { keyspace, database } = context;
+    invariant(keyspace instanceof MemoryKeyspace, "a measured command runs on a store");
+    const store = (this.#store = keyspace.store);
+    this.#writeCount = store.writeCount;
+    this.#failedBytes = failedBytesOf(store);
+    this.#collectsLeaves = COLLECTS.has(command.id) && !REPORTS_COPIES.has(command.id);
+    for (const { bytes, count } of this.cost.beginCommand(store, database, command, args, true)) {
+      // The first leaf is reached without a step.
+      if (this.#collectsLeaves) this.cost.addCollected(bytes / count, 1);
+    }
+    this.#check();
+    store.nodes.observer = this;
+    try {
+      command.apply(context, args, reply);
+    } finally {
+      store.nodes.observer = null;
+    }
+    this.cost.endCommand(command);
+    this.#writeCount = store.writeCount;
+    this.#check();
+  }
+
+  onStep({ nodes, leaf }: Tree): void {
+    if (!this.#collectsLeaves) return;
+    this.cost.addCollected(nodes.usedBytes(leaf), nodes.count(leaf));
+    this.#check();
+  }
+
+  beforeChange({ nodes, leaf, root, bytes }: Tree): void {
+    if (bytes < limits.pagedValueBytesMin) return;
+    const failedBytes = failedBytesOf(this.#store!);
+    this.cost.add(failedBytes - this.#failedBytes);
+    this.#failedBytes = failedBytes;
+    this.cost.addChanged(root, nodes.usedBytes(leaf));
+    this.#check();
+  }
+
+  onCopy(bytes: number): void {
+    this.cost.addCollected(bytes, 1);
+    this.#check();
+  }
+
+  onReply(bytes: number): void {
+    this.cost.addReply(bytes, 1);
+    this.#check();
+  }
+
+  #check(): void {
+    if (this.cost.divisibleBytes <= this.#budgetBytes || !this.isEnforced) return;
+    // The scratch keyspace of a cross-shard transaction cannot undo half of a change.
+    const { isTentative, writeCount } = this.#store!;
+    if (isTentative || writeCount === this.#writeCount) throw new OverBudget(this.#budgetBytes);
+  }
+}
+
+function failedBytesOf({ residency }: KeyspaceStore): number {
+  return residency?.pager.spill.failedBytes ?? 0;
+}
+
+/** Measures all commands of a dry run, however they are nested. It counts their replies too. */
+export class MeteringObserver extends NullReplyWriter implements CommandObserver {
+  readonly #meter: WriteMeter;
+
+  constructor(meter: WriteMeter) {
+    super();
+    this.#meter = meter;
+  }
+
+  run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
+    if (clientCommands.byId(command.id) === undefined) command.apply(context, args, reply);
+    else {
+      this.#meter.run(command, context, args, this);
+      reply.nil();
+    }
+  }
+
+  onMiss(): void {}
+
+  onReplaced(): void {}
+
+  override bulk(_bytes: Uint8Array, _view: DataView, _offset: number, length: number): void {
+    this.#meter.onReply(length);
+  }
+
+  override bulkText({ length }: string): void {
+    this.#meter.onReply(length);
+  }
+
+  override raw({ length }: Uint8Array): void {
+    this.#meter.onReply(length);
+  }
+}
