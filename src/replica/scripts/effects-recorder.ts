@@ -409,6 +409,7 @@ export class EffectsRecorder implements ScriptRecorder {
       callsMsMax,
       killed,
       yieldsForDisk,
+      onCall: this.#runner.services.observeScript(args),
     };
     const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, options, database);
     const isShared = this.sharedSource !== undefined;

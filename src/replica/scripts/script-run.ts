@@ -16,6 +16,7 @@ import {
   readsAllKeys,
   visitSlots,
 } from "../../commands/internal/operation-keys.ts";
+import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import { packUndeclared } from "../../commands/internal/txn-format.ts";
 import { Semantics, UPGRADE_REQUIRED } from "../../commands/semantics.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
@@ -96,6 +97,7 @@ export interface ScriptRunOptions {
    * If it needs a key from disk, the script is aborted and rerun. Otherwise, the event loop blocks.
    */
   readonly yieldsForDisk: boolean;
+  readonly onCall?: ScriptCallObserver | null;
 }
 
 /**
@@ -346,6 +348,7 @@ export class ScriptRun implements ScriptHost {
   #callData(command: DataCommand, args: Args, reply: ReplyWriter): void {
     const rejection = this.#rejectionOf(command, args) ?? this.#abortForDisk(command, args);
     const { pages } = this.#contexts.writing.keyspace;
+    if (rejection === null) this.#options.onCall?.(command, args, this.#database);
     if (rejection !== null) reply.error(rejection);
     else if (pages !== null || this.#contexts.meter !== null)
       this.#callWithPages(pages, command, args, reply);

@@ -140,6 +140,7 @@ function runQueued(
 ): void {
   const { entries, failed, writes } = transaction;
   if (!failed) {
+    session.server.crossSlotUse?.checkTransaction(transaction, session.state.watched);
     const { server } = session;
     const rejection =
       (token === null ? null : server.standby?.writeRejection) ??
