@@ -61,12 +61,13 @@ const requestedIds = new IdList();
 const claimed = new IdList();
 const deleted = new IdList();
 
-/** The options of the current command. */
-let idleMsMin = 0;
-let deliveredMs = 0;
-let hasRetryCount = false;
-let isForced = false;
-let idsOnly = false;
+interface ClaimOptions {
+  readonly idleMsMin: number;
+  deliveredMs: number;
+  hasRetryCount: boolean;
+  isForced: boolean;
+  idsOnly: boolean;
+}
 
 /** Opens the stream and finds the group. On failure, replies with an error and returns false. */
 function openGroup(context: CommandContext, args: Args, reply: ReplyWriter): boolean {
@@ -77,20 +78,29 @@ function openGroup(context: CommandContext, args: Args, reply: ReplyWriter): boo
   return false;
 }
 
-/** Parses the min-idle-time argument. On failure, replies with an error and returns false. */
-function parseMinIdle(args: Args, command: string, reply: ReplyWriter): boolean {
-  idleMsMin = Math.max(0, integerArgument(args, 4));
-  if (!Number.isNaN(idleMsMin)) return true;
+/** Returns the min-idle-time with default options, or replies with an error and returns null. */
+function parseMinIdle(
+  { nowMs }: CommandContext,
+  args: Args,
+  command: string,
+  reply: ReplyWriter,
+): ClaimOptions | null {
+  const idleMsMin = Math.max(0, integerArgument(args, 4));
+  if (!Number.isNaN(idleMsMin)) {
+    return { idleMsMin, deliveredMs: nowMs, hasRetryCount: false, isForced: false, idsOnly: false };
+  }
   reply.error(`ERR Invalid min-idle-time argument for ${command}`);
-  return false;
+  return null;
 }
 
 function xclaim(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openGroup(context, args, reply) || !parseMinIdle(args, "XCLAIM", reply)) return;
+  if (!openGroup(context, args, reply)) return;
+  const options = parseMinIdle(context, args, "XCLAIM", reply);
+  if (options === null) return;
   requestedIds.clear();
   let index = 5;
   for (; index < args.count && isIdArgument(args, index, id); index++) requestedIds.push(id);
-  const error = parseClaimOptions(args, index, context.nowMs);
+  const error = parseClaimOptions(args, index, context.nowMs, options);
   if (error !== undefined) {
     reply.error(error);
     return;
@@ -105,37 +115,38 @@ function xclaim(context: CommandContext, args: Args, reply: ReplyWriter): void {
   deleted.clear();
   for (let position = 0; position < requestedIds.count; position++) {
     requestedIds.get(position, id);
-    claimEntry(context, false);
+    claimEntry(context, options, false);
   }
   markActive(args, context.nowMs);
   record(context, args, isNewConsumer, hasMoved);
-  replyClaimed(reply);
+  replyClaimed(options, reply);
 }
 
 /** Parses the options after the IDs. Returns an error message if they are invalid. */
-function parseClaimOptions(args: Args, from: number, nowMs: number): string | undefined {
-  deliveredMs = nowMs;
-  hasRetryCount = false;
-  isForced = false;
-  idsOnly = false;
+function parseClaimOptions(
+  args: Args,
+  from: number,
+  nowMs: number,
+  options: ClaimOptions,
+): string | undefined {
   lastId.setMin();
   for (let index = from; index < args.count; index++) {
     const hasValue = index + 1 < args.count;
-    if (args.is(index, "FORCE")) isForced = true;
-    else if (args.is(index, "JUSTID")) idsOnly = true;
+    if (args.is(index, "FORCE")) options.isForced = true;
+    else if (args.is(index, "JUSTID")) options.idsOnly = true;
     else if (hasValue && (args.is(index, "IDLE") || args.is(index, "TIME"))) {
       const value = integerArgument(args, index + 1);
       const option = args.is(index, "IDLE") ? "IDLE" : "TIME";
       if (Number.isNaN(value)) return `ERR Invalid ${option} option argument for XCLAIM`;
       const ms = option === "IDLE" ? nowMs - value : value;
       // A negative or future time is replaced with the current time.
-      deliveredMs = ms < 0 || ms > nowMs ? nowMs : ms;
+      options.deliveredMs = ms < 0 || ms > nowMs ? nowMs : ms;
       index++;
     } else if (hasValue && args.is(index, "RETRYCOUNT")) {
       if (!retryCount.parse(args, ++index)) {
         return "ERR Invalid RETRYCOUNT option argument for XCLAIM";
       }
-      hasRetryCount = !retryCount.isNegative;
+      options.hasRetryCount = !retryCount.isNegative;
     } else if (hasValue && args.is(index, "LASTID")) {
       if (!isIdArgument(args, ++index, lastId)) return INVALID_ID;
     } else return `ERR Unrecognized XCLAIM option '${argumentForError(args, index)}'`;
@@ -148,7 +159,12 @@ function parseClaimOptions(args: Args, from: number, nowMs: number): string | un
  * entry has been deleted, it is removed from the pending entries instead. An entry that XNACK
  * released needs no idle time, but with `respectsRetryDelay` its retry delay must have ended.
  */
-function claimEntry(context: CommandContext, respectsRetryDelay: boolean): void {
+function claimEntry(
+  context: CommandContext,
+  options: ClaimOptions,
+  respectsRetryDelay: boolean,
+): void {
+  const { idleMsMin, deliveredMs, hasRetryCount, isForced, idsOnly } = options;
   const { nowMs } = context;
   if (!stream.seek(id)) {
     if (pending.remove(id)) deleted.push(id);
@@ -194,7 +210,7 @@ function markActive(args: Args, nowMs: number): void {
   group.storeConsumer(args, 3, nowMs);
 }
 
-function replyClaimed(reply: ReplyWriter): void {
+function replyClaimed({ idsOnly }: ClaimOptions, reply: ReplyWriter): void {
   reply.array(claimed.count);
   for (let position = 0; position < claimed.count; position++) {
     claimed.get(position, id);
@@ -208,10 +224,10 @@ function replyClaimed(reply: ReplyWriter): void {
 }
 
 function xautoclaim(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!parseMinIdle(args, "XAUTOCLAIM", reply)) return;
+  const options = parseMinIdle(context, args, "XAUTOCLAIM", reply);
+  if (options === null) return;
   if (!intervalArgument(args, 5, true, start, reply)) return;
   let countMax = COUNT_DEFAULT;
-  idsOnly = false;
   for (let index = 6; index < args.count; index++) {
     if (index + 1 < args.count && args.is(index, "COUNT")) {
       countMax = integerArgument(args, ++index);
@@ -223,16 +239,16 @@ function xautoclaim(context: CommandContext, args: Args, reply: ReplyWriter): vo
       reply.error(SYNTAX_ERROR);
       return;
     }
-    idsOnly = true;
+    options.idsOnly = true;
   }
   if (!openGroup(context, args, reply)) return;
   const isNewConsumer = group.touchConsumer(args, 3, context.nowMs, false);
-  claimFrom(context, countMax);
+  claimFrom(context, options, countMax);
   markActive(args, context.nowMs);
   record(context, args, isNewConsumer, false);
   reply.array(3);
   replyId(start, reply);
-  replyClaimed(reply);
+  replyClaimed(options, reply);
   reply.array(deleted.count);
   for (let position = 0; position < deleted.count; position++) {
     deleted.get(position, id);
@@ -241,17 +257,14 @@ function xautoclaim(context: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /** Claims pending entries from `start` on, and sets `start` to the next cursor (0-0 at the end). */
-function claimFrom(context: CommandContext, countMax: number): void {
-  hasRetryCount = false;
-  isForced = false;
-  deliveredMs = context.nowMs;
+function claimFrom(context: CommandContext, options: ClaimOptions, countMax: number): void {
   claimed.clear();
   deleted.clear();
   let scansLeft = countMax * SCANS_PER_CLAIM;
   let more = pending.seek(start);
   while (more && scansLeft-- > 0 && claimed.count + deleted.count < countMax) {
     pending.readId(id);
-    claimEntry(context, true);
+    claimEntry(context, options, true);
     start.copy(id);
     // `increment` fails at the maximum ID, after which nothing can be pending.
     more = start.increment() && pending.seek(start);

@@ -138,6 +138,7 @@ export class TrimOptions {
     this.hasLimit = false;
     this.noMkstream = false;
     this.delayMs = -1;
+    this.isDelayAbsolute = false;
     this.idForm = IdForm.invalid;
   }
 

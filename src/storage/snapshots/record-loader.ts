@@ -110,6 +110,9 @@ export class RecordLoader {
 
   /** Loads a self-contained chunk into a keyspace that is in use. */
   loadWhole(chunk: Uint8Array): void {
+    // An exception may have interrupted the previous chunk in the middle of a record.
+    this.#partial = 0;
+    this.#tree = this.#paged = null;
     this.open(chunk);
     for (let at = CHUNK_HEADER_BYTES; at < chunk.length;) at = this.loadItem(at);
     this.filler.finish();

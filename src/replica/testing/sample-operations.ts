@@ -1,0 +1,172 @@
+// At least one encoded sample of every operation that a replica can apply, for the sample data.
+import { viewOf } from "../../base/bytes.ts";
+import { appliedCommands } from "../../commands/internal/applied-commands.ts";
+import { endSessionsArguments } from "../../commands/internal/end-sessions.ts";
+import * as migration from "../../commands/internal/migration-steps.ts";
+import { STAMP_BYTES } from "../../commands/internal/once.ts";
+import {
+  encodedOperation,
+  encodeWithOrigin,
+  OperationBuffer,
+} from "../../commands/internal/operation.ts";
+import { readArguments, ReadPurpose } from "../../commands/internal/read-keys.ts";
+import { readStepsArguments } from "../../commands/internal/read-steps.ts";
+import { readyInArguments } from "../../commands/internal/ready-in.ts";
+import { replyLookupArguments } from "../../commands/internal/reply-lookup.ts";
+import { splitArguments } from "../../commands/internal/split-shard.ts";
+import { replicateArguments } from "../../commands/internal/standby-changes.ts";
+import { commitArguments } from "../../commands/internal/txn-commit.ts";
+import { NO_FLAGS } from "../../commands/internal/txn-format.ts";
+import * as txn from "../../commands/internal/txn-steps.ts";
+import { argsOf, CommandTester, type TestArgument } from "../../commands/testing/command-tester.ts";
+import { SAMPLE_CALLS } from "../../commands/testing/sample-commands.ts";
+import { Args } from "../../resp/args.ts";
+import { lock, migrateSlots, slot } from "./migration-scenario.ts";
+import { ShardTester } from "./shard-tester.ts";
+
+/** An encoded operation, with a name for test reports. */
+export interface SampleOperation {
+  readonly title: string;
+  readonly bytes: Uint8Array;
+  /** If the operation cannot be rolled back, the operations that must be applied before it. */
+  readonly after?: readonly Uint8Array[];
+}
+
+const TXN = { owner: 9, number: 1, below: 0 };
+const NAMES = { keys: ["l", "h", "s", "n"].map((key) => Buffer.from(key)), system: [] };
+const SCRIPT = "return {redis.call('incr', 'n'), redis.pcall(unpack(ARGV))}";
+
+/** Encodes the operations of a client that has its own database, session, token and protocol. */
+export class SampleClient {
+  readonly database: number;
+  readonly protocol: number;
+
+  constructor(database: number, protocol: number) {
+    this.database = database;
+    this.protocol = protocol;
+  }
+
+  /** Encodes a command whose arguments are separated by spaces. */
+  call(line: string): Uint8Array {
+    const [name, ...words] = line.split(" ");
+    const { id } = appliedCommands.byName(name!) ?? appliedCommands.byName(`${name}|${words[0]}`)!;
+    const args = argsOf(words.map((word) => (word === "PAYLOAD" ? this.#payload() : word)));
+    return encodedOperation(id, this.database, args);
+  }
+
+  script(line: string): Uint8Array {
+    return this.#internal("script", ["", ":", SCRIPT, 0, ...line.split(" ")]);
+  }
+
+  samples(): SampleOperation[] {
+    return [
+      ...SAMPLE_CALLS.map((title) => ({ title, bytes: this.call(title) })),
+      ...["lpop l 9", "hgetall h", "spop s 9"].flatMap((line) => this.#wrappers(line)),
+      ...this.#others(),
+      ...this.#slotSteps(),
+    ];
+  }
+
+  #payload(): string {
+    const tester = CommandTester.inMemory();
+    tester.run("xadd", "x", 1, "f", this.database);
+    tester.run("xadd", "x", "delay", 500, "*", "f", this.database);
+    return tester.run("dump", "x") as string;
+  }
+
+  #internal(name: string, args: Args | TestArgument[]): Uint8Array {
+    const { id } = appliedCommands.byName(name === "exec" ? name : `kvorum.${name}`)!;
+    return encodedOperation(id, this.database, args instanceof Args ? args : argsOf(args));
+  }
+
+  #wrappers(line: string): SampleOperation[] {
+    const { database, protocol } = this;
+    const [first, inner, script] = [this.call("incr n"), this.call(line), this.script(line)];
+    const stamp = Buffer.alloc(STAMP_BYTES, database + 1).fill(protocol, STAMP_BYTES - 1);
+    const token = `token${database}`;
+    const exec = this.#internal("exec", ["", first, inner]);
+    const once = this.#internal("stamped-once", [token, stamp, exec]);
+    const own = { ...NAMES, system: [Buffer.from(token)] };
+    const commit = { requestId: TXN, txnId: null, flags: NO_FLAGS, protocol, own, parts: [] };
+    const wrappers: [string, Args | TestArgument[]][] = [
+      ["exec", ["", first, inner]],
+      ["once", [token, inner]],
+      ["stamped-once", [token, stamp, exec]],
+      ["effects", ["+OK\r\n", "12345678", first, inner]],
+      ["follow", replicateArguments([{ number: 1, slot: 0, operation: inner }])],
+      ["borrow", commitArguments(commit, once)],
+      ["script", ["", ":", SCRIPT, 0, ...line.split(" ")]],
+      ["script-pipeline", [script, script]],
+      ["scripted-exec", ["", inner, script]],
+      ["atomic-exec", ["", first, inner]],
+      ["scripted-once", [token, stamp, script]],
+      ["scripted-borrow", commitArguments(commit, script)],
+    ];
+    const origin = { session: database + 1, sequence: 1, acknowledged: 0, protocol };
+    return wrappers.flatMap(([name, args]) => {
+      const [bytes, forwarded] = [this.#internal(name, args), new OperationBuffer(256)];
+      encodeWithOrigin(forwarded, bytes, viewOf(bytes), 0, bytes.length, origin);
+      return [
+        { title: `${name} of ${line}`, bytes },
+        { title: `forwarded ${name} of ${line}`, bytes: forwarded.share() },
+      ];
+    });
+  }
+
+  #others(): SampleOperation[] {
+    const { protocol } = this;
+    const blocked = argsOf("group g c block 0 streams x >".split(" "));
+    return Object.entries({
+      "raw-reply": ["+OK\r\n"],
+      "watch-versions": ["l", "h"],
+      "expire-keys": ["h", "s", "z"],
+      "release-entries": ["x", 2e12, 1e6],
+      "evict-keys": ["l", Buffer.alloc(10), "h", Buffer.alloc(10)],
+      "system-set": ["name", this.database],
+      "read-keys": readArguments(NAMES.keys, ReadPurpose.values),
+      "read-steps": readStepsArguments([this.call("get a"), this.call("hgetall h")], protocol),
+      "count-keys": [],
+      recall: replyLookupArguments({ session: 1, sequence: 1, acknowledged: 0, protocol }, 0),
+      "ready-in": readyInArguments(appliedCommands.byName("xreadgroup")!, blocked),
+      "end-sessions": endSessionsArguments([[1, 2]], []),
+      "decline-loan": txn.abortTxnArguments(TXN, 2),
+      "forget-loans": txn.cleanUpArguments([TXN]),
+      "tell-order": [],
+    }).map(([title, args]) => ({ title, bytes: this.#internal(title, args) }));
+  }
+
+  #slotSteps(): SampleOperation[] {
+    const slots = [slot("l")];
+    const [source, target] = [new ShardTester(1), new ShardTester(2)];
+    source.run(this.database, "rpush", "l", "migrated");
+    migrateSlots(source, target, slots);
+    const delivery = target.leader.exportSlots(lock(target, source, slots), target.timeMs);
+    const step = (
+      title: string,
+      args: Args | TestArgument[],
+      ...after: SampleOperation[]
+    ): SampleOperation => ({
+      title,
+      bytes: this.#internal(title, args),
+      after: after.map(({ bytes }) => bytes),
+    });
+    const locks = step("lock-slots", migration.lockArguments(1, 2, slots));
+    const leaves = step("leave-slots", migration.migrationArguments(1), locks);
+    const prepares = step("lend-keys", txn.prepareArguments(TXN, 2, NAMES));
+    return [
+      locks,
+      leaves,
+      step("unlock-slots", migration.migrationArguments(1), locks),
+      step("take-slots", migration.importArguments(delivery), locks, leaves),
+      step("decline-slots", migration.abortMigrationArguments(2, delivery.arrivals), locks, leaves),
+      prepares,
+      step("return-keys", txn.finalizeArguments(TXN, 0, Buffer.alloc(0)), prepares),
+      step(
+        "split-shard",
+        splitArguments({ version: 9, voters: [1], targets: [{ shard: 2, slots }] }),
+      ),
+      step("end-shard", [2]),
+      step("abandon-shards", [2]),
+    ];
+  }
+}
