@@ -34,7 +34,7 @@ test("random reads vary before the first entry", () => {
   expect(new Set(Array.from({ length: 30 }, start().read)).size).toBeGreaterThan(20);
 });
 
-test("a dry run loads the page that a random read needs, even if a write comes between them", async () => {
+test("a dry run loads the page that a random read needs, even across a write", async () => {
   const { keyspace, applier, read, fetch } = start();
   const shard = new ShardTester(1, 1);
   shard.leader = applier;

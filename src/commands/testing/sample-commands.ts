@@ -42,7 +42,8 @@ msetex 2 a v b w nx, lcs a b idx withmatchlen, lcs a b, incr/decr/increx n
 incrby/decrby/incrbyfloat n 2, cl.throttle new 5 1 9, kv.lock new me 900, kv.renew lock me 900
 kv.unlock lock me, kv.fence lock 1, del/unlink/exists/touch l h, rename/renamenx/copy z new
 type/ttl/pttl/expiretime/pexpiretime/persist/kv.record h, move h 5
-expire/pexpire/expireat/pexpireat h 9, swapdb 0 1, randomkey/dbsize/pfselftest/flushdb/flushall, keys l*
+expire/pexpire/expireat/pexpireat h 9, swapdb 0 1, randomkey/dbsize/pfselftest/flushdb/flushall
+keys l*
 scan 0 match z* type zset, scan 0
 hset/hmset h m1 v new w, hsetnx h new v, hdel/hmget h m1 m2 m9, hget/hstrlen/hexists h m1
 hgetall/hkeys/hvals/hlen h, hincrby/hincrbyfloat h n 2, hrandfield h -5 withvalues

@@ -255,7 +255,7 @@ describe("after corrupt data has stopped a state machine", () => {
       for (let point = 0, isReached = after !== undefined; isReached; point = 8 * point + 2) {
         const stopped = new Shard(after);
         isReached = stopped.corruptAt(point, () => stopped.apply(bytes));
-        expect(shard.outcomeOf(OF_BOB[at]!), title).toBe(expected[at]);
+        assert.equal(shard.outcomeOf(OF_BOB[at]!), expected[at], title);
       }
     }
   });
@@ -275,7 +275,7 @@ describe("after corrupt data has stopped a state machine", () => {
   });
 });
 
-test("a cross-shard commit that stops while it stores a collection does not affect the next", () => {
+test("a cross-shard commit that stops within a collection does not affect the next", () => {
   const own = new Shard();
   const at = OF_ALICE.findIndex(({ title }) => title === "borrow of lpop l 9");
   const { pager } = own.keyspace.store.residency!;
