@@ -19,12 +19,15 @@ import { pendingWorkOf } from "../invariants/idle.ts";
 import { BankWorkload } from "../workloads/bank.ts";
 import { allSucceeded, type ClientEnvironment, type WorkloadClient } from "../workloads/client.ts";
 import { CounterWorkload } from "../workloads/counters.ts";
+import { SessionWorkload } from "../workloads/sessions.ts";
 import { TokenWorkload } from "../workloads/tokens.ts";
 import type { Workload } from "../workloads/workload.ts";
 import type { Transcript } from "../run/transcript.ts";
 import { UncertainErrorClient, CrossShardCounterWorkload } from "./workload.ts";
 
 const SHARDS = 4;
+/** The order of pipelines is checked in upgrades from this feature level (release 0.4.0) on. */
+const SESSION_CHECK_LEVEL = 12;
 const CLIENTS = 4;
 /** The duration of a storm, which is a period of heavy load, migrations and faults. */
 const STORM_MS = 5_000;
@@ -108,6 +111,8 @@ export class RollingUpgrade {
     new CounterWorkload(4),
     new TokenWorkload(),
   ];
+  /** It runs only on upgraded nodes, because 0.4.0 lets a resent read see later writes. */
+  readonly #sessions = new SessionWorkload(2);
   readonly #report: UpgradeReport = {
     findings: [],
     answered: 0,
@@ -147,6 +152,8 @@ export class RollingUpgrade {
     const work = Array.from({ length: CLIENTS }, () => this.#work(this.#newClient()));
     const [first, second, last] = this.#fleet.machines;
     await this.#storm(first);
+    if (releaseOf(this.#plan.from).level >= SESSION_CHECK_LEVEL)
+      work.push(this.#work(this.#newClient([first!.name]), [this.#sessions]));
     const mixedMs = this.#plan.minutes * 60_000;
     const sinceMs = this.#world.nowMs;
     await this.#stormsUntil(sinceMs + mixedMs / 2);
@@ -278,13 +285,13 @@ export class RollingUpgrade {
     }
   }
 
-  async #work(client: WorkloadClient): Promise<void> {
+  async #work(client: WorkloadClient, workloads = this.#workloads): Promise<void> {
     const { random } = client;
     while (this.#isWorking) {
       await client.sleep(random.between(0, THINK_MS_MAX));
       if (!(this.#isStormy || random.chance(QUIET_FRACTION)) || !(await client.ensureConnected()))
         continue;
-      await this.#workloads[random.between(0, this.#workloads.length - 1)]!.step(client);
+      await workloads[random.between(0, workloads.length - 1)]!.step(client);
       if (random.chance(0.05)) client.disconnect();
     }
   }
@@ -294,7 +301,7 @@ export class RollingUpgrade {
   }
 
   async #checkWorkloads(): Promise<void> {
-    for (const workload of this.#workloads) {
+    for (const workload of [...this.#workloads, this.#sessions]) {
       await this.#command("PING");
       await workload.readAll(this.#operator);
       const findings = workload.check().flatMap((result) => result.findings);
@@ -327,11 +334,11 @@ export class RollingUpgrade {
     return pendingWorkOf(this.#fleet);
   }
 
-  #newClient(): WorkloadClient {
+  #newClient(hosts?: readonly string[]): WorkloadClient {
     const setting: ClientEnvironment = {
       process: this.#world.host(`client${++this.#clients}`).start(),
       random: this.#random.fork(),
-      servers: () => this.#fleet.names.map((host) => ({ host, port: CLIENT_PORT })),
+      servers: () => (hosts ?? this.#fleet.names).map((host) => ({ host, port: CLIENT_PORT })),
       nowMs: () => this.#world.clock.wallMs(),
       nextClientNumber: () => ++this.#clients,
       replyTimeoutMs: 3_000,
