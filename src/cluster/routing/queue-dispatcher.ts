@@ -53,6 +53,10 @@ export class QueueDispatcher implements SessionQueuesHost {
 
   readonly only = (): ShardEndpoint | null => this.#map.only;
 
+  get mapVersion(): number {
+    return this.#map.version;
+  }
+
   runCrossShard(
     operations: readonly QueuedOperation[],
     route: CommandRoute,

@@ -62,6 +62,11 @@ export class SessionQueue {
   lastInFlight: number;
   /** True if the operations in flight span shards but are written in one WAL frame, or in order. */
   sharesFrame = false;
+  /**
+   * With relaxed order, the version of the slot map by which each operation in flight was sent to
+   * one shard. Null if there is no such version: one of them may then still use any shard.
+   */
+  mapVersion: number | null = null;
   target: ReplyTarget;
   /**
    * `highestSent` is the highest sequence number ever sent, and `returnedUpTo` is its value when an
@@ -162,6 +167,12 @@ export class SessionQueue {
   maySendTo(shard: ShardEndpoint | null, { acknowledged }: ReplyTarget): boolean {
     const isSame = shard !== null && this.shard === shard && this.epoch === shard.epoch;
     return isSame || acknowledged > this.lastInFlight;
+  }
+
+  /** Updates `mapVersion` for an operation that is about to be sent, and has this version. */
+  noteMapVersion(version: number | null, { acknowledged }: ReplyTarget): void {
+    const isUniform = acknowledged > this.lastInFlight || this.mapVersion === version;
+    this.mapVersion = isUniform ? version : null;
   }
 
   /** Records the destination of the newest operation. Null means several shards. */

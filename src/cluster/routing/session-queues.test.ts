@@ -83,6 +83,36 @@ test("a pipeline times out if one of its shards repeatedly replies too late", as
   expect(endMs).toBeLessThan(12_000);
 });
 
+test.each(["a migration", "a cross-shard read"])(
+  "with relaxed order, a write does not overtake a read because of %s",
+  (cause) => {
+    const [left, right] = [1, 2].map((id) => ({ id, epoch: 1, waitReason: null }) as ShardEndpoint);
+    const host = {
+      route: () => "several",
+      runCrossShard: () => Promise.resolve([]),
+      only: () => null,
+      onAnswered: () => queues.dispatchQueued(),
+      frame: { tryJoin: () => false },
+      mapVersion: 1,
+    };
+    const queues: SessionQueues = new SessionQueues(host as unknown as SessionQueuesHost, () => 0);
+    queues.isRelaxed = true;
+    const session = { sessionId: 1, acknowledged: 1 };
+    const target = session as ReplyTarget;
+    expect(queues.trySendNow(left!, false, target, 1)).toBe(true);
+    expect(queues.trySendNow(right!, false, target, 2)).toBe(true);
+    if (cause === "a migration") host.mapVersion++;
+    else {
+      session.acknowledged = 3;
+      const mget = appliedCommands.byName("mget")!;
+      queues.enqueue(mget, false, 0, argsOf(["MGET", "a", "b"]), target, 3);
+    }
+    expect(queues.trySendNow(right!, true, target, 4)).toBe(false);
+    session.acknowledged = 4;
+    expect(queues.trySendNow(right!, true, target, 4)).toBe(true);
+  },
+);
+
 test("batches consecutive scripts for the same shard", () => {
   const sent: string[] = [];
   const [left, right] = ["left", "right"].map(

@@ -51,6 +51,8 @@ export interface SessionQueuesHost extends Routing {
   /** Notifies the node that replies were written or that a queued operation may be ready. */
   onAnswered(): void;
   readonly frame: SharedLogFrame;
+  /** Increases with each update of the slot map. */
+  readonly mapVersion: number;
 }
 
 /** The queues of all sessions of a node. */
@@ -111,8 +113,10 @@ export class SessionQueues {
     // for its reply.
     if (sessionQueue.sendsPipelines && !this.isRelaxed && !this.#host.frame.isOnlyMember)
       return false;
-    if (this.isRelaxed || sessionQueue.maySendTo(shard, target)) {
-      sessionQueue.setDestination(shard);
+    const mapVersion = this.isRelaxed ? this.#host.mapVersion : null;
+    const isInOrder = sessionQueue.maySendTo(shard, target);
+    if (isInOrder || (this.isRelaxed && sessionQueue.mapVersion === mapVersion)) {
+      sessionQueue.setDestination(isInOrder ? shard : null);
       sessionQueue.sharesFrame = false;
     } else {
       const isKnown = sessionQueue.sharesFrame || sessionQueue.shard !== null;
@@ -122,6 +126,7 @@ export class SessionQueues {
       sessionQueue.setDestination(null);
       sessionQueue.sharesFrame = true;
     }
+    sessionQueue.noteMapVersion(mapVersion, target);
     sessionQueue.lastInFlight = sessionQueue.highestSent = sequence;
     sessionQueue.target = target;
     return true;
@@ -294,6 +299,7 @@ export class SessionQueues {
     const nowMs = this.#now();
     sessionQueue.stalledMs = sessionQueue.stalledMsAt(nowMs);
     sessionQueue.progressMs = nowMs;
+    sessionQueue.noteMapVersion(shard === null ? null : this.#host.mapVersion, target);
     sessionQueue.setDestination(shard);
     sessionQueue.sharesFrame = false;
     // A returned operation may contain several scripts.
