@@ -18,7 +18,9 @@ async function shardedCluster(): Promise<SimCluster> {
   await cluster.until("no slot is on its way", () =>
     VOTERS.every((number) => {
       const shards = [...cluster.machine(number).node!.node.shards.values()];
-      return shards.every(({ replica }) => replica.applier.keyspace.ownership.count > 5_000);
+      return shards.every(({ replica }) =>
+        [5_461, 5_462].includes(replica.applier.keyspace.ownership.count),
+      );
     }),
   );
   return cluster;
