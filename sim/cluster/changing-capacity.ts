@@ -10,6 +10,8 @@ const EVERY_MS: readonly [number, number] = [3_000, 15_000];
 const TIGHT_BYTES = 300_000;
 const AMPLE_BYTES = 2 ** 40;
 const TIGHT_CHANCE = 0.5;
+/** In one of this many runs, the first split waits for tight capacity, as it does in production. */
+const DEFERRING_RUNS = 3;
 /** The possible capacities of a machine, as multiples of the standard capacity. */
 const SIZES = [1, 1, 1, 0.5, 2] as const;
 
@@ -20,6 +22,7 @@ export class ChangingCapacity {
   readonly #random: SimRandom;
   readonly #onAction: (text: string) => void;
   readonly #sizes = new Map<Machine, number>();
+  readonly #defersFirstSplit: boolean;
   #standardBytes = AMPLE_BYTES;
   #isRunning = false;
 
@@ -32,6 +35,7 @@ export class ChangingCapacity {
     this.#fleet = fleet;
     this.#load = load;
     this.#replicationFactor = copies;
+    this.#defersFirstSplit = seed % DEFERRING_RUNS === 0;
     this.#random = new SimRandom(seed ^ 0x726f6f6d);
     this.#onAction = onAction;
   }
@@ -73,7 +77,8 @@ export class ChangingCapacity {
 
   #applyCapacities(): void {
     for (const machine of this.#fleet.serving) {
-      const { sharding, shardSet } = machine.server!.cluster.node;
+      const { balancer, sharding, shardSet } = machine.server!.cluster.node;
+      balancer.mayDeferFirstSplit = this.#defersFirstSplit;
       sharding.replicationFactor = this.#replicationFactor;
       shardSet.capacity.host = { memoryBytes: 0, cores: 2, nodes: 1 };
       shardSet.capacity.configuredBytes = this.#standardBytes * (this.#sizes.get(machine) ?? 1);

@@ -109,6 +109,8 @@ export class Balancer {
   mode: BalanceMode = "on";
   /** A factor for all waiting times. The simulator changes it. */
   waitFactor = 1;
+  /** The simulator turns this off in some runs, because its workloads always span slots. */
+  mayDeferFirstSplit = true;
   readonly progress: MigrationProgress = new MigrationProgress();
   readonly joining: JoiningNodes;
   readonly crossSlotUse: Readonly<Record<CrossSlotKind, CrossSlotHistory>>;
@@ -156,7 +158,7 @@ export class Balancer {
       (id) => failureDomainOf(id).isReplica !== true && plan.drained?.includes(id) !== true,
     );
     if (countHosts(nodes, failureDomainOf) <= replicationFactor) return false;
-    return this.#reasonToStay(this.sizeView(plan)) === null;
+    return !this.#decidesFirstSplit || this.#reasonToStay(this.sizeView(plan)) === null;
   }
 
   /** Why the data stays in one shard despite spare hosts, and how to override that, or null. */
@@ -174,6 +176,7 @@ export class Balancer {
 
   get #decidesFirstSplit(): boolean {
     const { sharding, shardSet } = this.#node;
+    if (!this.mayDeferFirstSplit) return false;
     return sharding.replicationFactor !== null && shardSet.plan.shards.length === 1;
   }
 
