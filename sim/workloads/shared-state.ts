@@ -1,4 +1,5 @@
-// Changes the cluster's users and settings on any node. An acknowledged change must persist.
+// Changes the cluster's users, functions and settings on any node. An acknowledged change must
+// persist, and no node may run the replaced code of a function.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -12,10 +13,12 @@ const SETTINGS = ["lfu-log-factor", "lfu-decay-time"] as const;
 const DELETED = "gone";
 /** The fraction of changes to a user that delete the user. */
 const DELETE_CHANCE = 0.3;
+/** The fraction of the steps for a function that call it instead of replacing it. */
+const CALL_CHANCE = 0.7;
 
 type CommandArgs = readonly string[];
 
-/** A user or a setting. Only one client changes it at a time, so that its state is known. */
+/** A user, function or setting. Only one client uses it at a time, so that its state is known. */
 interface Subject {
   readonly read: CommandArgs;
   /** Extracts the value from the reply to `read`. */
@@ -39,11 +42,14 @@ export class SharedStateWorkload implements Workload {
   readonly #findings: Finding[] = [];
   #checked = 0;
   #users = 0;
+  #functions = 0;
 
   constructor() {
     this.#subjects = [
       ...SETTINGS.map(settingNamed),
       ...Array.from({ length: USERS }, () => this.#newUser()),
+      this.#newFunction(),
+      this.#newFunction(),
     ];
   }
 
@@ -53,6 +59,12 @@ export class SharedStateWorkload implements Workload {
     if (free.length === 0) return 0;
     const subject = free[random.between(0, free.length - 1)]!;
     subject.isBusy = true;
+    if (subject.read[0] === "FCALL" && subject.value !== null && random.chance(CALL_CHANCE)) {
+      const { replies: called } = await client.send(subject.read);
+      this.#checkValue(subject, called?.[0], "on another connection");
+      subject.isBusy = false;
+      return 1;
+    }
     const { value, change } = subject.generateChange(random);
     const { replies } = await client.send(change);
     const outcome = outcomeOf(replies?.[0]);
@@ -71,6 +83,7 @@ export class SharedStateWorkload implements Workload {
   async readAll(client: WorkloadClient): Promise<void> {
     // A node that has made a change has also applied all earlier changes.
     const barrier = ["ACL", "SETUSER", "barrier"];
+    this.#subjects = this.#subjects.filter(({ value }) => value !== null);
     const reads = this.#subjects.map(({ read }) => read);
     const { replies } = await client.sendUntilOk(barrier, ...reads);
     for (const [at, subject] of this.#subjects.entries()) {
@@ -92,12 +105,29 @@ export class SharedStateWorkload implements Workload {
   }
 
   /**
-   * Retires a subject after an indeterminate change. A retired user is replaced with a fresh user,
-   * but a setting is not replaced.
+   * Retires a subject after an indeterminate change. A user or function is replaced with a fresh
+   * one, but a setting is not replaced.
    */
   #replace(subject: Subject): void {
     this.#subjects = this.#subjects.filter((one) => one !== subject);
     if (subject.read[0] === "ACL") this.#subjects.push(this.#newUser());
+    if (subject.read[0] === "FCALL") this.#subjects.push(this.#newFunction());
+  }
+
+  #newFunction(): Subject {
+    const name = `shared${++this.#functions}`;
+    let changes = 0;
+    return {
+      read: ["FCALL", name, "0"],
+      parse: (reply) => String(plainReply(reply)),
+      generateChange: () => {
+        const value = `${++changes}`;
+        const code = `redis.register_function('${name}', function() return '${value}' end)`;
+        return { value, change: ["FUNCTION", "LOAD", "REPLACE", `#!lua name=${name}\n${code}`] };
+      },
+      value: null,
+      isBusy: false,
+    };
   }
 
   #newUser(): Subject {

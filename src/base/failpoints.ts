@@ -169,6 +169,8 @@ export const FAILPOINTS = [
   "reads.retried",
   "clock.stepsAside",
   "heartbeat.busy",
+  "access.announcing",
+  "access.held",
   "trust.regained",
 
   // Forwarding, session queues ("lanes"), cross-shard transactions ("loan") and slot migration.

@@ -58,6 +58,9 @@ export const LEVEL_SHARD_SPLITS = 12;
 /** From this level on, all members accept the script flag `allow-key-locking`. */
 export const LEVEL_KEY_LOCKING_FLAG = 12;
 
+/** From this level on, a node uses its copy of the users and scripts only under a lease. */
+export const LEVEL_ACCESS_LEASES = 13;
+
 /** From this level on, a standby cluster reads a large collection from its primary in parts. */
 export const LEVEL_VALUE_PARTS = 13;
 

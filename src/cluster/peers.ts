@@ -19,6 +19,8 @@ import type { KvorumNode } from "./node.ts";
 import { isFlush } from "./resources/flush-operations.ts";
 import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
+import type { AccessLease } from "./access-lease.ts";
+import { accessLeaseOf } from "./access-lease-inputs.ts";
 
 /**
  * The first protocol version with replies in parts, and with reports about long-running operations.
@@ -56,6 +58,7 @@ const TOO_MANY_REPLIES =
 /** Routes messages between the transport and the shards or components that they are for. */
 export class Peers {
   readonly channels: ChannelRelay;
+  readonly accessLease: AccessLease;
   readonly #node: KvorumNode;
   readonly #coldForwards = new ColdForwards((from, forward) => this.#runForward(from, forward));
   readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
@@ -71,6 +74,7 @@ export class Peers {
       soon: (run: () => void) => node.environment.scheduler.soon(run),
     };
     this.channels = new ChannelRelay(network, node.counterBase);
+    this.accessLease = accessLeaseOf(node);
   }
 
   // ---- outgoing messages
@@ -193,11 +197,7 @@ export class Peers {
         this.#onReply(from, message, responseOf(message));
         break;
       case "forwardPart":
-        this.#onReply(from, message, {
-          ...message,
-          kind: "part",
-          data: message.data ?? NO_BYTES,
-        });
+        this.#onReply(from, message, { ...message, kind: "part", data: message.data ?? NO_BYTES });
         break;
       case "forwardsHeld":
         this.#node.remoteShards.onKeepalive(message.shard, from, message.sessions);
@@ -242,6 +242,9 @@ export class Peers {
         break;
       case "mendReply":
         this.#node.corruption.onReply(from, message);
+        break;
+      case "accessSync":
+        this.accessLease.onMessage(from, message);
         break;
       case "nodeLoad":
         this.#node.loadStats.onLoad(from, message);
@@ -349,6 +352,7 @@ export class Peers {
       for (const { replica } of shards.values()) replica.raft.reportBusy(id);
     });
     this.channels.tick();
+    this.accessLease.tick();
   }
 
   onWritable(id: number): void {

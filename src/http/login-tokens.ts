@@ -168,6 +168,7 @@ export class LoginTokens {
       const revoked: RevokedTokens = { untilMs: dropped?.[1] ?? untilMs, tokens: all };
       return JSON.stringify(revoked);
     });
+    await this.#server.access?.announce("users");
   }
 
   #isRevoked(user: string, untilMs: number, signature: string): boolean {

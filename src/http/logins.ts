@@ -57,6 +57,8 @@ export class Logins {
     headers,
     socket,
   }: Pick<FastifyRequest, "headers" | "socket">): RequestUser | Promise<RequestUser> {
+    const refreshed = this.#server.access?.whenUsersRefreshed() ?? null;
+    if (refreshed !== null) return refreshed.then(() => this.userOf({ headers, socket }));
     const { authorization, cookie = "" } = headers;
     const token = this.#cookie.exec(cookie)?.[1];
     const credential = authorization ?? token;
@@ -82,6 +84,10 @@ export class Logins {
     request: Pick<FastifyRequest, "headers" | "socket">,
   ): RequestUser | Promise<RequestUser> {
     const user = this.userOf(request);
+    return user instanceof Promise ? user.then((late) => this.#require(late)) : this.#require(user);
+  }
+
+  #require(user: RequestUser): RequestUser {
     if (user === null && !this.#server.users.isOpen) {
       throw new Problem(
         "NOAUTH",
@@ -106,6 +112,7 @@ export class Logins {
     const match = /^bearer(?: +(.*))?$/i.exec(headers.authorization ?? "");
     if (match === null)
       throw new Problem("NOAUTH", "authentication required: send Authorization: Bearer TOKEN");
+    await this.#server.access?.whenUsersRefreshed();
     const token = match[1] ?? "";
     // The prefix keeps the other endpoints from accepting this token from the cache.
     const credential = `upstash ${createHash("sha256").update(token).digest("base64")}`;

@@ -53,6 +53,7 @@ export type WaitReason =
   | "turn"
   | "shard"
   | "route"
+  | "access"
   | "lock"
   | "client";
 
@@ -85,6 +86,11 @@ const WAIT_POLICIES: Readonly<Record<WaitReason, WaitPolicy>> = {
     limit: "forwardAnswerMsMax",
     code: "CLUSTERDOWN",
     why: "this node is lagging and does not know yet which shard owns the keys",
+  },
+  access: {
+    limit: "leaderlessMsMax",
+    code: "CLUSTERDOWN",
+    why: "this node is lagging and may not have the current users and scripts",
   },
   lock: {
     limit: "lockedMsMax",

@@ -6,6 +6,7 @@ import { ClusterView, type ViewOptions } from "./cluster-view.ts";
 import { RespServer } from "./core/resp-server.ts";
 import type { RespServerOptions, ServerEnvironment } from "./core/server-options.ts";
 import { features } from "./server.ts";
+import { AccessGate } from "./core/access-gate.ts";
 
 /** The platform services that the server of a node needs. */
 export type ServerPlatform = Pick<
@@ -40,10 +41,19 @@ export function serveNode(
     features,
   );
   for (const { attach } of features) attach?.(server, cluster);
+  const { accessLease } = node.peers;
+  server.access = new AccessGate(server, {
+    accessLease,
+    heartbeats: node.heartbeats,
+    system: node.system,
+  });
   membership.removal.onChange = () => server.setRemoval(node.router.rejections.removalError);
   membership.removal.onChange();
   node.attachServer({
-    wakeClients: () => server.onApplied(),
+    wakeClients: () => {
+      server.onApplied();
+      accessLease.refresh();
+    },
     flushReplies: () => server.replies.flush(),
     // Keys on a standby cluster must not expire by its own clock. Until the system data (users and
     // cluster-wide settings) is loaded, it is unknown whether this cluster is a standby.

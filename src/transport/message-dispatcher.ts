@@ -113,6 +113,7 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "feedReply":
     case "mendRequest":
     case "mendReply":
+    case "accessSync":
       return true;
     default:
       return message satisfies never;

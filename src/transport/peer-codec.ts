@@ -42,6 +42,7 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: MessageCodec<Messag
   feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
   feedReply: [wire.readFeedReply, wire.writeFeedReply],
   mendRequest: [wire.readMendRequest, wire.writeMendRequest],
+  accessSync: [wire.readAccessSync, wire.writeAccessSync],
   mendReply: [wire.readMendReply, wire.writeMendReply],
 };
 

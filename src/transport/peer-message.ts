@@ -127,6 +127,7 @@ export type ChannelInterestTaken = {
 } & wire.ChannelInterestTaken;
 export type ShardWatch = { readonly kind: "shardWatch" } & wire.ShardWatch;
 export type KeyNews = { readonly kind: "keyNews" } & wire.KeyNews;
+export type AccessSync = { readonly kind: "accessSync" } & wire.AccessSync;
 export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
 export type ForwardsHeld = { readonly kind: "forwardsHeld" } & wire.ForwardsHeld;
 export type ForwardsLeft = { readonly kind: "forwardsLeft" } & wire.ForwardsLeft;
@@ -160,6 +161,7 @@ export type PeerMessage =
   | ShardNews
   | ShardWatch
   | NodeLoad
+  | AccessSync
   | FeedRequest
   | FeedReply
   | RepairRequest

@@ -6,6 +6,8 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type WaitLimit =
   | "leaderlessMsMax"
   | "aloneMsMax"
+  | "accessLeaseMs"
+  | "accessRefreshMsMax"
   | "commitMsMax"
   | "lockedMsMax"
   | "turnMsMax"
@@ -41,6 +43,20 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that a command waits for a leader if no quorum is reachable.",
     whenExceeded: "The command fails with `CLUSTERDOWN` and is not executed.",
     simulatedRange: [300, 1_000],
+  },
+  accessLeaseMs: {
+    value: 4_000,
+    unit: "ms",
+    description: "Time that a change of users or scripts waits for a node that stopped responding.",
+    whenExceeded: "That node serves no data until it has reconnected and applied the change.",
+    simulatedRange: [2_000, 4_000],
+  },
+  accessRefreshMsMax: {
+    value: 300,
+    unit: "ms",
+    description: "Time that commands that need no quorum wait for the current users and scripts.",
+    whenExceeded: "They use the last ones that the node knows.",
+    simulatedRange: [100, 300],
   },
   commitMsMax: {
     value: 8_000,

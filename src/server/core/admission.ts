@@ -42,6 +42,11 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
   if (server.removalError !== null && state.authenticated && needsCluster(entry)) {
     return reject(session, entry, args, server.removalError);
   }
+  if (server.access?.isClosed === true) {
+    const verdict = server.access.check(session, entry);
+    if (verdict === false) return Dispatch.retry;
+    if (verdict !== true) return failWaiting(session, entry, args, verdict);
+  }
   if (!state.isUnlimited) {
     const rejection = permissionErrorOf(session, entry, args, "comes");
     if (rejection !== null) return reject(session, entry, args, rejection, state.authenticated);
@@ -112,6 +117,17 @@ function rejectUnknown(session: Session, args: Args): FinalDispatch {
     session.destroy();
   } else session.reject(unknownCommand(args));
   return Dispatch.done;
+}
+
+/** Fails a command as if it had waited for a leader, so EXEC gets the error without `EXECABORT`. */
+function failWaiting(
+  session: Session,
+  entry: CommandEntry,
+  args: Args,
+  error: string,
+): FinalDispatch {
+  if (entry.name === "exec" || isOnceExec(entry, args)) endTransaction(session);
+  return reject(session, entry, args, error, false);
 }
 
 function reject(

@@ -101,6 +101,7 @@ export class SessionInput {
     parser.neededBytes = 0;
     const { bytes, view, start, end, args } = pending;
     if (pending.consumeUpTo(this.#run(parser, bytes, view, start, end, args))) this.#pending = null;
+    if (!session.holds.paused || this.#pending === null) session.holds.accessError = null;
     session.server.finishInputBatch(session);
   }
 
@@ -154,7 +155,7 @@ export class SessionInput {
       server.work += args.count;
       // The fast path needs a RESP array. An inline request has its arguments in another buffer,
       // and an empty request has none.
-      if (at < end && args.count > 0 && bytes[start] === STAR) {
+      if (at < end && args.count > 0 && bytes[start] === STAR && server.access?.isClosed !== true) {
         const workMax = INPUT_BATCH_WORK_MAX - server.work;
         at = server.repeated.run(session, parser, args, start, at, end, workMax);
       }
@@ -219,6 +220,10 @@ export class InputHolds {
   held = false;
   /** Values that the next command needs are being loaded from disk. */
   awaitsValues = false;
+  /** The next command waits until this node has the current users and scripts. */
+  awaitsAccess = false;
+  /** The error of such a wait. It applies to all buffered input, which has waited as well. */
+  accessError: string | null = null;
   /** What the next command last waited for: space in the cache ("room"), or the values. */
   awaited: "nothing" | "room" | "values" = "nothing";
   /** A command has deferred its reply. The input is paused until that reply is written. */
@@ -299,7 +304,7 @@ export class InputHolds {
   /** Whether the input may resume, given the number of open operations and its upper limit. */
   mayResume(open: number, openMax: number): boolean {
     if (this.awaitsDrain || this.deferred || this.hasYielded || this.held) return false;
-    if (this.awaitsValues || (this.awaitsReplies && open > 0)) return false;
+    if (this.awaitsValues || this.awaitsAccess || (this.awaitsReplies && open > 0)) return false;
     return open <= openMax;
   }
 }

@@ -37,6 +37,7 @@ import { ReplyBatcher } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { WriteAdmission } from "./admission.ts";
 import type {
+  AccessService,
   ChangeFeedService,
   StandbyService,
   CrossSlotService,
@@ -79,6 +80,8 @@ export class RespServer {
   readonly sessions: SessionList = new SessionList();
   /** The users and settings that all nodes share. */
   readonly systemData: SystemData;
+  /** Null in a server without a cluster node. */
+  access: AccessService | null = null;
   readonly level: ClusterLevel;
   readonly keyObservers: KeyObservers;
   readonly cron: ServerCron;
@@ -379,6 +382,7 @@ export class RespServer {
     }
     this.timedUntilMs = 0;
     this.systemData.refresh();
+    this.access?.startBatch(session);
     this.loadReadOptions(session);
     this.writeAdmission.reset();
     this.replies.writeFor(session);

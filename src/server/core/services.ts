@@ -9,6 +9,7 @@ import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
 import type { OpenTransaction, WatchedKeys } from "./transaction-state.ts";
 import type { Session } from "./session.ts";
+import type { AccessGate } from "./access-gate.ts";
 
 /** Delivers Pub/Sub messages to subscribers. */
 export interface Publisher {
@@ -63,6 +64,9 @@ export interface ChangeFeedService {
 export interface RedisReplicaService {
   report(): RedisReplicaReport[];
 }
+
+/** Keeps commands from running with outdated users or scripts. */
+export type AccessService = Readonly<AccessGate>;
 
 /** Counts key accesses, to find hot keys. */
 export interface HotKeyService {

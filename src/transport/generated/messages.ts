@@ -37,6 +37,7 @@ export const FrameType = {
   feedReply: 26,
   mendRequest: 27,
   mendReply: 28,
+  accessSync: 29,
   ping: 240,
   pong: 241,
   pieceFirst: 242,
@@ -813,6 +814,56 @@ export function readKeyWrite(pbf: PbfReader, end?: number): KeyWrite {
 export function writeKeyWrite(obj: KeyWrite, pbf: PbfWriter): void {
   if (obj.key != null) pbf.writeBytesField(1, obj.key);
   if (obj.session) pbf.writeVarintField(2, obj.session);
+}
+
+/** `AccessSync` in proto/kvorum.proto. */
+export interface AccessSync {
+  readonly request: number;
+  readonly isReply: boolean;
+  readonly isLoaded: boolean;
+  readonly users: number;
+  readonly scripts: number;
+  readonly leaseMs: number;
+  readonly holders: readonly number[];
+  readonly holdersMs: readonly number[];
+}
+
+/** Decodes `AccessSync`. Missing fields are zero, empty or undefined. */
+export function readAccessSync(pbf: PbfReader, end?: number): AccessSync {
+  const obj: Filling<AccessSync> = {
+    request: 0,
+    isReply: false,
+    isLoaded: false,
+    users: 0,
+    scripts: 0,
+    leaseMs: 0,
+    holders: [],
+    holdersMs: [],
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.isReply = pbf.readBoolean();
+    else if (field === 3) obj.isLoaded = pbf.readBoolean();
+    else if (field === 4) obj.users = pbf.readVarint();
+    else if (field === 5) obj.scripts = pbf.readVarint();
+    else if (field === 6) obj.leaseMs = pbf.readVarint();
+    else if (field === 7) pbf.readPackedVarint(obj.holders);
+    else if (field === 8) pbf.readPackedVarint(obj.holdersMs);
+  }
+  return obj;
+}
+
+/** Encodes `AccessSync`, omitting zero and empty fields. */
+export function writeAccessSync(obj: AccessSync, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.isReply) pbf.writeBooleanField(2, obj.isReply);
+  if (obj.isLoaded) pbf.writeBooleanField(3, obj.isLoaded);
+  if (obj.users) pbf.writeVarintField(4, obj.users);
+  if (obj.scripts) pbf.writeVarintField(5, obj.scripts);
+  if (obj.leaseMs) pbf.writeVarintField(6, obj.leaseMs);
+  if (obj.holders) pbf.writePackedVarint(7, obj.holders as number[]);
+  if (obj.holdersMs) pbf.writePackedVarint(8, obj.holdersMs as number[]);
 }
 
 /** `NodeLoad` in proto/kvorum.proto. */

@@ -272,6 +272,17 @@ export const messagesByKind: {
     index: uint53,
     count: uint53,
   }),
+  accessSync: fc.record({
+    kind: fc.constant("accessSync"),
+    request: uint53,
+    isReply: fc.boolean(),
+    isLoaded: fc.boolean(),
+    users: uint53,
+    scripts: uint53,
+    leaseMs: fc.nat(),
+    holders: fc.array(uint53),
+    holdersMs: fc.array(uint53),
+  }),
   nodeLoad: fc.record({
     kind: fc.constant("nodeLoad"),
     busyPermille: fc.nat(1000),

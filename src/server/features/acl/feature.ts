@@ -79,6 +79,7 @@ function setUser(session: Session, args: Args, reply: ReplyWriter): void {
   }
   runAdminOperation(session, name, async () => {
     await session.server.get(AccessControl).setUser(name, rules);
+    await session.server.access?.announce("users");
   });
 }
 
@@ -103,6 +104,7 @@ function deleteUsers(session: Session, args: Args, reply: ReplyWriter): void {
     let removed = 0;
     for (const name of names)
       if (await session.server.get(AccessControl).removeUser(name)) removed++;
+    await session.server.access?.announce("users");
     return (late) => late.integer(removed);
   });
 }

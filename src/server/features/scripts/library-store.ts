@@ -107,7 +107,7 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
     const sources = given.map(({ source }) => source);
     await this.#serialize(async () => {
       this.requireCapacity(sources, policy === "FLUSH");
-      if (policy === "FLUSH") await this.flush();
+      if (policy === "FLUSH") await this.#removeAll();
       else this.#checkConflicts(given, policy === "REPLACE");
       for (const library of given) await this.#put(library, policy === "REPLACE");
     });
@@ -119,6 +119,7 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
     // Only the caller handles a failure. The next change runs either way.
     this.#last = Promise.allSettled([done]);
     await done;
+    await this.#server.access?.announce("scripts");
   }
 
   /** @throws DbError with the error reply if a library or function name is already in use. */
@@ -154,9 +155,14 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
       if (present === null) throw new DbError("REFUSED", "ERR Library not found");
       return null;
     });
+    await this.#server.access?.announce("scripts");
   }
 
   async flush(): Promise<void> {
+    await this.#serialize(() => this.#removeAll());
+  }
+
+  async #removeAll(): Promise<void> {
     const { systemData } = this.#server;
     await Promise.all(this.all.map(({ name }) => systemData.set(PREFIX + name, null)));
   }

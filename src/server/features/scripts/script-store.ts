@@ -35,6 +35,8 @@ export class ScriptStore implements FeaturePart {
   #loadedBytes = 0;
   /** The scripts whose SCRIPT LOAD is in flight. They already count toward the size limit. */
   readonly #loading = new Set<{ readonly sha: string; readonly bytes: number }>();
+  /** The loaded scripts that this node has announced to the others. */
+  readonly #announced = new Set<string>();
   #flushes = "";
 
   constructor(server: RespServer) {
@@ -101,7 +103,16 @@ export class ScriptStore implements FeaturePart {
   /** Stores a source on all nodes. Resolves with its SHA-1 once it is durable. */
   async load(source: Uint8Array): Promise<string> {
     const sha = sha1Hex(source);
-    if (this.isLoaded(source)) return sha;
+    if (!this.isLoaded(source)) await this.#store(sha, source);
+    // Another client's SCRIPT LOAD may have stored the script, but not announced it yet.
+    if (this.#announced.has(sha)) return sha;
+    // A node that misses the script replies NOSCRIPT, which clients handle better than an error here.
+    await this.#server.access?.tryAnnounce("scripts");
+    if (this.#loaded.has(sha)) this.#announced.add(sha);
+    return sha;
+  }
+
+  async #store(sha: string, source: Uint8Array): Promise<void> {
     const pending = { sha, bytes: source.length };
     this.#loading.add(pending);
     try {
@@ -109,7 +120,6 @@ export class ScriptStore implements FeaturePart {
     } finally {
       this.#loading.delete(pending);
     }
-    return sha;
   }
 
   /** Removes all scripts from all nodes. */
@@ -117,6 +127,7 @@ export class ScriptStore implements FeaturePart {
     const { systemData } = this.#server;
     await Promise.all([...this.#loaded.keys()].map((sha) => systemData.set(PREFIX + sha, null)));
     await systemData.update(FLUSHES, (present) => String(Number(present ?? 0) + 1));
+    await this.#server.access?.announce("scripts");
   }
 
   onSystemData(names: ReadonlySet<string>): void {
@@ -125,6 +136,7 @@ export class ScriptStore implements FeaturePart {
       if (!name.startsWith(PREFIX)) continue;
       const sha = name.slice(PREFIX.length);
       this.#loadedBytes -= this.#loaded.get(sha)?.length ?? 0;
+      this.#announced.delete(sha);
       const text = systemData.get(name);
       if (text === null) this.#loaded.delete(sha);
       else this.#loaded.set(sha, Buffer.from(text, "latin1"));

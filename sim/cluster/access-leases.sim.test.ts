@@ -1,0 +1,127 @@
+// Tests that an acknowledged change of users, scripts or functions holds on every node that serves.
+import { beforeAll, describe, expect, test } from "vitest";
+import { limits } from "../../src/base/limits/limits.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { sha1Hex } from "../../src/lua/sha1.ts";
+import type { Machine } from "./machine.ts";
+import { plain } from "./testing/cluster-fixture.ts";
+import { isKeyInRanges } from "./testing/disaster-fixture.ts";
+import { MonitoredFixture } from "./testing/monitored-fixture.ts";
+
+beforeAll(loadScripts);
+
+const SHA = sha1Hex(Buffer.from("return 'loaded'"));
+const load = (result: string): string[] => [
+  ...["FUNCTION", "LOAD", "REPLACE"],
+  `#!lua name=lib\nredis.register_function('f', function() return '${result}' end)`,
+];
+
+/** Each change, a command that depends on it, and that command's reply afterward. */
+const CHANGES: [change: string[], call: string, reply: RegExp][] = [
+  [load("first"), "FCALL f 0", /^first$/],
+  [load("second"), "FCALL f 0", /^second$/],
+  [["FUNCTION", "DELETE", "lib"], "FCALL f 0", /^ERR Function not found/],
+  [load("third"), "FCALL f 0", /^third$/],
+  [["FUNCTION", "FLUSH"], "FCALL f 0", /^ERR Function not found/],
+  [["SCRIPT", "LOAD", "return 'loaded'"], `EVALSHA ${SHA} 0`, /^loaded$/],
+  [["SCRIPT", "FLUSH"], `EVALSHA ${SHA} 0`, /^NOSCRIPT/],
+  [["ACL", "SETUSER", "default", ">pw", "-set"], "SET k v", /^NOPERM/],
+  [["ACL", "SETUSER", "default", "+set"], "SET k v", /^OK$/],
+];
+
+function followersOf(site: MonitoredFixture): Machine[] {
+  return site.fleet.serving.filter((machine) => machine !== site.leader);
+}
+
+function isolate(site: MonitoredFixture, machines: readonly Machine[]): void {
+  const names = machines.map(({ name }) => name);
+  site.world.fabric.partition(
+    names,
+    site.fleet.names.filter((name) => !names.includes(name)),
+  );
+}
+
+describe.each([3, 6])("with %i nodes", (nodes) => {
+  test.each<[string, (site: MonitoredFixture, victim: Machine) => void]>([
+    ["is healthy", () => {}],
+    ["lags", (site, { name }) => site.world.fabric.clog(site.leader.name, name, 400)],
+    [
+      "was cut off from the leader",
+      (site, { name }) => site.world.fabric.cut(site.leader.name, name),
+    ],
+    ["was cut off from all nodes", (site, victim) => isolate(site, [victim])],
+    ["was paused", (_, { host }) => host.process!.pause()],
+  ])("each change holds on a node that %s", async (_, disturb) => {
+    const site = await MonitoredFixture.of(nodes);
+    for (const [at, [change, call, reply]] of CHANGES.entries()) {
+      const followers = followersOf(site);
+      const [origin, victim] = [at % 2 === 0 ? site.leader : followers[0]!, followers.at(-1)!];
+      const client = site.clientAt(victim);
+      disturb(site, victim);
+      expect(await site.pipeline([change], origin)).toBe(1);
+      const called = client.call(...call.split(" "));
+      victim.host.process!.resume();
+      site.world.fabric.healAll();
+      expect(plain(await site.run(called))).toMatch(reply);
+      await site.advance(1_500);
+    }
+  });
+});
+
+test("a new user can log in on a lagging node, and a deleted one cannot", async () => {
+  const site = await MonitoredFixture.of(3);
+  const [origin, victim] = followersOf(site) as [Machine, Machine];
+  for (const [change, reply] of [
+    ["SETUSER ann on >pw", /^OK/],
+    ["DELUSER ann", /^WRONGPASS/],
+  ] as const) {
+    site.world.fabric.clog(site.leader.name, victim.name, 800);
+    await site.command(`ACL ${change}`, origin);
+    expect(await site.sendTo(victim, "AUTH", "ann", "pw")).toMatch(reply);
+  }
+});
+
+test("a node that is down delays changes only until its lease has ended", async () => {
+  const site = await MonitoredFixture.of(3);
+  followersOf(site)[0]!.kill();
+  for (const msMax of [limits.accessLeaseMs + 200, 100]) {
+    const startMs = site.world.nowMs;
+    await site.command("ACL SETUSER ann");
+    expect(site.world.nowMs - startMs).toBeLessThan(msMax);
+  }
+});
+
+test("a node without a lease fails a pipeline after one wait, and serves stale reads", async () => {
+  const site = await MonitoredFixture.of(3);
+  await site.command("SET k v");
+  await site.advance(500);
+  const victim = followersOf(site)[0]!;
+  isolate(site, [victim]);
+  await site.advance(limits.accessLeaseMs);
+  const [client, startMs] = [site.clientAt(victim), site.world.nowMs];
+  const lines = ["GET k", "GET k", "MULTI", "DEL k", "EXEC", "KV.CONSISTENCY stale", "GET k"];
+  const replies = await site.run(client.callAll(lines.map((line) => line.split(" "))));
+  const down = expect.stringMatching(/^CLUSTERDOWN/);
+  expect(replies.map(plain)).toEqual([down, down, "OK", "QUEUED", down, "OK", "v"]);
+  expect(site.world.nowMs - startMs).toBeLessThan(limits.aloneMsMax + 200);
+  site.world.fabric.healAll();
+  await site.advance(3_000);
+  expect(plain(await site.run(client.call("DEL", "k")))).toBe("1");
+});
+
+test("a shard serves without the system shard, so a change that misses it is uncertain", async () => {
+  const site = await MonitoredFixture.of(5);
+  await site.reshard(5, 3);
+  const shard = site.leader.server!.cluster.node.shardSet.plan.shards.at(-1)!;
+  const minority = followersOf(site)
+    .filter(({ server }) => shard.nodes!.includes(server!.cluster.node.identity.nodeId))
+    .slice(0, 2);
+  isolate(site, minority);
+  await site.advance(3 * limits.accessLeaseMs);
+  const key = Array.from({ length: 100 }, (_, at) => `k${at}`).find((name) =>
+    isKeyInRanges(shard.slots, name),
+  )!;
+  for (const machine of minority) expect(await site.sendTo(machine, "SET", key, "v")).toBe("OK");
+  expect(await site.sendTo(site.leader, "ACL", "SETUSER", "ann")).toMatch(/^UNCERTAIN/);
+  expect(await site.sendTo(site.leader, "SCRIPT", "LOAD", "return 'loaded'")).toBe(SHA);
+});

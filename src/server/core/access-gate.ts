@@ -1,0 +1,189 @@
+// Delays commands while this node's copy of the users or scripts may be out of date, and announces
+// changes to them. See docs/internals/access-leases.md.
+import { DbError } from "../../base/errors.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { type AccessKind, type AccessLease, versionNameOf } from "../../cluster/access-lease.ts";
+import { LEVEL_ACCESS_LEASES } from "../../cluster/feature-level.ts";
+import type { KvorumNode } from "../../cluster/node.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
+import type { CommandEntry } from "./command-entry.ts";
+import type { RespServer } from "./resp-server.ts";
+import type { Session } from "./session.ts";
+
+/** Waits are counted in steps, so that a stall of this node does not use them up. */
+const STEP_MS = 100;
+/** The scripting commands that use no stored script or function. */
+const UNSTORED: ReadonlySet<string> = new Set(["eval", "eval_ro", "script|kill", "function|kill"]);
+/** Health checks never wait. */
+const PROBES: ReadonlySet<string> = new Set(["ping", "info"]);
+/** The commands that change users or scripts, but have no `write` flag. */
+const CHANGES: ReadonlySet<string> = new Set([
+  "acl|setuser",
+  "acl|deluser",
+  "script|load",
+  "script|flush",
+]);
+const UNCONFIRMED =
+  "UNCERTAIN the change is stored, but some nodes did not confirm it, and may not enforce it " +
+  "until they reconnect. See kvorum status";
+
+/** The parts of the node that the gate uses. */
+type GatedNode = Pick<KvorumNode, "heartbeats" | "system"> & { readonly accessLease: AccessLease };
+
+interface HeldCommand {
+  readonly usesScripts: boolean;
+  /** Whether the command needs a quorum anyway. Otherwise, it runs when its short wait ends. */
+  readonly needsQuorum: boolean;
+  waitedMs: number;
+}
+
+export class AccessGate {
+  /** Whether the commands of the current input batch must pass {@link check}. */
+  isClosed = false;
+  readonly #server: RespServer;
+  readonly #held = new Map<Session, HeldCommand>();
+  readonly #logins: (() => void)[] = [];
+  readonly #node: GatedNode;
+  #timer: Timer | null = null;
+  /** How long commands have waited since this node was last current. */
+  #closedMs = 0;
+
+  constructor(server: RespServer, node: GatedNode) {
+    this.#server = server;
+    this.#node = node;
+    node.accessLease.use(() => this.#release());
+  }
+
+  /** Called at the start of each input batch. */
+  startBatch(session: Session): void {
+    this.isClosed = this.#isOutdated(true) || session.holds.accessError !== null;
+  }
+
+  /** Returns true if the command may proceed, false if it has to wait, or an error. */
+  check(session: Session, entry: CommandEntry): boolean | string {
+    const { holds, state } = session;
+    const usesScripts = entry.description.group === "scripting" && !UNSTORED.has(entry.name);
+    if (!usesScripts && state.user === this.#server.users.owner) return true;
+    const needsQuorum = needsQuorumFor(session, entry);
+    if (needsQuorum && holds.accessError !== null) return holds.accessError;
+    if (!this.#isOutdated(usesScripts) || PROBES.has(entry.name)) return true;
+    if (!needsQuorum && this.#hasGivenUp) return true;
+    failpoints.reached?.("access.held");
+    this.#held.set(session, { usesScripts, needsQuorum, waitedMs: 0 });
+    holds.awaitsAccess = true;
+    holds.pause();
+    holds.keepReading();
+    this.#startWaiting();
+    return false;
+  }
+
+  /** For credentials that no session checks. Returns null if they can be checked immediately. */
+  whenUsersRefreshed(): Promise<void> | null {
+    if (!this.#isOutdated(false) || this.#hasGivenUp) return null;
+    this.#startWaiting();
+    return new Promise((resolve) => {
+      this.#logins.push(resolve);
+    });
+  }
+
+  /**
+   * Whether commands that need no quorum have waited long enough. A node that knows of a change is
+   * about to apply it, unless it is cut off, so they wait longer there.
+   */
+  get #hasGivenUp(): boolean {
+    const isBehind = this.#node.accessLease.isBehind(true);
+    return this.#closedMs >= (isBehind ? limits.leaderlessMsMax : limits.accessRefreshMsMax);
+  }
+
+  #isOutdated(withScripts: boolean): boolean {
+    if (this.#node.accessLease.isCurrent(withScripts)) return false;
+    const { level, removalError } = this.#server;
+    return level.has(LEVEL_ACCESS_LEASES) && removalError === null;
+  }
+
+  #startWaiting(): void {
+    if (this.#timer !== null) return;
+    const { scheduler } = this.#server;
+    this.#timer = scheduler.after(STEP_MS, () => this.#step());
+    scheduler.soon(() => this.#node.accessLease.renew());
+  }
+
+  /**
+   * Call this after a change of the system data has been applied locally. Resolves when the change
+   * holds on every node that can serve.
+   *
+   * @throws DbError `UNCERTAIN` if that cannot be established.
+   */
+  async announce(kind: AccessKind): Promise<void> {
+    if (!(await this.tryAnnounce(kind))) throw new DbError("UNCERTAIN", UNCONFIRMED);
+  }
+
+  /** Like {@link announce}, but resolves with whether it has succeeded. */
+  async tryAnnounce(kind: AccessKind): Promise<boolean> {
+    const { level, systemData } = this.#server;
+    const node = this.#node;
+    if (node.system.replica.isAlone || !level.has(LEVEL_ACCESS_LEASES)) return true;
+    const name = versionNameOf(kind);
+    const version = systemData.get(name);
+    try {
+      // If the comparison fails, another increment has followed the change, which serves as well.
+      await systemData.compareAndSet(name, version, `${Number(version) + 1}`);
+    } catch (error) {
+      if (!(error instanceof DbError)) throw error;
+      return false;
+    }
+    return node.accessLease.announce(kind);
+  }
+
+  #step(): void {
+    let isPeerBusy = false;
+    this.#node.heartbeats.forEachBusy(() => (isPeerBusy = true));
+    this.#closedMs += STEP_MS;
+    // A peer that has announced long work grants the lease when it has finished.
+    for (const held of this.#held.values()) held.waitedMs += isPeerBusy ? 0 : STEP_MS;
+    this.#release();
+    this.#timer = null;
+    if (this.#held.size + this.#logins.length > 0) this.#startWaiting();
+  }
+
+  /** Resumes the sessions whose commands can run or have waited long enough. */
+  #release(): void {
+    const { system } = this.#node;
+    const { replies } = this.#server;
+    if (!this.#isOutdated(true)) this.#closedMs = 0;
+    if (!this.#isOutdated(false) || this.#hasGivenUp) {
+      for (const resolve of this.#logins.splice(0)) resolve();
+    }
+    const reason: WaitReason = system.replica.waitReason ?? "access";
+    for (const [session, { usesScripts, needsQuorum, waitedMs }] of this.#held) {
+      const isOpen = !this.#isOutdated(usesScripts) || session.closed;
+      if (!needsQuorum) {
+        if (!isOpen && !this.#hasGivenUp) continue;
+      } else if (session.isAbandoned() && waitedMs > STEP_MS) this.#fail(session, "client");
+      else if (!isOpen) {
+        if (waitedMs < waitTimeoutMs(reason)) continue;
+        this.#fail(session, reason);
+      }
+      this.#held.delete(session);
+      session.holds.awaitsAccess = false;
+      replies.resumeSoon(session);
+      replies.scheduleFlush();
+    }
+  }
+
+  #fail(session: Session, reason: WaitReason): void {
+    session.holds.accessError = waitFailure(reason, false).error;
+  }
+}
+
+function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
+  if (entry.operation !== null || entry.isOnce || entry.name === "watch") return true;
+  const { transaction } = state;
+  const isStale = state.readConsistency.consistency === "stale";
+  if (entry.name === "exec") return transaction !== null && (transaction.writes || !isStale);
+  // The permissions for queued commands are checked again at EXEC.
+  if (transaction !== null) return false;
+  return entry.isWrite || (entry.data !== null && !isStale) || CHANGES.has(entry.name);
+}
