@@ -6,7 +6,7 @@ import { Changes, type ChangesOptions, type OpenFeeds } from "./changefeed/chang
 import { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import { JsonDocument } from "./json.ts";
 import type { BatchOptions, Database } from "./database.ts";
-import { type Command, type DatabaseLink, withChannelName, RetryPolicy } from "./link.ts";
+import { type Command, type DatabaseLink, withChannelName, RetryPolicy, latestOf } from "./link.ts";
 import { type Lock, type LockOptions, acquireLock } from "./lock.ts";
 import { Prefix } from "./prefix.ts";
 import { type LimitVerdict, type RateLimit, consumeRateLimit } from "./rate-limit.ts";
@@ -151,7 +151,7 @@ export class LinkDatabase implements Database {
   }
 
   queue<T>(name: string, options: QueueOptions = NO_OPTIONS): Queue<T> {
-    const context = { link: this.link, atomic: this.#atomic, workers: this.#workers };
+    const context = { link: latestOf(this.link), atomic: this.#atomic, workers: this.#workers };
     return new Queue(context, name, options);
   }
 
@@ -199,7 +199,7 @@ export class LinkDatabase implements Database {
   }
 
   prefix(prefix: KeyArgument): Prefix {
-    return new Prefix(this.link, prefix);
+    return new Prefix(latestOf(this.link), prefix);
   }
 
   async publish(channel: string, message: string | Uint8Array): Promise<number> {
@@ -229,7 +229,7 @@ export class LinkDatabase implements Database {
   }
 
   changes(options: ChangesOptions = NO_OPTIONS): Changes {
-    return new Changes(this.link, options, this.#feeds);
+    return new Changes(latestOf(this.link), options, this.#feeds);
   }
 
   limit(key: KeyArgument, limit: RateLimit): Promise<LimitVerdict> {

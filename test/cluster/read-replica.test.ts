@@ -70,6 +70,49 @@ test("the library and the HTTP API also support stale reads", async () => {
   expect(await read("quorum; max-age=10")).toContain("header must be one of");
 });
 
+async function post(
+  server: KvorumServer,
+  path: string,
+  consistency: string,
+  body: object,
+): Promise<string> {
+  const url = `http://127.0.0.1:${server.port + 2_000}/v1/${path}`;
+  const headers = { consistency, "content-type": "application/json" };
+  return (await fetch(url, { method: "POST", headers, body: JSON.stringify(body) })).text();
+}
+
+test.each([
+  { path: "batch", command: ["XREAD", "STREAMS", "stream", "0"] },
+  { path: "batch", command: ["OBJECT", "ENCODING", "a"] },
+  { path: "transaction", command: ["GET", "a"] },
+])("a quorum read of $command over /v1/$path is logged", async ({ path, command }) => {
+  const commitIndex = async (): Promise<number> => {
+    const info = await leader.with((connection) => connection.send("INFO", "kvorum"));
+    return Number(/commit_index:(\d+)/.exec(info)![1]);
+  };
+  const before = await commitIndex();
+  for (let round = 0; round < 10; round++)
+    expect(await post(replica, path, "quorum", { commands: [command] })).toContain("results");
+  expect((await commitIndex()) - before).toBeGreaterThanOrEqual(10);
+});
+
+test("the library does not base its own writes on near reads", async () => {
+  const near = await connect(`kvorum://127.0.0.1:${replica.port}`, {
+    read: "near",
+    maxAgeMs: 60_000,
+  });
+  leader.program.signal("SIGSTOP");
+  const calls = [near.prefix("none:").delete(), near.queue("jobs").progress("1-1")];
+  try {
+    expect(await near.get("a")).toBe("2");
+    expect(await Promise.race([...calls, pause(300, "waiting")])).toBe("waiting");
+  } finally {
+    leader.program.signal("SIGCONT");
+  }
+  expect(await Promise.all(calls)).toEqual([0, undefined]);
+  await near.close();
+});
+
 test("a read beyond the staleness bound goes to the leader, and fails without one", async () => {
   await replica.with(async (connection) => {
     expect(await connection.send("KV.CONSISTENCY", "stale", "3000")).toBe("+OK");
