@@ -170,6 +170,11 @@ export class Replica {
     return this.#leaseTime;
   }
 
+  confirmLeader(onEnd: (isConfirmed: boolean) => void): void {
+    this.#reads.confirm(onEnd);
+    this.#host.scheduleIteration(this);
+  }
+
   /** Returns the time for stale reads, which is that of the last applied entry. */
   localReadTime(): ReadTime {
     this.#appliedTime.unixMs = this.applier.timeMs;

@@ -5,20 +5,25 @@ import { type Failure, waitFailure } from "../../replica/outcome.ts";
 import type { LogPort } from "./log-port.ts";
 
 /**
- * Commits an entry without effect in each shard. A deposed leader cannot do that, and a node never
- * returns to the leader of an earlier term. A read that this node sends afterward therefore sees
- * every write that was acknowledged before this call, even if a lease has outlived its term.
+ * Has a quorum confirm the leader of each shard: by ReadIndex if it is this node, and otherwise by
+ * committing an entry without effect. A node never returns to the leader of an earlier term. A read
+ * that it sends afterward therefore sees every write that was acknowledged before this call, even
+ * if a lease has outlived its term.
  *
+ * @param needsEntry Whether to commit an entry in any case, so that the shard clocks advance.
  * @returns Null on success, or the failure of the read, which may be `SHARD_REMOVED`.
  */
 export async function confirmLeaders(
   port: LogPort,
   shards: readonly number[],
+  needsEntry = false,
 ): Promise<Failure | null> {
-  // A cleanup never waits for a lock, and is accepted even if the disk is full.
-  const outcomes = await Promise.all(
-    shards.map((shard) => port.run(shard, cleanUpTxnsCommand, cleanUpArguments([]))),
-  );
-  const failure = outcomes.find((outcome) => outcome.outcome !== "done") ?? null;
+  const confirm = async (shard: number): Promise<Failure | null> => {
+    if (!needsEntry && (await port.confirmOwnLeadership?.(shard)) === true) return null;
+    // A cleanup never waits for a lock, and is accepted even if the disk is full.
+    const outcome = await port.run(shard, cleanUpTxnsCommand, cleanUpArguments([]));
+    return outcome.outcome === "done" ? null : outcome;
+  };
+  const failure = (await Promise.all(shards.map(confirm))).find((each) => each !== null) ?? null;
   return failure?.outcome === "unknown" ? waitFailure("shard", false) : failure;
 }

@@ -3,6 +3,7 @@
 // the command on them in a scratch keyspace.
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { TxnStatus, NameRanges } from "../../commands/internal/txn-format.ts";
 import {
   readArguments,
@@ -75,7 +76,8 @@ export class CrossShardReader {
   async read(read: CrossShardRead, groups: readonly ShardKeys[]): Promise<Outcome | null> {
     if (read.needsQuorum === true) {
       const shards = groups.map(({ shard }) => shard);
-      const failure = await confirmLeaders(this.#port, shards);
+      // A transaction may contain reads that report elapsed time, such as XPENDING.
+      const failure = await confirmLeaders(this.#port, shards, read.command.id === CommandId.exec);
       if (failure !== null) return failure === SHARD_REMOVED ? null : failure;
     }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

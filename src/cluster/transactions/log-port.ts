@@ -26,6 +26,8 @@ export interface LogPort {
     database: number,
     isGone?: () => boolean,
   ): Promise<Uint8Array | null>;
+  /** Resolves to true if this node leads a shard and a quorum confirms that (ReadIndex). */
+  confirmOwnLeadership?(shard: number): Promise<boolean>;
 }
 
 /** The outcome of an operation for a shard that has been removed. Compare it by identity. */

@@ -86,6 +86,8 @@ export class ShardLogs implements LogPort {
   readonly #identities: WriterIdentities;
   readonly #clock: Clock;
   readonly #rejectionOf: (args: Args) => string | null;
+  /** The replica that each pending confirmation of leadership waits for, by its callback. */
+  readonly #confirming = new Map<(isConfirmed: boolean) => void, ShardEndpoint>();
   /** The sessions of each kind, by shard. */
   readonly #sessions: Readonly<Record<StepSessionKind, Map<number, StepSession>>> = {
     transactions: new Map(),
@@ -150,8 +152,26 @@ export class ShardLogs implements LogPort {
     });
   }
 
+  async confirmOwnLeadership(shard: number): Promise<boolean> {
+    const endpoint = this.#directory.endpointOf(shard);
+    if (endpoint?.replica?.serving !== true) return false;
+    const { replica } = endpoint;
+    return new Promise((resolve) => {
+      const onEnd = (isConfirmed: boolean): void => {
+        this.#confirming.delete(onEnd);
+        resolve(isConfirmed);
+      };
+      this.#confirming.set(onEnd, endpoint);
+      replica.confirmLeader(onEnd);
+    });
+  }
+
   /** Retries the steps that found no leader or were returned. Called on every node tick. */
   tick(): void {
+    // A replica that has been removed never responds.
+    for (const [onEnd, endpoint] of this.#confirming) {
+      if (this.#directory.endpointOf(endpoint.id) !== endpoint) onEnd(false);
+    }
     for (const sessions of Object.values(this.#sessions)) {
       for (const session of sessions.values()) session.tick();
     }

@@ -18,6 +18,7 @@ interface WaitingReads {
 export class QueuedReads {
   readonly #replica: Replica;
   readonly #waiting = new Map<number, WaitingReads>();
+  readonly #confirmations = new Map<number, (isConfirmed: boolean) => void>();
   #nextContext: number;
 
   /**
@@ -80,8 +81,18 @@ export class QueuedReads {
     for (const context of this.#waiting.keys()) this.onReadState(context);
   }
 
+  /** Asks a quorum to confirm this leader, whatever its lease, and reports whether it did. */
+  confirm(onEnd: (isConfirmed: boolean) => void): void {
+    const { serving, raft } = this.#replica;
+    if (serving && raft.readIndex(this.#nextContext))
+      this.#confirmations.set(this.#nextContext++, onEnd);
+    else onEnd(false);
+  }
+
   /** Delivers the withheld replies of a context, after a quorum has confirmed the leadership. */
   onReadState(context: number): void {
+    this.#confirmations.get(context)?.(true);
+    this.#confirmations.delete(context);
     const waiting = this.#waiting.get(context);
     if (waiting === undefined) return;
     failpoints.reached?.("reads.confirmed");
@@ -104,6 +115,8 @@ export class QueuedReads {
    * come, and then those that have not run.
    */
   onRoleChanged(): void {
+    for (const onEnd of this.#confirmations.values()) onEnd(false);
+    this.#confirmations.clear();
     const batches = [...this.#waiting.values()].map(({ batch }) => batch);
     this.#waiting.clear();
     const ready = this.#replica.operations.takeReads();

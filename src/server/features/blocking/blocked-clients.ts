@@ -139,7 +139,8 @@ export class BlockedClients implements FeaturePart {
     this.#watch(waiter);
     this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));
     // If the current state is not known locally, only an attempt can find it out.
-    if (hasUnresolvedArgs(waiter) || this.#mayFind(waiter, currentContext())) this.#attempt(waiter);
+    if (hasUnresolvedArgs(waiter) || this.#mayFind(waiter, currentContext()))
+      this.#attempt(waiter, true);
     else waiter.hasChecked = true;
     return Dispatch.done;
   }
@@ -310,7 +311,8 @@ export class BlockedClients implements FeaturePart {
     return false;
   }
 
-  #attempt(waiter: BlockedClient): void {
+  /** @param isFirst The attempt is made during the input batch of its command. */
+  #attempt(waiter: BlockedClient, isFirst = false): void {
     const attempts = this.#attemptsOf(waiter);
     const { command, database, args } = waiter;
     const isWrite = command.flags.includes("write");
@@ -339,15 +341,15 @@ export class BlockedClients implements FeaturePart {
       return;
     }
     if (isWrite) waiter.session.state.writtenSlots.note(command, args);
-    else if (this.#attemptStale(waiter)) return;
+    else if (this.#attemptLocally(waiter, isFirst)) return;
     const isLogged = isWrite || logsReads(waiter.session);
     this.#server.backend.submit(command, isLogged, database, args, attempts, waiter.attempt);
   }
 
-  /** Runs the attempt of a stale read on the local data. Returns false if it must be submitted. */
-  #attemptStale({ session, command, args, attempt }: BlockedClient): boolean {
+  /** Runs the attempt of a read on the local data. Returns false if it must be submitted. */
+  #attemptLocally({ session, command, args, attempt }: BlockedClient, isFirst: boolean): boolean {
     const isStale = readModeOf(session).consistency === "stale";
-    const context = isStale ? readContextOf(session, command, args) : null;
+    const context = isStale || isFirst ? readContextOf(session, command, args) : null;
     if (context === null) return false;
     const writer = this.#writer;
     writer.protocol = session.protocol;
