@@ -7,7 +7,8 @@ import { argOf, argSchema } from "../json-values.ts";
 import { plainReply } from "../plain-reply.ts";
 import { Problem } from "../problem.ts";
 import { type HttpRoute, route } from "../route.ts";
-import { inDedicatedSession, requireWithinLimits } from "../run-command.ts";
+import { requireWithinLimits } from "../run-command.ts";
+import { runSteps } from "../run-steps.ts";
 import { databaseSchema, TTL_SECONDS_MAX } from "./key-request.ts";
 
 /** POST /v1/prefix, which counts, measures, expires or deletes keys. */
@@ -53,7 +54,7 @@ export const prefixRoute: HttpRoute = route({
     const action = name === "expire" ? { name, ttlMs: ttl! * 1000 } : { name };
     const { clock } = call.context.server;
     const untilMs = clock.monotonicMs() + limits.prefixRequestMs;
-    return inDedicatedSession(call, call.query.db, async (client) => {
+    return runSteps(call, call.query.db, async (client) => {
       const sendAll: SendAll = async (commands) => {
         for (const args of commands) requireWithinLimits(call, args);
         return (await client.callAll(commands)).map(plainReply);

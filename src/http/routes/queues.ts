@@ -8,11 +8,12 @@ import {
   queueKeys,
 } from "../../recipes/queue/queue-keys.ts";
 import { JOB_STATES, StoredQueue } from "../../recipes/queue/stored-queue.ts";
-import { causeOf, type LocalClient } from "../../server/local-client.ts";
+import { causeOf } from "../../server/local-client.ts";
 import { itemsOf, textOf } from "../json-values.ts";
 import { plainReply } from "../plain-reply.ts";
 import { type HttpCall, pathParameter, route, type HttpRoute } from "../route.ts";
 import { inDedicatedSession } from "../run-command.ts";
+import { runSteps, type StepClient } from "../run-steps.ts";
 import { databaseSchema } from "./key-request.ts";
 
 const scopeQuery = z.object({
@@ -61,7 +62,7 @@ const jobSchema = z.object({
     .describe("The earliest start of the next attempt, as Unix time in milliseconds"),
 });
 
-function queueAt(client: LocalClient, name: string, prefix: string): StoredQueue {
+function queueAt(client: StepClient, name: string, prefix: string): StoredQueue {
   return new StoredQueue(queueKeys(name, prefix), async (commands) => {
     const lines = commands.map((args) => args.map((w) => (typeof w === "number" ? `${w}` : w)));
     return (await client.callAll(lines)).map(plainReply);
@@ -76,9 +77,7 @@ function withQueue<T>(
   run: (queue: StoredQueue) => Promise<T>,
 ): Promise<T> {
   const name = pathParameter(call.request);
-  return inDedicatedSession(call, call.query.db, (client) =>
-    run(queueAt(client, name, call.query.prefix)),
-  );
+  return runSteps(call, call.query.db, (client) => run(queueAt(client, name, call.query.prefix)));
 }
 
 const listQueues = route({
