@@ -47,7 +47,7 @@ test.each([1, 3])("forwarded writes at maxmemory, with %i shards", async (shards
   expect(await ask(withToken, withToken, "LLEN a", "LLEN b")).toBe("null null 0 3");
 });
 
-test("a leader with a full disk rejects wrapped writes, and no script is half applied", async () => {
+test("wrapped writes are rejected on a full disk, and no script is half applied", async () => {
   const site = await ClusterFixture.of(3, { onDisk: "all" });
   const ask = connectTo(site);
   await ask("RPUSH a 1 2");
@@ -61,7 +61,7 @@ test("a leader with a full disk rejects wrapped writes, and no script is half ap
   expect(await ask("LLEN a", "LLEN b", "MULTI", "LPOP a", "EXEC")).toBe("2 0 OK QUEUED 1");
 });
 
-test("a token follows its stream through a split if the dead-letter key is named streams", async () => {
+test("a token outlives a split if the dead-letter key is named streams", async () => {
   const site = await ClusterFixture.of(1);
   const ask = connectTo(site);
   const { node } = site.fleet.leader!.server!.cluster;

@@ -108,6 +108,8 @@ export class KvorumNode {
   /** Stays null in a node that serves no clients, as in many simulated tests. */
   #server: ServerHooks | null = null;
   readonly #trust: LogTrust;
+  /** Whether only a change feed reader releases delayed stream entries. The server sets this. */
+  isReleaseTimerOff: () => boolean = () => false;
 
   private constructor(
     environment: NodeEnvironment,

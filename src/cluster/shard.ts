@@ -112,7 +112,7 @@ export class Shard implements ShardEndpoint {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("releaser", id),
       tickMs: TICK_MS,
-      isSuspended: () => node.isExpirySuspended(),
+      isSuspended: () => node.isExpirySuspended() || node.isReleaseTimerOff(),
     });
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
     this.memory = new MemoryLimit(node, this);

@@ -1,5 +1,5 @@
-// Sends the same commands through every wrapper, such as MULTI, a script, an idempotency token, HTTP
-// and the library. Each must apply the same checks and give the same outcome.
+// Sends the same commands through every wrapper, such as MULTI, a script, an idempotency token,
+// HTTP and the library. Each must apply the same checks and give the same outcome.
 import {
   afterAll,
   afterEach,
@@ -144,7 +144,7 @@ interface Row {
   readonly except?: RegExp;
 }
 
-/** A script that pops from `a` and then runs `rest`. The keys `a` and `b` are in different shards. */
+/** A script that pops from `a` and then runs `rest`. The key `b` is in another shard. */
 function afterPop(rest: string, ...args: Command): Pick<Row, "command" | "except"> {
   const source = `redis.call('LPOP', 'a') ${rest}`;
   return { command: ["EVAL", source, "1", "a", ...args], except: /script|transaction/ };

@@ -244,7 +244,7 @@ export class ScriptRun implements ScriptHost {
   }
 
   /**
-   * Returns the error of a script that is not rolled back. If its code would wrongly tell the client
+   * Returns the error of a script that is not rolled back. If its code would wrongly tell clients
    * that nothing was applied, it gets the code ERR, so that no client runs the script again.
    */
   errorForClient(error: string): string {

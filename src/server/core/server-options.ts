@@ -81,6 +81,8 @@ export interface RespServerOptions {
   pendingBytesMax: number;
   /** How long a script may run, in milliseconds. */
   scriptMsMax: number;
+  /** What makes delayed stream entries visible. */
+  delayRelease: "timer" | "feed";
   /** A connection is closed after this long without a command. If it is 0, there is no timeout. */
   idleMsMax: number;
   /** The sequence of client IDs, which are unique across all worker processes. */
@@ -99,6 +101,7 @@ export const defaultServerOptions: RespServerOptions = {
   subscriberBuffer: { hardBytes: 32 * MIB, softBytes: 8 * MIB, softMs: 60_000 },
   pendingBytesMax: 64 * 1024 * 1024,
   scriptMsMax: 5_000,
+  delayRelease: "timer",
   idleMsMax: 0,
   clientIds: { first: 1, step: 1 },
   password: "",

@@ -11,6 +11,7 @@ import type { Session } from "../../core/session.ts";
 import { readsOnlyFeed, runOnFeed, DEFAULT_COUNT, writeBytes } from "./feed-stream.ts";
 import { FeedRetention, retentionParameters } from "./feed-retention.ts";
 import { FeedReaders } from "./feed-readers.ts";
+import { releaseParameter } from "./release-setting.ts";
 import { StartGate } from "./start-gate.ts";
 
 interface KvChangesOptions {
@@ -95,7 +96,7 @@ const commands = family("generic", [
 export const changeFeedFeature: Feature = {
   parts: [FeedRetention, FeedReaders, StartGate],
   commands,
-  parameters: retentionParameters,
+  parameters: [...retentionParameters, releaseParameter],
   runSpecial: runOnFeed,
   checksOwnKeys: readsOnlyFeed,
   metricsAfter: {
@@ -118,5 +119,6 @@ export const changeFeedFeature: Feature = {
     server.get(FeedRetention).attach(node.retainedChanges);
     server.get(FeedReaders).attach(node.changeFeed);
     server.get(StartGate).close();
+    node.isReleaseTimerOff = () => server.options.delayRelease === "feed";
   },
 };
