@@ -118,7 +118,7 @@ export class ValueParts {
 
 /** The encoding is the same in RESP2 and RESP3. The integer 0 stands for the key. */
 function encodePart({ value, version, expireAtMs }: OpenTransfer) {
-  const out = new RespWriter();
+  const out = new RespWriter(2 * limits.followBatchBytes);
   const wordsMax = value.isScattered ? limits.valuePartArgumentsMax : Infinity;
   let [count, words, isLast] = [0, 0, false];
   for (; out.length < limits.followBatchBytes && words < wordsMax; count++) {

@@ -22,6 +22,29 @@ import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
 
 const NO_BATCH = new Uint8Array(0);
+/** Parts with few but long elements are quick to apply, so this many share the syncs of a batch. */
+const JOINED_PARTS_MAX = 4;
+
+/** Encodes the parts of a collection as writes to `key`. */
+async function* batchesOf(
+  parts: FetchedParts["parts"],
+  database: number,
+  key: Uint8Array,
+): AsyncGenerator<BatchWriter, void> {
+  let [batch, wordCount] = [new BatchWriter(), 0];
+  for await (const part of parts) {
+    for (const command of part) {
+      const words = command.map((word) => word ?? key);
+      batch.add(database, key, words, false);
+      wordCount += words.length;
+    }
+    const hasSpace = batch.buffer.length < JOINED_PARTS_MAX * limits.followBatchBytes;
+    if (hasSpace && wordCount < limits.valuePartArgumentsMax) continue;
+    yield batch;
+    [batch, wordCount] = [new BatchWriter(), 0];
+  }
+  if (batch.count > 0) yield batch;
+}
 
 export class StandbyReader {
   readonly #server: RespServer;
@@ -172,15 +195,10 @@ export class StandbyReader {
     const rejection = earlier.length === 0 ? this.#writeRejection() : null;
     if (rejection !== null) throw rejection;
     let bytes = 0;
-    for await (const part of parts) {
+    for await (const batch of batchesOf(parts, database, nameBytes)) {
       // Like any single write, a value may exceed the memory limit by up to this size. After a
       // RENAME on the primary, it exists twice until its transfer ends.
       if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
-      const batch = new BatchWriter();
-      for (const command of part) {
-        const words = command.map((word) => word ?? nameBytes);
-        batch.add(database, key, words, false);
-      }
       bytes += batch.buffer.length;
       await this.#commit(store, batch, { staged, problem: null });
     }
@@ -228,6 +246,8 @@ export class StandbyReader {
   async #apply(store: StandbyStateStore, batch: Uint8Array): Promise<void> {
     const state = store.state!;
     await this.#applier.apply(readBatch(batch, state.changes), state.isForced);
+    // The next batch of a collection follows immediately, and replaces this one.
+    if ((state.staged ?? []).length > 0) return;
     if (batch.length > 2 * limits.followBatchBytes) await store.put(state, { batch: NO_BATCH });
   }
 
