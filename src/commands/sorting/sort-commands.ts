@@ -101,6 +101,8 @@ function requestDerivedKeys(context: CommandContext, args: Args, isInMemory: IsI
   const { keyspace, database } = context;
   const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
   const type = ref === 0 ? RecordType.none : keyspace.typeOf(ref);
+  // This run has no memory budget, so it leaves a large collection to the command itself.
+  if (ref !== 0 && keyspace.footprintOf(ref) > limits.writeMemoryBytesMax / 8) return;
   const elements = isSortable(type) ? elementsOf(context, args, ref, COUNT_MAX) : null;
   if (elements === null) return;
   expectWork(context, elements.count);

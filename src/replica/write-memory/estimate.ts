@@ -1,5 +1,5 @@
-// Estimates the memory of an operation from the sizes of its keys, without running it or reading the
-// disk. The estimate is pessimistic, and only decides whether a dry run is needed.
+// Estimates the memory of an operation from the sizes of its keys, without running it or reading
+// the disk. The estimate is pessimistic, and only decides whether a dry run is needed.
 import { limits } from "../../base/limits/limits.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -35,7 +35,7 @@ export class MemoryEstimate {
     });
   }
 
-  /** The keys of a cross-shard transaction have a size limit, but what it makes of them has none. */
+  /** A cross-shard transaction has a size limit for its keys, but not for its results. */
   #addCommit(args: Args): void {
     visitSteps(args.bytes, args.view, args.offset(args.count - 1), (command, own) => {
       if (growsWithKeys(command, own)) this.cost.add(Infinity);

@@ -7,6 +7,7 @@ import type { CommandContext, CommandObserver, DataCommand } from "../../command
 import { CommandTable, dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
+import { PACKED_BYTES_MAX } from "../../storage/collections/collection.ts";
 import type { LeafObserver } from "../../storage/collections/tree-nodes.ts";
 import type { Tree } from "../../storage/collections/tree.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
@@ -21,8 +22,8 @@ export class OverBudget extends Error {
   constructor(budgetBytes: number) {
     super(
       `OOM the write was not executed, because it needs more than ${bytesText(budgetBytes)} of ` +
-        "memory. Split it into commands, transactions or scripts that process less data, or raise " +
-        "maxmemory on the nodes with the disk engine",
+        "memory. Split it into commands, transactions or scripts that process less data, or " +
+        "raise maxmemory on the nodes with the disk engine",
     );
   }
 }
@@ -55,8 +56,9 @@ export class WriteMeter implements LeafObserver {
     this.#failedBytes = failedBytesOf(store);
     this.#collectsLeaves = COLLECTS.has(command.id) && !REPORTS_COPIES.has(command.id);
     for (const { bytes, count } of this.cost.beginCommand(store, database, command, args, true)) {
-      // The first leaf is reached without a step.
-      if (this.#collectsLeaves) this.cost.addCollected(bytes / count, 1);
+      // A packed value, or the first leaf of a tree, is reached without a step.
+      if (this.#collectsLeaves)
+        this.cost.addCollected(Math.max(bytes / count, Math.min(bytes, PACKED_BYTES_MAX)), 1);
     }
     this.#check();
     store.nodes.observer = this;

@@ -1,5 +1,5 @@
-// Writes leaves to the value log in the middle of a long write. The cache offloads data only between
-// commands, so all pages that the write changes would otherwise stay in memory.
+// Writes leaves to the value log in the middle of a long write. The cache offloads data only
+// between commands, so all pages that the write changes would otherwise stay in memory.
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { CHILD_REF } from "../collections/tree-nodes.ts";
