@@ -53,7 +53,7 @@ test("pipelines, hash tags and an occasional DEL do not prevent growth", async (
   expect(await site.sendTo(site.leader, "GET", "{q}:id")).toBe("1");
 });
 
-test("a queue among many reads is remembered across restarts, until capacity is short", async () => {
+test("a queue among many reads is remembered after restarts, until capacity is short", async () => {
   const site = await filledCluster();
   await site.pipeline([...READS, ...READS, MOVE.split(" "), ...READS], followerOf(site));
   await site.advance(2_000);

@@ -109,7 +109,7 @@ export const TxnStatus = {
   wrongShard: 3,
   /** A slot is locked by another transaction or migration. */
   locked: 4,
-  /** The keys exceed the size limit for a cross-shard transaction, `loanBytesMax`, or its budget. */
+  /** The keys exceed the size limit of the transaction: `loanBytesMax`, or its budget. */
   tooLarge: 5,
   /** The operation uses keys that were not prepared. */
   undeclared: 6,

@@ -16,7 +16,6 @@ import {
   readsAllKeys,
   visitSlots,
 } from "../../commands/internal/operation-keys.ts";
-import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import { packUndeclared } from "../../commands/internal/txn-format.ts";
 import { Semantics, UPGRADE_REQUIRED } from "../../commands/semantics.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
@@ -97,7 +96,7 @@ export interface ScriptRunOptions {
    * If it needs a key from disk, the script is aborted and rerun. Otherwise, the event loop blocks.
    */
   readonly yieldsForDisk: boolean;
-  readonly onCall?: ScriptCallObserver | null;
+  readonly onCall?: ReturnType<ScriptServices["observeScript"]>;
 }
 
 /**

@@ -33,7 +33,7 @@ const IDLE_PERMILLE = 100;
  * Sharding slows down commands that span slots. It does not pay off if they exceed this share of
  * all commands, in thousandths.
  */
-export const CROSS_SLOT_PERMILLE_MAX = 50;
+const CROSS_SLOT_PERMILLE_MAX = 50;
 /**
  * The largest fraction of all commands that may arrive through the busiest node if its clients
  * connect only to that node. After sharding, it would still have to forward all of them.

@@ -2,7 +2,6 @@
 // commands such as `LMOVE` are all checked, because samples would miss a job queue next to a busy
 // cache. Commands such as `MGET` count only if they are frequent. Pipelines do not count.
 import type { CrossSlotKind } from "../../../cluster/rebalance/planner/cross-slot-history.ts";
-import { CROSS_SLOT_PERMILLE_MAX } from "../../../cluster/rebalance/planner/load-recommendations.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
@@ -13,6 +12,8 @@ import { commandSpansSlots, keyedCommandOf, transactionSpansSlots } from "./key-
 
 /** Bulk commands count from this many samples in a window on, so an operator's `DEL` does not. */
 const BULK_SAMPLES_MIN = 10;
+/** They must also exceed this fraction of the commands in the window. */
+const BULK_FRACTION_MIN = 0.05;
 const WINDOW_SECONDS = 60;
 
 export class CrossSlotDetector implements FeaturePart, CrossSlotService {
@@ -27,7 +28,7 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
     server.crossSlotUse = this;
   }
 
-  /** Whether a use of related keys would be reported now. It matters only before the first split. */
+  /** Whether a use of related keys would be reported. It matters only before the first split. */
   get isChecking(): boolean {
     return !this.#hasReported && !this.#server.backend.isSharded;
   }
@@ -55,7 +56,7 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
     window.commands += weight;
     if (!spansSlots || entry.data === null || entry.hasRelatedKeys) return;
     window.bulkCommands += weight;
-    const isFrequent = window.bulkCommands * 1000 > window.commands * CROSS_SLOT_PERMILLE_MAX;
+    const isFrequent = window.bulkCommands > window.commands * BULK_FRACTION_MIN;
     if (++window.bulkSamples >= BULK_SAMPLES_MIN && isFrequent)
       this.onUse?.("bulk", entry.name.toUpperCase());
   }
