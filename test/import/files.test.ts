@@ -1,5 +1,5 @@
 // Tests `kvorum import` of files: those of all releases, large values, flags, and invalid files.
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import {
   appendFileSync,
   existsSync,
@@ -84,6 +84,22 @@ test.each(releases)("imports all types from each file of %s", async (release) =>
     for (const pattern of isWhole ? [/All data was imported/] : foreign)
       expect(output).toMatch(pattern);
   }
+});
+
+test.each([
+  ["after keys", "\xfe\x00\x00\x01n\x015", "8"],
+  ["without keys", "", "3"],
+])("replays EVALSHA of the scripts that RDB data has %s", async (_, keys, sum) => {
+  await target.call("SCRIPT", "FLUSH");
+  const scripts = [1, 2].map((step) => `return redis.call('INCRBY', KEYS[1], ${step})`);
+  const fields = scripts.map((code) => `\xfa\x03lua${String.fromCharCode(code.length)}${code}`);
+  const rdb = `REDIS0008\xfa\x0caof-preamble\x011${keys}${fields.join("")}\xff${"\0".repeat(8)}`;
+  const calls = scripts.map((code) =>
+    encode(["EVALSHA", createHash("sha1").update(code).digest("hex"), 1, "n"]),
+  );
+  const file = fileOf(Buffer.concat([Buffer.from(rdb, "latin1"), ...calls]));
+  expect(await importer.run(file)).toEqual([0, expect.stringContaining("All data was imported")]);
+  expect((await target.call("GET", "n")).text).toBe(sum);
 });
 
 test("--replace reports and skips a lock that would replace a newer one", async () => {

@@ -124,6 +124,20 @@ class KeyLoader implements RdbSink {
     }
   }
 
+  async script(code: Buffer): Promise<void> {
+    // Only commands that are replayed afterward need the script.
+    if (!this.#defersExpiries) return;
+    if (this.#links.length === 0) await this.#select(0);
+    await this.#drain();
+    try {
+      await withRetries(this.#report, () => this.#links[0]!.call("SCRIPT", "LOAD", code));
+    } catch (error) {
+      if (!isRejection(error)) throw error;
+      // The script may never be called again. If it is, that command fails the import.
+      this.#report.leftBehind(`a cached script: ${error.message}`, "cached script");
+    }
+  }
+
   moduleData(name: string): void {
     this.#report.leftBehind(`auxiliary module data: ${name}`, `module ${name}`);
   }

@@ -42,6 +42,8 @@ export interface RdbSink {
   /** Called after the last part of a value. */
   endKey(key: RdbKey): Promise<void> | void;
   library(code: Buffer): Promise<void> | void;
+  /** Receives a cached script. Redis 4 to 6 save them for the `EVALSHA` commands that follow. */
+  script?(code: Buffer): Promise<void> | void;
   /** Called for module data outside of keys, which is skipped. */
   moduleData(name: string): void;
 }
@@ -50,6 +52,7 @@ const FIRST_VERSION_WITH_CHECKSUM = 5;
 const FIRST_VERSION_WITH_KEY_META = 13;
 const FILE_ADVICE =
   "load it into a server of that release, and import from there: kvorum import redis://HOST";
+const SCRIPT_FIELD = "lua";
 const META_CLASS_BYTES = 4;
 const HEADER = new RegExp(`^(?:${RdbMagic.redis}(\\d{4})|${RdbMagic.valkey}(\\d{3}))$`);
 
@@ -67,6 +70,8 @@ export class RdbFile {
   readonly auxFields: Map<string, string> = new Map();
   readonly #rdb: RdbInput;
   readonly #templates: RdbTemplates;
+  /** In a file without keys, the scripts directly follow the other auxiliary fields. */
+  #firstScript: Buffer | null = null;
   #database = 0;
   #expireAtMs = 0;
 
@@ -96,7 +101,10 @@ export class RdbFile {
     while ((await input.ensure(1)) && input.bytes[input.at] === RdbOpcode.aux) {
       input.consume(1);
       const [name, value] = await input.parse(() => [rdb.string(), rdb.string()]);
-      // Skip long values: old releases also stored Lua scripts in auxiliary fields.
+      if (name.toString() === SCRIPT_FIELD) {
+        file.#firstScript = value;
+        break;
+      }
       if (value.length < 100) file.auxFields.set(name.toString(), value.toString());
     }
     return file;
@@ -119,6 +127,7 @@ export class RdbFile {
     const rdb = this.#rdb;
     const { input } = rdb;
     const step = (): RdbKey | number => this.#next();
+    if (this.#firstScript !== null) await sink.script?.(this.#firstScript);
     for (;;) {
       const next = await input.parse(step);
       if (typeof next !== "number") {
@@ -127,6 +136,7 @@ export class RdbFile {
       } else if (next === RdbOpcode.end) return this.#readChecksum();
       else if (next === RdbOpcode.library)
         await sink.library(await input.parse(() => rdb.string()));
+      else if (next === RdbOpcode.aux) await this.#readAuxField(sink);
       else if (next === RdbOpcode.moduleData) sink.moduleData(await skipModuleData(rdb));
       else if (next === RdbOpcode.keyMeta) await this.#skipKeyMeta(sink);
       else if (next === RdbOpcode.hashTemplate) await this.#templates.readTemplate();
@@ -164,10 +174,6 @@ export class RdbFile {
       case RdbOpcode.database:
         this.#database = rdb.length();
         return type;
-      case RdbOpcode.aux:
-        rdb.skipString();
-        rdb.skipString();
-        return type;
       case RdbOpcode.frequency:
         input.consume(1);
         return type;
@@ -176,6 +182,7 @@ export class RdbFile {
       case RdbOpcode.slotInfo:
         rdb.skipLengths(type === RdbOpcode.idle ? 1 : type === RdbOpcode.sizes ? 2 : 3);
         return type;
+      case RdbOpcode.aux:
       case RdbOpcode.hashTemplate:
       case RdbOpcode.keyMeta:
       case RdbOpcode.library:
@@ -188,6 +195,12 @@ export class RdbFile {
         const name = rdb.string();
         return { database: this.#database, name, expireAtMs: this.#expireAtMs, type, version };
     }
+  }
+
+  async #readAuxField(sink: RdbSink): Promise<void> {
+    const rdb = this.#rdb;
+    const [name, value] = await rdb.input.parse(() => [rdb.string(), rdb.string()]);
+    if (name.toString() === SCRIPT_FIELD) await sink.script?.(value);
   }
 
   #expiresAt(timeMs: number): void {
