@@ -20,6 +20,8 @@ export interface NodeConfig {
   readonly clientsUseTls: boolean;
   /** The `tls-*` settings that the node was started with, by name. */
   readonly tlsSettings: Readonly<Record<string, string>>;
+  /** The settings that a new node should share with this one. See `server/join-command.ts`. */
+  readonly joinSettings?: Readonly<Record<string, string>>;
   /** 0 disables HTTP. */
   readonly httpPort: number;
   readonly redirect: "auto" | "always" | "never";

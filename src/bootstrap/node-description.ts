@@ -42,6 +42,7 @@ export function describeNode(
     announcesCluster: config.announcesCluster,
     clientsUseTls: config.clientsUseTls,
     tlsSettings: config.tlsSettings,
+    joinSettings: config.joinSettings ?? {},
     debugAllowed: config.debugCommands,
   };
 }

@@ -2,6 +2,7 @@
 // engine.
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { shellQuote } from "../base/shell-quote.ts";
 import { type Conversion, convertDirectory } from "../cluster/data-dir/convert-directory.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import { defaultCacheBytes } from "../bootstrap/process-meter.ts";
@@ -87,6 +88,7 @@ function describe(done: readonly Conversion[]): string {
     return `${directory} now uses the ${to} engine${size}`;
   });
   const [first] = done;
+  const data = shellQuote(first!.directory);
   const workers = done.length === 1 ? "" : ` --workers ${done.length}`;
   const advice =
     first!.to === "disk"
@@ -94,6 +96,7 @@ function describe(done: readonly Conversion[]): string {
       : "all values are loaded into memory, so --maxmemory, if set, must be large enough for them";
   return [
     ...lines,
-    `to start the node: kvorum server --data ${first!.directory}${workers} (${advice})`,
+    `to start the node: kvorum server --data ${data}${workers} (${advice})`,
+    "keep the node's other settings, such as its ports, password and TLS flags",
   ].join("\n");
 }

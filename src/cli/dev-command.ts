@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { shellQuote } from "../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { readRunningStatus } from "./cluster/cluster-status.ts";
@@ -181,7 +182,8 @@ class DevCluster {
     // Use the full path, because `kvorum` is not on the PATH in a clone of the repository.
     const data = shellQuote(node.directory);
     const ports = `--port ${node.port} --sentinel-port ${sentinelPortOf(node.port)}`;
-    const again = `${shellQuote(MAIN)} server ${ports} --data ${data}`;
+    const sync = this.#options.fsync === "always" ? "" : ` --fsync ${this.#options.fsync}`;
+    const again = `${shellQuote(MAIN)} server ${ports}${sync} --data ${data}`;
     process.stdout.write(`  to restart it, run this in another terminal: ${again}\n`);
     if (signal === null && code !== 0) {
       for (const line of node.tail) process.stdout.write(`  [${node.port}] ${line}\n`);
@@ -244,11 +246,6 @@ class DevCluster {
 
 function sentinelPortOf(port: number): number {
   return derivedPort(port, SENTINEL_PORT_OFFSET);
-}
-
-/** Quotes a path, if necessary, so that a shell parses it as one argument. */
-function shellQuote(path: string): string {
-  return /^[\w./@+-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** Adds `kvorum dev` to the program. */

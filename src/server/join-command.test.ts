@@ -26,3 +26,10 @@ test("gives a new node the disk engine if the cluster uses it", () => {
     "kvorum server --data ./data --engine disk --join 127.0.0.1:17000",
   );
 });
+
+test("keeps mutual TLS with the clients' CA, other shared settings, and IPv6 addresses", () => {
+  const settings = { "tls-auth-clients": "yes", compression: "lz4", unknown: "1" };
+  expect(joinCommand(["fd00::1:16379"], "own", true, settings)).toContain(
+    "--tls-ca-cert-file CA.pem --tls-auth-clients yes --compression lz4 --join '[fd00::1]:16379'",
+  );
+});

@@ -1,7 +1,23 @@
 // Builds the command line that adds a node to a cluster, for `kvorum node add` and the dashboard.
+import { shellQuote } from "../base/shell-quote.ts";
 import { isLoopback } from "./loopback.ts";
 import type { CertificateView } from "./node-view.ts";
-import type { PeerTls } from "./report/types.ts";
+import type { JoinSettings, PeerTls } from "./report/types.ts";
+
+/**
+ * The settings that belong to each node, but should be the same on all. The others are replicated,
+ * secret or specific to a host, or they weaken the node, as `fsync` does.
+ */
+export const JOIN_SETTINGS: readonly string[] = [
+  "tls-auth-clients",
+  "tls-auth-clients-user",
+  "http",
+  "compression",
+  "redirect",
+  "down-after",
+  "replace-after",
+  "rejoin",
+];
 
 const TLS_FLAGS: Readonly<Record<PeerTls, readonly string[]>> = {
   none: [],
@@ -22,6 +38,12 @@ export function peerTlsOf(certificates: readonly CertificateView[]): PeerTls {
   return nodes === clients ? "shared" : "own";
 }
 
+/** Returns the flags of `kvorum server` for a member's settings. */
+export function joinFlags(settings: JoinSettings): string[] {
+  const names = JOIN_SETTINGS.filter((name) => name in settings);
+  return names.map((name) => `--${name} ${shellQuote(settings[name]!)}`);
+}
+
 /**
  * Returns the command line that starts a joining node. It omits the password and the cluster
  * secret, which are better passed in the environment.
@@ -29,10 +51,17 @@ export function peerTlsOf(certificates: readonly CertificateView[]): PeerTls {
  * @param peers The `HOST:PORT` addresses of the existing nodes, with their peer ports.
  * @param isOnDisk Whether the cluster uses the disk engine, so that its data may not fit in memory.
  */
-export function joinCommand(peers: readonly string[], tls: PeerTls, isOnDisk: boolean): string {
+export function joinCommand(
+  peers: readonly string[],
+  tls: PeerTls,
+  isOnDisk: boolean,
+  settings: JoinSettings = {},
+): string {
   const isLocalCluster = peers.every((peer) => isLoopback(peer.slice(0, peer.lastIndexOf(":"))));
   const addressFlags = isLocalCluster ? [] : ["--bind 0.0.0.0 --announce NODE-ADDRESS"];
   const engineFlags = isOnDisk ? ["--engine disk"] : [];
   const parts = ["kvorum server --data ./data", ...engineFlags, ...addressFlags, ...TLS_FLAGS[tls]];
-  return [...parts, `--join ${peers.join(",")}`].join(" ");
+  if (tls === "own" && "tls-auth-clients" in settings) parts.push("--tls-ca-cert-file CA.pem");
+  const seeds = peers.map((peer) => peer.replace(/^([^[]*:.*)(:\d+)$/, "[$1]$2"));
+  return [...parts, ...joinFlags(settings), `--join ${shellQuote(seeds.join(","))}`].join(" ");
 }

@@ -47,6 +47,8 @@ export interface NodeIdentity {
   readonly clientsUseTls: boolean;
   /** The `tls-*` settings that the node was started with, by name. */
   readonly tlsSettings: Readonly<Record<string, string>>;
+  /** The settings that a new node should share with this one. See `server/join-command.ts`. */
+  readonly joinSettings?: Readonly<Record<string, string>>;
   /** True if test commands such as `DEBUG SLEEP` are allowed. */
   readonly debugAllowed: boolean;
 }

@@ -164,6 +164,12 @@ test.skipIf(!hasRedisCli)(
       expect((await run(process.execPath, add)).stdout).toMatch(
         /kvorum server .* --tls-cert-file NODE.pem .* --join 127.0.0.1:\d+\n/,
       );
+      const mutual = "--tls-auth-clients yes --tls-auth-clients-user CN";
+      expect((await run(process.execPath, add)).stdout).toContain(mutual);
+      const second = `${await freePort([0, 2_000, 10_000])}`;
+      const own = ["--port", second, "--data", lab.freshDirectory("added"), ...filesOf("node")];
+      await lab.start(process.execPath, [...add, "--start", "--", ...own]).waitFor(READY);
+      await expect(run(process.execPath, bare.with(3, second))).rejects.toThrow("mutual TLS");
       const rules = ["on", "nopass", "~*", "+@all", "-flushall"];
       expect(await ask("node", "ACL", "SETUSER", "renewed", ...rules)).toBe("OK");
       expect(await ask("renewed", "ACL", "WHOAMI")).toBe("renewed");

@@ -3,6 +3,7 @@
 import { writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { shellQuote } from "../../base/shell-quote.ts";
 import { chainsFor, type RestoreResult } from "../../backup/restore.ts";
 import { missingShardsOf, timeText } from "../../backup/restore-chain.ts";
 import { DbError } from "../../base/errors.ts";
@@ -215,16 +216,19 @@ function headlineOf(restored: RestoreResult, seconds: number): string {
 }
 
 function nextSteps({ directories }: RestoreResult): string {
-  const users = "Users and passwords are the same as at the recovery point.";
+  const users =
+    "Users and passwords are the same as at the recovery point.\n" +
+    "The flags of the old nodes are not restored: add those for TLS and --requirepass yourself.";
+  const paths = directories.map(shellQuote);
   if (directories.length === 1) {
     const others = "To add nodes, start them with --join and empty data directories.";
-    return `Start the node: kvorum server --data ${directories[0]}\n${others} ${users}`;
+    return `Start the node: kvorum server --data ${paths[0]}\n${others} ${users}`;
   }
   const secret = "--cluster-secret-file FILE";
   const all = directories.map((_, at) => `HOST${at + 1}:16379`).join(",");
   return [
     "Copy each directory to a separate host, and start all nodes with the same cluster secret:",
-    ...directories.map(
+    ...paths.map(
       (each, at) => `  kvorum server --data ${each} --bind HOST${at + 1} --join ${all} ${secret}`,
     ),
     users,

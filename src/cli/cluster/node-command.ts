@@ -21,6 +21,7 @@ import {
   withClient,
 } from "../connect-flags.ts";
 import { callApi } from "../http-client.ts";
+import { readMemberSettings } from "./member-settings.ts";
 import { drain, type DrainFlags } from "./node-drain.ts";
 import { decommission } from "./node-decommission.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
@@ -171,13 +172,14 @@ async function add(serverFlags: readonly string[], flags: AddFlags): Promise<voi
   if (serverFlags.length > 0) {
     throw new DbError("BAD_CONFIG", `the server flags "${serverFlags.join(" ")}" require --start`);
   }
-  const [members, { peerTls, diskBytes }] = await withClient(flags, async (client) => {
-    return [await readPeers(client), await readRunningStatus(client)] as const;
+  const [members, { peerTls, diskBytes }, settings] = await withClient(flags, async (client) => {
+    const [peers, status] = [await readPeers(client), await readRunningStatus(client)];
+    return [peers, status, await readMemberSettings(client, status, flags)] as const;
   });
   const peers = members.flatMap(({ host, peerPort }) => (host === "" ? [] : `${host}:${peerPort}`));
   // Older nodes do not report their peer TLS mode. Usually it is the same as for clients.
   const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
-  const command = joinCommand(peers, tls, diskBytes !== null);
+  const command = joinCommand(peers, tls, diskBytes !== null, settings);
   const text =
     "Run this on the new host. Set KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET to the\n" +
     "cluster's password and secret first (see kvorum server --help):\n\n" +

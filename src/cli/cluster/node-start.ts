@@ -3,14 +3,18 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { Command } from "commander";
+import { shellQuote } from "../../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
 import { DEFAULT_DATA_DIRECTORY } from "../../daemon/config/settings.ts";
+import { joinFlags } from "../../server/join-command.ts";
+import type { JoinSettings } from "../../server/report/types.ts";
 import { isLoopback } from "../../server/loopback.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
 import { serve } from "../server-command.ts";
 import type { SettingValue } from "../../daemon/config/setting.ts";
 import { addServerFlags, type GivenSettings } from "../../daemon/config/setting-sources.ts";
 import { readPeers, readRunningStatus } from "./cluster-status.ts";
+import { readMemberSettings } from "./member-settings.ts";
 
 const SOURCE = "kvorum node add";
 
@@ -29,15 +33,20 @@ async function fillInSettings(
   given: GivenSettingValues,
   flags: ConnectFlags,
 ): Promise<GivenSettingValues> {
-  const [peers, { diskBytes }, localHost] = await withClient(flags, async (client) => {
-    return [await readPeers(client), await readRunningStatus(client), client.localHost] as const;
+  const [peers, { diskBytes }, localHost, settings] = await withClient(flags, async (client) => {
+    const [members, status] = [await readPeers(client), await readRunningStatus(client)];
+    const shared = await readMemberSettings(client, status, flags);
+    return [members, status, client.localHost, shared] as const;
   });
   const join = peers.map(({ host, peerPort }) => {
     // The queried node may not know its own host name.
     const name = host || flags.host;
     return `${name.includes(":") ? `[${name}]` : name}:${peerPort}`;
   });
-  const found = new Map<string, SettingValue>([["join", join]]);
+  const found = new Map<string, SettingValue>([
+    ["join", join],
+    ...inheritSettings(given, settings),
+  ]);
   // The data may not fit in memory. An existing directory keeps its own engine.
   const data = String(given.get("data")?.value ?? DEFAULT_DATA_DIRECTORY);
   if (diskBytes !== null && !existsSync(resolve(data, IDENTITY_FILE))) found.set("engine", "disk");
@@ -45,7 +54,9 @@ async function fillInSettings(
   if (!isLoopback(localHost)) found.set("bind", [localHost, "127.0.0.1"]);
   if (!isLoopback(localHost) && given.has("bind")) found.set("announce", localHost);
   const missing = [...found].filter(([name]) => !given.has(name));
-  const flagsText = missing.map(([name, value]) => `--${name} ${String(value)}`).join(" ");
+  const flagsText = missing
+    .map(([name, value]) => `--${name} ${shellQuote(String(value))}`)
+    .join(" ");
   if (flagsText !== "")
     process.stderr.write(
       `to run this node as a service, also pass these flags to kvorum server: ${flagsText}\n`,
@@ -55,4 +66,16 @@ async function fillInSettings(
     ...missing.map(([name, value]) => [name, { value, source: SOURCE }] as const),
     ...given,
   ]);
+}
+
+/** Returns the member's settings for client certificates, and warns about those that are left. */
+function inheritSettings(given: GivenSettingValues, settings: JoinSettings): [string, string][] {
+  const mayVerify = given.has("tls-ca-cert-file") && given.get("tls-auth-clients")?.value !== "no";
+  const missing = Object.entries(settings).filter(([name]) => !given.has(name));
+  const inherited = missing.filter(([name]) => mayVerify && name.startsWith("tls-auth-clients"));
+  const left = joinFlags(Object.fromEntries(missing.filter((each) => !inherited.includes(each))));
+  if (left.length > 0) {
+    process.stderr.write(`warning: unlike the member, this node runs without ${left.join(" ")}\n`);
+  }
+  return inherited;
 }

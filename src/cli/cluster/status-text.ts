@@ -551,7 +551,8 @@ function nodeJson(node: QueriedNode, leader: StatusReport | null): object {
   const { address, name, nodeId, zone, report, failure, start, isUpIndirectly } = node;
   const who = { address, name, nodeId, zone, online: report !== null || isUpIndirectly };
   if (report === null) return { ...who, failure, start, lag: null, lagBytes: null, lagMs: null };
-  const { peerTls: _a, nodes: _b, shards: _c, backups: _d, sharing: _e, ...details } = report;
+  const { peerTls: _a, nodes: _b, shards: _c, backups: _d, sharing: _e, ...rest } = report;
+  const { joinSettings: _f, ...details } = rest;
   const lag = leader === null ? null : entriesBehind(leader, report);
   const { lagBytes = null, lagMs = null } = seenBy(leader, nodeId) ?? {};
   return { ...who, ...details, lag, lagBytes, lagMs };

@@ -7,6 +7,7 @@ import { DbError } from "../../base/errors.ts";
 import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.ts";
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
 import type { EvictionPolicy } from "../../replica/expiry/eviction-policy.ts";
+import { JOIN_SETTINGS } from "../../server/join-command.ts";
 import { isLoopback } from "../../server/loopback.ts";
 import type { SentinelOptions } from "../../server/sentinel/command.ts";
 import { parameters } from "../../server/server.ts";
@@ -83,6 +84,7 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     httpPort,
     clusterPort,
     sentinel: sentinelOf(values),
+    joinSettings: joinSettingsOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],
     announce: textOf(values, "announce") || announcedHost(bind),
     zone: textOf(values, "zone"),
@@ -283,4 +285,9 @@ const EXAMPLE = /^change me\b/i;
 export function exampleSecrets({ password, secret }: ServerConfig): string[] {
   const texts = { requirepass: password, "cluster-secret": Buffer.from(secret).toString() };
   return Object.entries(texts).flatMap(([name, text]) => (EXAMPLE.test(text) ? [name] : []));
+}
+
+function joinSettingsOf(values: SettingValues): Record<string, string> {
+  const changed = JOIN_SETTINGS.filter((name) => textOf(values, name) !== textOf(new Map(), name));
+  return Object.fromEntries(changed.map((name) => [name, textOf(values, name)]));
 }

@@ -68,7 +68,8 @@ const join = route({
   run: ({ context }) => {
     const { node } = context.server;
     const peers = node.report.nodes().map(({ host, peerPort }) => `${host}:${peerPort}`);
-    return { command: joinCommand(peers, peerTlsOf(node.certificates()), node.values() !== null) };
+    const [tls, isOnDisk] = [peerTlsOf(node.certificates()), node.values() !== null];
+    return { command: joinCommand(peers, tls, isOnDisk, node.identity.joinSettings) };
   },
 });
 

@@ -72,6 +72,7 @@ export function statusReport(server: RespServer): StatusReport {
     transfers: report.transfers(),
     certificateEndMs: expirations.length === 0 ? null : Math.min(...expirations),
     peerTls: peerTlsOf(certificates),
+    joinSettings: identity.joinSettings ?? {},
     backups: backupReports(server),
     ...(server.standby !== null && { following: server.standby.report() }),
     nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind }) => {

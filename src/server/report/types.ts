@@ -467,6 +467,8 @@ export interface StatusReport extends LogProgress {
   readonly certificateEndMs: number | null;
   /** Null if an earlier release does not report it. */
   readonly peerTls: PeerTls | null;
+  /** Absent in earlier releases. */
+  readonly joinSettings?: JoinSettings;
   /** Newest first. Absent in earlier releases, which do not support backups. */
   readonly backups?: readonly BackupReport[];
   /** Present if the node has learned that it was removed from the cluster. */
@@ -513,3 +515,6 @@ export interface ClusterEvent {
   readonly level: "info" | "warn" | "error";
   readonly text: string;
 }
+
+/** By name, the settings of a node that are not defaults, and that a new node should share. */
+export type JoinSettings = Readonly<Record<string, string>>;

@@ -1,0 +1,21 @@
+// Reads the settings that a new node should share with a member of its cluster.
+import type { RespClient } from "../../client/resp-client.ts";
+import { fieldsOf } from "../../client/replies.ts";
+import { textOf } from "../../resp/reply-reader.ts";
+import type { JoinSettings, StatusReport } from "../../server/report/types.ts";
+import type { ConnectFlags } from "../connect-flags.ts";
+
+export async function readMemberSettings(
+  client: RespClient,
+  { joinSettings }: StatusReport,
+  { cert }: ConnectFlags,
+): Promise<JoinSettings> {
+  if (joinSettings !== undefined) return joinSettings;
+  // Releases up to 0.4.0 do not report them. Without access to the parameters either, a client
+  // certificate suggests that the member requires one.
+  const reply = await client.call("CONFIG", "GET", "tls-auth-clients*");
+  const fields = reply.kind === "error" ? [] : [...fieldsOf(reply)];
+  if (fields.length === 0) return cert === undefined ? {} : { "tls-auth-clients": "yes" };
+  const values = fields.map(([name, value]) => [name, textOf(value)] as const);
+  return Object.fromEntries(values.filter(([, value]) => value !== "no"));
+}
