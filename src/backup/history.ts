@@ -7,7 +7,7 @@ import { type KeyChange, KeyWatcher, type TxnKeyHistory, type TimeSpan } from ".
 import { FirstStates } from "./first-states.ts";
 import { bytesOf, distinct, type StoredFile } from "./recovery-point.ts";
 import { ShardReplay, type ReplayHost } from "./shard-replay.ts";
-import { noSuchTime } from "./restorable-times.ts";
+import { noSuchTime, whileRetained } from "./restorable-times.ts";
 import {
   filesOfChain,
   newestRecoveryPoint,
@@ -97,8 +97,11 @@ export async function historyOf(
     }
     return { ...mergeResults(results), corruption };
   };
+  const needed = Math.min(...runs.map((run) => rootOf(run).recoveryPoint.number));
   // Without a split to replay, no first state is saved.
-  return runs.some(({ source }) => source !== null) ? host.withDirectory(watchAll) : watchAll("");
+  return whileRetained(directory, needed, () =>
+    runs.some(({ source }) => source !== null) ? host.withDirectory(watchAll) : watchAll(""),
+  );
 }
 
 /**

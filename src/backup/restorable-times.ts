@@ -1,5 +1,5 @@
 // Lists the times that a backup can restore, given the files that are still there.
-import { DbError } from "../base/errors.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 import { asCorruption, type BackupDirectory } from "./backup-directory.ts";
 import { Inspection } from "./inspection.ts";
 import type { BaseSnapshot, RecoveryPoint } from "./recovery-point.ts";
@@ -92,6 +92,30 @@ export async function noSuchTime(directory: BackupDirectory, timeMs: number): Pr
       : `. Nearest restorable ${nearest.length === 1 ? "time" : "times"}: ${nearest.join(" and ")}`;
   const text = `${directory.directory} has no recovery point for ${timeText(timeMs)}${advice}`;
   return new DbError("NO_MOMENT", text, { timeMs });
+}
+
+/**
+ * Runs `read`, which needs the recovery points from `number` on. Readers take no lock, so retention
+ * may delete their files, which is not corruption.
+ *
+ * @throws DbError `NO_MOMENT` in that case.
+ */
+export async function whileRetained<T>(
+  directory: BackupDirectory,
+  number: number,
+  read: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    if (codeOf(error) !== "BACKUP_DAMAGED") throw error;
+    if ((await stillNeeded(directory, [[error, number]])).length > 0) throw error;
+    const text =
+      `recovery point ${number} was deleted from ${directory.directory} while it was being read, ` +
+      "probably by a backup with --keep. Choose a later time, and stop that backup or raise " +
+      "--keep until this command has finished";
+    throw new DbError("NO_MOMENT", text);
+  }
 }
 
 /**

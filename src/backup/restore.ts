@@ -12,7 +12,7 @@ import type { BackupDirectory } from "./backup-directory.ts";
 import { bytesOf, distinct, filesOfBase, type RecoveryPoint } from "./recovery-point.ts";
 import { type NewClusterOptions, type CreatedCluster, NewCluster } from "./new-cluster.ts";
 import { ShardReplay } from "./shard-replay.ts";
-import { recoveryPointReaching, noSuchTime } from "./restorable-times.ts";
+import { recoveryPointReaching, noSuchTime, whileRetained } from "./restorable-times.ts";
 import { type RestoreLosses, reconcile } from "./salvage/reconcile.ts";
 import { isRecordedOwner, type RestorableShard, surveyShard } from "./salvage/shard-survey.ts";
 import type { StateHost } from "./offline-shard.ts";
@@ -47,6 +47,13 @@ export interface RestoreResult extends CreatedCluster {
   readonly losses?: RestoreLosses;
 }
 
+/** The time to restore, its recovery point, and the files of each shard. */
+interface RestoreInput {
+  readonly timeMs: number;
+  readonly recoveryPoint: RecoveryPoint;
+  readonly chains: ReadonlyMap<number, RestoreChain>;
+}
+
 /**
  * Finds the recovery point for a time, and the files that restore each of its shards. Shards that
  * did not exist at that time may be absent.
@@ -56,11 +63,7 @@ export interface RestoreResult extends CreatedCluster {
 export async function chainsFor(
   directory: BackupDirectory,
   atMs: number | null,
-): Promise<{
-  timeMs: number;
-  recoveryPoint: RecoveryPoint;
-  chains: ReadonlyMap<number, RestoreChain>;
-}> {
+): Promise<RestoreInput> {
   const recoveryPoint = await (atMs === null
     ? newestRecoveryPoint(directory)
     : recoveryPointReaching(directory, atMs));
@@ -90,7 +93,20 @@ export async function restore(
   directory: BackupDirectory,
   options: BackupRestoreOptions,
 ): Promise<RestoreResult> {
-  const { timeMs, recoveryPoint, chains } = await chainsFor(directory, options.atMs);
+  const oldest = directory.numbers[0] ?? 0;
+  const input = await whileRetained(directory, oldest, () => chainsFor(directory, options.atMs));
+  const needed = [...input.chains.values()].map((chain) => rootOf(chain).recoveryPoint.number);
+  return whileRetained(directory, Math.min(...needed), () =>
+    restoreChains(host, directory, options, input),
+  );
+}
+
+async function restoreChains(
+  host: RestoreHost,
+  directory: BackupDirectory,
+  options: BackupRestoreOptions,
+  { timeMs, recoveryPoint, chains }: RestoreInput,
+): Promise<RestoreResult> {
   const bases = [...chains.values()].map((chain) => rootOf(chain).base);
   const engine: Engine = bases.some(({ values }) => values !== null) ? "disk" : "memory";
   const origin = {
