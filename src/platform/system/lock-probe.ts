@@ -6,6 +6,7 @@ import { HOLDER_FILE } from "../lock-files.ts";
 import { directoryIdOf, kernelAddressOf, lockInKernel } from "./kernel-lock.ts";
 import { probeSocket } from "./lock-sockets.ts";
 import { isSocketFileLocked } from "./socket-file-lock.ts";
+import { isWindowsFileLocked } from "./windows-file-lock.ts";
 
 /** The exit status of `flock` if another process has the lock. */
 const TAKEN = 1;
@@ -19,7 +20,7 @@ export async function isDirectoryLocked(directory: string): Promise<boolean> {
     if (attempt === "busy") return true;
     if (attempt !== "unsupported") await attempt.release();
   } else if ((await probeSocket(address)) === "live") return true;
-  if (process.platform === "win32") return false;
+  if (process.platform === "win32") return isWindowsFileLocked(directory);
   if (await isSocketFileLocked(directory)) return true;
   const holder = path.join(directory, HOLDER_FILE);
   if (process.platform !== "linux" || !fs.existsSync(holder)) return false;

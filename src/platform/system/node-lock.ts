@@ -7,6 +7,7 @@ import { sharedKind } from "./file-systems.ts";
 import { directoryIdOf, lockInKernel } from "./kernel-lock.ts";
 import { lockShared, type SharedLock } from "./shared-lock.ts";
 import { type LockAttempt, lockSocketFile } from "./socket-file-lock.ts";
+import { lockWindowsFile } from "./windows-file-lock.ts";
 
 /**
  * The global key of the locks that this process holds. It is global because an application may load
@@ -57,7 +58,10 @@ async function takeParts(directory: string, id: string, parts: LockPart[]): Prom
     return attempt !== "unsupported";
   };
   const hasKernelLock = keep(await lockInKernel(directory, id));
-  if (process.platform === "win32") return;
+  if (process.platform === "win32") {
+    keep(await lockWindowsFile(directory));
+    return;
+  }
   const kind = sharedKind(await fs.promises.statfs(directory));
   if (kind !== null) parts.push(await lockShared(directory, kind));
   if (keep(await lockSocketFile(directory)) || kind !== null) return;
