@@ -5,7 +5,7 @@ import { checkBackup } from "../../src/backup/check.ts";
 import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { LABEL_FILE, recoveryPointFileName } from "../../src/backup/backup-directory.ts";
 import { bytesOf, filesOf, type RecoveryPoint } from "../../src/backup/recovery-point.ts";
-import { restore } from "../../src/backup/restore.ts";
+import { chainsFor, restore } from "../../src/backup/restore.ts";
 import { removeExpired } from "../../src/backup/retention.ts";
 import type { BackupCipher } from "../../src/backup/stored-file.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
@@ -54,6 +54,46 @@ describe("a recovery point", () => {
       expect(await site.sendTo(machine, "KV.RENEW", "a", "ann", "1000")).toBe("0");
     },
   );
+
+  test.each([{}, ON_DISK])("shifts rate limits and deduplication windows: %j", async (knobs) => {
+    const site = await Site.of(1, knobs);
+    const add = (iid: string): string[] => ["XADD", "jobs", "IDMP", "shop", iid, "*", "pay", "1"];
+    const throttle = ["CL.THROTTLE", "rate", "0", "1", "10"];
+    await site.send("XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM");
+    await site.send("XCFGSET", "jobs", "IDMP-DURATION", "20");
+    const expired = await site.send(...add("expired"));
+    await site.advance(10_000);
+    const live = await site.send(...add("live"));
+    await site.advance(10_500);
+    await site.send(...throttle);
+    const timestamp = `${site.nowMs}000000`;
+    await site.send("SET", "timestamp", timestamp, "EX", "60");
+    await site.send("SAVE");
+    await site.backUp();
+    const machine = await site.restored(null, HOUR_MS, true);
+    const send = (...args: string[]): Promise<unknown> => site.sendTo(machine, ...args);
+    expect(await send("GET", "timestamp")).toBe(timestamp);
+    expect(await send(...throttle)).toHaveProperty("0", "1");
+    const added = await send(...add("expired"));
+    expect(added).not.toBe(expired);
+    expect(await send(...add("live"))).toBe(live);
+    await site.advance(10_500);
+    expect(await send(...throttle)).toHaveProperty("0", "0");
+    expect(await send(...add("live"))).not.toBe(live);
+    expect(await send(...add("expired"))).toBe(added);
+    await site.advance(10_500);
+    expect(await send(...add("expired"))).not.toBe(added);
+  });
+
+  test("shifts the expiration of a key that shares its leaf with a dropped lock", async () => {
+    const site = await Site.of(1, ON_DISK);
+    await site.send("SET", "{a}key", "1", "EX", "60");
+    await site.send("KV.LOCK", "{a}lock", "ann", "60000");
+    await site.send("SAVE");
+    await site.backUp();
+    const machine = await site.restored(null, HOUR_MS, true);
+    expect(await site.sendTo(machine, "MGET", "{a}key", "{a}lock")).toEqual(["1", null]);
+  });
 
   test("has the last acknowledged write and earlier times, even via a follower", async () => {
     const site = await Site.of(3);
@@ -267,10 +307,19 @@ describe("an incremental backup", () => {
       0,
     );
     const spanMs = site.nowMs - times[5]! + 100;
+    // One restore has only listed the recovery points, and the other has already chosen its files.
+    const readers = [await site.openDirectory(), await site.openDirectory()];
+    await site.run(chainsFor(readers[1]!, times[0]!));
     expect(await site.run(removeExpired(backup.directory, spanMs, site.nowMs))).toBeGreaterThan(0);
     expect((await files()).length).toBeLessThan(before);
     expect(await site.queryRestored(times[5]! - 100, "GETRANGE", "k39", "0", "0")).toBe("f");
     await expect(site.restored(times[0]!)).rejects.toMatchObject({ code: "NO_MOMENT" });
+    const { disk, clock, scheduler, random } = site.process;
+    const options = { directory: "/to", atMs: times[0]!, nodes: 1, shiftsExpiries: false };
+    for (const reader of readers) {
+      const late = restore({ disk, clock, scheduler, random, cacheBytes: 1 }, reader, options);
+      await expect(site.run(late)).rejects.toMatchObject({ code: "NO_MOMENT" });
+    }
     expect((await site.run(checkBackup(await site.openDirectory()))).damage).toEqual([]);
   });
 });

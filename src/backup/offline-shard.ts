@@ -89,6 +89,17 @@ export class OfflineShard {
     if (liveBytes > this.#floorBytes + this.#cacheBytes) this.#floorBytes = liveBytes;
   }
 
+  /**
+   * Frees memory between changes that are not made by log entries. The next changes get a later
+   * version, because a leaf's image counts as current unless a record is newer than it.
+   */
+  async endStep(): Promise<void> {
+    await this.freeMemory();
+    const { store } = this.applier.keyspace;
+    store.ownership.versionBase++;
+    store.writeIndex++;
+  }
+
   async close(): Promise<void> {
     await this.values?.close();
   }

@@ -21,6 +21,7 @@ import type { Applier } from "../replica/apply/applier.ts";
 import { argsOf } from "../resp/args-builder.ts";
 import { NullReplyWriter } from "../resp/reply-writer.ts";
 import type { OfflineShard } from "./offline-shard.ts";
+import { shiftValueTimes } from "./value-times.ts";
 
 /** The number of keys processed between checks of the memory usage. */
 const STEP_KEYS = 10_000;
@@ -79,6 +80,7 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   await changeExpiries(state, SYSTEM_DATABASE, () => nowMs + limits.restoredTokenMs);
   if (expiryShiftMs > 0) {
     for (let database = 0; database < DATABASE_COUNT; database++) {
+      await shiftValueTimes(state, database, { startMs: reachedMs, lengthMs: expiryShiftMs });
       await changeExpiries(state, database, (atMs) => atMs + expiryShiftMs);
     }
   }
@@ -93,7 +95,7 @@ async function dropLocks(state: OfflineShard): Promise<DroppedLock[]> {
   for (let database = 0; database < DATABASE_COUNT; database++) {
     for (const locks of dropHeldLocks(state.applier.context, database, [0, SLOT_COUNT - 1])) {
       dropped.push(...locks);
-      await state.freeMemory();
+      await state.endStep();
     }
   }
   return dropped;
@@ -193,7 +195,7 @@ async function changeExpiries(
       if (atMs === NO_EXPIRY) continue;
       keyspace.setExpiry(database, key, viewOf(key), 0, key.length, change(atMs));
     }
-    await state.freeMemory();
+    await state.endStep();
   }
 }
 
@@ -206,7 +208,7 @@ async function changeFields(
 ): Promise<void> {
   const { keyspace } = state.applier;
   const view = viewOf(key);
-  for (let next: Uint8Array | null = null; ; await state.freeMemory()) {
+  for (let next: Uint8Array | null = null; ; await state.endStep()) {
     const ref = keyspace.find(database, view, 0, key.length);
     const value = expiringPoolOf(keyspace, keyspace.typeOf(ref))!.get(0);
     value.open(database, key, view, 0, key.length, ref);

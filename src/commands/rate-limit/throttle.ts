@@ -88,6 +88,17 @@ function throttle(context: CommandContext, args: Args, reply: ReplyWriter): void
 }
 
 /**
+ * Moves the time in the string at argument 1 forward if it is a rate limit, and keeps the key's
+ * expiration. A rate limit has no type of its own, but expires at the time that it contains.
+ */
+export function shiftRateLimit(context: CommandContext, args: Args, ref: Ref, ms: number): void {
+  const expireAtMs = context.keyspace.expireAtOf(ref);
+  const paidAt = storedTime(context, ref, 1n);
+  if (paidAt === null || roundedUp(paidAt, NS_PER_MS) !== expireAtMs) return;
+  storeText(context, args, textOf(paidAt + BigInt(ms) * NS_PER_MS, 1n), expireAtMs);
+}
+
+/**
  * Caps the debt, which is how far the stored time is ahead of now. A debt above the whole limit
  * (plus an allowance for clock skew) was incurred under other parameters. The state does not record
  * those, so the request is treated as the last one that fits.

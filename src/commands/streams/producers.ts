@@ -2,6 +2,7 @@
 // entry is added only once. An IID is live for a set duration from the time in its entry's ID, and
 // is dropped later. See docs/internals/stream-format.md.
 import { limits } from "../../base/limits/limits.ts";
+import { Semantics } from "../semantics.ts";
 import { Int64 } from "./int64.ts";
 import {
   idAt,
@@ -23,6 +24,14 @@ const ADDED_AT = 8;
 const DUPLICATES_AT = 16;
 const METADATA_BYTES = 24;
 const ID_BYTES = 16;
+const PAUSE_BYTES = 16;
+const PAUSE_LENGTH_AT = 8;
+
+/** A period in which IIDs do not age: from a recovery point to its restore with moved expiries. */
+export interface WindowPause {
+  readonly startMs: number;
+  readonly lengthMs: number;
+}
 
 /** The deduplication settings and counters of a stream. */
 export class ProducerMetadata {
@@ -33,8 +42,11 @@ export class ProducerMetadata {
   /** The number of IIDs ever added, and the number of duplicates detected. */
   readonly added: Int64 = new Int64();
   readonly duplicates: Int64 = new Int64();
+  /** Newest first. */
+  readonly pauses: WindowPause[] = [];
 
   reset(): void {
+    this.pauses.length = 0;
     this.duration = DURATION.usual;
     this.maxSize = MAX_SIZE.usual;
     this.added.setNumber(0);
@@ -43,7 +55,7 @@ export class ProducerMetadata {
 
   /** Whether all fields have their defaults, as in a stream that never had a producer. */
   get isDefault(): boolean {
-    const isUnused = this.added.isZero && this.duplicates.isZero;
+    const isUnused = this.added.isZero && this.duplicates.isZero && this.pauses.length === 0;
     return isUnused && this.duration === DURATION.usual && this.maxSize === MAX_SIZE.usual;
   }
 }
@@ -76,7 +88,7 @@ export class Producers {
   }
 
   /** Loads the settings and counters. Call this before the methods that depend on them. */
-  readMetadata(): void {
+  readMetadata(semantics: number = this.#stream.semantics): void {
     const { metadata } = this;
     const { value } = this.#stream;
     if (!this.#key.producerSection(ProducerSection.metadata).seek(value)) return metadata.reset();
@@ -85,6 +97,15 @@ export class Producers {
     metadata.maxSize = view.getUint32(valueOffset + MAX_SIZE_AT);
     metadata.added.read(view, valueOffset + ADDED_AT);
     metadata.duplicates.read(view, valueOffset + DUPLICATES_AT);
+    metadata.pauses.length = 0;
+    if (semantics < Semantics.uniformChecks) return;
+    for (let at = METADATA_BYTES; at < value.valueLength; at += PAUSE_BYTES) {
+      const startMs = view.getFloat64(valueOffset + at);
+      metadata.pauses.push({
+        startMs,
+        lengthMs: view.getFloat64(valueOffset + at + PAUSE_LENGTH_AT),
+      });
+    }
   }
 
   storeMetadata(): void {
@@ -95,12 +116,28 @@ export class Producers {
       if (key.seek(value)) value.remove();
       return;
     }
-    this.#put(key, METADATA_BYTES);
+    this.#put(key, METADATA_BYTES + metadata.pauses.length * PAUSE_BYTES);
     const { view, valueOffset } = value;
     view.setUint32(valueOffset, metadata.duration);
     view.setUint32(valueOffset + MAX_SIZE_AT, metadata.maxSize);
     metadata.added.write(view, valueOffset + ADDED_AT);
     metadata.duplicates.write(view, valueOffset + DUPLICATES_AT);
+    for (const [index, { startMs, lengthMs }] of metadata.pauses.entries()) {
+      const at = valueOffset + METADATA_BYTES + index * PAUSE_BYTES;
+      view.setFloat64(at, startMs);
+      view.setFloat64(at + PAUSE_LENGTH_AT, lengthMs);
+    }
+  }
+
+  /** Records a pause if any IID is live at its start, and drops those before the window. */
+  pauseWindow(pause: WindowPause): void {
+    if (!this.exist) return;
+    this.readMetadata(Semantics.uniformChecks);
+    if (this.iidCount(pause.startMs) === 0) return;
+    const { pauses } = this.metadata;
+    const sinceMs = this.#firstLiveId(pause.startMs).ms;
+    pauses.splice(0, pauses.length, pause, ...pauses.filter(({ startMs }) => startMs >= sinceMs));
+    this.storeMetadata();
   }
 
   /** Whether the IID of the entry `id` is still live at `nowMs`. */
@@ -262,7 +299,11 @@ export class Producers {
   }
 
   #firstLiveId(nowMs: number): StreamId {
-    this.#since.setMs(Math.max(0, nowMs - this.metadata.duration * 1000 + 1));
+    let sinceMs = nowMs - this.metadata.duration * 1000 + 1;
+    for (const { startMs, lengthMs } of this.metadata.pauses) {
+      if (sinceMs <= startMs + lengthMs) sinceMs -= lengthMs;
+    }
+    this.#since.setMs(Math.max(0, sinceMs));
     return this.#since;
   }
 }

@@ -34,6 +34,8 @@ export class StreamCursor {
   readonly entriesAdded: Int64 = new Int64();
   /** The number of visible entries. */
   length = 0;
+  /** The semantics version of the command that opened the stream. */
+  semantics = 0;
   value!: StreamValue;
   readonly key: StreamMapKey = new StreamMapKey();
   readonly #poolIndex: number;
@@ -53,6 +55,7 @@ export class StreamCursor {
    * @param ref The key's live record, which must be a stream, or 0 if the key does not exist.
    */
   open(context: CommandContext, args: Args, index: number, ref: Ref): void {
+    this.semantics = context.semantics;
     this.value = context.keyspace.streams.get(this.#poolIndex);
     const [offset, length] = [args.offset(index), args.length(index)];
     this.value.open(context.database, args.bytes, args.view, offset, length, ref);
