@@ -259,6 +259,7 @@ describe.each(LAYOUTS)("a cluster with $name", ({ shards }) => {
     site.leader.host.process!.pause();
     await site.advance(5_000);
     await site.write(site.followers[0]!, "new");
+    await site.advance(2_500);
     site.leader.host.process!.resume();
     expect(await site.readAll(site.leader, "stale 2000")).toEqual(forAllPaths(() => "new"));
   });
