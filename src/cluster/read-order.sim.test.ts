@@ -88,6 +88,21 @@ test.each([true, false])(
   },
 );
 
+test("a follower forwards although its clock is beyond the new leader's upper bound", async () => {
+  const cluster = await formed(3);
+  await cluster.run(1, "SET", "k", "v");
+  const old = cluster.leader();
+  await cluster.untilConverged();
+  for (const number of MACHINES) {
+    const { clock, raft } = replicaOf(cluster, number);
+    clock.lags = () => raft.leader !== raft.id;
+  }
+  await cluster.world.settle(cluster.machine(old).node!.handOver(2_000));
+  await cluster.untilConverged();
+  const replies = connect(cluster, old)("GET k");
+  expect(await cluster.world.settle(replies, 20)).toEqual(["v"]);
+});
+
 describe.each(["one node", "the leader", "a follower"])("a mixed pipeline on %s", (place) => {
   test("needs one commit, whatever its keys", async () => {
     const cluster = await formed(place === "one node" ? 1 : 3);

@@ -547,7 +547,7 @@ export class Replica {
    */
   #onOwnNoop(): void {
     this.clock.becomeLeader();
-    this.#awaitsEntry = this.clock.lags();
+    this.#awaitsEntry = this.isLeader && this.clock.lags();
     if (!this.#awaitsEntry) this.#startServing();
   }
 

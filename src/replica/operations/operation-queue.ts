@@ -31,7 +31,7 @@ export class OperationQueue {
   #reads: Batch | null = null;
   /**
    * Reads that this node could not serve after a loss of leadership, and that precede the proposed
-   * batches. They run here if the first batch commits, and are retried with it if it is overwritten.
+   * batches. They run here if the first one commits, and are retried with it if it is overwritten.
    */
   #retriedReads: Batch[] = [];
   readonly #spare: Batch[] = [];
