@@ -5,6 +5,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { isSlotStep } from "../../commands/internal/proposal-checks.ts";
 import { usesUndeclaredKeys, visitSteps } from "../../commands/internal/operation-keys.ts";
+import { innerCommandId } from "../../commands/internal/transaction.ts";
 import type { Args } from "../../resp/args.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import type { ValueSize } from "../../storage/value-size.ts";
@@ -37,6 +38,8 @@ export class MemoryEstimate {
 
   /** A cross-shard transaction has a size limit for its keys, but not for its results. */
   #addCommit(args: Args): void {
+    // A rejected transaction has no operation, and the changes of a standby must take effect.
+    if (args.length(args.count - 1) === 0 || innerCommandId(args) === CommandId.follow) return;
     visitSteps(args.bytes, args.view, args.offset(args.count - 1), (command, own) => {
       if (growsWithKeys(command, own)) this.cost.add(Infinity);
       else this.cost.add(paddedLengthOf(command, own));
