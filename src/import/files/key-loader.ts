@@ -24,6 +24,7 @@ import { ServerLink, ServerRejection } from "../server-link.ts";
 import { hasTimedFields, deferExpiry, withDeferredFields } from "../replay/deferred-expiries.ts";
 import { ImportLanes } from "../replay/lanes.ts";
 import type { ImportReport } from "../import-report.ts";
+import { ScriptLoader } from "../script-loader.ts";
 import { LargeValue } from "./large-value.ts";
 import { payloadOf, withTypeByte } from "./payload.ts";
 import type { RdbFile, RdbKey, RdbSink } from "./rdb-file.ts";
@@ -72,6 +73,7 @@ class KeyLoader implements RdbSink {
   hasTimedFields = false;
   readonly #plan: TargetPlan;
   readonly #report: ImportReport;
+  readonly #scripts = new ScriptLoader();
   readonly #defersExpiries: boolean;
   readonly #keepsExisting: boolean;
   readonly #reader = new RdbReader();
@@ -129,13 +131,7 @@ class KeyLoader implements RdbSink {
     if (!this.#defersExpiries) return;
     if (this.#links.length === 0) await this.#select(0);
     await this.#drain();
-    try {
-      await withRetries(this.#report, () => this.#links[0]!.call("SCRIPT", "LOAD", code));
-    } catch (error) {
-      if (!isRejection(error)) throw error;
-      // The script may never be called again. If it is, that command fails the import.
-      this.#report.leftBehind(`a cached script: ${error.message}`, "cached script");
-    }
+    await this.#scripts.load(code, this.#links[0]!, this.#report);
   }
 
   moduleData(name: string): void {

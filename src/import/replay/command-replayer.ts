@@ -9,6 +9,7 @@ import { CommandParser, embeddedLimits } from "../../resp/parser.ts";
 import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { CommandBuffer } from "../command-buffer.ts";
 import { isRejection, isDatabaseSelected, withRetries, type TargetPlan } from "../context.ts";
+import { ScriptLoader } from "../script-loader.ts";
 import { ServerLink, ServerRejection } from "../server-link.ts";
 import type { ImportReport } from "../import-report.ts";
 import { ALL_SLOTS, type ReplayBatch } from "./replay-batch.ts";
@@ -41,6 +42,7 @@ export class CommandReplayer {
   readonly #plan: TargetPlan;
   readonly #report: ImportReport;
   readonly #onFailure: (failure: ReplayFailure) => Promise<void> | void;
+  #scripts = new ScriptLoader();
   #lanesCheckedMs = performance.now();
 
   /** @param onFailure Throws to stop the replay. Otherwise the replay continues. */
@@ -64,6 +66,8 @@ export class CommandReplayer {
       await journal.reassignLanes();
     }
     const { standalone } = batch;
+    for (const code of batch.scripts) await this.#scripts.load(code, journal.link(0), this.#report);
+    if (standalone?.name === "SCRIPT FLUSH") this.#scripts = new ScriptLoader();
     if (standalone === null || batch.count > 0) await this.#applyRange(batch, 0, batch.count);
     if (
       standalone !== null &&

@@ -108,6 +108,7 @@ export class CommandTranslator {
     if (name === "select" || IGNORED_COMMANDS.has(name)) return null;
     if (name === "function") this.#recordWrite(name);
     if (name === "function" || name === "script") return scriptingStep(args);
+    if (name === "eval" && args.count > 1) this.#batch.scripts.push(Buffer.from(args.bytesAt(1)));
     if (DATABASE_COMMANDS.has(name) && this.#involvesExcludedDatabase(name, args)) {
       return this.#addDatabaseCommand(name, args);
     }

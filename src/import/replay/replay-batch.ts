@@ -33,6 +33,8 @@ export class ReplayBatch {
   /** The slots of all keys. `slotEnds` has the end of each command's range in this array. */
   readonly slots: number[] = [];
   readonly slotEnds: number[] = [];
+  /** The sources of the EVAL commands, including those in excluded databases. */
+  readonly scripts: Buffer[] = [];
   /** A step that runs after the commands, with the stream position that follows it. */
   standalone: (StandaloneStep & { readonly end: StreamPoint }) | null = null;
 
