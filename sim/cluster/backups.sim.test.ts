@@ -73,6 +73,7 @@ describe("a recovery point", () => {
     const machine = await site.restored(null, HOUR_MS, true);
     const send = (...args: string[]): Promise<unknown> => site.sendTo(machine, ...args);
     expect(await send("GET", "timestamp")).toBe(timestamp);
+    expect(String(await send("XINFO", "STREAM", "jobs"))).toContain("iids-tracked,1,");
     expect(await send(...throttle)).toHaveProperty("0", "1");
     const added = await send(...add("expired"));
     expect(added).not.toBe(expired);

@@ -98,7 +98,8 @@ export class Producers {
     metadata.added.read(view, valueOffset + ADDED_AT);
     metadata.duplicates.read(view, valueOffset + DUPLICATES_AT);
     metadata.pauses.length = 0;
-    if (semantics < Semantics.uniformChecks) return;
+    // A read outside the Raft log has the first version, which is older than producers.
+    if (semantics !== Semantics.first && semantics < Semantics.uniformChecks) return;
     for (let at = METADATA_BYTES; at < value.valueLength; at += PAUSE_BYTES) {
       const startMs = view.getFloat64(valueOffset + at);
       metadata.pauses.push({
