@@ -24,7 +24,6 @@ import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
-import type { EntryCost } from "../write-memory/write-budget.ts";
 import { WriteMeter } from "../write-memory/write-meter.ts";
 import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
@@ -49,7 +48,7 @@ export interface SealedEntry {
   /** The Pub/Sub messages to publish when the entry has been applied. */
   readonly messages: readonly ScriptMessage[];
   /** The memory that the effects of its scripts need. */
-  readonly cost: EntryCost;
+  readonly cost: Readonly<BatchPass["cost"]>;
 }
 
 /** No entry was built, because the script at this index of the batch must run in a thread. */
