@@ -119,6 +119,15 @@ describe("a client receives an invalidation", () => {
   });
 });
 
+test("an invalidation follows the reply of a transaction with a postponed command", async () => {
+  const { backend, reader, tester } = await start();
+  for (const line of ["MULTI", "GET a", "INCR a", "CLIENT SETNAME n", "EXEC"]) reader.ask(line);
+  backend.answerAll();
+  tester.server.onApplied();
+  tester.settle();
+  expect(reader.replies()).toBe(`*3 _ :1 +OK ${invalidation("a")}`);
+});
+
 test("a transaction invalidates the keys that it writes, even if it reads them back", async () => {
   const { backend, reader, tester, write } = await start();
   const exec = (...lines: readonly string[]): string => {

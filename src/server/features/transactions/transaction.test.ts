@@ -1,7 +1,9 @@
 // Tests the limits on the queued commands and the watched keys of a transaction.
 import { afterEach, expect, test } from "vitest";
+import { DbError } from "../../../base/errors.ts";
 import { changeLimits, limits } from "../../../base/limits/limits.ts";
 import { joined, payloadOf } from "../../../commands/testing/payloads.ts";
+import { CORRUPT_VALUE_ERROR } from "../../../storage/disk/value-log.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
@@ -109,4 +111,16 @@ test("rejects WATCH beyond the limit, and aborts the following transaction", asy
 test("the largest transaction with the most watched keys fits in one operation", () => {
   const { transactionBytesMax, watchedBytesMax, operationBytesMax } = limits;
   expect(transactionBytesMax + watchedBytesMax).toBeLessThan(operationBytesMax);
+});
+
+test("a corrupt value fails a local transaction that contains SELECT", async () => {
+  const tester = await ServerTester.start();
+  const keyspace = (tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 }));
+  keyspace.peek = () => {
+    throw new DbError("VALUE_CORRUPT", "checksum mismatch");
+  };
+  const client = tester.connect();
+  for (const line of ["MULTI", "SELECT 1", "GET k"]) client.ask(line);
+  expect(client.ask("EXEC")).toBe(`-${CORRUPT_VALUE_ERROR}`);
+  expect(client.ask("CLIENT INFO")).toContain(" db=0 ");
 });

@@ -5,6 +5,7 @@ import { type Failure, notExecuted } from "../../../replica/outcome.ts";
 import type { Args } from "../../../resp/args.ts";
 import { replaceElements } from "../../../resp/replace-elements.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import type { SessionState } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
@@ -32,8 +33,8 @@ export class WaitingExec extends SessionRequest {
     const { session } = this;
     const writer = new RespWriter(4096);
     writer.protocol = session.protocol;
-    command.apply(context, args, writer);
-    const error = session.longReplyError(writer.length);
+    const isCorrupt = unlessCorrupt(() => command.apply(context, args, writer)) === null;
+    const error = isCorrupt ? CORRUPT_VALUE_ERROR : session.longReplyError(writer.length);
     if (error === null) this.rawReply(session.order.last, writer.take());
     else this.failReply(session.order.last, notExecuted(error));
   }
@@ -78,5 +79,7 @@ export class WaitingExec extends SessionRequest {
     }
     state.database = selected;
     this.finish((reply) => reply.raw(replaceElements(bytes, replies)));
+    // Invalidations of the keys that the transaction has read were waiting for this reply.
+    this.session.server.deliverNotifications();
   }
 }
