@@ -109,7 +109,7 @@ test("a node without a lease fails a pipeline after one wait, and serves stale r
   expect(plain(await site.run(client.call("DEL", "k")))).toBe("1");
 });
 
-test("a shard serves without the system shard, so a change that misses it is uncertain", async () => {
+test("a shard serves without the system shard, so a change it misses is uncertain", async () => {
   const site = await MonitoredFixture.of(5);
   await site.reshard(5, 3);
   const shard = site.leader.server!.cluster.node.shardSet.plan.shards.at(-1)!;
@@ -124,4 +124,45 @@ test("a shard serves without the system shard, so a change that misses it is unc
   for (const machine of minority) expect(await site.sendTo(machine, "SET", key, "v")).toBe("OK");
   expect(await site.sendTo(site.leader, "ACL", "SETUSER", "ann")).toMatch(/^UNCERTAIN/);
   expect(await site.sendTo(site.leader, "SCRIPT", "LOAD", "return 'loaded'")).toBe(SHA);
+});
+
+test("a change holds on a node whose lease was passed on by a lagging node", async () => {
+  const site = await MonitoredFixture.of(5);
+  const [relay, victim] = followersOf(site) as [Machine, Machine];
+  const { fabric } = site.world;
+  for (const name of site.fleet.names) {
+    if (name !== relay.name && name !== victim.name) fabric.cut(name, victim.name);
+  }
+  await site.advance(2 * limits.accessLeaseMs);
+  const lease = victim.server!.cluster.node.peers.accessLease;
+  expect(lease.isCurrent(false)).toBe(true);
+  fabric.cut(relay.name, victim.name);
+  fabric.cut(relay.name, site.leader.name);
+  await site.command("ACL SETUSER ann", followersOf(site).at(-1));
+  expect(lease.isCurrent(false)).toBe(false);
+});
+
+test("a lagging leader does not run a forwarded script with revoked permissions", async () => {
+  const site = await MonitoredFixture.of(3);
+  await site.reshard(3, 3);
+  await site.command("ACL SETUSER ann on >pw ~* +@all -del");
+  await site.advance(10_000);
+  const [origin, victim] = followersOf(site) as [Machine, Machine];
+  const { shards, shardSet } = victim.server!.cluster.node;
+  const { slots } = shardSet.plan.shards.find(({ id }) => shards.get(id)!.replica.serving)!;
+  const key = Array.from({ length: 100 }, (_, at) => `k${at}`).find((name) =>
+    isKeyInRanges(slots, name),
+  )!;
+  const client = site.clientAt(origin);
+  await site.run(client.call("AUTH", "ann", "pw"));
+  for (const [rule, reply] of [
+    ["-set", /can't run this command/],
+    ["+set", /^OK$/],
+  ] as const) {
+    site.world.fabric.clog(site.leader.name, victim.name, 400);
+    await site.command(`ACL SETUSER ann ${rule}`, origin);
+    const called = client.call("EVAL", "return redis.call('SET', KEYS[1], 1)", "1", key);
+    expect(plain(await site.run(called))).toMatch(reply);
+    await site.advance(1_000);
+  }
 });

@@ -251,25 +251,31 @@ export class AccessLease {
 
   /**
    * Whether a quorum of the system shard has applied the change, and every node that holds an
-   * earlier grant from a node with the change knows of it.
+   * earlier grant from a node with the change knows of it. Unless all members know of it, these
+   * holders must also have applied it, because only then do they list the leases they passed on.
    */
   #isKnownToHolders(announcement: Announcement): boolean {
     const has = (peer: PeerAccess): number => Number(hasApplied(peer, announcement));
     if (this.#quorumValue(this.#inputs.systemConf(), has) < 1) return false;
+    if (this.#isKnownToAll(announcement)) return true;
     const nowMs = this.#inputs.clock.monotonicMs();
     const grantors = [...this.#peers.values()].filter(has);
     const lists = [this.#outdated, ...grantors.map(({ outdated }) => outdated)];
     return this.#others().every(
       (id) =>
-        this.#peer(id).answered >= announcement.request ||
+        hasApplied(this.#peer(id), announcement) ||
         lists.every((list) => (list.get(id) ?? -Infinity) <= nowMs),
     );
   }
 
+  #isKnownToAll({ request }: Announcement): boolean {
+    return this.#others().every((id) => this.#peer(id).answered >= request);
+  }
+
   /** Whether a node that does not know of the change could get a lease from another shard. */
   #mayServeUninformed(announcement: Announcement): boolean {
+    if (this.#isKnownToAll(announcement)) return false;
     const others = this.#others();
-    if (others.every((id) => this.#peer(id).answered >= announcement.request)) return false;
     const lagging = new Set(others.filter((id) => !hasApplied(this.#peer(id), announcement)));
     return this.#inputs
       .shardVoters()

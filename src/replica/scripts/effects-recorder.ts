@@ -400,8 +400,12 @@ export class EffectsRecorder implements ScriptRecorder {
     if (this.#abortReason !== null) return;
     const { engine, limitMs, callsMsMax, killed, yieldsForDisk = false } = this.#settings;
     const [flags = "", name = ""] = args.text(2).split(":");
+    const user = args.text(1);
+    // A long script, which has no time limit, has passed this check in its first attempt.
+    const needsUsers = user !== "" && limitMs !== Infinity;
+    if (needsUsers && this.#aborts(this.#runner.services.awaitUsers())) return;
     const options = {
-      user: args.text(1),
+      user,
       isReadOnly: flags.includes(ScriptFlag.onlyReads),
       ignoresFullMemory: flags.includes(ScriptFlag.ignoresFullMemory),
       followsWrite: this.#steps > 0 && !this.#effects.isEmpty,

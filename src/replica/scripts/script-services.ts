@@ -28,6 +28,11 @@ export interface ScriptServices {
   readonly limitMs: number;
   /** Returns the permission that a user lacks for a command that a script calls, or null. */
   missingPermission(user: string, args: Args): MissingPermission | null;
+  /**
+   * Returns null unless this node has yet to apply a change of users. A script that needs them then
+   * runs after `arrival`, or fails with `end` if that is null.
+   */
+  awaitUsers(): { readonly end: string; readonly arrival: Promise<void> | null } | null;
   /** Checks whether a user may run a command, without running it. */
   mayRun(user: string, args: Args): CommandPermission;
   /**
@@ -60,6 +65,7 @@ export interface ScriptServices {
 export const noServices: ScriptServices = {
   limitMs: 5_000,
   missingPermission: () => null,
+  awaitUsers: () => null,
   mayRun: () => "allowed",
   writeRejection: () => null,
   mayExceedLimit: () => true,

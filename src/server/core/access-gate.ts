@@ -79,6 +79,11 @@ export class AccessGate {
     return false;
   }
 
+  /** Whether this node knows of a change of users that it has not applied. */
+  get lacksUserChange(): boolean {
+    return this.#node.accessLease.isBehind(false) && this.#isOutdated(false);
+  }
+
   /** For credentials that no session checks. Returns null if they can be checked immediately. */
   whenUsersRefreshed(): Promise<void> | null {
     if (!this.#isOutdated(false) || this.#hasGivenUp) return null;

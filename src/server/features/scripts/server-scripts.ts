@@ -4,6 +4,7 @@ import type { ScriptCallObserver } from "../../../commands/internal/script.ts";
 import type { Connection } from "../../../platform/network.ts";
 import { ChannelScope } from "../../../cluster/pubsub/channel-relay.ts";
 import type { WriteRejections } from "../../../cluster/routing/write-rejections.ts";
+import { waitFailure } from "../../../replica/outcome.ts";
 import type {
   CommandPermission,
   ScriptServerCommand,
@@ -51,6 +52,12 @@ export class ServerScripts implements ScriptServices {
     const { users } = this.#server;
     const user = users.find(name);
     return user?.isOn === true ? users.checkInScript(user, args) : "command";
+  }
+
+  awaitUsers(): ReturnType<ScriptServices["awaitUsers"]> {
+    const { access } = this.#server;
+    if (access?.lacksUserChange !== true) return null;
+    return { end: waitFailure("access", false).error, arrival: access.whenUsersRefreshed() };
   }
 
   mayRun(name: string, args: Args): CommandPermission {
