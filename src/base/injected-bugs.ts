@@ -48,8 +48,6 @@ export const injectedBugs = {
   uncertainReportedNotApplied: false,
   /** A read overtakes an earlier, already proposed write of the same connection. */
   localReadOutOfOrder: false,
-  /** A write is forwarded while an earlier read of its connection could still run again. */
-  resentReadSeesLaterWrite: false,
   /** SUBSCRIBE is confirmed before the other nodes have recorded the subscription. */
   subscribeConfirmedEarly: false,
   /** A client receives the invalidation of a key before the old value that it read. */
@@ -110,6 +108,8 @@ export const injectedBugs = {
   discardedReplyWriteRerun: false,
   /** A write is resent although its stored reply may have expired. */
   resentAfterReplyExpiry: false,
+  /** A write is forwarded while an earlier read of its connection could still run again. */
+  resentReadSeesLaterWrite: false,
   /** A write that one leader rejects counts as not applied, regardless of earlier attempts. */
   rejectionCoversAllAttempts: false,
   /**

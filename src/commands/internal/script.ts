@@ -71,6 +71,11 @@ export function unscripted(commandId: number): number {
   return commandId === CommandId.scriptedBorrow ? CommandId.borrow : commandId;
 }
 
+/** Whether an operation commits a cross-shard transaction, with or without scripts. */
+export function isTxnCommit(commandId: number): boolean {
+  return unscripted(commandId) === CommandId.borrow;
+}
+
 /** Defines the scripted variant of a command. */
 export function scripted(command: DataCommand, name: string, since = "0.2.0"): DataCommand {
   const record = internalCommand("scripting", { ...command, name, group: "scripting", since });

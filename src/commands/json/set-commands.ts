@@ -203,7 +203,9 @@ function setMany(call: JsonCall): JsonCommandReply {
   return OK;
 }
 
-/** Returns null instead of an error, which `putTriple` raises if the preceding writes do not help. */
+/**
+ * Returns null instead of an error, which `putTriple` raises if the preceding writes do not help.
+ */
 function tryFindTarget(document: OpenDocument, path: JsonPath): WriteTarget | null {
   try {
     return findTarget(document, path, null);

@@ -11,7 +11,7 @@ import {
   OperationBuffer,
   operationCommandId,
 } from "../../commands/internal/operation.ts";
-import { isScripted, unscripted } from "../../commands/internal/script.ts";
+import { isScripted, isTxnCommit } from "../../commands/internal/script.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
@@ -29,7 +29,6 @@ import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
 import { type AbortedScript, EffectsRecorder, type ScriptSettings } from "./effects-recorder.ts";
-import { CommandId } from "../../commands/ids.ts";
 import { SpeculativeState, adoptTimeOfSteps } from "./speculative-state.ts";
 
 /** The approximate time limit for all scripts of one entry. The first script always runs. */
@@ -272,7 +271,7 @@ export class ScriptRunner {
       // and can then run alone, for longer.
       if (end.before > 0) return "void";
       if (recording.isTimedOut && this.threads !== null) return "long";
-      const isCommit = unscripted(operationCommandId(view, at)) === CommandId.borrow;
+      const isCommit = isTxnCommit(operationCommandId(view, at));
       if (isCommit || recording.hasWritten) return "void";
     }
     pass.hasUndoneWrites = recording.hasUndoneWrites;

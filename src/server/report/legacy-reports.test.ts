@@ -43,9 +43,13 @@ test("the INFO lines agree with INFO report", async () => {
   const fields = await infoOf(tester, ...STATUS_SECTIONS);
   // In those releases, used_memory had the value of the current allocator_active.
   const told = statusOfInfo(new Map([...fields, ["used_memory", fields.get("allocator_active")!]]));
-  expect({ ...told, backups: [], scrub: fakeValues.scrub, sharing: expect.anything() }).toEqual(
-    report,
-  );
+  expect({
+    ...told,
+    backups: [],
+    joinSettings: {},
+    scrub: fakeValues.scrub,
+    sharing: expect.anything(),
+  }).toEqual(report);
   expect((await infoOf(tester, "everything")).has("report")).toBe(false);
 });
 

@@ -106,7 +106,8 @@ export class ScriptStore implements FeaturePart {
     if (!this.isLoaded(source)) await this.#store(sha, source);
     // Another client's SCRIPT LOAD may have stored the script, but not announced it yet.
     if (this.#announced.has(sha)) return sha;
-    // A node that misses the script replies NOSCRIPT, which clients handle better than an error here.
+    // A node that misses the script replies NOSCRIPT, which clients handle better than an error
+    // here.
     await this.#server.access?.tryAnnounce("scripts");
     if (this.#loaded.has(sha)) this.#announced.add(sha);
     return sha;
