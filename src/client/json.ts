@@ -173,7 +173,13 @@ export class JsonDocument<T = unknown> {
 
 /** JavaScript programs also pass the Redis spellings, or an object as for `Database.set`. */
 function conditionOf(only: string | Readonly<Record<string, unknown>>): Word[] {
-  const options = typeof only === "string" ? { [only]: true } : { ...only };
+  const options: Record<string, unknown> =
+    typeof only === "string" ? { [only]: true } : { ...only };
+  for (const [name, value] of Object.entries(options)) {
+    if (!/^[nx]x$/i.test(name)) continue;
+    options[name] = undefined;
+    options[name.toUpperCase()] ||= Boolean(value);
+  }
   warnOfUnknownOptions("json.set", options, ["ifAbsent", "ifPresent", "NX", "XX"]);
   if (options["ifAbsent"] === true || options["NX"] === true) return ["NX"];
   // A mistyped condition must not make the write unconditional.

@@ -96,6 +96,9 @@ test.each([
 test.each([
   [{ NX: true }, [true, false]],
   ["NX", [true, false]],
+  ["nx", [true, false]],
+  [{ nx: true }, [true, false]],
+  [{ xx: true }, [false, false]],
   [{ ifAbsent: true }, [true, false]],
   [{ XX: true }, [false, false]],
   ["XX", [false, false]],
