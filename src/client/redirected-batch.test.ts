@@ -32,10 +32,10 @@ test.each<[string, string[], ReplyOrError[], number[]]>([
     [],
   ],
   [
-    "does not resend a read of all keys after a later write",
+    "resends a read of all keys despite a later write on another node",
     ["SET a 1", "DBSIZE", "SET b 1"],
     [MOVED, 0, "OK"],
-    [],
+    [0, 1],
   ],
   ["treats a script as an overtaking write", ["SET a 1", "EVAL x 2 b a"], [MOVED, null], []],
   ["treats a flush as overtaking every write", ["SET a 1", "FLUSHDB"], [MOVED, "OK"], []],

@@ -62,17 +62,14 @@ async function toResend(
   const { accessOf } = await import("./command-keys.ts");
   const again: number[] = [];
   const keys = new Set<string>();
-  let hasAllKeys = false;
   for (let at = replies.findIndex(isMoved); at < commands.length; at++) {
     const access = accessOf(commands[at]!);
     if (!isMoved(replies[at]!)) {
-      if (hasAllKeys && access.isWrite) return [];
       if (access.keys !== "all" && !access.keys.some((key) => keys.has(key))) continue;
       if (access.isWrite) return [];
     }
     again.push(at);
-    if (access.keys === "all") hasAllKeys = true;
-    else for (const key of access.keys) keys.add(key);
+    if (access.keys !== "all") for (const key of access.keys) keys.add(key);
   }
   return again;
 }

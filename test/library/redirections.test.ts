@@ -66,3 +66,15 @@ test.each([0, 1])("blocking calls, locks and watches follow MOVED from node %i",
     await watch.return();
   }
 });
+
+test.each([0, 1])("a batch that reads all keys follows MOVED from node %i", async (place) => {
+  await using db = await connectTo(place, "clusterPort");
+  const keys = NAMES.map((name) => `{${name}}listed${place}`);
+  const writes = keys.map((key) => ["INCR", key]);
+  const replies = await db.batch([...writes, ["KEYS", `*listed${place}`], ...writes]);
+  expect(replies).toEqual([
+    ...keys.map(() => 1),
+    expect.arrayContaining(keys),
+    ...keys.map(() => 2),
+  ]);
+});
