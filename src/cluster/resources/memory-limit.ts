@@ -123,7 +123,10 @@ export class MemoryLimit {
     // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.
     replica.beforeWrites = () => this.maybeEvict();
     replica.proposer.budget.bytesMax = () => this.#writeBytesMax;
-    replica.proposer.budget.onRejected = () => replica.onAnswered();
+    replica.proposer.budget.onRejected = () => {
+      replica.slotGate.onRejected();
+      replica.onAnswered();
+    };
   }
 
   /** The memory that a write may need, which the replica with the smallest cache determines. */

@@ -211,3 +211,17 @@ test("a write does not overtake a script that waits for a lock of the same batch
   leader.work();
   expect(leader.ran).toEqual([0]);
 });
+
+test("a lock request stops waiting when the admitted one before it is rejected", () => {
+  const leader = new Leader();
+  leader.unlock();
+  leader.lockFreeSlot(2);
+  leader.lockFreeSlot(3);
+  leader.gate.admitOpen();
+  leader.operations.takeOpen();
+  leader.work();
+  expect(leader.ran).toEqual([]);
+  leader.gate.onRejected();
+  leader.work();
+  expect(leader.ran).toEqual([1]);
+});

@@ -339,6 +339,11 @@ export class SlotGate {
     operations.putFirst(this.#takeWaiting());
   }
 
+  /** Called when an admitted operation is rejected. Others may be waiting for its lock. */
+  onRejected(): void {
+    if (this.#waiting.length > 0) this.#replica.operations.putFirst(this.#takeWaiting());
+  }
+
   /** Starts or stops making all lock requests wait. */
   holdLocks(isOn: boolean): void {
     this.#holdsLocks = isOn;
