@@ -98,3 +98,11 @@ test.each(["EXEC", "KV.ONCE t EXEC"])("session commands run only if %s commits",
   const committed = await ask("WATCH w", ...transaction, ...reads);
   expect(committed).toContain("QUEUED 1,OK,OK,OK,1,new new slowlog-max-len,7 quorum");
 });
+
+test("a transaction cannot change the settings that affect its writes", async () => {
+  const ask = connectTo(await ClusterFixture.of(1));
+  for (const setting of ["maxmemory 1", "command-work-max 0", "notify-keyspace-events KA"]) {
+    const replies = await ask("MULTI", `CONFIG SET ${setting}`, "SET k v", "EXEC");
+    expect(replies).toMatch(/CONFIG SET failed.*inside a transaction.*,OK$/);
+  }
+});
