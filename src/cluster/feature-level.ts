@@ -92,6 +92,8 @@ export type ClusterFeature =
   | "replicationFactor"
   | "pipelineBudgets"
   | "crossSlotHistory"
+  | "loggedReads"
+  | "loggedJsonReads"
   | "shardSplits"
   | "pagedCollections";
 
@@ -124,6 +126,10 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   pipelineBudgets: LEVEL_UNIFORM_CHECKS,
   /** The system data records whether clients use keys of several slots together. */
   crossSlotHistory: LEVEL_UNIFORM_CHECKS,
+  /** Reads other than those of JSON have the same result in a log entry as outside the log. */
+  loggedReads: LEVEL_RECOVERY_AND_JSON_8,
+  /** JSON reads do too. */
+  loggedJsonReads: LEVEL_UNIFORM_CHECKS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import type { Replica } from "../replica/replica.ts";
+import { semanticsAt } from "./feature-level.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const MACHINES = [1, 2, 3];
@@ -122,3 +123,22 @@ describe.each(["one node", "the leader", "a follower"])("a mixed pipeline on %s"
     }
   });
 });
+
+test.each([10, 12, 13])(
+  "a later write does not change a read's result at level %i",
+  async (level) => {
+    const cluster = await formed(3);
+    for (const number of MACHINES) {
+      const { node } = cluster.machine(number).node!;
+      node.level.set(level);
+      node.replicas.semantics = semanticsAt(level);
+    }
+    const send = connect(cluster, followerOf(cluster));
+    await cluster.world.settle(send('JSON.SET k $ {"@id":1}', "SADD s 100 9 20 3"));
+    for (const [read, reply] of [
+      ["JSON.GET k $.@id", "[1]"],
+      ["SMEMBERS s", "100"],
+    ] as const)
+      expect(await cluster.world.settle(send(read, "SET a 1"))).toEqual([reply, "+OK"]);
+  },
+);

@@ -6,6 +6,7 @@ import { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { type ForwardResponse, RequestIds } from "../../replica/forwarding/leader-transport.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardNews } from "../../transport/peer-message.ts";
+import type { FeatureSupport } from "../feature-level.ts";
 import { RemoteShard, type RemoteShardHost } from "./remote-shard.ts";
 import { type ReceivedShardStatus, receivedStatusOf } from "./shard-status.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -43,6 +44,7 @@ export interface RemoteShardsOwner {
     readonly planned: ReadonlyMap<number, unknown>;
   };
   readonly peers: ForwardingPeers;
+  readonly level: FeatureSupport<"loggedReads" | "loggedJsonReads">;
   /** Routes operations again that a shard has not run. */
   readonly router: { reroute(batch: Batch): void };
   scheduleIteration(replica: Replica): void;
@@ -103,6 +105,8 @@ export class RemoteShards {
         cancel: (to, requests) => peers.reportAbandoned(id, to, requests),
         reportsUndeclaredAsText: (node) => !peers.acceptsParts(node),
         rejectsAsText: (node) => !peers.supportsOutcomes(node),
+        hasSameResultInLog: ({ group }) =>
+          this.#node.level.supports(group === "json" ? "loggedJsonReads" : "loggedReads"),
       },
       () => environment.clock.monotonicMs(),
       this.requestIds,

@@ -235,7 +235,7 @@ export class SimCluster {
         machine.node = node;
         // These nodes have no server to raise the feature level, and all of them run the current
         // release.
-        overrideFeatures(node.node.level, { leaderCoordination: true });
+        overrideFeatures(node.node.level, { leaderCoordination: true, loggedReads: true });
         node.start();
         return node;
       },

@@ -10,6 +10,7 @@ import {
   ReadPurpose,
   validatedAtMs,
 } from "../../commands/internal/read-keys.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { encodeWithOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
@@ -17,7 +18,7 @@ import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { Applier } from "./applier.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
-import { emptyHeader } from "./entry-header.ts";
+import { emptyHeader, ENTRY_HEADER_BYTES } from "./entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { timedFrom } from "./operation-timer.ts";
 
@@ -78,6 +79,17 @@ function newApplier(): Applier {
 }
 
 describe("Applier", () => {
+  test.each([
+    ["get", CORRUPT_VALUE_ERROR],
+    ["incr", "UNCERTAIN"],
+  ])("fails a logged %s of a corrupt value", (name, error) => {
+    const [target, batch, applier] = [new Target(), new Batch(), newApplier()];
+    batch.add(LOGGED, appliedCommands.byName(name)!.id, 0, argsOf([name, "k"]), target, 0);
+    applier.skipOperations(new Set([ENTRY_HEADER_BYTES]));
+    applier.apply(1, 1, batch.seal(emptyHeader()), batch);
+    expect(target.writer.take().toString()).toContain(`-${error}`);
+  });
+
   test("assigns the same versions on a leader with interleaved reads as on a follower", () => {
     const target = new Target();
     const batch = new Batch();

@@ -8,6 +8,7 @@ import type { NonKeyspaceState, DataCommand, ShardSplit } from "../../commands/c
 import {
   firstSlotOf,
   isForOtherShard,
+  visitSteps,
   WRONG_SHARD_ERROR,
 } from "../../commands/internal/operation-keys.ts";
 import {
@@ -19,6 +20,8 @@ import {
   type OperationOrigin,
   readOrigin,
 } from "../../commands/internal/operation.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
@@ -115,7 +118,7 @@ export class OperationRunner implements NonKeyspaceState {
     const command = this.#commandAt(view, at, args);
     context.beginWrite(operationDatabase(data, at));
     this.isReplyDiscarded = false;
-    if (this.skipped?.has(at) === true) reply.error(CORRUPT_PAGE.error);
+    if (this.skipped?.has(at) === true) reply.error(corruptionErrorOf(data, view, at));
     else if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
     else this.#runOnce(command, data, view, at, args, reply);
     context.position++;
@@ -232,4 +235,13 @@ export class OperationRunner implements NonKeyspaceState {
     this.sessions.store(session, sequence, bytes, firstSlotOf(command, args));
     reply.raw(bytes);
   }
+}
+
+/** Returns the error of a skipped operation. Only the outcome of a write is uncertain. */
+function corruptionErrorOf(data: Uint8Array, view: DataView, at: number): string {
+  const areReads: boolean[] = [];
+  visitSteps(data, view, at, ({ id, flags }) => {
+    if (id !== CommandId.exec) areReads.push(flags.includes("readonly"));
+  });
+  return areReads.length > 0 && areReads.every(Boolean) ? CORRUPT_VALUE_ERROR : CORRUPT_PAGE.error;
 }

@@ -4,9 +4,11 @@ import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
 import { CommandId } from "../../commands/ids.ts";
+import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
 import { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import { REPLY_DISCARDED } from "../apply/session-table.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { Forwarder } from "./forwarder.ts";
 import { type ForwardResponse, RequestIds } from "./leader-transport.ts";
@@ -102,6 +104,7 @@ describe("Forwarder", () => {
         cancel: (to, given) => left.push(`${to}:${given.join()}`),
         reportsUndeclaredAsText: () => false,
         rejectsAsText: () => isLegacy,
+        hasSameResultInLog: () => !isLegacy,
       },
       () => nowMs,
       numbers,
@@ -215,11 +218,70 @@ describe("Forwarder", () => {
       expect(target(1).replies).toEqual(["1+OK", "0-MISCONF"]);
     });
 
+    test.each<ForwardResponse>([
+      { kind: "refused", error: REPLY_DISCARDED.error },
+      { kind: "done", reply: REPLY_NOT_STORED },
+      { kind: "part", at: 0, length: REPLY_NOT_STORED.length, data: REPLY_NOT_STORED },
+    ])("fails as a read if its retry finds no stored reply ($kind)", (response) => {
+      forward(2, "1.0r", "1.1");
+      forwarder.resendAll(3, ++term);
+      answer(3, "1.0", response);
+      expect(target(1).replies).toEqual(["0-CLUSTERDOWN"]);
+    });
+
+    test("fails as a read after this node has become the leader", () => {
+      forward(2, "1.0r", "1.1");
+      forwarder.takeUnanswered()[0]!.failWaiting("lock");
+      expect(target(1).replies).toEqual(["0-CLUSTERDOWN", "1-UNCERTAIN"]);
+    });
+
     test("is never reported as uncertain", () => {
       forward(2, "1.0r", "1.1");
       forwarder.tick(nowMs + TOO_LATE_MS);
       expect(target(1).replies).toEqual(["0-CLUSTERDOWN", "1-UNCERTAIN"]);
     });
+  });
+
+  describe("a reply that overtakes the parts of an earlier read", () => {
+    const START: ForwardResponse = { kind: "part", at: 0, length: 4, data: Buffer.from("+o") };
+    const END: ForwardResponse = { kind: "part", at: 2, length: 4, data: Buffer.from("ld") };
+    const NEW: ForwardResponse = { kind: "done", reply: Buffer.from("+new") };
+
+    beforeEach(() => {
+      forward(2, "9.0");
+      answer(2, "9.0", DONE);
+      forward(2, "1.0r", "1.1r", "1.2r", "1.3");
+      answer(2, "1.0", START);
+      answer(2, "1.1", DONE);
+      for (const each of [START, END]) answer(2, "1.2", each);
+      newlySent();
+    });
+
+    test("is delivered after it, without a retry", () => {
+      answer(2, "1.0", END);
+      expect(target(1).replies).toEqual(["0+old", "1+OK", "2+old"]);
+      expect(newlySent()).toEqual(["2:1.3"]);
+      answer(2, "1.3", DONE);
+      expect(forwarder.bytesInFlight).toBe(0);
+    });
+
+    test("is discarded in a failover, as are the late parts", () => {
+      forwarder.resendAll(3, ++term);
+      answer(3, "1.0", START);
+      answer(2, "1.0", END);
+      for (const name of ["1.0", "1.1", "1.2"]) answer(3, name, NEW);
+      expect(target(1).replies).toEqual(["0+new", "1+new", "2+new"]);
+    });
+
+    test.each<ForwardResponse>([NOT_LEADER, { kind: "moved" }, { kind: "refused", error: "ERR" }])(
+      "is requested again if that read is $kind",
+      (response) => {
+        answer(2, "1.0", response);
+        forwarder.tick((nowMs += RETRY_MS));
+        answer(2, "1.0", NEW);
+        expect(newlySent().slice(-2)).toEqual(["2:1.1", "2:1.2"]);
+      },
+    );
   });
 
   test("discards the old reply to a read that follows a resent read", () => {

@@ -12,6 +12,7 @@ import {
   type LeaderTransport,
   type RequestIds,
 } from "./leader-transport.ts";
+import { LoggedReadTarget } from "./logged-read-target.ts";
 import { readsToLog } from "./logged-reads.ts";
 import {
   OutstandingOperation,
@@ -211,6 +212,7 @@ export class Forwarder {
     if (operation === undefined) return false;
     if (response.kind === "moved") {
       failpoints.reached?.("forward.answer.moved");
+      this.#discardHeldAfter(operation);
       this.#remove(operation);
       this.#reroute(batchOf(operation));
       if (operation.queue.awaitsReads) this.#sendInOrder(operation.queue);
@@ -222,8 +224,9 @@ export class Forwarder {
     }
     if (response.kind === "refused") {
       const failure = notExecuted(response.error);
-      if (operation.unloggedBytes === null || operation.attempts > 1 || operation.needsSending)
-        this.#endRejected(from, operation, failure);
+      if (operation.unloggedBytes === null) this.#endRejected(from, operation, failure);
+      else if (operation.attempts > 1 || operation.needsSending)
+        this.#endRejected(from, operation, REJECTED_ON_RETRY);
       else this.#unlog(from, operation, failure);
       return true;
     }
@@ -231,11 +234,17 @@ export class Forwarder {
       failpoints.reached?.("forward.answer.refused");
       if (from === this.#leader) this.#confirmed = false;
       if (response.kind === "notLeader" && operation.attempts > 0) operation.attempts--;
+      this.#discardHeldAfter(operation);
       this.#markUnsent(operation);
       operation.notBeforeMs = Math.max(operation.notBeforeMs, this.#now() + RETRY_MS);
       return true;
     }
     if (this.#discardIfOutdated(from, operation)) return true;
+    if (operation.followsRead) {
+      const data = response.reply;
+      this.#receivePart(from, operation, { at: 0, length: data.length, data });
+      return true;
+    }
     const { target, sequence, isWrite, bytes } = operation;
     const isLegacy = isWrite && this.#leaders.reportsUndeclaredAsText(from);
     const reply = isLegacy ? convertLegacyUndeclared(bytes, response.reply) : response.reply;
@@ -250,6 +259,7 @@ export class Forwarder {
     }
     this.#endAnswered(operation, response.reply.length);
     target.rawReply(sequence, reply, operation.isRead);
+    this.#deliverHeld(operation.after);
     this.#sendNext(from, operation);
     return true;
   }
@@ -261,6 +271,7 @@ export class Forwarder {
     if (from !== this.#leader) return needsSending || attempts > 1;
     if (before?.blocksWrites !== true || (!before.needsSending && before.attempts < 2))
       return false;
+    this.#discardHeldAfter(operation);
     this.#markUnsent(operation);
     return true;
   }
@@ -282,7 +293,7 @@ export class Forwarder {
     if (this.#readReplyBytes > limits.loggedReplyBytesMax) return;
     if (this.#leader === 0 || this.#leaders.rejectsAsText(this.#leader)) return;
     const scratch = this.#scratch;
-    for (const read of readsToLog(first)) {
+    for (const read of readsToLog(first, this.#leaders)) {
       failpoints.reached?.("forward.readLogged");
       const { bytes } = read;
       scratch.clear();
@@ -291,6 +302,7 @@ export class Forwarder {
       read.bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
       read.unloggedBytes = bytes;
       read.isWrite = true;
+      read.target = new LoggedReadTarget(read.target);
     }
   }
 
@@ -298,6 +310,7 @@ export class Forwarder {
     const { target, sequence, isRead, attempts } = operation;
     const mayHaveRun = !isRead && attempts > 1 && !injectedBugs.rejectionCoversAllAttempts;
     operation.attempts--;
+    this.#discardHeldAfter(operation);
     this.#endAnswered(operation, 0);
     target.failReply(sequence, mayHaveRun ? REJECTED_ON_RETRY : failure);
     this.#sendNext(from, operation);
@@ -323,7 +336,8 @@ export class Forwarder {
   }
 
   #receivePart(from: number, operation: OutstandingOperation, part: ReplyPart): void {
-    const { target, sequence, isRead, request, queue } = operation;
+    if (from !== this.#leader && this.#discardIfOutdated(from, operation)) return;
+    const { target, isRead, request, queue } = operation;
     queue.keepaliveMs = this.#now();
     const rejection =
       !isRead || part.at > 0 ? null : (target.longReplyError?.(part.length) ?? null);
@@ -337,11 +351,32 @@ export class Forwarder {
     this.#gatheredBytes += operation.gatheredBytes - before;
     if (parts === null) return;
     failpoints.reached?.("forward.answer.gathered");
-    this.#endAnswered(operation, part.length);
-    if (!isRead || target.longReply === undefined) {
+    if (this.#discardIfOutdated(from, operation)) return;
+    operation.heldReply = parts;
+    queue.lastHeld = Math.max(queue.lastHeld, operation.sequence);
+    this.#deliverHeld(operation);
+    this.#sendNext(from, operation);
+  }
+
+  /** Delivers the consecutive complete replies from `first` on, unless they must still wait. */
+  #deliverHeld(first: OutstandingOperation | null): void {
+    for (let next = first; next?.heldReply && !next.followsRead; next = next.after)
+      this.#deliverParts(next, next.heldReply);
+  }
+
+  /** Resends the reads whose replies are waiting for an attempt that has ended without one. */
+  #discardHeldAfter({ after, queue, sequence }: OutstandingOperation): void {
+    for (let next = after; next !== null && next.sequence <= queue.lastHeld; next = next.after)
+      if (next.heldReply !== null) this.#markUnsent(next);
+    queue.lastHeld = Math.min(queue.lastHeld, sequence);
+  }
+
+  #deliverParts(operation: OutstandingOperation, parts: readonly Buffer[]): void {
+    const { target, sequence, isRead } = operation;
+    this.#endAnswered(operation, operation.gatheredBytes);
+    if (!isRead || parts.length === 1 || target.longReply === undefined) {
       target.rawReply(sequence, Buffer.concat(parts), isRead);
     } else target.longReply(sequence, parts);
-    this.#sendNext(from, operation);
   }
 
   /** Handles a keepalive: the leader is still working on operations of these sessions. */
@@ -431,6 +466,7 @@ export class Forwarder {
       const waitMs = operation.attempts === 0 ? unsentMsMax : timeoutMs;
       const isLate = waitedMs > waitMs && !isExtended;
       if (!isLate && operation.notBeforeMs !== NEVER) continue;
+      this.#discardHeldAfter(operation);
       this.#remove(operation);
       failpoints.reached?.("forward.givenUp");
       const { target, sequence, attempts, isRead, rejection } = operation;
@@ -551,14 +587,8 @@ export class Forwarder {
   }
 }
 
-function batchOf({
-  isWrite,
-  bytes,
-  target,
-  sequence,
-  arrivedMs,
-  epoch,
-}: OutstandingOperation): Batch {
+function batchOf(operation: OutstandingOperation): Batch {
+  const { isWrite, bytes, target, sequence, arrivedMs, epoch } = operation;
   const batch = new Batch();
   batch.sinceMs = arrivedMs;
   batch.epoch = epoch;

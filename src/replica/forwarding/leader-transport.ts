@@ -1,5 +1,6 @@
 // The transport interface and the response types for forwarding operations to leaders on other
 // nodes.
+import type { DataCommand } from "../../commands/command.ts";
 import type { ForwardedOperation, ReplyPart } from "./outstanding.ts";
 
 /**
@@ -53,6 +54,8 @@ export interface LeaderTransport {
    * replies.
    */
   rejectsAsText(node: number): boolean;
+  /** Whether a read behaves under the semantics of new log entries as it does outside the log. */
+  hasSameResultInLog(read: DataCommand): boolean;
   /** Cancels reads whose replies are no longer wanted. */
   cancel(to: number, requests: readonly number[]): void;
 }

@@ -65,7 +65,7 @@ export class OutstandingOperation implements ForwardedOperation {
   isKnownShort = false;
   wasSent = false;
   readonly epoch: number;
-  readonly target: ReplyTarget;
+  target: ReplyTarget;
   readonly sinceMs: number;
   /**
    * When the operation first arrived at this node. It precedes `sinceMs` if it was forwarded
@@ -82,6 +82,8 @@ export class OutstandingOperation implements ForwardedOperation {
   /** The parts of a long reply that have been received. */
   #parts: Buffer[] = [];
   gatheredBytes: number = 0;
+  /** The complete reply to a read, while it waits for the reply to the read before it. */
+  heldReply: readonly Buffer[] | null = null;
   /** The previous and next operations in its session's queue. */
   before: OutstandingOperation | null = null;
   after: OutstandingOperation | null = null;
@@ -128,6 +130,7 @@ export class OutstandingOperation implements ForwardedOperation {
 
   dropParts(): void {
     this.#parts = [];
+    this.heldReply = null;
     this.gatheredBytes = 0;
   }
 
@@ -148,6 +151,11 @@ export class OutstandingOperation implements ForwardedOperation {
   /** Whether it is a client's read that would run again if it were resent. */
   get blocksWrites(): boolean {
     return !this.isWrite && isClientSession(this.session);
+  }
+
+  /** Whether its reply must wait, because the read before it may run again and see newer data. */
+  get followsRead(): boolean {
+    return this.blocksWrites && !this.needsSending && this.before?.blocksWrites === true;
   }
 
   /** Whether a later write of its session may have run. "pending" means that it is in flight. */
@@ -178,6 +186,8 @@ export class OutstandingQueue {
   awaitsReads = false;
   /** The highest sequence number of a write that has left the queue and may have run. */
   lastWritten = -1;
+  /** No operation with a higher sequence number has a `heldReply`. */
+  lastHeld = -1;
   /** The number of large operations, which use a different connection. */
   large = 0;
   /** At least one of the operations was a write, so the shard stores its reply. */
