@@ -1,4 +1,4 @@
-// Parses error replies: the error code (by RESP convention, the first word), the two errors that a
+// Parses error replies: the error code (by RESP convention, the first word), the errors that a
 // client must distinguish from others with the same code, and the position in the change feed's
 // `TOOOLD` error.
 
@@ -13,6 +13,12 @@ export const TOO_MANY_CLIENTS = "ERR max number of clients reached";
  * library recognizes the exact text and switches to another node, so the text is fixed.
  */
 export const NODE_STOPPING = "CLUSTERDOWN this node stops: ask another one";
+
+/**
+ * The start of the error for a write that exceeds the write budget. Unlike other `OOM` errors, it
+ * recurs on every retry. An import recognizes the text, so the text is fixed.
+ */
+export const OVER_BUDGET_PREFIX = "OOM the write was not executed, because it needs more than";
 
 /**
  * The codes which guarantee that a command had no effect, so that clients and proxies may send it
