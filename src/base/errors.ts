@@ -35,3 +35,6 @@ export class DbError extends Error {
 export function codeOf(error: unknown): unknown {
   return typeof error === "object" && error !== null && "code" in error ? error.code : null;
 }
+
+/** How the error reply for a corrupt value starts. The library recognizes it, so it is fixed. */
+export const CORRUPT_VALUE_TEXT = "a key's value is corrupt on this node's disk";

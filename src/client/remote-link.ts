@@ -1,7 +1,7 @@
 // The `DatabaseLink` to a remote cluster. It chooses the node to connect to, follows redirections,
 // fails over, and decides which commands are safe to retry.
 import { limits } from "../base/limits/limits.ts";
-import { codeOf, DbError } from "../base/errors.ts";
+import { codeOf, CORRUPT_VALUE_TEXT, DbError } from "../base/errors.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import { nodeClock } from "../platform/system/node-clock.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
@@ -427,6 +427,8 @@ export class RemoteLink implements DatabaseLink {
       const isReply =
         error instanceof DbError &&
         !isTransientError(error) &&
+        // Corruption has no code of its own, and is also reported before the token is checked.
+        !error.message.includes(CORRUPT_VALUE_TEXT) &&
         !PRE_TOKEN_CHECK_CODES.has(error.code);
       if (isReply && error.code !== "CLOSED") return error;
       return errorFrom(

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { afterAll, expect, test } from "vitest";
 import { connect, open } from "../../src/index.ts";
+import { CORRUPT_VALUE_ERROR } from "../../src/storage/disk/value-log.ts";
 import { ReplyReader } from "../support/reply.ts";
 
 const REPLIES: Readonly<Record<string, string>> = {
@@ -15,8 +16,8 @@ const REPLIES: Readonly<Record<string, string>> = {
 };
 const servers: Server[] = [];
 
-/** Starts a fake node whose disk is full, and returns its address. */
-async function fullNode(): Promise<string> {
+/** Starts a fake node whose disk is full after `firstErrors`, and returns its address. */
+async function fullNode(firstErrors: string[] = []): Promise<string> {
   const server = createServer((socket) => {
     let bytes = Buffer.alloc(0);
     socket.on("error", () => socket.destroy());
@@ -25,7 +26,9 @@ async function fullNode(): Promise<string> {
       const reader = new ReplyReader(bytes);
       for (let command = reader.next(); command !== null; command = reader.next()) {
         const name = command.items[0]!.text.toUpperCase();
-        socket.write(`${REPLIES[name] ?? "-MISCONF the disk of the log is full"}\r\n`);
+        socket.write(
+          `${REPLIES[name] ?? firstErrors.shift() ?? "-MISCONF the disk of the log is full"}\r\n`,
+        );
         if (name === "QUIT") socket.end();
       }
       bytes = bytes.subarray(reader.at);
@@ -80,6 +83,16 @@ test("if all disks are full, a write fails quickly with the reason", async () =>
     await expect(far.set("a", 1)).rejects.toMatchObject({ code: "MISCONF" });
   }
   expect(await far.get("a")).toBeNull();
+});
+
+test("a write stays uncertain if its retry is rejected because of corruption", async () => {
+  const errors: string[] = [];
+  await using far = await connect(`kvorum://${await fullNode(errors)}`);
+  errors.push("-UNCERTAIN the write was skipped", `-${CORRUPT_VALUE_ERROR}`);
+  await expect(far.once("token", "INCR", "a")).rejects.toMatchObject({
+    code: "UNCERTAIN",
+    cause: { message: expect.stringContaining("corrupt") },
+  });
 });
 
 test("if no node is reachable, the error lists the addresses and reasons", async () => {

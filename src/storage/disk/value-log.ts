@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { crc32 } from "../../base/checksum.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { codecOf, type Compression, COMPRESSIONS } from "../../base/compression.ts";
-import { DbError } from "../../base/errors.ts";
+import { CORRUPT_VALUE_TEXT, DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
@@ -94,7 +94,7 @@ export const NO_CACHE_LIMIT: CacheLimit = {
 
 /** The error reply for a command that needs a corrupt value. */
 export const CORRUPT_VALUE_ERROR: string =
-  "ERR a key's value is corrupt on this node's disk. The server log identifies the file. If " +
+  `ERR ${CORRUPT_VALUE_TEXT}. The server log identifies the file. If ` +
   "the cluster has other replicas, retry: the value is repaired automatically";
 
 /** Returns the error for an entry that has a valid checksum but does not match its referrer. */
