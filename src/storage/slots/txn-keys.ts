@@ -14,6 +14,7 @@ import type { TxnKeyNames } from "../txn-key-names.ts";
 import type { SlotLock } from "../ownership.ts";
 import type { AccessClocks } from "../records/access-clocks.ts";
 import type { StoredDatabase } from "../tables/database.ts";
+import { isChecksumMismatch, isValueCorruption } from "../disk/value-log.ts";
 import { dueAt, relinkFields } from "../expiry/expiry-links.ts";
 import { readChanges } from "./txn-changes.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
@@ -170,7 +171,8 @@ export class TxnKeys {
     }
     for (const { database, key } of removed) {
       const db = store.databases[database]!;
-      const ref = store.locate(db, key, viewOf(key), 0, key.length);
+      const ref = unlessLeafIsLost(store, () => store.locate(db, key, viewOf(key), 0, key.length));
+      if (ref === null) continue;
       if (ref !== 0) store.removeRecord(db, ref);
       else {
         // The key was created and removed again. A WATCH on the missing key must detect that.
@@ -293,6 +295,21 @@ function putRemovals(view: DataView, from: number, removals: readonly number[]):
   return at;
 }
 
+/**
+ * Returns null if a key's leaf is corrupt on the only replica. That key stays unreadable, but a
+ * committed transaction must still change its other keys.
+ */
+function unlessLeafIsLost(store: KeyspaceStore, locate: () => Ref): Ref | null {
+  try {
+    return locate();
+  } catch (error) {
+    const isPermanent = isValueCorruption(error) && isChecksumMismatch(error);
+    if (isPermanent && !store.isTentative && store.residency!.reader.isBeyondRepair(error))
+      return null;
+    throw error;
+  }
+}
+
 /** Loads records into a live keyspace, each as a write of its key. */
 class TxnResultLoader extends RecordLoader {
   readonly #access: () => AccessClocks | null;
@@ -305,7 +322,12 @@ class TxnResultLoader extends RecordLoader {
   protected override adopt(db: StoredDatabase, ref: Ref): void {
     const { store } = this;
     const { arena } = store;
-    const old = store.locateKeyOf(db, ref);
+    const old = unlessLeafIsLost(store, () => store.locateKeyOf(db, ref));
+    if (old === null) {
+      if (arena.isTree(ref)) store.freeTreesLater(ref);
+      arena.retire(ref);
+      return;
+    }
     this.#access()?.recordAccess(store.keyHash, old !== 0);
     store.notifyPut(db, old, ref);
     if (old !== 0 && arena.isTree(old)) store.freeTreesLater(old);
