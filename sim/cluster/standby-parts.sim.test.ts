@@ -1,6 +1,8 @@
 // Tests how a simulated standby cluster receives collections that are too large for the feed.
 import { afterEach, assert, beforeEach, expect, test } from "vitest";
+import { FAILPOINTS, failpoints } from "../../src/base/failpoints.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import type { PlainValue } from "./testing/cluster-fixture.ts";
@@ -19,7 +21,10 @@ const LIMITS = {
 };
 
 beforeEach(() => changeLimits(LIMITS));
-afterEach(() => changeLimits({}));
+afterEach(() => {
+  changeLimits({});
+  failpoints.reached = null;
+});
 
 async function run(site: ChangeFeedFixture, lines: readonly string[]): Promise<void> {
   const client = site.client();
@@ -224,4 +229,86 @@ test("the primary checks requests for parts, and releases abandoned transfers", 
   other.close();
   await primary.advance(10);
   expect(hasPins(primary)).toBe(false);
+});
+
+const CRASH_POINTS = FAILPOINTS.filter((name) => name.startsWith("standby."));
+
+test.each(CRASH_POINTS)("the clusters agree after writes and crashes at %s", async (point) => {
+  const seed = Number(process.env["KVORUM_TEST_SEED"] ?? 0) + CRASH_POINTS.indexOf(point) + 1;
+  const random = new SimRandom(seed);
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb", seed, ON_DISK);
+  const standby = await primary.addCluster(1, 2, ON_DISK);
+  await run(primary, ALL_TYPES);
+  await follow(standby, primary);
+  const machine = (point === "standby.part.read" ? primary : standby).fleet.machines[0]!;
+  for (let round = 0; round < 4; round++) {
+    let hitsLeft = random.between(1, point === "standby.value.staged" ? 2 : 8);
+    const key = ["list", "set", "zset", "hash"][round]!;
+    await run(primary, [`RENAME ${key} moved`, `COPY moved ${key}`]);
+    failpoints.reached = (name) => {
+      if (name !== point || --hitsLeft !== 0) return;
+      if (random.chance(0.5)) machine.powerCut();
+      else machine.kill();
+    };
+    const client = primary.client();
+    await primary.poll(
+      "the node crashes",
+      async () => {
+        if (hitsLeft <= 0) return true;
+        const name = NAMES[random.between(0, NAMES.length - 1)]!;
+        const lines = [
+          "LMOVE list list RIGHT LEFT",
+          `ZINCRBY zset 9 ${name}`,
+          `HINCRBY hash ${name} 1`,
+        ];
+        // A primary that crashes does not reply.
+        void client.callAll(lines.map((line) => line.split(" ")));
+        return false;
+      },
+      3_000,
+    );
+    machine.start();
+    await primary.advance(3_000);
+    await catchUp(standby, primary);
+    expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+  }
+  expect(hasPins(primary)).toBe(false);
+});
+
+test.each([
+  [0, true],
+  [64 * 1024 * 1024, false],
+])("a transfer outlasts the retention with a backlog of %i bytes", async (bytes, resyncs) => {
+  changeLimits({
+    ...LIMITS,
+    followBeatMs: 1,
+    followBacklogBytesMax: bytes,
+    valuePartArgumentsMax: 1,
+  });
+  const { primary, standby } = await duringTransfer(1);
+  await run(primary, ["CONFIG SET log-keep 1mb"]);
+  let transfers = 0;
+  failpoints.reached = (name) => void (transfers += Number(name === "standby.value.staged"));
+  for (let turn = 0; turn < 100 && hasPins(primary); turn++) {
+    await run(
+      primary,
+      Array.from({ length: 40 }, () => `SET c ${"c".repeat(900)}`),
+    );
+    await primary.advance(0.3);
+  }
+  changeLimits({ changeValueBytesMax: 1_024 });
+  await catchUp(standby, primary);
+  expect(transfers > 1).toBe(resyncs);
+  expect(await listsOf(standby)).toEqual(["b,c,marker", [], LONG_LIST]);
+});
+
+test("a transfer completes after a wait for space that outlasts the pin", async () => {
+  changeLimits({ ...LIMITS, valueTransferIdleMsMax: 1_000 });
+  const { primary, standby } = await duringTransfer(1);
+  await run(standby, ["CONFIG SET maxdisk 1"]);
+  await primary.advance(3_000);
+  expect([hasPins(primary), await standby.send("LLEN", "b")]).toEqual([false, "1"]);
+  await run(standby, ["CONFIG SET maxdisk 0"]);
+  await catchUp(standby, primary);
+  expect(await listsOf(standby)).toEqual(["b,marker", [], LONG_LIST]);
 });

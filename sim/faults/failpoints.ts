@@ -66,11 +66,13 @@ export const FAILPOINT_FAULT = "failpoint";
 export const SPLIT_FAULT = "split step";
 
 const SPLIT_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("split."));
+/** These runs have no standby cluster. `standby-parts.sim.test.ts` crashes at its failpoints. */
+const RUN_FAILPOINTS = FAILPOINTS.filter((name) => !name.startsWith("standby."));
 
 /** Returns the fault that picks a random failpoint and crashes the process that reaches it. */
 export function failpointFault(meter: FailpointMeter): FaultKind {
   const begin = (context: FaultContext, random: SimRandom): ActiveFault =>
-    crashAtOneOf(FAILPOINTS, meter, context, random);
+    crashAtOneOf(RUN_FAILPOINTS, meter, context, random);
   return { name: FAILPOINT_FAULT, kind: "process", weight: 8, forMs: [100, 3_000], begin };
 }
 

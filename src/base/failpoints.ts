@@ -264,6 +264,12 @@ export const FAILPOINTS = [
   "kept.block.written",
   "kept.synced",
 
+  // A large collection is transferred to a standby cluster.
+  "standby.part.read",
+  "standby.batch.stored",
+  "standby.part.applied",
+  "standby.value.staged",
+
   // Graceful shutdown.
   "close.handOver.begun",
   "close.handOver.done",

@@ -4,6 +4,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link standbyLimits}. */
 export type StandbyLimit =
   | "followBatchBytes"
+  | "followBacklogBytesMax"
   | "followBeatMs"
   | "followRetryMs"
   | "followNoticeMs"
@@ -27,6 +28,13 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Changes that a standby cluster applies in one batch. Bounds how long its readers wait.",
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
+  },
+  followBacklogBytesMax: {
+    value: 64 * MIB,
+    unit: "bytes",
+    description: "Changes that a standby reads ahead while it receives a large collection.",
+    whenExceeded: "The primary must retain further changes, or the standby needs a full resync.",
+    simulatedRange: [KIB, 64 * KIB],
   },
   followBeatMs: {
     value: 500,

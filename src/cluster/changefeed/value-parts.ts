@@ -1,6 +1,7 @@
 // Serves a collection that is too large for the change feed in parts, from a local replica. All
 // parts have the state of the first. See docs/internals/standby-replication.md.
 import { viewOf } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import type { Timer } from "../../platform/clock.ts";
@@ -101,6 +102,7 @@ export class ValueParts {
   #next(name: string, transfer: OpenTransfer): Uint8Array | null {
     const part = unlessCorrupt(() => encodePart(transfer));
     const { scheduler } = this.#node.environment;
+    failpoints.reached?.("standby.part.read");
     transfer.nextPart++;
     transfer.timer?.cancel();
     if (part === null || part.isLast) this.#end(name);

@@ -2,6 +2,7 @@
 // with its position, and then applied. A new reader first applies the stored batch again, and then
 // continues after it.
 import { DbError } from "../../../base/errors.ts";
+import { failpoints } from "../../../base/failpoints.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import { tagOf } from "../../../base/slot-tags.ts";
@@ -18,6 +19,7 @@ import {
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
 import { BatchBuilder } from "./batch-builder.ts";
+import { FeedBacklog } from "./feed-backlog.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
 
@@ -128,29 +130,25 @@ export class StandbyReader {
       state.sourceId,
       this.#hostIndex,
     ));
+    const backlog = new FeedBacklog(link, state.sourceId, state.id);
     const builder = new BatchBuilder(
       state,
       link,
       (batch, next) => this.#store(store, batch, next),
-      (database, key, value) => this.#stage(store, database, key, value),
+      (database, key, value) => this.#stage(store, backlog, database, key, value),
     );
-    let from = state.id;
     let events: FeedEvent[] = [];
     let isQuiet = true;
     while (!this.#isEnded) {
-      from = events.at(-1)?.id ?? from;
       const token = server.systemData.get(CONFIRMATION_KEY);
       // Only a non-blocking read can confirm that the standby has all changes. Use one after a
       // quiet period, or if an admin operation has requested a confirmation.
       const waits: boolean = !isQuiet && token === store.state!.confirmedTurn;
       // Fetch the next events while the current ones are written.
-      const prefetched = waits && Promise.allSettled([link.read(from, state.sourceId, true)]);
+      if (waits) backlog.prefetch();
       if (!(await builder.addEvents(events))) return;
       const confirmedMs = Math.floor(server.nowMs());
-      const [next] = await (prefetched ||
-        Promise.allSettled([link.read(from, state.sourceId, false)]));
-      if (next.status === "rejected") throw next.reason;
-      events = next.value;
+      events = await backlog.next(confirmedMs);
       isQuiet = waits && events.length === 0;
       if (waits || events.length > 0) continue;
       builder.noteCaughtUp();
@@ -185,6 +183,7 @@ export class StandbyReader {
   /** Writes a collection to a temporary key, in batches that do not advance the position. */
   async #stage(
     store: StandbyStateStore,
+    backlog: FeedBacklog,
     database: number,
     key: Uint8Array,
     { parts }: FetchedParts,
@@ -201,7 +200,10 @@ export class StandbyReader {
       if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
       bytes += batch.buffer.length;
       await this.#commit(store, batch, { staged, problem: null });
+      failpoints.reached?.("standby.part.applied");
+      await backlog.fill(this.#server.nowMs());
     }
+    failpoints.reached?.("standby.value.staged");
     return name;
   }
 
@@ -239,6 +241,7 @@ export class StandbyReader {
     const [before, bytes] = [store.state!, batch.buffer.share()];
     const changes = before.changes + batch.count;
     await store.put({ ...before, ...update, changes }, { batch: bytes });
+    failpoints.reached?.("standby.batch.stored");
     await this.#apply(store, bytes);
   }
 
