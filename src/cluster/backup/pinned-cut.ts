@@ -16,7 +16,7 @@ import { changesFor } from "../../commands/internal/txn-steps.ts";
 import { runAllSteps, type WriteSteps } from "../../commands/rdb/payload-writer.ts";
 import { DATABASE_COUNT, type Keyspace, type Ref } from "../../storage/keyspace.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
-import { NO_CACHE_LIMIT } from "../../storage/disk/value-log.ts";
+import { isValueCorruption, NO_CACHE_LIMIT } from "../../storage/disk/value-log.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
 import { SnapshotRecordReader } from "../../storage/snapshots/snapshot-record-reader.ts";
@@ -56,6 +56,7 @@ interface PinnedShardState {
 
 /** What a pinned cut needs from the node. */
 export interface PinnedCutOwner extends CutOwner {
+  readonly corruption: { onFound(): void };
   readonly router: { announceLongWork(): void };
   readonly shards: ReadonlyMap<number, PinnedCutShard>;
   readonly shardSet: { readonly plan: ShardPlan };
@@ -132,6 +133,10 @@ export class PinnedCut {
       values?.addUser(keyspace.store.arena.logUsage);
       try {
         await this.#walkShard(state, keyspace, visit, pause);
+      } catch (error) {
+        // This keyspace cannot repair the shard's pages, so the scrub must find them.
+        if (isValueCorruption(error)) this.#node.corruption.onFound();
+        throw error;
       } finally {
         values?.removeUser(keyspace.store.arena.logUsage);
       }
