@@ -1,5 +1,6 @@
 // The types that define a command: its description, the function that applies it to the data, and
 // the context in which that function runs.
+import type { DbError } from "../base/errors.ts";
 import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
 import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
 import type { Args } from "../resp/args.ts";
@@ -60,6 +61,8 @@ export interface CommandContext {
   readonly state?: NonKeyspaceState | null;
   /** Present while a leader runs an operation with scripts, and never while entries are applied. */
   readonly scripts?: ScriptRecorder | null;
+  /** Present while the only replica of a shard runs an entry that needs corrupt data. */
+  readonly stepFilter?: StepFilter | null;
   /** The scratch keyspace for cross-shard transactions. Present where log entries are applied. */
   readonly scratchKeyspace?: ScratchKeyspace;
   /** The origin of the current write, for the observer. */
@@ -485,4 +488,20 @@ export function introducedBy(command: {
 }): "Kvorum" | "Redis" | "Valkey" {
   if (command.name === "delifeq") return "Valkey";
   return command.since.startsWith("0.") ? "Kvorum" : "Redis";
+}
+
+/** Runs the steps of an entry's operations, except for those that need corrupt data. */
+export interface StepFilter {
+  /** The offsets in the entry of the operations and steps that are skipped. */
+  readonly offsets: ReadonlySet<number>;
+  /** Runs or skips the step at offset `at`. */
+  run(
+    command: DataCommand,
+    context: CommandContext,
+    args: Args,
+    reply: ReplyWriter,
+    at: number,
+  ): void;
+  /** Called when a cross-shard commit loads a key with a placeholder for its corrupt value. */
+  onUnreadable?(key: Uint8Array, error: DbError): void;
 }

@@ -242,6 +242,11 @@ export class EntryRepair {
     this.#awaited = this.#repairs.get(error)!;
   }
 
+  /** Requests a snapshot, because a replay would not reproduce the current state. */
+  saveSoon(): void {
+    this.#isUnsaved = true;
+  }
+
   /** Called on every tick of the shard. */
   tick(): void {
     if (this.#shard.replica.raft.isStateLost) return;

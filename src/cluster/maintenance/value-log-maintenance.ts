@@ -16,6 +16,10 @@ import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isChecksumMismatch } from "../../storage/disk/value-log.ts";
+import { hasSteps, visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";
+import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
+import { CorruptSteps } from "./corrupt-steps.ts";
+import { formatKeys } from "./only-replica.ts";
 import { loadEntryKeys } from "./needed-keys.ts";
 import type { ValueCache } from "./value-cache.ts";
 
@@ -116,22 +120,43 @@ export class ValueLogMaintenance {
 
   /** Like `loadPages`, but nothing can repair corrupt data, so its operations are skipped. */
   loadOnOnlyReplica(entry: Entry): boolean {
-    const { applier, options } = this.#replica;
     const skipped = this.#operationsWithCorruptKeys(entry);
     let result = this.#needed.load(entry, true, skipped);
     while (result !== null && "at" in result) {
       result = this.#needed.load(entry, false, skipped.add(result.at));
     }
     if (result !== null) void result.then(() => this.#resumeApplying());
-    else if (skipped.size > 0) {
-      applier.skipOperations(skipped);
-      // Otherwise, the clients get the error.
-      if (entry.index <= this.#startupIndex) {
-        const fields = { shard: options.shard, index: entry.index, count: skipped.size };
-        this.#node.environment.report("error", "corrupt data: logged writes skipped", fields);
-      }
-    }
+    else if (skipped.size > 0) this.#skip(entry, skipped);
     return result === null;
+  }
+
+  #skip(entry: Entry, operations: ReadonlySet<number>): void {
+    const { applier, options } = this.#replica;
+    const { environment } = this.#node;
+    const { data, index } = entry;
+    const view = viewOf(data);
+    const single = [...operations].filter((at) => !hasSteps(operationCommandId(view, at)));
+    const isDivisible = single.length < operations.size;
+    if (index > this.#startupIndex) {
+      // The clients get an error. A snapshot keeps a replay from applying some of the steps.
+      applier.skipOperations(operations);
+      if (isDivisible) this.#entries.saveSoon();
+      return;
+    }
+    // These writes may have been acknowledged, so their other steps must take effect.
+    const speculative = new SpeculativeState(applier, environment.clock, environment.random);
+    const skipped = isDivisible ? new CorruptSteps(speculative, single).findIn(entry) : operations;
+    applier.skipOperations(skipped);
+    if (skipped.size === 0) return;
+    const keys = new Set<string>();
+    for (const at of skipped) {
+      visitSlotsOfEncoded(data, view, at, (_slot, offset, length) => {
+        keys.add(formatKeys([Buffer.from(data.subarray(offset, offset + length))]));
+        return true;
+      });
+    }
+    const fields = { shard: options.shard, index, count: skipped.size, keys: [...keys].join(" ") };
+    environment.report("error", "corrupt data: logged writes skipped", fields);
   }
 
   #operationsWithCorruptKeys({ data, index }: Entry): Set<number> {

@@ -178,6 +178,11 @@ function firstKeyOf(keys: KeySpecification, args: Args): number {
   return keyword === undefined ? 0 : keywordKeysAt(keys, args);
 }
 
+/** Whether a logged operation with this command ID runs nested operations. */
+export function hasSteps(commandId: number): boolean {
+  return FIRST_INNER.has(commandId) || commandId === CommandId.borrow;
+}
+
 /** Whether a command scans or counts all keys of a shard. */
 export function readsAllKeys(commandId: number): boolean {
   return READ_ALL_KEYS.has(commandId);

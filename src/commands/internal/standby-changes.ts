@@ -97,6 +97,8 @@ function applyChanges(context: CommandContext, args: Args, reply: ReplyWriter): 
       const slot = args.view.getUint16(at + SLOT_AT, true);
       number = args.view.getFloat64(at, true);
       if (number <= (lastBySlot.get(slot) ?? lastNumberOf(keyspace, slot))) continue;
+      // The error of a skipped change would also drop the changes after it.
+      if (context.stepFilter?.offsets.has(args.offset(index)) === true) continue;
       context.work = 0;
       runStepAt(context, args, index, failure);
       if (failure.text === null) lastBySlot.set(slot, number);

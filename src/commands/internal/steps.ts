@@ -146,10 +146,11 @@ function runStep(
   reply: ReplyWriter,
   into: Args,
 ): void {
-  const { database, scripts } = context;
+  const { database, scripts, stepFilter } = context;
   const command = decodeStep(context, args, index, into);
   context.database = operationDatabase(args.bytes, args.offset(index));
   if (scripts) scripts.step(command, into, reply);
+  else if (stepFilter) stepFilter.run(command, context, into, reply, args.offset(index));
   else applyObserved(command, context, into, reply);
   context.database = database;
 }

@@ -3,6 +3,7 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -188,7 +189,12 @@ function keyHasChanged(
   const keyspace = context.keyspace;
   const index =
     view.getUint32(at + INDEX_LOW_AT, true) + view.getUint16(at + INDEX_HIGH_AT, true) * TWO_32;
-  const ref = keyspace.peek(view.getUint8(at + DATABASE_AT), view, keyAt, keyLength);
+  const database = view.getUint8(at + DATABASE_AT);
+  const peek = (): number => keyspace.peek(database, view, keyAt, keyLength);
+  // A key whose value is corrupt still has its version.
+  const ref = context.stepFilter
+    ? (unlessCorrupt(peek) ?? keyspace.peekKey(database, view, keyAt, keyLength))
+    : peek();
   if (view.getUint8(at + PRESENT_AT) === 0) {
     // The only trace of a key that was created and removed again is the last removal in its slot.
     return ref !== 0 || keyspace.lastRemovalIndex(slotOf(view, keyAt, keyLength)) > index;

@@ -6,6 +6,7 @@ import { argsOfParts } from "../../resp/args-builder.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
+import { isValueCorruption, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { Args } from "../../resp/args.ts";
@@ -17,6 +18,7 @@ import type {
   CommandObserver,
   DataCommand,
   ScriptRecorder,
+  StepFilter,
   WriteOrigin,
 } from "../command.ts";
 import { internalCommand } from "../define.ts";
@@ -235,18 +237,45 @@ export function readCommitReply(bytes: Uint8Array): CommitReply {
  */
 function loadKeys(
   scratch: ScratchKeyspace,
-  keyspace: Keyspace,
+  { keyspace, stepFilter }: CommandContext,
   { flags, parts }: DecodedCommit,
   own: TxnKeyNames,
 ): boolean {
   if (flags.hasAllKeys) scratch.declareAllKeys();
-  const content = keyspace.txnKeys.read(own, recordBytesMax(flags.budgetCode), flags.keysOnly);
-  if (content === null) return false;
+  const bytesMax = recordBytesMax(flags.budgetCode);
+  const read = (): (Uint8Array | null)[] => [keyspace.txnKeys.read(own, bytesMax, flags.keysOnly)];
+  const contents = stepFilter
+    ? (unlessCorrupt(read) ?? readEach(keyspace, own, bytesMax, stepFilter))
+    : read();
+  if (contents.includes(null)) return false;
   if (!flags.keysOnly && !flags.hasAllKeys) keyspace.txnKeys.recordAccess(own);
   scratch.keyspace.keepsFieldOrder = keyspace.keepsFieldOrder;
-  scratch.add(own, content);
+  for (const [at, content] of contents.entries())
+    scratch.add(contents.length === 1 ? own : nameAt(own, at), content!);
   for (const part of parts) scratch.add(part.names, part.content);
   return true;
+}
+
+/** Reads the keys separately, with placeholders for the corrupt values. */
+function readEach(
+  { txnKeys }: Keyspace,
+  names: TxnKeyNames,
+  bytesMax: number,
+  filter: StepFilter,
+): (Uint8Array | null)[] {
+  return names.offsets.map((offset, at) => {
+    try {
+      return txnKeys.read(nameAt(names, at), bytesMax);
+    } catch (error) {
+      if (!isValueCorruption(error) || at >= names.keys) throw error;
+      filter.onUnreadable?.(names.bytes.subarray(offset, offset + names.lengths[at]!), error);
+      return txnKeys.read(nameAt(names, at), bytesMax, true);
+    }
+  });
+}
+
+function nameAt({ bytes, view, offsets, lengths, keys }: TxnKeyNames, at: number): TxnKeyNames {
+  return { bytes, view, offsets: [offsets[at]!], lengths: [lengths[at]!], keys: at < keys ? 1 : 0 };
 }
 
 function applyCommit(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -335,7 +364,7 @@ function run(
     "the coordinator's clock has reached the times of all participants",
   );
   try {
-    if (!loadKeys(scratch, keyspace, commit, own)) return TxnStatus.tooLarge;
+    if (!loadKeys(scratch, context, commit, own)) return TxnStatus.tooLarge;
     scratch.keyspace.nowMs = timeMs;
     capture.reset(commit.protocol);
     runInScratch(context, new ScratchContext(context, scratch.keyspace, timeMs), args);
@@ -385,6 +414,7 @@ export class ScratchContext implements CommandContext {
   readonly semantics: number;
   readonly observer: CommandObserver | null;
   readonly scripts: ScriptRecorder | null;
+  readonly stepFilter: StepFilter | null;
   database = 0;
   work = 0;
   hits = 0;
@@ -404,6 +434,7 @@ export class ScratchContext implements CommandContext {
     this.semantics = outer.semantics;
     this.observer = outer.observer ?? null;
     this.scripts = outer.scripts ?? null;
+    this.stepFilter = outer.stepFilter ?? null;
   }
 
   get writer(): WriteOrigin {

@@ -19,6 +19,7 @@ import type { Batch } from "../operations/batch.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header.ts";
 import { OperationTimer } from "./operation-timer.ts";
 import { SessionTable } from "./session-table.ts";
+import { SkippedWrites } from "./skipped-writes.ts";
 import { expectKey } from "./look-ahead.ts";
 import { splitState, type SplitTargets } from "./split-state.ts";
 import { slotExportOf } from "./slot-export.ts";
@@ -164,11 +165,9 @@ export class Applier {
     if (context.length > 0) this.members = Buffer.from(context).toString();
   }
 
-  /**
-   * Makes the operations at these offsets of the next entry fail, because their data is corrupt.
-   */
+  /** Fails the operations and steps at these offsets of the next entry, whose data is corrupt. */
   skipOperations(offsets: ReadonlySet<number>): void {
-    this.#runner.skipped = offsets;
+    this.context.stepFilter = new SkippedWrites(offsets);
   }
 
   /** Advances past an entry without operations. */
@@ -208,7 +207,7 @@ export class Applier {
       else this.#batches.run(data, view, batch);
       isComplete = true;
     } finally {
-      this.#runner.skipped = null;
+      this.context.stepFilter = null;
       // The recorder outlives this state machine, which is replaced if its data is corrupt.
       if (!isComplete) this.context.recorder?.reset();
       this.changes?.endEntry(index, isComplete);

@@ -5,6 +5,7 @@ import type {
   CommandContext,
   CommandObserver,
   ScriptRecorder,
+  StepFilter,
   WriteOrigin,
 } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/internal/system.ts";
@@ -33,6 +34,7 @@ export class ApplyContext implements CommandContext {
   recorder: ChangeRecorder | null = null;
   state: NonKeyspaceState | null = null;
   scripts: ScriptRecorder | null = null;
+  stepFilter: StepFilter | null = null;
   /** The session that submitted the running operation, if it submitted it on this node. */
   localSession: { readonly sessionId: number } | null = null;
   /** The sequence number of that operation in its session. */

@@ -31,10 +31,7 @@ import type { SessionTable } from "./session-table.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
-import { uncertainFailure } from "../outcome.ts";
-
-/** The write is in the Raft log, so a replay applies it if the page has become readable again. */
-const CORRUPT_PAGE = uncertainFailure("part of the key's value is corrupt on this node's disk");
+import { SKIPPED_ERROR } from "./skipped-writes.ts";
 
 /** Runs single operations. Its callers iterate over entries and route the replies. */
 export class OperationRunner implements NonKeyspaceState {
@@ -64,8 +61,6 @@ export class OperationRunner implements NonKeyspaceState {
    * stored reply has been discarded.
    */
   isReplyDiscarded = false;
-  /** The offsets of the current entry's operations that need a corrupt page, or null. */
-  skipped: ReadonlySet<number> | null = null;
   /** The applier sets this. No split is ever run tentatively, because its leader waits for it. */
   split: (split: ShardSplit) => void = () => invariant(false, "only an applier splits a shard");
   readonly #commands: CommandTable<DataCommand>;
@@ -118,7 +113,8 @@ export class OperationRunner implements NonKeyspaceState {
     const command = this.#commandAt(view, at, args);
     context.beginWrite(operationDatabase(data, at));
     this.isReplyDiscarded = false;
-    if (this.skipped?.has(at) === true) reply.error(corruptionErrorOf(data, view, at));
+    if (context.stepFilter?.offsets.has(at) === true)
+      reply.error(corruptionErrorOf(data, view, at));
     else if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
     else this.#runOnce(command, data, view, at, args, reply);
     context.position++;
@@ -127,7 +123,9 @@ export class OperationRunner implements NonKeyspaceState {
 
   /** Whether the write at offset `at` may use the fast path, {@link runSeries}. */
   mayRunSeries(data: Uint8Array, at: number): boolean {
-    return this.context.observer === null && this.skipped === null && !hasOrigin(data, at);
+    return (
+      this.context.observer === null && this.context.stepFilter === null && !hasOrigin(data, at)
+    );
   }
 
   /**
@@ -243,5 +241,5 @@ function corruptionErrorOf(data: Uint8Array, view: DataView, at: number): string
   visitSteps(data, view, at, ({ id, flags }) => {
     if (id !== CommandId.exec) areReads.push(flags.includes("readonly"));
   });
-  return areReads.length > 0 && areReads.every(Boolean) ? CORRUPT_VALUE_ERROR : CORRUPT_PAGE.error;
+  return areReads.length > 0 && areReads.every(Boolean) ? CORRUPT_VALUE_ERROR : SKIPPED_ERROR;
 }

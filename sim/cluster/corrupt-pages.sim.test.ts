@@ -1,0 +1,252 @@
+// Tests replays and background work on simulated nodes with corrupt data. The fixture fails a test
+// if a node stops.
+import { afterEach, assert, beforeEach, describe, expect, test } from "vitest";
+import { Backup } from "../../src/backup/backup.ts";
+import { BackupDirectory } from "../../src/backup/backup-directory.ts";
+import { DirectoryStore } from "../../src/backup/directory-store.ts";
+import { viewOf } from "../../src/base/bytes.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { slotOfKey } from "../../src/base/slot.ts";
+import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { LeafCursor } from "../../src/storage/collections/leaf-cursor.ts";
+import { valueFileNameOf } from "../../src/storage/disk/value-files.ts";
+import { locationOf } from "../../src/storage/disk/value-log-usage.ts";
+import { backupConnector, startRestored } from "./backup-machines.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
+import { beginSplit } from "./testing/split-steps.ts";
+
+const KNOBS = { onDisk: "all", cacheBytes: 1 } as const;
+const NAMES = Array.from({ length: 300 }, (_, at) => `${at}:`.padEnd(60, "x"));
+const SKIPPED = "corrupt data: logged writes skipped";
+
+let site: ChangeFeedFixture;
+
+beforeEach(async () => {
+  await loadScripts();
+  changeLimits({ pagedValueBytesMin: 4_096, pageBytesMax: 1_024, changeValueBytesMax: 8_192 });
+});
+afterEach(() => changeLimits({}));
+
+const machine = () => site.fleet.machines[0]!;
+const node = () => machine().server!.cluster.node;
+
+/** Runs commands that are separated by semicolons on the first node, and returns the last reply. */
+async function run(lines: string): Promise<PlainValue> {
+  const client = site.clientAt(machine());
+  const replies = await site.run(client.callAll(lines.split("; ").map((line) => line.split(" "))));
+  client.close();
+  return plain(replies.at(-1)!);
+}
+
+/** Starts a cluster that has the list `a`, the hash `{a}h` and the string `{a}s` on disk. */
+async function start(nodes: number, shards = 1): Promise<void> {
+  site = await ChangeFeedFixture.withRetention(nodes, shards, "1mb", 1, KNOBS);
+  await run(`RPUSH a ${NAMES.join(" ")}; SET {a}s ${"s".repeat(5_000)}`);
+  await run(`HSET {a}h ${NAMES.join(" 1 ")} 1`);
+  await offload();
+}
+
+async function offload(): Promise<void> {
+  await site.advance(3_000);
+  for (const { server } of site.fleet.machines) await site.run(server!.cluster.node.saveSnapshot());
+  await site.advance(3_000);
+}
+
+/** Returns a function that flips a bit in a string, or in a page of a collection. */
+function corrupterOf(key: string, { name, server } = machine(), index = 150): () => void {
+  const bytes = Buffer.from(key);
+  const { id, replica } = server!.cluster.node.router.map.shardAt(slotOfKey(bytes))!;
+  const { store } = replica.applier.keyspace;
+  const ref = store.locate(store.databases[0]!, bytes, viewOf(bytes), 0, bytes.length);
+  const cursor = new LeafCursor(store);
+  if (!store.arena.isCold(ref)) {
+    cursor.openOf(ref, 0, index);
+    assert.equal(store.nodes.isHandle(cursor.leaf) && store.nodes.handles.leafOf(cursor.leaf), 0);
+  }
+  const { file, offset, length } = store.arena.isCold(ref)
+    ? locationOf(store.arena, ref)
+    : store.nodes.handles.storedOf(cursor.leaf);
+  const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
+  return () => site.world.host(name).storage.flipBit(path, offset + length - 1);
+}
+
+async function restart(whileDown: () => void, machines = [machine()]): Promise<void> {
+  for (const each of machines) each.kill();
+  whileDown();
+  for (const each of machines) each.start();
+  await site.advance(5_000);
+}
+
+describe.each([
+  ["page", "a", "LSET a 150 new"],
+  ["value", "{a}s", "APPEND {a}s new"],
+])("the only replica has a corrupt %s", (_, key, write) => {
+  const steps = ["INCR {a}n", write, "INCR b"];
+  const script = steps.map((step) => `redis.call('${step.replaceAll(" ", "','")}')`).join("");
+  const transaction = `MULTI; ${steps.join("; ")}; EXEC`;
+
+  test.each([
+    ["a transaction", 1, `WATCH ${key}; ${transaction}`],
+    ["a script", 1, `EVAL ${script} 0`],
+    ["a cross-shard transaction", 2, `WATCH ${key}; ${transaction}`],
+    ["a cross-shard script", 2, `EVAL ${script} 3 ${key} {a}n b`],
+  ])("a replay keeps the other steps of %s", async (_name, shards, lines) => {
+    await start(1, shards);
+    const corrupt = corrupterOf(key);
+    expect(await run(`${lines}; MGET {a}n b`)).toEqual(["1", "1"]);
+    await restart(corrupt);
+    expect(await run("MGET {a}n b")).toEqual(["1", "1"]);
+    expect(await run(write)).toMatch(/corrupt/);
+    expect(site.lines).toContain(SKIPPED);
+  });
+
+  test("a transaction that has failed stays without effect after a restart", async () => {
+    await start(1);
+    corrupterOf(key)();
+    expect(await run(transaction)).toMatch(key === "a" ? /^UNCERTAIN/ : /^EXECABORT/);
+    await site.advance(1_000);
+    await restart(() => {});
+    expect(await run("MGET {a}n b")).toEqual([null, null]);
+  });
+});
+
+async function backUp(): Promise<boolean> {
+  const { clock, scheduler, random, disk } = site.process;
+  const connect = backupConnector(site.process, machine().name, true);
+  const onCorruption = ({ message }: Error): void => expect.fail(message);
+  const options = { isContinuous: false, allowsPartial: false, retryTimeoutMs: 5_000 };
+  const host = { clock, scheduler, random, connect, onCorruption, ...options };
+  const store = new DirectoryStore(disk, "/backup", null);
+  const backup = await site.run(Backup.open(host, store));
+  const [result] = await site.run(Promise.allSettled([backup.take()]));
+  await site.run(backup.close());
+  if (result.status === "rejected") return false;
+  const directory = await site.run(BackupDirectory.open(store));
+  const wish = { atMs: null, shiftsExpiries: false };
+  const restored = await site.run(
+    startRestored(site.world.host("restored"), directory, wish, site.knobs, onCorruption),
+  );
+  await site.advance(3_000);
+  // A backup copies the value log as it is, including its corruption.
+  expect(await site.sendTo(restored, "LINDEX", "a", "0")).toBe(NAMES[0]);
+  return (await site.sendTo(restored, "LINDEX", "a", "150")) === NAMES[150];
+}
+
+async function fullResync(): Promise<boolean> {
+  let received = "";
+  const connection = await site.run(
+    site.world.network("redis").connect(machine().name, CLIENT_PORT, 1_000, () => ({
+      onData(bytes, _view, length) {
+        received += Buffer.from(bytes.subarray(0, length)).toString("latin1");
+      },
+      onDrain() {},
+      onClose() {},
+    })),
+  );
+  connection.write(Buffer.from("REPLCONF capa eof\r\nPSYNC ? -1\r\n"));
+  await site.advance(2_000);
+  connection.destroy();
+  return /\$EOF:(\w{40})\r\nREDIS.*\1/s.test(received);
+}
+
+async function after(ms: number, lines: string): Promise<PlainValue> {
+  await site.advance(ms);
+  return run(lines);
+}
+
+/** Each activity returns whether it has completed. */
+const ACTIVITIES: Record<string, () => Promise<boolean>> = {
+  async split() {
+    await beginSplit(site, 1, [[[8_192, 16_383]]]);
+    await site.advance(20_000);
+    return node().router.map.owners.length === 2;
+  },
+  async resharding() {
+    const { voters } = node().system.replica.raft.conf;
+    await site.run(node().sharding.change((plan) => reshardedPlan(plan, 2, voters)));
+    await site.advance(20_000);
+    return node().router.map.owners.length === 2;
+  },
+  async snapshot() {
+    await run("RPUSH a last");
+    await offload();
+    await restart(() => {});
+    return (await run("LINDEX a -1")) === "last";
+  },
+  backup: backUp,
+  async PSYNC() {
+    expect(await fullResync()).toBe(false);
+    await site.advance(20_000);
+    return fullResync();
+  },
+  async "replica transfer"() {
+    // After this, the logs no longer have the writes that created the collections.
+    for (let turn = 0; turn < 8; turn++) await run(`SET b ${"b".repeat(100_000)}; DEL b`);
+    await offload();
+    await restart(() => {}, site.fleet.machines);
+    // Any replica may be the sender.
+    const others = site.fleet.machines.slice(1);
+    for (const [at, other] of others.entries()) corrupterOf("a", other, 50 + 50 * at)();
+    const added = site.fleet.add();
+    added.start();
+    await site.advance(30_000);
+    const { replica } = added.server!.cluster.node.system;
+    const outcome = others.length > 0 ? "repaired" : "keys discarded so that a new node can join";
+    expect(site.lines).toContain(`corrupt data: ${outcome}`);
+    return replica.applier.keyspace.size(0) === 3;
+  },
+  async standby() {
+    const standby = await site.addCluster(1);
+    await standby.send("KV.FOLLOW", "START", `${machine().name}:${CLIENT_PORT}`);
+    await site.advance(5_000);
+    return (await standby.send("LINDEX", "a", "150")) === NAMES[150];
+  },
+  async eviction() {
+    expect(await run("CONFIG SET maxmemory-policy allkeys-lru maxdisk 1")).toBe("OK");
+    const count = await after(5_000, "EXISTS a {a}h");
+    await run("CONFIG SET maxdisk 0");
+    return count === "0";
+  },
+  async expiry() {
+    await run("PEXPIRE a 100; PEXPIRE {a}h 100");
+    return (await after(2_000, "DBSIZE")) === "1";
+  },
+};
+const NEED_ALL_PAGES = new Set(["backup", "PSYNC", "standby"]);
+
+describe.each([1, 3])("corrupt pages on one of %i nodes", (nodes) => {
+  test.each(Object.keys(ACTIVITIES))("%s", async (name) => {
+    await start(nodes);
+    for (const key of ["a", "{a}h"]) corrupterOf(key)();
+    expect(await ACTIVITIES[name]!()).toBe(nodes > 1 || !NEED_ALL_PAGES.has(name));
+    expect(await after(1_000, "INCR {a}n")).toBe("1");
+  });
+
+  test("expiring fields do not block the expiry of other keys", async () => {
+    await start(nodes);
+    await run(`HPEXPIRE {a}h 8000 FIELDS 299 ${NAMES.slice(1).join(" ")}; SET b 1 PX 8000`);
+    await offload();
+    corrupterOf("{a}h")();
+    await site.advance(5_000);
+    expect(node().system.replica.applier.keyspace.size(0)).toBe(3);
+    const { raft } = node().system.replica;
+    const { lastIndex } = raft;
+    expect(await after(1_000, "INCR {a}n")).toBe("1");
+    expect(raft.lastIndex - lastIndex).toBeLessThan(50);
+  });
+});
+
+test("a transaction with a script fails if its watched key has become corrupt", async () => {
+  await start(1);
+  const client = site.clientAt(machine());
+  await site.run(
+    client.callAll([["WATCH", "{a}s"], ["MULTI"], ["EVAL", "redis.call('INCR','b')", "0"]]),
+  );
+  await offload();
+  corrupterOf("{a}s")();
+  expect(await site.reply(client.call("EXEC"))).toMatch(/corrupt/);
+  expect(await run("INCR b")).toBe("1");
+});
