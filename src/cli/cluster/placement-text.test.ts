@@ -44,6 +44,11 @@ test.each<[Partial<DistributionReport>, number, string[]]>([
     3,
     ["node 1 uses 8.0 GiB of 10.0 GiB. Add a host to increase capacity"],
   ],
+  [
+    { unshardedReason: "the reason", capacities: [{ ...MOSTLY_FREE!, isFilling: true }] },
+    4,
+    ["replication factor 3 on 4 hosts", "the reason", "node 1 uses 1.0 GiB of 10.0 GiB"],
+  ],
 ])("describes %j on %i hosts", (overrides, hosts, lines) => {
   expect(placementLines({ ...BALANCED, ...overrides }, hosts)).toEqual(lines);
 });

@@ -67,7 +67,10 @@ function migrationLines({
 }
 
 /** Describes the node that will reach its capacity first. */
-function capacityLines({ capacities, copies }: DistributionReport, hosts: number): string[] {
+function capacityLines(
+  { capacities, copies, unshardedReason }: DistributionReport,
+  hosts: number,
+): string[] {
   const usageRatioOf = ({ heldBytes, bytes }: CapacityReport): number => heldBytes / bytes;
   const lastsMs = ({ leftMs }: CapacityReport): number =>
     Math.min(leftMs ?? Infinity, FORECAST_MS_MAX);
@@ -83,7 +86,8 @@ function capacityLines({ capacities, copies }: DistributionReport, hosts: number
   const lasts = isTimed
     ? ` and will reach its capacity in ${longDurationText(lastsMs(first))} at the current rate`
     : "";
-  const helps = isFilling && copies > 0 && hosts >= copies;
+  // While the data stays in one shard, a new host would store all of it.
+  const helps = isFilling && copies > 0 && hosts >= copies && unshardedReason === undefined;
   return [`${holds}${lasts}${helps ? ". Add a host to increase capacity" : ""}`];
 }
 

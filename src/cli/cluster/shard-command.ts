@@ -2,6 +2,7 @@
 // and nodes), through any node. Without `--no-wait`, a change waits until the cluster has reached
 // the requested layout, or reports why it cannot.
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import { terminalColumns } from "../../terminal/text-table.ts";
 import { type ConfirmFlags, addConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { abandon, ABANDON_ABOUT } from "./shard-abandon.ts";
@@ -115,7 +116,7 @@ export function addShardCommand(program: Command): void {
     .addHelpText("after", PLAN_ABOUT)
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const advice = await withClient(flags, readRecommendation);
-      printResult(flags, advice, recommendationText(advice));
+      printResult(flags, advice, recommendationText(advice, terminalColumns()));
     });
   addReshardCommand(shard);
   addSplitCommand(shard);

@@ -2,7 +2,7 @@
 import type { RespClient } from "../../client/resp-client.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { bytesText } from "../../base/sizes.ts";
-import { textTable } from "../../terminal/text-table.ts";
+import { textTable, wrapIndented } from "../../terminal/text-table.ts";
 import { changePhrases } from "../../server/report/pending-splits.ts";
 import type { BalanceReport, PlannedShardReport } from "../../server/report/types.ts";
 import { callOrThrow, fieldsOf, numberOf } from "../../client/replies.ts";
@@ -161,22 +161,19 @@ export async function readRecommendation(client: RespClient): Promise<BalancerRe
 }
 
 /** Formats the balancer's recommendation and its past changes as text. */
-export function recommendationText({
-  balance,
-  change,
-  reason,
-  effect,
-  nodes,
-  changes,
-}: BalancerRecommendation): string {
-  const lines = [change === "none" ? `nothing to do: ${reason}` : `${change}: ${reason}`];
-  if (effect !== "") lines.push(`effect: ${effect}`);
+export function recommendationText(
+  { balance, change, reason, effect, nodes, changes }: BalancerRecommendation,
+  columns: number,
+): string {
+  const sentences = [change === "none" ? `nothing to do: ${reason}` : `${change}: ${reason}`];
+  if (effect !== "") sentences.push(`effect: ${effect}`);
   if (change !== "none" && balance !== "on") {
-    lines.push(
+    sentences.push(
       `this is not applied automatically, because balance is ${balance} (to enable it: ` +
         "CONFIG SET balance on)",
     );
   }
+  const lines = sentences.map((sentence) => wrapIndented(sentence, columns).trimStart());
   const rows = nodes.map(({ id, busyPermille }) => [
     `node ${id}`,
     `${Math.round(busyPermille / 10)} %`,

@@ -169,8 +169,8 @@ export class Balancer {
     const reason = hasSpareHosts(view) ? this.#reasonToStay(view) : null;
     if (reason === null) return null;
     return (
-      `the data stays in one shard on every host, because ${reason}. It is spread when that ` +
-      "changes or a node nears its capacity. To spread it now, run " +
+      `the data stays in one shard on every host, because ${reason}. The data is spread ` +
+      "when the workload changes or a node nears its capacity. To spread it now, run " +
       `kvorum cluster replication-factor ${view.plan.copies}`
     );
   }

@@ -1,6 +1,7 @@
 // Decides whether a cluster stays in one shard although it has more hosts than its replication
 // factor. The first split changes the cost of commands that span slots, and is not undone.
 import { limits } from "../../../base/limits/limits.ts";
+import { bytesText } from "../../../base/sizes.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { countHosts } from "../placement/failure-domains.ts";
 import { COMMANDS_MIN } from "./load-recommendations.ts";
@@ -35,8 +36,9 @@ export function reasonToStayUnsharded(view: SizeView, workload: Workload): strin
 /** Explains, as a clause, why a command that spans slots prevents a split. */
 export function crossSlotReason(command: string): string {
   return (
-    `clients use keys of several hash slots together (for example in ${command}), which ` +
-    "sharding would slow down or, for large values, reject"
+    `clients use keys of several hash slots together (for example in ${command}). Unless ` +
+    "those keys share a hash tag, sharding slows such commands down and rejects them above " +
+    `${bytesText(limits.loanBytesMax)}, which stops a job queue with a larger backlog`
   );
 }
 
