@@ -5,7 +5,8 @@ const TYPOS_MAX = 2;
 /** Returns the name that is closest to a mistyped one, or "" if none is close. */
 export function closestOf(typed: string, names: readonly string[]): string {
   let found = "";
-  let best = TYPOS_MAX + 1;
+  // A name must have something in common with the typed one.
+  let best = Math.min(TYPOS_MAX + 1, typed.length);
   for (const name of names) {
     const distance = editDistance(plain(typed), plain(name));
     if (distance >= best) continue;

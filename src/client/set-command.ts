@@ -4,11 +4,17 @@ import type { SetOptions } from "./database.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 import type { Command } from "./link.ts";
 import type { Word } from "../resp/values.ts";
+import { warnOnce } from "../platform/system/process-warning.ts";
 
 /** The options of `Database.set`: an object, or the words that follow the value in `SET`. */
 export type SetArguments =
   | readonly [options?: SetOptions | undefined]
   | readonly (string | number)[];
+
+interface NodeRedisOptions {
+  readonly condition?: string;
+  readonly expiration?: string | { readonly type?: string; readonly value?: number };
+}
 
 const OWN_OPTIONS = ["ttlMs", "keepTtl", "ifAbsent", "ifPresent", "ifEquals"] as const;
 const FLAGS: ReadonlySet<string> = new Set(["NX", "XX", "KEEPTTL"]);
@@ -55,23 +61,44 @@ function expirationOf(redis: ReadonlyMap<string, unknown>): Word[] {
 
 /** Separates the Redis spellings, in any letter case, from all other options. */
 function splitOptions(given: SetArguments): { own: SetOptions; redis: Map<string, unknown> } {
-  const options = (typeof given[0] === "string" ? optionsOfWords(given) : given[0]) as SetOptions;
+  const options =
+    typeof given[0] === "string" ? optionsOfWords(given) : withFlatNames(given[0] as SetOptions);
   const redis = new Map<string, unknown>();
   let own = options;
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     const word = name.toUpperCase();
     if (name === "keepTtl" || !(FLAGS.has(word) || TIMES.has(word))) continue;
-    if (value) redis.set(word, value);
+    // Earlier releases accepted an invalid time, so it gets a warning instead of the server's error.
+    if (TIMES.has(word) && !(Number(value) > 0)) warnOfInvalidTime(word, value);
+    else if (value) redis.set(word, value);
     own = Object.assign({}, own, { [name]: undefined });
   }
   return { own, redis };
 }
 
-function optionsOfWords(words: readonly unknown[]): object {
+function warnOfInvalidTime(word: string, value: unknown): void {
+  if (value === undefined || value === null) return;
+  const message = (): string => `${word} of set must be a positive number. The call ignores it.`;
+  warnOnce("KVORUM_UNKNOWN_OPTION", `set ${word}`, message);
+}
+
+/** From version 5 on, node-redis has `{ condition: "NX", expiration: { type: "EX", value } }`. */
+function withFlatNames(options: SetOptions): SetOptions {
+  const { condition, expiration } = options as NodeRedisOptions;
+  let flat = options;
+  if (FLAGS.has(condition ?? ""))
+    flat = Object.assign({}, flat, { condition: undefined, [condition!]: true });
+  const { type = "", value = NaN } =
+    typeof expiration === "string" ? { type: expiration } : (expiration ?? {});
+  if (!TIMES.has(type) && type !== "KEEPTTL") return flat;
+  return Object.assign({}, flat, { expiration: undefined, [type]: TIMES.has(type) ? value : true });
+}
+
+function optionsOfWords(words: readonly unknown[]): SetOptions {
   const options: Record<string, unknown> = {};
   for (let at = 0; at < words.length; at++) {
     const word = String(words[at]).toUpperCase();
-    options[word] = TIMES.has(word) ? words[++at] : true;
+    options[word] = TIMES.has(word) ? (words[++at] ?? NaN) : true;
   }
   return options;
 }

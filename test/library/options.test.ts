@@ -71,6 +71,11 @@ test.each<[string, string, string, (options: object) => unknown]>([
   expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([]);
 });
 
+test.each([[{ EX: 0 }], [{ EXAT: -1 }], ["PX"]])("set warns of the time in %j", async (option) => {
+  expect(await warningsOf(() => db.set("untimed", "v", option))).toHaveLength(1);
+  expect(await db.ttl("untimed")).toBe(Infinity);
+});
+
 test("a call works as a callback of map, which passes an index as the options", async () => {
   const mapped = db.queue("mapped");
   await Promise.all(["a", "b"].map(mapped.add.bind(mapped)));
@@ -83,6 +88,7 @@ test.each([
   [[{ PX: 700 }], 700],
   [["EX", 60], 60_000],
   [["px", "700", "XX"], 700],
+  [[{ condition: "XX", expiration: { type: "EX", value: 2 } }], 2_000],
   [[{ KEEPTTL: true }], 5],
   [[{ EX: 60, ttlMs: 9 }], 9],
   [[{ EX: undefined, NX: false }], Infinity],
