@@ -139,7 +139,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("slow succession", 5, {
+    ...byFault("slow succession", 25, {
       ...SLOW_LINKS,
       clients: 8,
       replyTimeoutMs: 5_000,

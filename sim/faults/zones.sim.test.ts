@@ -100,7 +100,7 @@ describe("a cluster of six machines in three zones", () => {
 });
 
 test.each([6, 16, 37])("seed %i has no findings with zone failures", async (seed) => {
-  const { findings, faults } = await runSeed({ seed, commands: 60, fault: "zone" });
+  const { findings, faults } = await runSeed({ seed, commands: 120, fault: "zone" });
   expect(findings).toEqual([]);
   expect(faults.map(({ name }) => name)).toContain("zone");
 });

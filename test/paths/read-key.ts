@@ -57,7 +57,10 @@ export async function readKey(
   const timeOf = ({ text }: Reply): number => (text === "-1" ? -1 : Number(text) - laterMs);
   const expiry = String(timeOf(await read("PEXPIRETIME", key)));
   if (type === "stream") return { expiry, ...(await readStream(read, key)) };
-  const value = await readValue(read, type, key);
+  let value = await readValue(read, type, key);
+  // The value of a rate limit is a time in nanoseconds, which moves with the expiry times.
+  if (key.endsWith("rate limit"))
+    value = `${BigInt(value as string) - BigInt(laterMs) * 1_000_000n}`;
   const state: KeyState = { expiry, value: summaryOf(value) };
   if (TIME_READS[type] === undefined) return state;
   const [command, keyword] = TIME_READS[type];
