@@ -78,7 +78,13 @@ function bytesOf(value: unknown): number | null {
 
 function check<T extends object>(prefix: string, options: T, checks: OptionChecks<T>): void {
   const known = Object.keys(checks) as (keyof T & string)[];
-  warnOfUnknownOptions(prefix === "" ? "open" : "listen", options, known);
+  // The deprecated name is accepted, but not suggested.
+  const suggested = known.filter((name) => name !== "logKeep");
+  warnOfUnknownOptions(
+    prefix === "" ? "open" : "listen",
+    { ...options, logKeep: undefined },
+    suggested,
+  );
   for (const name of known) {
     const expected = options[name] === undefined ? null : checks[name](options[name]);
     if (expected !== null) throw new DbError("BAD_OPTION", `${prefix}${name} must be ${expected}`);
