@@ -65,6 +65,10 @@ export class ThreadEngine implements FunctionEngine {
   #runIndex = 0;
   #sliceStartMs = 0;
   #replayMsMax = 0;
+  /** The time that this slice has spent on replaying writes. */
+  #replayedMs = 0;
+  /** Whether the previous slice exceeded the limit. One excess can be a stall of the process. */
+  #wasSlow = false;
   readonly #args = new Args();
   readonly #message = new MessageBytes();
   readonly #reply = new RespWriter(REPLY_BYTES);
@@ -84,13 +88,20 @@ export class ThreadEngine implements FunctionEngine {
   /**
    * Call it before each slice.
    *
-   * @param replayMsMax The script is aborted if replaying its writes takes longer than this.
+   * @param replayMsMax The script is aborted if replaying its writes takes longer than this in
+   *   two consecutive slices.
    */
   begin(replayMsMax: number): void {
+    this.#wasSlow = this.#isSlow;
+    this.#replayedMs = 0;
     this.#replayMsMax = replayMsMax;
     this.#exchange.wake();
     this.#runIndex = 0;
     this.#sliceStartMs = this.#clock.monotonicMs();
+  }
+
+  get #isSlow(): boolean {
+    return this.#replayedMs > this.#replayMsMax;
   }
 
   end(): void {
@@ -128,8 +139,10 @@ export class ThreadEngine implements FunctionEngine {
     }
     this.isFunction = name !== "";
     const run = (this.#runs[this.#runIndex++] ??= new SlicedRun());
+    const fromMs = this.#clock.monotonicMs();
     host.replay(run);
-    if (this.#clock.monotonicMs() - this.#sliceStartMs > this.#replayMsMax) {
+    this.#replayedMs += this.#clock.monotonicMs() - fromMs;
+    if (this.#isSlow && this.#wasSlow) {
       this.end();
       host.abortReason = TOO_MANY_WRITES;
       reply.error(TOO_MANY_WRITES);
@@ -165,7 +178,8 @@ export class ThreadEngine implements FunctionEngine {
   #serve(run: SlicedRun, host: ScriptRun, start: () => void): void {
     const exchange = this.#exchange;
     const nowMs = this.#clock.monotonicMs();
-    const replayMs = nowMs - this.#sliceStartMs;
+    // After a slow replay, the slice is short, so that the next replay is hardly longer.
+    const replayMs = this.#isSlow ? 0 : Math.min(nowMs - this.#sliceStartMs, this.#replayMsMax);
     const untilMs = nowMs + Math.max(SLICE_MS, replayMs, Math.min(2 * replayMs, LONG_SLICE_MS));
     const waitMs = Math.max(WAIT_MS, replayMs);
     for (;;) {
