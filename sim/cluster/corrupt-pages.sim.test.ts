@@ -113,6 +113,19 @@ describe.each([
   });
 });
 
+test("a failed read of a page in a replay loses no acknowledged write", async () => {
+  await start(1);
+  expect(await run("LSET a 150 new")).toBe("OK");
+  const { storage } = machine().host;
+  site.allowsExits = true;
+  await restart(() => storage.failNext("read", "EIO", 20, ".values"));
+  expect(site.lines).not.toContain(SKIPPED);
+  expect(machine().exits).toMatchObject([{ error: { code: "VALUE_CORRUPT" } }]);
+  while (storage.takeFault("read", ".values") !== null);
+  await restart(() => {});
+  expect(await run("LINDEX a 150")).toBe("new");
+});
+
 async function backUp(): Promise<boolean> {
   const { clock, scheduler, random, disk } = site.process;
   const connect = backupConnector(site.process, machine().name, true);

@@ -28,6 +28,8 @@ export class ClusterFixture {
   readonly process: SimProcess;
   /** The log messages of all servers. */
   readonly lines: string[] = [];
+  /** Unless this is set, a server that exits fails the test. */
+  allowsExits = false;
 
   protected constructor(
     knobs: Partial<ServerKnobs>,
@@ -43,7 +45,9 @@ export class ClusterFixture {
     const events: MachineEvents = {
       onLine: (_machine, _level, message) => void this.lines.push(message),
       onTerminating: () => {},
-      onExit: (_machine, { error }) => expect.fail(`a server ends: ${error.message}`),
+      onExit: (_machine, { error }) => {
+        if (!this.allowsExits) expect.fail(`a server ends: ${error.message}`);
+      },
     };
     this.fleet = new Fleet(this.world, { knobs: this.knobs, messages }, events, prefix);
   }

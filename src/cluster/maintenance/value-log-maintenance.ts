@@ -123,6 +123,9 @@ export class ValueLogMaintenance {
     const skipped = this.#operationsWithCorruptKeys(entry);
     let result = this.#needed.load(entry, true, skipped);
     while (result !== null && "at" in result) {
+      // A missing file or a failed read may be temporary, and must not cost an acknowledged write.
+      if (entry.index <= this.#startupIndex && !isChecksumMismatch(result.error))
+        throw result.error;
       result = this.#needed.load(entry, false, skipped.add(result.at));
     }
     if (result !== null) void result.then(() => this.#resumeApplying());
