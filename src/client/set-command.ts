@@ -68,7 +68,8 @@ function splitOptions(given: SetArguments): { own: SetOptions; redis: Map<string
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     const word = name.toUpperCase();
     if (name === "keepTtl" || !(FLAGS.has(word) || TIMES.has(word))) continue;
-    // Earlier releases accepted an invalid time, so it gets a warning instead of the server's error.
+    // Earlier releases accepted an invalid time, so it gets a warning instead of the server's
+    // error.
     if (TIMES.has(word) && !(Number(value) > 0)) warnOfInvalidTime(word, value);
     else if (value) redis.set(word, value);
     own = Object.assign({}, own, { [name]: undefined });
