@@ -265,7 +265,7 @@ export class KeyspaceStore {
     return this.arena.hasExpiringElements(ref) && this.#areAllExpired(ref, nowMs);
   }
 
-  /** A key whose expiration times are lost for good stays alive, so that it can be deleted. */
+  /** A key whose expiration times are unrecoverable stays alive, so that it can be deleted. */
   #areAllExpired(ref: Ref, nowMs: number): boolean {
     try {
       return this.elementExpiries.areAllExpired(ref, nowMs);
