@@ -215,7 +215,28 @@ describe("Forwarder", () => {
       answer(2, "1.1", DONE);
       forwarder.tick(nowMs);
       expect(newlySent()).toEqual(["2:1.0", "2:1.1"]);
-      expect(target(1).replies).toEqual(["1+OK", "0-MISCONF"]);
+      expect(target(1).replies).toEqual(["1+OK", "0-TRYAGAIN"]);
+    });
+
+    test("does not get the rejection of a write if this node becomes the leader", () => {
+      forward(2, "1.0r", "1.1");
+      answer(2, "1.0", REFUSED);
+      forwarder.takeUnanswered();
+      expect(target(1).replies).toEqual(["0-TRYAGAIN"]);
+    });
+
+    test("does not get the rejection of a write if it times out", () => {
+      forward(2, "1.0r", "1.1");
+      answer(2, "1.0", REFUSED);
+      forwarder.tick(nowMs + TOO_LATE_MS);
+      expect(target(1).replies).toEqual(["0-TRYAGAIN", "1-UNCERTAIN"]);
+    });
+
+    test("does not get the rejection of a write after it was routed again", () => {
+      forward(2, "1.0r", "1.1");
+      forwarder.forward(forwarder.takeUnanswered()[0]!, 3, ++term);
+      answer(3, "1.0", REFUSED);
+      expect(target(1).replies).toEqual(["0-CLUSTERDOWN"]);
     });
 
     test.each<ForwardResponse>([

@@ -12,7 +12,7 @@ import {
   type LeaderTransport,
   type RequestIds,
 } from "./leader-transport.ts";
-import { LoggedReadTarget } from "./logged-read-target.ts";
+import { LoggedReadTarget, READ_OVERTAKEN } from "./logged-read-target.ts";
 import { readsToLog } from "./logged-reads.ts";
 import {
   OutstandingOperation,
@@ -223,11 +223,11 @@ export class Forwarder {
       return true;
     }
     if (response.kind === "refused") {
-      const failure = notExecuted(response.error);
-      if (operation.unloggedBytes === null) this.#endRejected(from, operation, failure);
+      if (operation.unloggedBytes === null)
+        this.#endRejected(from, operation, notExecuted(response.error));
       else if (operation.attempts > 1 || operation.needsSending)
         this.#endRejected(from, operation, REJECTED_ON_RETRY);
-      else this.#unlog(from, operation, failure);
+      else this.#unlog(from, operation);
       return true;
     }
     if (response.kind !== "done") {
@@ -277,14 +277,14 @@ export class Forwarder {
   }
 
   /** Turns a logged read into an ordinary one, which a leader serves while it rejects writes. */
-  #unlog(from: number, read: OutstandingOperation, rejection: Failure): void {
+  #unlog(from: number, read: OutstandingOperation): void {
     this.#markUnsent(read);
     this.#pendingBytes -= read.bytes.length - read.unloggedBytes!.length;
     read.bytes = read.unloggedBytes!;
     read.unloggedBytes = null;
     read.isWrite = false;
     read.attempts = 0;
-    read.rejection = rejection;
+    read.wasRejected = true;
     this.#sendNext(from, read);
   }
 
@@ -426,11 +426,11 @@ export class Forwarder {
     this.#leader = 0;
     const batches: Batch[] = [];
     for (const operation of this.#outstanding.values()) {
-      const { isWrite, bytes, target, sequence, rejection } = operation;
-      const isOvertaken = rejection !== null && operation.laterWrite !== "none";
+      const { isWrite, bytes, target, sequence, wasRejected } = operation;
+      const isOvertaken = wasRejected && operation.laterWrite !== "none";
       this.#remove(operation);
       if (isOvertaken) {
-        target.failReply(sequence, rejection);
+        target.failReply(sequence, READ_OVERTAKEN);
         continue;
       }
       const kind = isWrite ? LOGGED : LOCAL;
@@ -469,8 +469,9 @@ export class Forwarder {
       this.#discardHeldAfter(operation);
       this.#remove(operation);
       failpoints.reached?.("forward.givenUp");
-      const { target, sequence, attempts, isRead, rejection } = operation;
-      target.failReply(sequence, rejection ?? waitFailure("answer", !isRead && attempts > 0));
+      const { target, sequence, attempts, isRead, wasRejected } = operation;
+      const timeout = waitFailure("answer", !isRead && attempts > 0);
+      target.failReply(sequence, wasRejected ? READ_OVERTAKEN : timeout);
       answered = true;
     }
     this.#hasUnsendable = false;
@@ -530,7 +531,7 @@ export class Forwarder {
 
   #sendOne(operation: OutstandingOperation): boolean {
     const { queue, attempts, arrivedMs } = operation;
-    const laterWrite = operation.rejection === null ? "none" : operation.laterWrite;
+    const laterWrite = operation.wasRejected ? operation.laterWrite : "none";
     const isTooOld = operation.isWrite && attempts > 0 && isTooOldToResend(arrivedMs, this.#now());
     if (isTooOld || laterWrite === "mayHaveRun") {
       operation.notBeforeMs = NEVER;
@@ -538,7 +539,7 @@ export class Forwarder {
       return false;
     }
     if (laterWrite === "pending") return false;
-    operation.rejection = null;
+    operation.wasRejected = false;
     if (!injectedBugs.resentReadSeesLaterWrite) {
       queue.awaitsReads = operation.isWrite && queue.readsInFlight > 0;
       if (queue.awaitsReads) return false;

@@ -9,6 +9,14 @@ import { lengthOf } from "./response-queue.ts";
 /** The read cannot run again, because it could see the later writes of its connection. */
 const REPLY_LOST = notExecuted("CLUSTERDOWN the reply to this read was lost. Retry the command");
 
+/**
+ * The failure of a logged read that the leader rejected as a write, and that cannot be resent
+ * because a later write of its connection may have run. The rejection does not apply to reads.
+ */
+export const READ_OVERTAKEN: Failure = notExecuted(
+  "TRYAGAIN the read could not run before a later write of this connection. Retry the command",
+);
+
 export class LoggedReadTarget implements ReplyTarget {
   readonly protocol: number;
   readonly sessionId: number;

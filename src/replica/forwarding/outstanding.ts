@@ -3,7 +3,6 @@
 import { viewOf } from "../../base/bytes.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
-import type { Failure } from "../outcome.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { isClientSession } from "./writer-identities.ts";
 
@@ -59,8 +58,8 @@ export class OutstandingOperation implements ForwardedOperation {
   isWrite: boolean;
   /** For a logged read, its bytes without the session ID and sequence number. Otherwise null. */
   unloggedBytes: Uint8Array | null = null;
-  /** The failure with which the leader rejected this read when it was sent as a write. */
-  rejection: Failure | null = null;
+  /** The leader rejected this read when it was sent as a write, and it has not been resent yet. */
+  wasRejected = false;
   /** The session has found in a local replica that this is not a long read. */
   isKnownShort = false;
   wasSent = false;

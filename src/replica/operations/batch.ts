@@ -290,12 +290,15 @@ export class Batch {
   }
 
   /**
-   * Fails the operations as uncertain. The entry was proposed, but this node cannot learn its
-   * outcome.
+   * Fails the writes as uncertain, and the reads as not executed. The entry was proposed, but this
+   * node cannot learn its outcome.
    */
   failUncertain(): void {
-    const failure = waitFailure("majority", !injectedBugs.uncertainReportedNotApplied);
-    this.#fail(failure, failure, failure);
+    const readFailure = waitFailure("majority", false);
+    const writeFailure = waitFailure("majority", !injectedBugs.uncertainReportedNotApplied);
+    this.replyTargets.forEach((kind, target, sequence) =>
+      target.failReply(sequence, kind === LOGGED ? writeFailure : readFailure),
+    );
   }
 
   /**

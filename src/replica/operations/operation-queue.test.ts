@@ -163,6 +163,16 @@ describe("the operation queue", () => {
     expect(sequencesOf(last!.readsAfter)).toEqual([2, 3]);
   });
 
+  test("does not report the reads in an entry with an unknown outcome as uncertain", () => {
+    const { operations, target, add } = setUp();
+    add(0, true);
+    add(1, false);
+    add(2, true);
+    operations.onProposed(1, 10);
+    operations.failProposed(() => true);
+    expect(target.failed.join(" ")).toBe("0,UNCERTAIN 1,CLUSTERDOWN 2,UNCERTAIN");
+  });
+
   test("fails a proposed write as uncertain, and an unproposed one as not executed", () => {
     const { operations, target, add } = setUp();
     add(0, true);
