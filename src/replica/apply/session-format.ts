@@ -1,5 +1,5 @@
 // Encodes and decodes the session table, which stores the replies of writes that may be retried,
-// for snapshots and slot migrations. See docs/internals/snapshot-file-format.md.
+// for snapshots and slot migrations. See docs/internals/snapshot-format.md.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { NO_SLOT } from "../../base/slot.ts";

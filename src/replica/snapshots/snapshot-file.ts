@@ -1,5 +1,5 @@
 // Encodes and parses the snapshot format: a sequence of checksummed sections, which is the same on
-// disk and on the network. See docs/internals/snapshot-file-format.md.
+// disk and on the network. See docs/internals/snapshot-format.md.
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
