@@ -263,12 +263,26 @@ export class LinkDatabase implements Database {
   }
 
   #runAll(commands: readonly Command[]): Promise<readonly ReplyOrError[]> {
+    const end = commands.findIndex(queriesTopology) + 1;
+    if (end > 0 && end < commands.length) return this.#runInTwoParts(commands, end);
     const needsOwnConnection = commands.some(
       (command) => mayBlock(command) || queriesTopology(command),
     );
     return needsOwnConnection
       ? this.#runOnOwnConnection(commands, false)
       : this.link.callAll(commands, false);
+  }
+
+  /** Keeps the commands after a topology query off its connection, which may be redirected. */
+  async #runInTwoParts(commands: readonly Command[], end: number): Promise<ReplyOrError[]> {
+    const first = await this.#runAll(commands.slice(0, end));
+    const rest = commands.slice(end);
+    try {
+      return [...first, ...(await this.#runAll(rest))];
+    } catch (error) {
+      if (!(error instanceof DbError)) throw error;
+      return [...first, ...rest.map(() => error)];
+    }
   }
 
   /** Runs commands on a connection that is closed afterwards. */

@@ -1,5 +1,6 @@
 // Collects the replies of a batch whose commands may be redirected with MOVED, and tracks the
-// commands that must be sent again. The commands for each key keep their order.
+// commands that must be sent again. Only nodes that do not recognize the library, or that run
+// release 0.4.0 or earlier, redirect a batch.
 import { DbError } from "../base/errors.ts";
 import type { ReplyOrError } from "../resp/values.ts";
 import type { Command } from "./link.ts";
@@ -50,7 +51,8 @@ export function isMoved(reply: ReplyOrError): boolean {
 /**
  * Returns the positions of the commands to send again: the redirected ones, and later reads of
  * their keys, because a node may redirect a write and still serve the next read. The list is empty
- * if a later write to such a key has already run, because the order can no longer be restored.
+ * if a later write to a key of these commands has already run, because the order can no longer be
+ * restored. The redirected commands then keep their error, and have no effect.
  */
 async function toResend(
   commands: readonly Command[],
@@ -62,14 +64,17 @@ async function toResend(
   const { accessOf } = await import("./command-keys.ts");
   const again: number[] = [];
   const keys = new Set<string>();
+  let usesAllKeys = false;
   for (let at = replies.findIndex(isMoved); at < commands.length; at++) {
     const access = accessOf(commands[at]!);
     if (!isMoved(replies[at]!)) {
+      if (access.isWrite && usesAllKeys) return [];
       if (access.keys !== "all" && !access.keys.some((key) => keys.has(key))) continue;
       if (access.isWrite) return [];
     }
     again.push(at);
-    if (access.keys !== "all") for (const key of access.keys) keys.add(key);
+    if (access.keys === "all") usesAllKeys = true;
+    else for (const key of access.keys) keys.add(key);
   }
   return again;
 }

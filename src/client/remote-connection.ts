@@ -10,6 +10,7 @@ import { type Command, withChannelName } from "./link.ts";
 import { type Message, ReceivedMessage } from "./message.ts";
 import { RespClient } from "./resp-client.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
+import { LIBRARY_CONNECTION_NAME, LIBRARY_NAME } from "../resp/library-name.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
 import {
   type ChannelNames,
@@ -251,9 +252,11 @@ async function handshake(
     if (error?.message.includes(NO_PASSWORD_NEEDED)) warn(NO_PASSWORD_WARNING);
     else if (error !== null) return error;
   }
-  // A stopping server recognizes the library by this name. If the user may not set it, the
-  // handshake still succeeds.
-  const error = await errorOf("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
+  // A node that recognizes the library forwards its commands instead of redirecting them, and tells
+  // it when it stops. HELLO needs no permission.
+  let error = await errorOf("CLIENT", "SETINFO", "LIB-NAME", LIBRARY_NAME);
+  if (error?.code === "NOPERM")
+    error = await errorOf("HELLO", "2", "SETNAME", LIBRARY_CONNECTION_NAME);
   if (error !== null && NOT_ADMITTED_CODES.has(error.code)) return error;
   return database === 0 ? null : errorOf("SELECT", String(database));
 }

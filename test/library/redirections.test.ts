@@ -1,7 +1,7 @@
-// Tests the library in a sharded cluster whose nodes reply with MOVED instead of forwarding
-// commands.
-import { afterAll, beforeAll, expect, test } from "vitest";
+// Tests the library in a sharded cluster whose nodes reply to other clients with MOVED.
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { connect, type Database } from "../../src/index.ts";
+import type { Word } from "../../src/resp/values.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
@@ -14,10 +14,12 @@ let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await ProcessCluster.start(lab, 3);
   await ensureShards(cluster.nodes[0]!.port, 3);
+  await using db = await connectTo(0, "port");
+  await db.command("ACL", "SETUSER", "restricted", "on", ">secret", "~*", "+@all", "-client");
 });
 afterAll(() => lab.close());
 
-/** The cluster port always redirects, as the main port does with `--redirect always`. */
+/** The cluster port redirects as the main port does with `--redirect always`. */
 function connectTo(place: number, port: "port" | "clusterPort"): Promise<Database> {
   return connect(`kvorum://127.0.0.1:${cluster.nodes[place]![port]}`);
 }
@@ -35,6 +37,8 @@ test("CLUSTER SLOTS does not make the node redirect later calls", async () => {
 
 test.each([0, 1])("batches follow MOVED from node %i and preserve per-key order", async (place) => {
   await using db = await connectTo(place, "clusterPort");
+  // Under another name, the connection is redirected, as it is by a node of an earlier release.
+  await db.command("CLIENT", "SETINFO", "LIB-NAME", "other");
   // A node redirects only the first read of a slot, so later rounds mix replies and redirections.
   for (const round of [1, 2, 3]) {
     const commands = NAMES.flatMap((name) => [
@@ -51,7 +55,7 @@ test.each([0, 1])("batches follow MOVED from node %i and preserve per-key order"
   for (const queue of queues) expect(await queue.figures()).toMatchObject({ isPaused: true });
 });
 
-test.each([0, 1])("blocking calls, locks and watches follow MOVED from node %i", async (place) => {
+test.each([0, 1])("blocking calls, locks and watches work on node %i", async (place) => {
   await using db = await connectTo(place, "clusterPort");
   for (const name of NAMES) {
     const list = db.list(`{${name}}list`);
@@ -67,14 +71,30 @@ test.each([0, 1])("blocking calls, locks and watches follow MOVED from node %i",
   }
 });
 
-test.each([0, 1])("a batch that reads all keys follows MOVED from node %i", async (place) => {
-  await using db = await connectTo(place, "clusterPort");
-  const keys = NAMES.map((name) => `{${name}}listed${place}`);
-  const writes = keys.map((key) => ["INCR", key]);
-  const replies = await db.batch([...writes, ["KEYS", `*listed${place}`], ...writes]);
-  expect(replies).toEqual([
-    ...keys.map(() => 1),
-    expect.arrayContaining(keys),
-    ...keys.map(() => 2),
-  ]);
+describe.each(["default", "restricted"])("a batch of the %s user runs in order", (user) => {
+  const ones = NAMES.map(() => 1);
+  const twos = NAMES.map(() => 2);
+  const writes = NAMES.map((name) => ["INCR", name]);
+  const script =
+    "local sum = 0 for _, key in ipairs(ARGV) do sum = sum + redis.call('GET', key) end";
+
+  test.each<[string, Word[], unknown, number[]]>([
+    ["DBSIZE", ["DBSIZE"], NAMES.length, twos],
+    ["KEYS", ["KEYS", "later*"], [], twos],
+    ["RANDOMKEY", ["RANDOMKEY"], expect.stringMatching(/^.$/), twos],
+    ["SCAN", ["SCAN", 0, "MATCH", "later*", "COUNT", 1_000], [expect.any(String), []], twos],
+    ["MGET", ["MGET", ...NAMES], NAMES.map(() => "1"), twos],
+    ["a script with undeclared keys", ["EVAL", `${script} return sum`, 0, ...NAMES], 6, twos],
+    ["FLUSHDB", ["FLUSHDB"], "OK", ones],
+    ["SWAPDB", ["SWAPDB", 0, 1], "OK", ones],
+    ["CLUSTER SLOTS", ["CLUSTER", "SLOTS"], expect.any(Array), twos],
+    ["a blocking command", ["BLPOP", "empty", 0.01], null, twos],
+  ])("around %s", async (_title, command, reply, counts) => {
+    const port = cluster.nodes[0]!.clusterPort;
+    await using db = await connect(`kvorum://${user}:secret@127.0.0.1:${port}`);
+    await db.command("FLUSHALL");
+    const later = NAMES.map((name) => ["INCR", `later{${name}}`]);
+    const replies = await db.batch([...writes, command, ...writes, ...later]);
+    expect(replies).toEqual([...ones, reply, ...counts, ...ones]);
+  });
 });

@@ -3,6 +3,7 @@
 // send keyless commands to all masters, so a master reports only its own shards.
 import type { NodeView } from "../node-view.ts";
 import type { Session } from "./session.ts";
+import { isKvorumLibrary } from "./session-state.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 
 /** A node that is presented as a master, with the shards whose slots are attributed to it. */
@@ -60,12 +61,6 @@ function masterOf(
 }
 
 /**
- * The name of Kvorum's client library. It reads the topology too, but expects one node to answer
- * for the whole cluster.
- */
-const OWN_LIBRARY = "kvorum";
-
-/**
  * Returns the master whose share of the cluster this node reports to the client: this node, or the
  * master that it is presented as a replica of. Returns null if the client expects results for the
  * whole cluster.
@@ -81,7 +76,8 @@ export function masterScopeOf(
     state.onClusterPort ||
     state.hasRequestedTopology ||
     (countsClusterInfo && state.hasRequestedClusterInfo);
-  if (!isClusterClient || state.libraryName === OWN_LIBRARY) return null;
+  // Kvorum's library reads the topology too, but expects one node to answer for the whole cluster.
+  if (!isClusterClient || isKvorumLibrary(state)) return null;
   const isThisNode = ({ isSelf }: NodeDetail): boolean => isSelf;
   const masters = mastersOf(server.node);
   return (

@@ -4,6 +4,7 @@ import { visitKeys } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
+import { isKvorumLibrary } from "./session-state.ts";
 import type { NodeDetail } from "../report/cluster-report.ts";
 
 /**
@@ -14,6 +15,8 @@ import type { NodeDetail } from "../report/cluster-report.ts";
  * `auto`, a connection follows them only if it has requested the topology.
  *
  * Even those clients are not redirected in these cases:
+ * - The client is the Kvorum library, and has not requested the topology on this connection. Its
+ *   batches could not keep their order if some of their commands were redirected.
  * - The session is in the `stale` consistency mode.
  * - The command is a read after READONLY. It goes through this node with the usual consistency.
  * - No leader is known, or this node leads the shard of any of the command's keys.
@@ -73,6 +76,7 @@ export function isMaster(session: Session): boolean {
 
 function followsRedirects(session: Session): boolean {
   const { state, server } = session;
+  if (isKvorumLibrary(state) && !state.hasRequestedTopology) return false;
   if (state.onClusterPort) return true;
   const { redirect } = server.node.settings;
   return redirect === "always" || (redirect === "auto" && state.hasRequestedTopology);

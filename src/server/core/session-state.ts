@@ -5,6 +5,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../commands/internal/operation-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
+import { LIBRARY_CONNECTION_NAME, LIBRARY_NAME } from "../../resp/library-name.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { UNRESTRICTED_USER, type SessionUser } from "./users.ts";
 import {
@@ -187,7 +188,7 @@ export type ErrorCause =
   | { readonly kind: "failure" | "tooManyLogins" | "snapshotRunning" | "keyRefused" }
   | { readonly kind: "commandRefused"; readonly user: string; readonly command: string };
 
-/** Whether the client reports the `lib-name` of the Kvorum library. */
-export function isKvorumLibrary({ libraryName }: SessionState): boolean {
-  return libraryName === "kvorum";
+/** Whether the client has identified itself as the Kvorum library. */
+export function isKvorumLibrary({ libraryName, name }: SessionState): boolean {
+  return libraryName === LIBRARY_NAME || name === LIBRARY_CONNECTION_NAME;
 }
