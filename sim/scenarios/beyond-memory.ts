@@ -187,7 +187,7 @@ class BeyondMemoryScenario {
     if (outcome === "ok" && values.size === 1) values.clear();
     if (outcome !== "failed") values.add(value);
     const text = reply?.kind === "error" ? reply.text : "";
-    if (text.startsWith("OOM")) this.#reportFinding(KEPT_RULE, text);
+    if (/^(OOM|TOO_LARGE) /.test(text)) this.#reportFinding(KEPT_RULE, text);
     return outcome === "ok";
   }
 

@@ -48,7 +48,13 @@ const AVOID_FULL_NODE_MS = 5_000;
  * Errors that a node returns before it checks the idempotency token, so they do not reveal whether
  * an earlier attempt ran.
  */
-const PRE_TOKEN_CHECK_CODES: ReadonlySet<string> = new Set(["MISCONF", "NOAUTH", "NOPERM", "OOM"]);
+const PRE_TOKEN_CHECK_CODES: ReadonlySet<string> = new Set([
+  "MISCONF",
+  "NOAUTH",
+  "NOPERM",
+  "OOM",
+  "TOO_LARGE",
+]);
 
 export class RemoteLink implements DatabaseLink {
   readonly scheduler: Scheduler = nodeScheduler;
@@ -427,7 +433,8 @@ export class RemoteLink implements DatabaseLink {
       const isReply =
         error instanceof DbError &&
         !isTransientError(error) &&
-        // Corruption has no code of its own, and is also reported before the token is checked.
+        // Corruption is also reported before the token is checked. Its code is ERR in every
+        // release, so only the text identifies it.
         !error.message.includes(CORRUPT_VALUE_TEXT) &&
         !PRE_TOKEN_CHECK_CODES.has(error.code);
       if (isReply && error.code !== "CLOSED") return error;

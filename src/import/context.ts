@@ -4,7 +4,7 @@ import { quoted } from "../terminal/reply-format.ts";
 import type { ClientAddress } from "../client/resp-client.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import type { ImportProgress } from "./import-progress.ts";
-import { ServerLink, ServerRejection, type LinkAddress } from "./server-link.ts";
+import { ServerLink, type LinkAddress } from "./server-link.ts";
 import type { PagedCopy, ValuePage } from "./pages.ts";
 import type { Omissions } from "./summary.ts";
 import { DbError } from "../base/errors.ts";
@@ -101,7 +101,6 @@ export async function withRetries<T>(context: RetryContext, step: () => Promise<
 
 /** Whether an error is transient, so that a retry may succeed. */
 export function isTransient(error: DbError): boolean {
-  if (error instanceof ServerRejection && error.isOverBudget) return false;
   return (
     CONNECTION_ERROR_CODES.has(error.code) || TRANSIENT_REPLY_CODES.has(error.facts["replyCode"])
   );

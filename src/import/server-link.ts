@@ -7,7 +7,7 @@ import { bytesText } from "../base/sizes.ts";
 import type { CommandBuffer } from "./command-buffer.ts";
 import { realExpiry } from "./replay/deferred-expiries.ts";
 import { numberOf } from "../client/replies.ts";
-import { errorCodeOf, OVER_BUDGET_PREFIX } from "../resp/error-replies.ts";
+import { errorCodeOf } from "../resp/error-replies.ts";
 
 /** The name or an argument of a command. */
 export type CommandArg = string | Uint8Array;
@@ -35,8 +35,6 @@ export class ServerRejection extends DbError {
   readonly lacksCommand: boolean;
   /** Whether RESTORE does not support the format of the payload. */
   readonly lacksFormat: boolean;
-  /** Whether the write needs more memory than Kvorum allows for one write. */
-  readonly isOverBudget: boolean;
 
   constructor(name: string, reply: string) {
     const replyCode = errorCodeOf(reply);
@@ -44,7 +42,6 @@ export class ServerRejection extends DbError {
     this.replyCode = replyCode;
     this.lacksCommand = this.replyCode === "NOPERM" || MISSING_COMMAND.test(reply);
     this.lacksFormat = UNKNOWN_PAYLOAD.test(reply);
-    this.isOverBudget = reply.startsWith(OVER_BUDGET_PREFIX);
   }
 }
 

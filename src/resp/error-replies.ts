@@ -15,18 +15,12 @@ export const TOO_MANY_CLIENTS = "ERR max number of clients reached";
 export const NODE_STOPPING = "CLUSTERDOWN this node stops: ask another one";
 
 /**
- * The start of the error for a write that exceeds the write budget. Unlike other `OOM` errors, it
- * recurs on every retry. An import recognizes the text, so the text is fixed.
- */
-export const OVER_BUDGET_PREFIX = "OOM the write was not executed, because it needs more than";
-
-/**
  * The codes which guarantee that a command had no effect, so that clients and proxies may send it
  * again.
  */
 export const NOT_APPLIED_CODES: ReadonlySet<string> = new Set([
   ...["ASK", "BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "MASTERDOWN", "MAX_CLIENTS"],
-  ...["MISCONF", "MOVED", "NOSCRIPT", "OOM", "READONLY", "TOKENUSED", "TRYAGAIN"],
+  ...["MISCONF", "MOVED", "NOSCRIPT", "OOM", "READONLY", "TOKENUSED", "TOO_LARGE", "TRYAGAIN"],
 ]);
 
 /** Returns the first word of an error, such as `WRONGTYPE`, by which Redis counts errors. */

@@ -71,7 +71,7 @@ test.each([
   "ZUNIONSTORE {b}made 1 {a}large",
   "EVAL redis.call('ZUNIONSTORE',KEYS[1],1,KEYS[2]) 2 {b}made {a}large",
 ])("%s needs too much memory, and has no effect", async (lines) => {
-  expect(await run(lines)).toMatch(/OOM the write was not executed/);
+  expect(await run(lines)).toMatch(/TOO_LARGE the write was not executed/);
   expect(await run("EXISTS {a}made {b}made")).toBe(":0");
 });
 

@@ -8,7 +8,7 @@ import { type Argument, encode, RespConnection } from "../support/resp-connectio
 const REPLY_MS_MAX = 12_000;
 const RETRY_MS = 10;
 /** The errors that guarantee that the command was not executed and never will be. */
-const NOT_EXECUTED = /^(CLUSTERDOWN|LOADING|MOVED|TRYAGAIN|MISCONF|OOM)\b/;
+const NOT_EXECUTED = /^(CLUSTERDOWN|LOADING|MOVED|TRYAGAIN|MISCONF|OOM|TOO_LARGE)\b/;
 
 /** The outcome of a command. */
 export type CommandOutcome =

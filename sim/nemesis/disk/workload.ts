@@ -149,7 +149,7 @@ export class DiskWorkload {
   #checkError(error: string): void {
     const code = error.startsWith("(") ? error : error.split(" ")[0]!;
     this.rejections.set(code, (this.rejections.get(code) ?? 0) + 1);
-    if (code === "OOM" || (code === "MISCONF" && !this.#options.mayBeFull())) {
+    if (["OOM", "TOO_LARGE"].includes(code) || (code === "MISCONF" && !this.#options.mayBeFull())) {
       this.#options.reportFinding(`refused: ${error}`);
     }
   }

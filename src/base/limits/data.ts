@@ -197,7 +197,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description:
       "Memory that a write may need with the disk engine, in addition to half of the smallest " +
       "cache among the replicas.",
-    whenExceeded: "The write is rejected with `OOM` before it is logged.",
+    whenExceeded: "The write is rejected with `TOO_LARGE` before it is logged.",
     simulatedRange: [2 * MIB, 16 * MIB],
   },
   formerPagesMax: {

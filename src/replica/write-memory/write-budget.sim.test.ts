@@ -82,7 +82,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
     const { applier } = shardOf(1).replica;
     const { appliedOperations } = applier;
     expect(await cluster.run(1, ...line.split(" "))).toMatch(
-      /^-OOM .* 128.0 KiB .* raise maxmemory/,
+      /^-TOO_LARGE .* 128.0 KiB .* raise maxmemory/,
     );
     expect(applier.appliedOperations).toBe(appliedOperations);
   });
@@ -94,7 +94,12 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
       "ZUNIONSTORE made 1 y",
       "RENAME y z",
     ]);
-    expect(replies).toEqual(["+OK\r\n", ":2000\r\n", expect.stringMatching(/^-OOM/), "+OK\r\n"]);
+    expect(replies).toEqual([
+      "+OK\r\n",
+      ":2000\r\n",
+      expect.stringMatching(/^-TOO_LARGE/),
+      "+OK\r\n",
+    ]);
   });
 
   test.each([

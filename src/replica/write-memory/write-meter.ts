@@ -6,7 +6,6 @@ import { bytesText } from "../../base/sizes.ts";
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
 import { CommandTable, dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
-import { OVER_BUDGET_PREFIX } from "../../resp/error-replies.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { PACKED_BYTES_MAX } from "../../storage/collections/collection.ts";
 import type { LeafObserver } from "../../storage/collections/tree-nodes.ts";
@@ -22,9 +21,9 @@ const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands)
 export class OverBudget extends Error {
   constructor(budgetBytes: number) {
     super(
-      `${OVER_BUDGET_PREFIX} ${bytesText(budgetBytes)} of ` +
-        "memory. Split it into commands, transactions or scripts that process less data, or " +
-        "raise maxmemory on the nodes with the disk engine",
+      "TOO_LARGE the write was not executed, because it needs more than " +
+        `${bytesText(budgetBytes)} of memory. Split it into commands, transactions or scripts ` +
+        "that process less data, or raise maxmemory on the nodes with the disk engine",
     );
   }
 }
