@@ -1,17 +1,24 @@
 // Tests replays and background work on simulated nodes with corrupt data. The fixture fails a test
 // if a node stops.
-import { afterEach, assert, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, assert, beforeEach, describe, expect, test, vi } from "vitest";
 import { Backup } from "../../src/backup/backup.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { viewOf } from "../../src/base/bytes.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { slotOfKey } from "../../src/base/slot.ts";
+import { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { CommandId } from "../../src/commands/ids.ts";
+import { operationCommandId } from "../../src/commands/internal/operation.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { ENTRY_HEADER_BYTES } from "../../src/replica/apply/entry-header.ts";
 import { LeafCursor } from "../../src/storage/collections/leaf-cursor.ts";
+import { leafAt } from "../../src/storage/disk/leaf-walk.ts";
 import { valueFileNameOf } from "../../src/storage/disk/value-files.ts";
 import { locationOf } from "../../src/storage/disk/value-log-usage.ts";
+import type { MemoryKeyspace } from "../../src/storage/memory-keyspace.ts";
+import { imageOf } from "../../src/storage/tables/cold-page.ts";
 import { backupConnector, startRestored } from "./backup-machines.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -103,6 +110,39 @@ describe.each([
     expect(site.lines).toContain(SKIPPED);
   });
 
+  test.each([
+    ["commands", 1, "", ""],
+    ["a transaction", 1, "MULTI; ", "; EXEC"],
+    ["a cross-shard transaction", 2, "MULTI; INCR b; ", "; EXEC"],
+  ])("a replay of %s serves no key that depends on it", async (_name, shards, begin, end) => {
+    await start(1, shards);
+    const corrupt = corrupterOf(key);
+    const derive = key === "a" ? "SORT a ALPHA STORE {a}c" : "BITOP OR {a}c {a}s {a}i";
+    const copies = "COPY {a}c {a}d; COPY {a}c {a}e; SET {a}e 1; INCR {a}e; COPY {a}c {a}f DB 1";
+    await run(`SET {a}i 1; SET {a}c old; ${begin}${write}; ${derive}; ${copies}; INCR {a}i${end}`);
+    await run("RENAME {a}d {a}g; INCR {a}e");
+    await restart(corrupt);
+    for (let round = 0; round < 2; round++) {
+      for (const read of [`DUMP ${key}`, "DUMP {a}c", "EXISTS {a}g", "SELECT 1; DUMP {a}f"])
+        expect(await run(read)).toMatch(/corrupt/);
+      expect(await run("MGET {a}i {a}e")).toEqual(["2", "3"]);
+      await offload();
+      await restart(() => {});
+    }
+    expect(await run("SET {a}c new; DEL {a}g")).toBe("1");
+    expect(await run("MGET {a}c {a}g")).toEqual(["new", null]);
+  });
+
+  test("a replay serves no key of a transaction whose outcome is unknown", async () => {
+    await start(1);
+    const corrupt = corrupterOf(key);
+    // The write of `{a}c` has no effect, but a replay cannot know that.
+    await run(`SET {a}c 1; ${write}; COPY ${key} {a}c`);
+    expect(await run("WATCH {a}c; MULTI; INCR b; EXEC")).toEqual(["1"]);
+    await restart(corrupt);
+    expect(await run("GET b")).toMatch(/corrupt/);
+  });
+
   test("a transaction that has failed stays without effect after a restart", async () => {
     await start(1);
     corrupterOf(key)();
@@ -111,6 +151,116 @@ describe.each([
     await restart(() => {});
     expect(await run("MGET {a}n b")).toEqual([null, null]);
   });
+});
+
+/** Returns a function that corrupts the whole image of a key's hash table leaf. */
+function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => void {
+  const bytes = Buffer.from(key);
+  const { store } =
+    keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.applier.keyspace;
+  const id = store.ownership.shard;
+  store.hashKey(viewOf(bytes), 0, bytes.length);
+  const leaf = leafAt(store, { db: store.databases[0]!, slot: store.slot, hash: store.keyHash });
+  const { file, offset, length } = imageOf(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
+  assert.isAbove(file, 0);
+  const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
+  return () => {
+    for (let at = 8; at < length; at++) machine().host.storage.flipBit(path, offset + at);
+  };
+}
+
+/** Starts a node with two shards, and the keys `{a}0` to `{b}39` in cold leaves. */
+async function startWithLeaves(): Promise<void> {
+  site = await ChangeFeedFixture.withRetention(1, 2, "1mb", 1, KNOBS);
+  for (const tag of "ab")
+    await run(`MSET ${Array.from({ length: 40 }, (_, at) => `{${tag}}${at} 1`).join(" ")}`);
+  await offload();
+}
+
+test.each([
+  ["MSET", "MSET {a}0 2 d 2; MSET {b}0 2 c 2", "c d"],
+  ["a cross-shard transaction", "MULTI; INCR {a}0; INCR {b}0; INCRBY c 2; INCRBY d 2; EXEC", "c d"],
+])("a replay of %s keeps the keys outside a corrupt leaf", async (_name, lines, keys) => {
+  for (const tag of "ab") {
+    await startWithLeaves();
+    const corrupt = leafCorrupterOf(`{${tag}}0`);
+    await run(lines);
+    await restart(corrupt);
+    expect(await run(`GET {${tag}}0`)).toMatch(/corrupt/);
+    for (const key of keys.split(" ")) expect(await run(`GET ${key}`)).toBe("2");
+  }
+});
+
+async function addReadReplica(): Promise<void> {
+  const open = ClusterNode.open.bind(ClusterNode);
+  const spy = vi
+    .spyOn(ClusterNode, "open")
+    .mockImplementation((environment, options) =>
+      open(environment, { ...options, address: { ...options.address, isReplica: true } }),
+    );
+  site.fleet.add().start();
+  await site.advance(10_000);
+  spy.mockRestore();
+  expect(node().system.replica.raft.conf).toMatchObject({ voters: [1], learners: [2] });
+}
+
+/** Holds back the finalize step that unlocks a key's slot, until `resume` is called. */
+function holdFinalize(key: string) {
+  const slot = slotOfKey(Buffer.from(key));
+  const { replica } = node().router.map.shardAt(slot)!;
+  const { mayApply } = replica;
+  const hold = {
+    keyspace: replica.applier.keyspace,
+    isReached: false,
+    resume(): void {
+      replica.mayApply = mayApply;
+      replica.raft.resumeApplying();
+      node().scheduleIteration(replica);
+    },
+  };
+  replica.mayApply = (entry) => {
+    const { data } = entry;
+    hold.isReached ||=
+      hold.keyspace.ownership.isLocked(slot) &&
+      data.length > ENTRY_HEADER_BYTES &&
+      operationCommandId(viewOf(data), ENTRY_HEADER_BYTES) === CommandId.returnKeys;
+    return !hold.isReached && mayApply(entry);
+  };
+  return hold;
+}
+
+test("a learner repairs the leaf that the only voter needs to finalize a transaction", async () => {
+  await startWithLeaves();
+  await addReadReplica();
+  const holds = ["{a}0", "{b}0"].map((key) => ({ key, hold: holdFinalize(key) }));
+  expect(await run("MSET {a}0 2 {b}0 2")).toBe("OK");
+  await site.until(() => holds.some(({ hold }) => hold.isReached));
+  // The leaves of locked slots are cold only after a restart.
+  await offload();
+  await restart(leafCorrupterOf(holds.find(({ hold }) => hold.isReached)!.key));
+  expect(await after(3_000, "MGET {a}0 {a}1 {b}0 {b}1")).toEqual(["2", "1", "2", "1"]);
+  expect(site.lines).toContain("corrupt data: repaired");
+});
+
+test.each([0, 1])("a voter with %i learners drops a pinned, corrupt slot", async (learners) => {
+  await startWithLeaves();
+  if (learners > 0) await addReadReplica();
+  const hold = holdFinalize("{a}0");
+  const { voters } = node().system.replica.raft.conf;
+  await site.run(node().sharding.change((plan) => reshardedPlan(plan, 1, voters)));
+  await site.until(() => hold.isReached);
+  const { store } = hold.keyspace;
+  // Offload the locked slots, as a restart would.
+  const isLocked = vi.spyOn(store.ownership, "isLocked").mockReturnValue(false);
+  await offload();
+  isLocked.mockRestore();
+  leafCorrupterOf("{a}0", hold.keyspace)();
+  const view = hold.keyspace.view(0);
+  hold.resume();
+  await site.advance(3_000);
+  view.release();
+  await site.until(() => !store.ownership.has(slotOfKey(Buffer.from("a"))));
+  expect(await after(3_000, "MGET {a}0 {b}0")).toEqual(["1", "1"]);
 });
 
 test("a failed read of a page in a replay loses no acknowledged write", async () => {

@@ -492,8 +492,10 @@ export function introducedBy(command: {
 
 /** Runs the steps of an entry's operations, except for those that need corrupt data. */
 export interface StepFilter {
-  /** The offsets in the entry of the operations and steps that are skipped. */
-  readonly offsets: ReadonlySet<number>;
+  /** Whether the operation or step at offset `at` of the entry is skipped. */
+  isSkipped(at: number): boolean;
+  /** Like `run`, for an operation that is not nested in another. */
+  runOperation: StepFilter["run"];
   /** Runs or skips the step at offset `at`. */
   run(
     command: DataCommand,
@@ -503,5 +505,7 @@ export interface StepFilter {
     at: number,
   ): void;
   /** Called when a cross-shard commit loads a key with a placeholder for its corrupt value. */
-  onUnreadable?(key: Uint8Array, error: DbError): void;
+  onUnreadable?(key: Uint8Array, error: DbError, isLeafCorrupt: boolean): void;
+  /** Called before a transaction is aborted because a watched key seems to have changed. */
+  onWatchedChange?(context: CommandContext, database: number, key: Uint8Array): void;
 }

@@ -1,57 +1,131 @@
-// Finds the steps of transactions and scripts that need corrupt data, so that a replay on the only
-// replica of a shard can apply all others. See docs/internals/paged-collections.md.
+// Replays a Raft log entry that needs corrupt data on the only replica of a shard. The commands
+// that need the data are skipped, the keys that they may change become corrupt, and all other
+// commands are applied. See docs/internals/corruption.md.
 import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
-import { needsValues } from "../../commands/blind-writes.ts";
+import { applyObserved, integerArgument } from "../../commands/arguments.ts";
+import { isBlind, needsValues } from "../../commands/blind-writes.ts";
 import type { CommandContext, DataCommand, StepFilter } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { operationLength } from "../../commands/internal/operation.ts";
-import { usesUndeclaredKeys } from "../../commands/internal/operation-keys.ts";
+import {
+  hasSteps,
+  usesUndeclaredKeys,
+  visitSteps,
+} from "../../commands/internal/operation-keys.ts";
+import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
+import type { Applier } from "../../replica/apply/applier.ts";
 import {
   emptyHeader,
   ENTRY_HEADER_BYTES,
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
+import { SKIPPED_ERROR } from "../../replica/apply/skipped-writes.ts";
 import type { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
+import { argsOfParts } from "../../resp/args-builder.ts";
 import type { Args } from "../../resp/args.ts";
-import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { isValueCorruption } from "../../storage/disk/value-log.ts";
+import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
+import { markValueLost } from "../../storage/disk/lost-values.ts";
+import {
+  isChecksumMismatch,
+  isValueCorruption,
+  unlessCorrupt,
+} from "../../storage/disk/value-log.ts";
+import { type DatabaseKey, writtenKeysOf } from "./written-keys.ts";
 
+/** The commands that treat each of their keys separately, and their arguments per key. */
+const ARGUMENTS_PER_KEY: ReadonlyMap<number, number> = new Map([
+  [CommandId.mset, 2],
+  [CommandId.del, 1],
+  [CommandId.unlink, 1],
+  [CommandId.evictKeys, 2],
+]);
+const discardedReply = new NullReplyWriter();
+
+/** A key that a cross-shard commit has written. `error` is null if the write was applied. */
+interface ScratchKey extends DatabaseKey {
+  readonly error: DbError | null;
+}
+
+/** The filter for one entry: first for the dry runs of {@link findIn}, and then to apply it. */
 export class CorruptSteps implements StepFilter {
-  readonly offsets: Set<number>;
-  readonly #speculative: SpeculativeState;
-  /** The offset of the running operation, and the keys that it has loaded without their values. */
-  #operationAt = 0;
+  /** The keys that the last dry run has marked as corrupt. */
+  readonly lostKeys: Buffer[] = [];
+  readonly #applier: Applier;
+  /** The operations and steps that need corrupt data, by offset. */
+  readonly #skipped = new Map<number, DbError>();
+  #isDryRun = false;
+  /** Whether a command has stopped halfway, which invalidates the rest of the dry run. */
+  #isTorn = false;
+  /** The keys that the running commit has loaded without their values. */
   readonly #unreadable = new Map<string, DbError>();
+  /** Those of them whose leaves are corrupt, so that they cannot be overwritten either. */
+  readonly #unwritable = new Map<string, DbError>();
+  /** A scratch keyspace cannot have corrupt keys, so they are marked after the commit. */
+  #scratchKeys: ScratchKey[] = [];
 
-  /** @param offsets The operations that are already known to need corrupt data. */
-  constructor(speculative: SpeculativeState, offsets: Iterable<number>) {
-    this.#speculative = speculative;
-    this.offsets = new Set(offsets);
-    speculative.context.stepFilter = this;
+  constructor(applier: Applier) {
+    this.#applier = applier;
   }
 
-  /** Repeats a dry run until it meets no more corruption, and returns the offsets to skip. */
-  findIn({ data, index }: Entry): Set<number> {
-    const [speculative, view, header] = [this.#speculative, viewOf(data), emptyHeader()];
+  /** The number of skipped operations and steps. */
+  get count(): number {
+    return this.#skipped.size;
+  }
+
+  isSkipped(at: number): boolean {
+    return this.#skipped.has(at);
+  }
+
+  /**
+   * Repeats a dry run until no command stops halfway.
+   *
+   * @throws DbError `VALUE_CORRUPT` if a read fails or a file is missing, which may be temporary.
+   */
+  findIn({ data, index }: Entry, speculative: SpeculativeState): void {
+    const [view, header] = [viewOf(data), emptyHeader()];
     readEntryHeader(view, header);
-    for (let known = -1; known < this.offsets.size;) {
-      known = this.offsets.size;
+    speculative.context.stepFilter = this;
+    this.#isDryRun = true;
+    do {
+      this.#isTorn = false;
+      this.lostKeys.length = 0;
       speculative.runAt(header, index, [], () => {
         let at = ENTRY_HEADER_BYTES;
-        for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
-          this.#operationAt = at;
-          this.#unreadable.clear();
-          this.#attempt(at, () => speculative.run(data, view, at, speculative.discardedReply));
+        for (let left = header.operations; left > 0 && !this.#isTorn; left--) {
+          speculative.run(data, view, at, discardedReply);
+          at += operationLength(view, at);
         }
       });
-    }
-    return this.offsets;
+    } while (this.#isTorn);
+    this.#isDryRun = false;
   }
 
-  onUnreadable(key: Uint8Array, error: DbError): void {
+  onUnreadable(key: Uint8Array, error: DbError, isLeafCorrupt: boolean): void {
+    if (!isChecksumMismatch(error)) throw error;
     this.#unreadable.set(nameOf(key), error);
+    if (isLeafCorrupt) this.#unwritable.set(nameOf(key), error);
+  }
+
+  onWatchedChange(context: CommandContext, database: number, key: Uint8Array): void {
+    // The version of a corrupt key may be wrong, so the original outcome is unknown.
+    if (this.#isDryRun) this.#load(context, database, key, true);
+  }
+
+  runOperation(
+    command: DataCommand,
+    context: CommandContext,
+    args: Args,
+    reply: ReplyWriter,
+    at: number,
+  ): void {
+    this.run(command, context, args, reply, at);
+    for (const key of this.#scratchKeys) if (key.error !== null) this.#markLost(key);
+    this.#scratchKeys = [];
+    this.#unreadable.clear();
+    this.#unwritable.clear();
   }
 
   run(
@@ -61,35 +135,108 @@ export class CorruptSteps implements StepFilter {
     reply: ReplyWriter,
     at: number,
   ): void {
-    if (this.offsets.has(at)) return;
-    // Such a step could read the placeholder of an unreadable value.
-    if (this.#unreadable.size > 0 && usesUndeclaredKeys(command, args))
-      this.offsets.add(this.#operationAt);
-    const load = (index: number): true => {
-      const error = this.#unreadable.get(nameOf(args.bytesAt(index)));
-      if (error !== undefined) throw error;
-      context.keyspace.peek(context.database, args.view, args.offset(index), args.length(index));
-      return true;
-    };
-    this.#attempt(at, () => {
-      if (needsValues(this.#speculative.applier.context, command, args))
-        visitKeys(command.keys, args, load);
-      command.apply(context, args, reply);
-    });
+    if (this.#isTorn) return;
+    if (this.#isDryRun && !this.isSkipped(at))
+      this.#attempt(at, () => this.#loadKeys(command, context, args));
+    if (this.isSkipped(at)) {
+      this.#skip(command, context, args, at);
+      reply.error(SKIPPED_ERROR);
+    } else if (!this.#isDryRun) this.#apply(command, context, args, reply);
+    else if (!this.#attempt(at, () => this.#apply(command, context, args, reply)))
+      this.#isTorn = true;
   }
 
-  #attempt(at: number, run: () => void): void {
-    const { keyspace } = this.#speculative.applier;
+  /** Returns false, and records that the command is skipped, if `work` meets corruption. */
+  #attempt(at: number, work: () => void): boolean {
     try {
-      void keyspace.pages!.attempt({ waits: false, leavesMax: Infinity }, run);
+      void this.#applier.keyspace.pages!.attempt({ waits: false, leavesMax: Infinity }, work);
+      return true;
     } catch (error) {
-      if (!isValueCorruption(error)) throw error;
-      this.offsets.add(at);
-      // The write has stopped halfway. The others continue, so that few dry runs are needed.
-      keyspace.rollback();
-      keyspace.begin();
+      if (!isValueCorruption(error) || !isChecksumMismatch(error)) throw error;
+      this.#skipped.set(at, error);
+      return false;
     }
   }
+
+  #apply(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
+    applyObserved(command, context, args, reply);
+    if (!this.#isInScratch(context)) return;
+    if (command.id === CommandId.swapdb) {
+      const [first, second] = [integerArgument(args, 1), integerArgument(args, 2)];
+      this.#scratchKeys = this.#scratchKeys.map((each) => {
+        const isSwapped = each.database === first || each.database === second;
+        return isSwapped ? { ...each, database: first + second - each.database } : each;
+      });
+    }
+    if (!isBlind(command, args)) return;
+    for (const key of writtenKeysOf(command, args, context.database)) this.#record(key, null);
+  }
+
+  /** Loads what a command needs of its own keys, and changes nothing. */
+  #loadKeys(command: DataCommand, context: CommandContext, args: Args): void {
+    if (hasSteps(command.id) || changesSlots(command.id)) return;
+    const withValue = needsValues(this.#applier.context, command, args);
+    visitKeys(command.keys, args, (index) => {
+      this.#load(context, context.database, args.bytesAt(index), withValue);
+      return true;
+    });
+    // Such a command could read the placeholder of an unreadable value.
+    const [error] = this.#unreadable.values();
+    if (error !== undefined && usesUndeclaredKeys(command, args)) throw error;
+  }
+
+  #load(context: CommandContext, database: number, key: Uint8Array, withValue: boolean): void {
+    if (!this.#isInScratch(context)) {
+      context.keyspace[withValue ? "peek" : "peekKey"](database, viewOf(key), 0, key.length);
+      return;
+    }
+    const written = this.#scratchKeys.find((each) => isSame(each, database, key));
+    const ofValue = written === undefined ? this.#unreadable.get(nameOf(key)) : written.error;
+    const error = this.#unwritable.get(nameOf(key)) ?? (withValue ? ofValue : null);
+    if (error) throw error;
+  }
+
+  #skip(command: DataCommand, context: CommandContext, args: Args, at: number): void {
+    const lose = (step: DataCommand, own: Args, database: number): void => {
+      if (hasSteps(step.id)) return;
+      for (const key of writtenKeysOf(step, own, database)) {
+        if (this.#isInScratch(context)) this.#record(key, this.#skipped.get(at)!);
+        else this.#markLost(key);
+      }
+    };
+    const width = ARGUMENTS_PER_KEY.get(command.id);
+    if (hasSteps(command.id)) {
+      const from = command.id === CommandId.borrow ? args.offset(args.count - 1) : at;
+      visitSteps(args.bytes, args.view, from, lose);
+    } else if (width === undefined) lose(command, args, context.database);
+    else {
+      for (let index = 1; index + width <= args.count; index += width) {
+        const own = argsOfParts(Array.from({ length: width }, (_, i) => args.bytesAt(index + i)));
+        if (unlessCorrupt(() => this.#loadKeys(command, context, own)) === null)
+          lose(command, own, context.database);
+        else this.#apply(command, context, own, discardedReply);
+      }
+    }
+  }
+
+  #record({ database, key }: DatabaseKey, error: DbError | null): void {
+    if (this.#unreadable.size === 0) return;
+    this.#scratchKeys = this.#scratchKeys.filter((each) => !isSame(each, database, key));
+    this.#scratchKeys.push({ database, key, error });
+  }
+
+  #markLost({ database, key }: DatabaseKey): void {
+    markValueLost(this.#applier.keyspace.store, database, key);
+    if (this.#isDryRun) this.lostKeys.push(key);
+  }
+
+  #isInScratch({ keyspace }: CommandContext): boolean {
+    return keyspace !== this.#applier.keyspace;
+  }
+}
+
+function isSame(known: DatabaseKey, database: number, key: Uint8Array): boolean {
+  return known.database === database && known.key.equals(key);
 }
 
 function nameOf(key: Uint8Array): string {

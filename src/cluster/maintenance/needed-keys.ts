@@ -6,13 +6,20 @@ import type { DbError } from "../../base/errors.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
-import { operationLength } from "../../commands/internal/operation.ts";
+import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
 import { visitSteps } from "../../commands/internal/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/internal/transaction.ts";
 import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
+import { changesSlots } from "../../commands/internal/proposal-checks.ts";
+import { readTxnHeader } from "../../commands/internal/txn-format.ts";
+import { preparedTxn } from "../../commands/internal/txn-records.ts";
+import { changesFor } from "../../commands/internal/txn-steps.ts";
+import { loadChangedKeys, loadPinnedMigratingSlots } from "../../storage/disk/changed-keys.ts";
+import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { isTxnLock } from "../../storage/ownership.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Ref } from "../../storage/keyspace.ts";
-import { isValueCorruption } from "../../storage/disk/value-log.ts";
+import { isValueCorruption, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import {
   emptyHeader,
@@ -27,6 +34,8 @@ export interface CorruptUse {
   readonly at: number;
 }
 
+type RecordVisitor = (database: number, ref: Ref) => void;
+
 const header = emptyHeader();
 
 /**
@@ -39,7 +48,7 @@ const header = emptyHeader();
 export function loadEntryKeys(
   { keyspace, context }: Applier,
   data: Uint8Array,
-  onRecord: ((database: number, ref: Ref) => void) | null,
+  onRecord: RecordVisitor | null,
   isChecked: (at: number) => boolean = () => true,
 ): CorruptUse | null {
   const { store } = keyspace;
@@ -54,6 +63,7 @@ export function loadEntryKeys(
     return true;
   };
   const visit = (command: DataCommand, args: Args, database: number): void => {
+    if (command.id === CommandId.returnKeys) loadFinalizedKeys(keyspace, args, onRecord);
     // `corruptionOfStep` has read the values that a step of a transaction needs.
     const isStep = command.id === CommandId.lendKeys || command.id === CommandId.borrow;
     const withValue = !isStep && needsValues(context, command, args);
@@ -77,4 +87,30 @@ export function loadEntryKeys(
     throw error;
   }
   return null;
+}
+
+/** A finalize step has no key arguments. Its keys are in the changes that it carries. */
+function loadFinalizedKeys(
+  keyspace: MemoryKeyspace,
+  args: Args,
+  onRecord: RecordVisitor | null,
+): void {
+  if (!keyspace.ownership.hasLocks) return;
+  if (onRecord === null && keyspace.store.tableGrowth.coldLeaves === 0) return;
+  const prepared = preparedTxn(keyspace, readTxnHeader(args, 8));
+  const changes = prepared && isTxnLock(prepared.lock) && changesFor(prepared, args.bytesAt(2));
+  if (changes) loadChangedKeys(keyspace.store, changes, onRecord);
+}
+
+/** Whether a normal entry may drop migrated slots while a pin needs a corrupt leaf of theirs. */
+export function mayDropPinnedCorruption({ store }: MemoryKeyspace, data: Uint8Array): boolean {
+  if (store.pins.count === 0 || !store.ownership.hasLocks) return false;
+  const view = viewOf(data);
+  readEntryHeader(view, header);
+  let at = ENTRY_HEADER_BYTES;
+  for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
+    if (changesSlots(operationCommandId(view, at)))
+      return unlessCorrupt(() => loadPinnedMigratingSlots(store)) === null;
+  }
+  return false;
 }

@@ -31,6 +31,7 @@ export interface NodeCorruptionShard extends RepairReplyShard {
     onRepairReply(from: number, reply: RepairReply): void;
     loadOnOnlyReplica(entry: Entry): boolean;
     waitsForCache(index: number): boolean;
+    waitsForPins(entry: Entry): boolean;
   } | null;
 }
 
@@ -85,7 +86,9 @@ export class NodeCorruption {
     if (type !== EntryType.normal) return true;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
     if (!(keeps || keyspace.hasColdValues)) return true;
-    if (isSoleVoter(raft.conf, raft.id) && raft.conf.learners.length === 0)
+    const isOnlyVoter = isSoleVoter(raft.conf, raft.id);
+    if (isOnlyVoter && valueMaintenance?.waitsForPins(entry) === true) return false;
+    if (isOnlyVoter && raft.conf.learners.length === 0)
       return valueMaintenance?.loadOnOnlyReplica(entry) ?? true;
     const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
     const keep = keeps ? this.#replacedRecords.beginEntry(keyspace.store, applied, nowMs) : null;

@@ -16,11 +16,11 @@ import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isChecksumMismatch } from "../../storage/disk/value-log.ts";
-import { hasSteps, visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";
+import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
 import { CorruptSteps } from "./corrupt-steps.ts";
 import { formatKeys } from "./only-replica.ts";
-import { loadEntryKeys } from "./needed-keys.ts";
+import { loadEntryKeys, mayDropPinnedCorruption } from "./needed-keys.ts";
 import type { ValueCache } from "./value-cache.ts";
 
 /** What value log maintenance needs from the node. */
@@ -47,6 +47,7 @@ export class ValueLogMaintenance {
   readonly #node: ValueLogMaintenanceOwner;
   readonly #cache: ValueCache | null;
   #cacheCheckedIndex = 0;
+  #isWaitingForPins = false;
   #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
@@ -106,6 +107,15 @@ export class ValueLogMaintenance {
     return space !== null;
   }
 
+  /**
+   * Returns whether the next Raft log entry must wait until a snapshot or a long read has ended. A
+   * repair may never come, because the other replicas drop the corrupt leaf's slot too.
+   */
+  waitsForPins({ data }: Entry): boolean {
+    this.#isWaitingForPins = mayDropPinnedCorruption(this.#replica.applier.keyspace, data);
+    return this.#isWaitingForPins;
+  }
+
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
   loadPages(entry: Entry): boolean {
     if (!this.#replica.applier.keyspace.hasColdValues) return true;
@@ -136,29 +146,20 @@ export class ValueLogMaintenance {
   #skip(entry: Entry, operations: ReadonlySet<number>): void {
     const { applier, options } = this.#replica;
     const { environment } = this.#node;
-    const { data, index } = entry;
-    const view = viewOf(data);
-    const single = [...operations].filter((at) => !hasSteps(operationCommandId(view, at)));
-    const isDivisible = single.length < operations.size;
+    const { index } = entry;
     if (index > this.#startupIndex) {
-      // The clients get an error. A snapshot keeps a replay from applying some of the steps.
+      // The clients get an error. A snapshot keeps a replay from treating them as acknowledged.
       applier.skipOperations(operations);
-      if (isDivisible) this.#entries.saveSoon();
+      this.#entries.saveSoon();
       return;
     }
-    // These writes may have been acknowledged, so their other steps must take effect.
-    const speculative = new SpeculativeState(applier, environment.clock, environment.random);
-    const skipped = isDivisible ? new CorruptSteps(speculative, single).findIn(entry) : operations;
-    applier.skipOperations(skipped);
-    if (skipped.size === 0) return;
-    const keys = new Set<string>();
-    for (const at of skipped) {
-      visitSlotsOfEncoded(data, view, at, (_slot, offset, length) => {
-        keys.add(formatKeys([Buffer.from(data.subarray(offset, offset + length))]));
-        return true;
-      });
-    }
-    const fields = { shard: options.shard, index, count: skipped.size, keys: [...keys].join(" ") };
+    const steps = new CorruptSteps(applier);
+    steps.findIn(entry, new SpeculativeState(applier, environment.clock, environment.random));
+    applier.context.stepFilter = steps;
+    const { count, lostKeys } = steps;
+    if (count === 0) return;
+    const keys = [...new Set(lostKeys.map((key) => formatKeys([key])))].join(" ");
+    const fields = { shard: options.shard, index, count, keys };
     environment.report("error", "corrupt data: logged writes skipped", fields);
   }
 
@@ -175,11 +176,13 @@ export class ValueLogMaintenance {
       const corrupt = loadEntryKeys(applier, data, null, isChecked);
       if (corrupt === null) return skipped;
       const { error, at } = corrupt;
+      const id = operationCommandId(view, at);
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
-      const isSalvaged = index <= this.#startupIndex && this.#entries.salvageFor(error);
+      const mayBeAcknowledged = index <= this.#startupIndex || id === CommandId.returnKeys;
+      const isSalvaged = mayBeAcknowledged && this.#entries.salvageFor(error);
       from = isSalvaged ? at : at + 1;
-      // A prepare step must still lock its slots, because its transaction may have committed.
-      if (isSalvaged || operationCommandId(view, at) === CommandId.lendKeys) continue;
+      // Slots must still be locked and unlocked, because the transaction may have committed.
+      if (isSalvaged || changesSlots(id)) continue;
       // A missing file or a failed read may be temporary, and must not cost an acknowledged write.
       if (isChecksumMismatch(error)) skipped.add(at);
     }
@@ -210,7 +213,9 @@ export class ValueLogMaintenance {
   }
 
   get isIdle(): boolean {
-    return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
+    return (
+      !this.#isWaitingForPins && this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle
+    );
   }
 
   /** Called after entries have been applied. */
@@ -222,6 +227,7 @@ export class ValueLogMaintenance {
   tick(): void {
     this.#gc.tick();
     this.#entries.tick();
+    if (this.#isWaitingForPins) this.#resumeApplying();
   }
 
   /** Stops all maintenance and closes the value log. */

@@ -98,9 +98,9 @@ function applyChanges(context: CommandContext, args: Args, reply: ReplyWriter): 
       number = args.view.getFloat64(at, true);
       if (number <= (lastBySlot.get(slot) ?? lastNumberOf(keyspace, slot))) continue;
       // The error of a skipped change would also drop the changes after it.
-      if (context.stepFilter?.offsets.has(args.offset(index)) === true) continue;
+      const isSkipped = context.stepFilter?.isSkipped(args.offset(index)) === true;
       context.work = 0;
-      runStepAt(context, args, index, failure);
+      runStepAt(context, args, index, isSkipped ? new NullReplyWriter() : failure);
       if (failure.text === null) lastBySlot.set(slot, number);
     }
   } finally {

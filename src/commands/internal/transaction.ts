@@ -144,7 +144,12 @@ function hasChanged(context: CommandContext, args: Args): boolean {
   let changed = false;
   visitWatched(args, (keyAt, keyLength) => {
     const at = keyAt - WATCH_HEADER_BYTES;
-    changed ||= keyHasChanged(context, args.view, at, keyAt, keyLength);
+    if (changed) return true;
+    changed = keyHasChanged(context, args.view, at, keyAt, keyLength);
+    if (changed && context.stepFilter) {
+      const key = args.bytes.subarray(keyAt, keyAt + keyLength);
+      context.stepFilter.onWatchedChange?.(context, watchedDatabase(args.bytes, keyAt), key);
+    }
     return true;
   });
   return changed;

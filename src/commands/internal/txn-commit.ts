@@ -248,7 +248,7 @@ function loadKeys(
     ? (unlessCorrupt(read) ?? readEach(keyspace, own, bytesMax, stepFilter))
     : read();
   if (contents.includes(null)) return false;
-  if (!flags.keysOnly && !flags.hasAllKeys) keyspace.txnKeys.recordAccess(own);
+  if (!flags.keysOnly && !flags.hasAllKeys && !stepFilter) keyspace.txnKeys.recordAccess(own);
   scratch.keyspace.keepsFieldOrder = keyspace.keepsFieldOrder;
   for (const [at, content] of contents.entries())
     scratch.add(contents.length === 1 ? own : nameAt(own, at), content!);
@@ -256,7 +256,7 @@ function loadKeys(
   return true;
 }
 
-/** Reads the keys separately, with placeholders for the corrupt values. */
+/** Reads the keys separately, with placeholders for corrupt values, and omits corrupt leaves. */
 function readEach(
   { txnKeys }: Keyspace,
   names: TxnKeyNames,
@@ -268,8 +268,10 @@ function readEach(
       return txnKeys.read(nameAt(names, at), bytesMax);
     } catch (error) {
       if (!isValueCorruption(error) || at >= names.keys) throw error;
-      filter.onUnreadable?.(names.bytes.subarray(offset, offset + names.lengths[at]!), error);
-      return txnKeys.read(nameAt(names, at), bytesMax, true);
+      const key = names.bytes.subarray(offset, offset + names.lengths[at]!);
+      const placeholder = unlessCorrupt(() => txnKeys.read(nameAt(names, at), bytesMax, true));
+      filter.onUnreadable?.(key, error, placeholder === null);
+      return placeholder ?? NOTHING;
     }
   });
 }

@@ -165,7 +165,7 @@ export class Applier {
     if (context.length > 0) this.members = Buffer.from(context).toString();
   }
 
-  /** Fails the operations and steps at these offsets of the next entry, whose data is corrupt. */
+  /** Fails the operations at these offsets of the next entry, whose data is corrupt. */
   skipOperations(offsets: ReadonlySet<number>): void {
     this.context.stepFilter = new SkippedWrites(offsets);
   }

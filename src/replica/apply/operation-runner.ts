@@ -8,7 +8,6 @@ import type { NonKeyspaceState, DataCommand, ShardSplit } from "../../commands/c
 import {
   firstSlotOf,
   isForOtherShard,
-  visitSteps,
   WRONG_SHARD_ERROR,
 } from "../../commands/internal/operation-keys.ts";
 import {
@@ -20,8 +19,6 @@ import {
   type OperationOrigin,
   readOrigin,
 } from "../../commands/internal/operation.ts";
-import { CommandId } from "../../commands/ids.ts";
-import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
@@ -31,7 +28,6 @@ import type { SessionTable } from "./session-table.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
-import { SKIPPED_ERROR } from "./skipped-writes.ts";
 
 /** Runs single operations. Its callers iterate over entries and route the replies. */
 export class OperationRunner implements NonKeyspaceState {
@@ -113,9 +109,7 @@ export class OperationRunner implements NonKeyspaceState {
     const command = this.#commandAt(view, at, args);
     context.beginWrite(operationDatabase(data, at));
     this.isReplyDiscarded = false;
-    if (context.stepFilter?.offsets.has(at) === true)
-      reply.error(corruptionErrorOf(data, view, at));
-    else if (!hasOrigin(data, at)) applyObserved(command, context, args, reply);
+    if (!hasOrigin(data, at)) this.#apply(command, reply, at);
     else this.#runOnce(command, data, view, at, args, reply);
     context.position++;
     return next;
@@ -182,6 +176,12 @@ export class OperationRunner implements NonKeyspaceState {
     return at;
   }
 
+  #apply(command: DataCommand, reply: ReplyWriter, at: number): void {
+    const { args, context } = this;
+    if (context.stepFilter === null) applyObserved(command, context, args, reply);
+    else context.stepFilter.runOperation(command, context, args, reply, at);
+  }
+
   #commandAt(view: DataView, at: number, args: Args): DataCommand {
     const id = operationCommandId(view, at);
     const command = this.#commands.byId(id);
@@ -224,7 +224,7 @@ export class OperationRunner implements NonKeyspaceState {
     } else {
       context.remoteSession = session;
       try {
-        applyObserved(command, context, args, capture);
+        this.#apply(command, capture, at);
       } finally {
         context.remoteSession = 0;
       }
@@ -233,13 +233,4 @@ export class OperationRunner implements NonKeyspaceState {
     this.sessions.store(session, sequence, bytes, firstSlotOf(command, args));
     reply.raw(bytes);
   }
-}
-
-/** Returns the error of a skipped operation. Only the outcome of a write is uncertain. */
-function corruptionErrorOf(data: Uint8Array, view: DataView, at: number): string {
-  const areReads: boolean[] = [];
-  visitSteps(data, view, at, ({ id, flags }) => {
-    if (id !== CommandId.exec) areReads.push(flags.includes("readonly"));
-  });
-  return areReads.length > 0 && areReads.every(Boolean) ? CORRUPT_VALUE_ERROR : SKIPPED_ERROR;
 }

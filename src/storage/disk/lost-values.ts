@@ -1,0 +1,48 @@
+// Marks the keys whose values a replay cannot compute. Such a key refers to a value log entry with
+// a wrong checksum, so commands, snapshots and tools treat it like any other corrupt key. See
+// docs/internals/corruption.md.
+import { viewOf } from "../../base/bytes.ts";
+import { DbError } from "../../base/errors.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
+import { allocateRecord } from "../records/arena.ts";
+import { TWO_32, TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
+import type { KeyspaceStore } from "../store.ts";
+import { locationOf, setLocation } from "./value-log-usage.ts";
+import { ENTRY_HEAD_BYTES, finishEntry, unlessCorrupt, type ValueLocation } from "./value-log.ts";
+
+/**
+ * Replaces a key with one whose value is corrupt, as part of the current write. It does nothing if
+ * the shard may not write the key, or if the key's leaf is corrupt.
+ *
+ * @throws DbError `VALUE_CORRUPT` if the disk does not accept the entry.
+ */
+export function markValueLost(store: KeyspaceStore, database: number, key: Uint8Array): void {
+  const { arena, ownership, writeIndex, writePosition } = store;
+  const db = store.databases[database]!;
+  const old = unlessCorrupt(() => store.locate(db, key, viewOf(key), 0, key.length));
+  if (old === null || !ownership.has(store.slot) || ownership.isLocked(store.slot)) return;
+  const location = old !== 0 && isLost(store, old) ? locationOf(arena, old) : appendInvalid(store);
+  const ref = allocateRecord(arena, db.id, TYPE_COLD, key.length, 0, NO_EXPIRY, true);
+  const [words, base] = [arena.words[ref >>> 16]!, (ref & 0xffff) << 2];
+  words[base + WORD_VERSION_LOW] = writeIndex;
+  words[base + WORD_VERSION_HIGH] = Math.floor(writeIndex / TWO_32) | (writePosition << 16);
+  arena.bytes[ref >>> 16]!.set(key, arena.keyOffset(ref));
+  setLocation(arena, ref, location, RecordType.string);
+  arena.logUsage.add(arena, ref);
+  if (old !== 0 && arena.isTree(old)) store.freeTreesLater(old);
+  store.writeCount++;
+  store.installRecord(db, old, ref);
+}
+
+function isLost({ arena }: KeyspaceStore, ref: Ref): boolean {
+  return arena.isCold(ref) && locationOf(arena, ref).length === ENTRY_HEAD_BYTES;
+}
+
+function appendInvalid({ residency }: KeyspaceStore): ValueLocation {
+  const entry = new Uint8Array(ENTRY_HEAD_BYTES);
+  finishEntry(entry, { at: 0, length: entry.length, keyLength: 0, keptBytes: 0 }, "no");
+  entry[0]! ^= 0xff;
+  const location = residency!.reader.log.appendNow?.(entry) ?? null;
+  if (location !== null) return { ...location, plainLength: location.length };
+  throw new DbError("VALUE_CORRUPT", "the value log cannot record that a value is lost", {});
+}
