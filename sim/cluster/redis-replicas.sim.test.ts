@@ -153,3 +153,16 @@ test("if too many replicas are disconnected, the first to leave needs a full res
   await comeBack(0);
   expect(answers).toEqual(["CONTINUE", "CONTINUE", "FULLRESYNC", "CONTINUE"]);
 });
+
+test("a replica whose full resync outlasts the retention gets all later changes", async () => {
+  const site = await ChangeFeedFixture.withRetention(1, 1, "16kb");
+  const replica = await FakeRedisReplica.requestSync(site, 1);
+  await replica.hasFile();
+  for (let at = 0; at < 100; at++) await site.send("SET", `key:${at}`, "x".repeat(900));
+  await site.advance(1_000);
+  replica.send("REPLCONF ACK 0");
+  await site.advance(1_000);
+  expect([replica.isClosed, replica.received.match(/key:\d+/g)?.length]).toEqual([false, 100]);
+  const { retainedChanges } = site.fleet.machines[0]!.server!.cluster.node;
+  expect(retainedChanges.bytes).toBeLessThanOrEqual(16_384);
+});

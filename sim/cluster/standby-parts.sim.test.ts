@@ -278,11 +278,11 @@ test.each(CRASH_POINTS)("the clusters agree after writes and crashes at %s", asy
 test.each([
   [0, true],
   [64 * 1024 * 1024, false],
-])("a transfer outlasts the retention with a backlog of %i bytes", async (bytes, resyncs) => {
+])("a transfer outlasts the retention while %i bytes can be held", async (bytes, resyncs) => {
   changeLimits({
     ...LIMITS,
     followBeatMs: 1,
-    followBacklogBytesMax: bytes,
+    feedHeldBytesFallback: bytes,
     valuePartArgumentsMax: 1,
   });
   const { primary, standby } = await duringTransfer(1);

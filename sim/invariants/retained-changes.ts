@@ -8,6 +8,7 @@ import {
   later,
   type ShardPosition,
 } from "../../src/cluster/changefeed/position.ts";
+import type { RetainedChanges } from "../../src/cluster/changefeed/retained-changes.ts";
 import type { ShardHistory } from "../../src/cluster/changefeed/shard-history.ts";
 import { readChange } from "../../src/replica/changefeed/change-format.ts";
 import type { Fleet } from "../cluster/fleet.ts";
@@ -23,6 +24,16 @@ const ALL = { database: null, prefix: new Uint8Array(0) };
  */
 const MARGIN_FRACTION = 0.25;
 const RETENTION_RULE = "no more is kept than log-keep says";
+
+/** Returns what consumers hold, including the larger files that are written while they do. */
+function heldBytesOf(retained: RetainedChanges): number {
+  // Releases before 0.5.0 have no holds.
+  if (!Reflect.has(retained, "heldBytes")) return 0;
+  const { heldBytes, histories, setting } = retained;
+  const recording = [...histories.values()].filter(({ isRecording }) => isRecording);
+  const growingBytes = recording.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
+  return heldBytes + Math.max(0, growingBytes - (setting?.bytesMax ?? Infinity) / 8);
+}
 
 export class RetentionMonitor {
   readonly #fleet: Fleet;
@@ -64,7 +75,8 @@ export class RetentionMonitor {
   }
 
   #checkBytes({ name, server }: Machine, bytes: number, marginFraction: number): void {
-    const bytesMax = server!.cluster.node.retainedChanges.setting?.bytesMax ?? Infinity;
+    const { retainedChanges } = server!.cluster.node;
+    const bytesMax = (retainedChanges.setting?.bytesMax ?? Infinity) + heldBytesOf(retainedChanges);
     if (bytes <= bytesMax * (1 + marginFraction)) return;
     this.#observer.reportFinding(RETENTION_RULE, `${name} has ${bytes} bytes, not ${bytesMax}`);
   }

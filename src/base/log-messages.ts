@@ -38,6 +38,7 @@ export const LOG_MESSAGES = [
   // Standby cluster
   "replicating from the primary cluster",
   "standby replication stalled",
+  "standby needs a full resync",
   "standby replication stopped",
   "standby cluster promoted",
 
@@ -87,6 +88,7 @@ export const LOG_MESSAGES = [
   "offloading to disk resumed",
   "value log garbage collection failed",
   "retained changes dropped",
+  "no space to hold changes for a consumer",
   "problem during a backup to a bucket",
 
   // Shards

@@ -231,6 +231,7 @@ export class KvorumNode {
     this.keyRelay.tick();
     this.shardSet.tick();
     this.retainedChanges.tick();
+    this.changeFeed.sources.holds.tick();
     this.corruption.scrub?.tick();
     this.transactions.tick();
     this.sessionEnds.tick();

@@ -14,6 +14,8 @@ export type FeedLimit =
   | "feedCopyAgeMsMax"
   | "feedStallMsMax"
   | "feedAwayMsMax"
+  | "feedHoldIdleMsMax"
+  | "feedHeldBytesFallback"
   | "endedShardsMax"
   | "firstLevelWaitMsMax";
 
@@ -101,6 +103,23 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "Time that a consumer waits for an unavailable node that may be the only one with older " +
       "changes.",
     whenExceeded: "The request fails with `TOOOLD`.",
+  },
+  feedHoldIdleMsMax: {
+    value: 300_000,
+    unit: "ms",
+    description:
+      "Time that changes are held beyond the retention for a consumer that makes no progress.",
+    whenExceeded: "The retention applies again, and the consumer may need a new snapshot.",
+    simulatedRange: [500, 10_000],
+  },
+  feedHeldBytesFallback: {
+    value: 256 * MIB,
+    unit: "bytes",
+    description:
+      "Changes that are held beyond the retention if the free space is unknown, as in a database " +
+      "without files.",
+    whenExceeded: "The oldest changes are deleted, and their consumer needs a new snapshot.",
+    simulatedRange: [KIB, MIB],
   },
   endedShardsMax: {
     value: 256,

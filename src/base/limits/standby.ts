@@ -4,9 +4,9 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link standbyLimits}. */
 export type StandbyLimit =
   | "followBatchBytes"
-  | "followBacklogBytesMax"
   | "followBeatMs"
   | "followRetryMs"
+  | "followResyncPauseMsMax"
   | "followNoticeMs"
   | "valuePartArgumentsMax"
   | "valueTransfersMax"
@@ -29,13 +29,6 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
   },
-  followBacklogBytesMax: {
-    value: 64 * MIB,
-    unit: "bytes",
-    description: "Changes that a standby reads ahead while it receives a large collection.",
-    whenExceeded: "The primary must retain further changes, or the standby needs a full resync.",
-    simulatedRange: [KIB, 64 * KIB],
-  },
   followBeatMs: {
     value: 500,
     unit: "ms",
@@ -50,6 +43,14 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Delay before a standby cluster retries a primary that is unreachable or rejects its " +
       "requests.",
     whenExceeded: "The standby tries the next node.",
+  },
+  followResyncPauseMsMax: {
+    value: 300_000,
+    unit: "ms",
+    description:
+      "Delay before a standby cluster repeats a full resync. It starts at one second, and doubles.",
+    whenExceeded: "The delay stops growing. It is reset after this long with consistent data.",
+    simulatedRange: [500, 4_000],
   },
   followNoticeMs: {
     value: 500,

@@ -16,6 +16,7 @@ import {
 } from "../rebalance/shard-plan.ts";
 import { bytesOf } from "../transactions/log-port.ts";
 import { ChangeReader, type ChangeReaderOwner } from "./change-reader.ts";
+import type { ChangeHolds } from "./change-holds.ts";
 import type { ChangeFilter, FeedStart } from "./feed-types.ts";
 import {
   amongShards,
@@ -52,6 +53,7 @@ export interface ChangeFeedOwner extends ChangeSourcesOwner, ChangeReaderOwner, 
   readonly retainedChanges: {
     readonly histories: ReadonlyMap<number, ShardHistory>;
     readonly setting: ChangeRetention | null;
+    respect(holds: ChangeHolds): void;
   };
   readonly shards: ReadonlyMap<number, { readonly stalenessMs: number; readonly replica: Replica }>;
 }
@@ -73,6 +75,7 @@ export class ChangeFeed {
   constructor(node: ChangeFeedOwner) {
     this.#node = node;
     this.sources = new ChangeSources(node);
+    node.retainedChanges.respect(this.sources.holds);
     this.tag = tagOf(node.identity.clusterId);
   }
 
@@ -122,6 +125,11 @@ export class ChangeFeed {
     // The server reads the shared settings at the end of an event loop iteration.
     await yieldToLoop(node.environment.scheduler);
     if (!this.isReady) throw new DbError("NO_FEED", DISABLED_ERROR);
+  }
+
+  /** The latest hybrid logical timestamp that this node has issued or received. */
+  get latestMs(): number {
+    return this.#node.replicas.hlc.latestMs;
   }
 
   /** Returns the ID of the position that {@link currentPosition} returns. */

@@ -2,6 +2,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { ClockReading } from "../../platform/clock.ts";
 import { RemoteChangeSources, type RemoteChangeSourcesOwner } from "./remote-change-sources.ts";
+import { ChangeHolds, type ChangeHoldsOwner } from "./change-holds.ts";
 import type { Stretch } from "./change-files.ts";
 import type { SelectedChanges } from "./selected-changes.ts";
 import { compareInShard, END_POSITION, type ShardPosition } from "./position.ts";
@@ -26,7 +27,8 @@ interface NodeStretch extends Stretch {
 }
 
 /** What the choice of a source of changes needs from the node. */
-export interface ChangeSourcesOwner extends LocalChangeSourceOwner, RemoteChangeSourcesOwner {
+export interface ChangeSourcesOwner
+  extends LocalChangeSourceOwner, RemoteChangeSourcesOwner, ChangeHoldsOwner {
   readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly identity: Identity;
   readonly startedAt: ClockReading;
@@ -37,6 +39,7 @@ export interface ChangeSourcesOwner extends LocalChangeSourceOwner, RemoteChange
 export class ChangeSources {
   readonly remote: RemoteChangeSources;
   readonly parts: ValueParts;
+  readonly holds: ChangeHolds;
   readonly #node: ChangeSourcesOwner;
   readonly #local: LocalChangeSource;
   /** The remote node that served the last request, by shard. */
@@ -47,7 +50,12 @@ export class ChangeSources {
     this.#node = node;
     this.#local = new LocalChangeSource(node);
     this.parts = new ValueParts(node);
-    this.remote = new RemoteChangeSources(node, this.#local, this.parts);
+    // Any node may have the changes of some shard, or serve the consumer after a failover.
+    this.holds = new ChangeHolds(node, (timeMs) => {
+      for (const id of node.members())
+        if (id !== node.identity.nodeId) this.remote.hold(id, timeMs);
+    });
+    this.remote = new RemoteChangeSources(node, this.#local, this.parts, this.holds);
     this.#startedMs = node.startedAt.monotonicMs;
   }
 

@@ -4,6 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { sleep } from "../../platform/clock.ts";
 import { FeedQuestion } from "../../transport/generated/messages.ts";
 import type { FeedReply, FeedRequest } from "../../transport/peer-message.ts";
+import type { ChangeHolds } from "./change-holds.ts";
 import type { Stretch } from "./change-files.ts";
 import type { SelectedChanges } from "./selected-changes.ts";
 import type {
@@ -19,6 +20,8 @@ import type { NodeEnvironment } from "../node-environment.ts";
 
 /** The first protocol version that supports change feed requests. */
 const FEED_VERSION = 9;
+/** The first protocol version that supports holds. */
+const HOLD_VERSION = 13;
 /** The delay before a reply is sent again if the connection is full or not established yet. */
 const SEND_RETRY_MS = 10;
 const NOTHING = new Uint8Array(0);
@@ -44,10 +47,17 @@ export class RemoteChangeSources {
   readonly #node: RemoteChangeSourcesOwner;
   readonly #source: LocalChangeSource;
   readonly #parts: ValueParts;
+  readonly #holds: ChangeHolds;
   readonly #pending = new Map<number, { to: number; end: (reply: FeedReply | null) => void }>();
   #lastRequest: number;
 
-  constructor(node: RemoteChangeSourcesOwner, source: LocalChangeSource, parts: ValueParts) {
+  constructor(
+    node: RemoteChangeSourcesOwner,
+    source: LocalChangeSource,
+    parts: ValueParts,
+    holds: ChangeHolds,
+  ) {
+    this.#holds = holds;
     this.#parts = parts;
     this.#node = node;
     this.#source = source;
@@ -86,6 +96,15 @@ export class RemoteChangeSources {
     return foundIn(await this.#request(to, { ...fields, ...wanted }))?.data ?? null;
   }
 
+  /** Tells a node which changes this node's consumers hold. Null means none. */
+  hold(to: number, timeMs: number | null): void {
+    if (this.#node.versionOf(to) < HOLD_VERSION) return;
+    const after = { timeMs: 0, count: 0 };
+    const fields = requestOf({ shard: 0, after, filter: { database: null, prefix: NOTHING } });
+    const hold = { timeMs: timeMs ?? 0 };
+    this.#node.send(to, { kind: "feedRequest", request: 0, ...fields, hold });
+  }
+
   #request(to: number, fields: FeedRequestFields): Promise<FeedReply | null> {
     const node = this.#node;
     const request = ++this.#lastRequest;
@@ -116,6 +135,8 @@ export class RemoteChangeSources {
   }
 
   onRequest(from: number, request: FeedRequest): void {
+    if (request.hold !== undefined)
+      return this.#holds.onAnnounced(from, request.hold.timeMs || null);
     const own = { ...request, prefix: Buffer.from(request.prefix ?? NOTHING) };
     this.#serve(from, own).catch(this.#node.environment.onFatal);
   }
@@ -168,7 +189,7 @@ function requestOf({ shard, after, filter }: Omit<KeysQuery, "cursor">): FeedReq
   const wanted = { database: database ?? 0, allDatabases: database === null, prefix };
   const rest = { question: FeedQuestion.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
   const position = { afterMs: after.timeMs, afterCount: after.count };
-  return { shard, ...position, ...wanted, ...rest, bytesMax: 0, part: undefined };
+  return { shard, ...position, ...wanted, ...rest, bytesMax: 0, part: undefined, hold: undefined };
 }
 
 function foundIn(reply: FeedReply | null): CopiedKeys | null {

@@ -3,6 +3,9 @@
 // docs/internals/change-feed.md.
 import { limits } from "../../base/limits/limits.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
+import type { ChangeFile } from "./change-file.ts";
+import type { ChangeFiles } from "./change-files.ts";
+import type { ChangeHolds } from "./change-holds.ts";
 import { ShardHistory } from "./shard-history.ts";
 import type { HybridClock } from "../../replica/hybrid-clock.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -44,6 +47,9 @@ export class RetainedChanges {
   readonly #unwritten = { bytes: 0 };
   #checkedMs = -Infinity;
   #isLogFull = false;
+  #holds: Pick<ChangeHolds, "earliestMs" | "bytesMax"> = { earliestMs: Infinity, bytesMax: 0 };
+  #heldBytes = 0;
+  #reportedMs = -Infinity;
 
   constructor(node: RetainedChangesOwner) {
     this.#node = node;
@@ -56,8 +62,14 @@ export class RetainedChanges {
     return bytes;
   }
 
+  /** The part of `bytes` that is kept only for consumers that hold it. */
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
   get #fileBytes(): number {
-    const bytesMax = this.setting?.bytesMax ?? Infinity;
+    // Files grow with the held changes, so that a small retention does not produce countless files.
+    const bytesMax = (this.setting?.bytesMax ?? Infinity) + this.#heldBytes;
     const shards = Math.max(1, this.#node.shards.size);
     return Math.min(limits.keptFileBytesMax, bytesMax / PARTS / shards);
   }
@@ -104,6 +116,11 @@ export class RetainedChanges {
     await this.histories.get(shard)?.closeStretch();
   }
 
+  /** Keeps the changes that consumers hold, as far as disk space allows. */
+  respect(holds: ChangeHolds): void {
+    this.#holds = holds;
+  }
+
   /** @param setting Null disables retention and deletes all retained changes. */
   configure(setting: ChangeRetention | null): void {
     const wasOn = this.setting !== null;
@@ -114,6 +131,7 @@ export class RetainedChanges {
       if (!wasOn) this.#node.hlc.advance();
       return this.#check();
     }
+    this.#heldBytes = 0;
     if (!wasOn) return;
     for (const history of this.histories.values()) {
       void history.stop();
@@ -170,19 +188,46 @@ export class RetainedChanges {
 
   #dropOldest(): void {
     if (this.setting === null) return;
-    const { bytesMax, ageMsMax } = this.setting;
+    const expired = this.#expiredFiles(this.setting);
+    this.#heldBytes = expired.reduce((sum, { file }) => sum + file.length, 0);
+    if (expired.length === 0) return;
+    const { earliestMs, bytesMax } = this.#holds;
+    for (const { files, file } of expired) {
+      if (file.until.timeMs >= earliestMs) {
+        if (this.#heldBytes <= bytesMax) return;
+        this.#reportBrokenHold();
+      }
+      this.#heldBytes -= file.length;
+      files.drop(1);
+    }
+  }
+
+  /** Returns the closed files that exceed the retention, oldest first. */
+  #expiredFiles({ bytesMax, ageMsMax }: ChangeRetention) {
     const oldestMs = this.#node.environment.clock.wallMs() - ageMsMax;
+    const shards = [...this.histories.values()].map(({ files }) => ({ files, at: 0 }));
+    const nextOf = ({ files, at }: (typeof shards)[number]): ChangeFile => files.files[at]!;
+    const expired: { files: ChangeFiles; file: ChangeFile }[] = [];
     // Leave space for the files that are still growing.
     for (let excess = this.bytes - bytesMax * (1 - 1 / PARTS); ;) {
-      const [oldest] = [...this.histories.values()]
-        .map(({ files }) => files)
-        .filter(({ files, last }) => files.length > 0 && files[0] !== last)
-        .toSorted((left, right) => left.files[0]!.until.timeMs - right.files[0]!.until.timeMs);
-      const file = oldest?.files[0];
-      if (file === undefined || (excess <= 0 && file.until.timeMs >= oldestMs)) return;
+      const [oldest] = shards
+        .filter(({ files: { files, last }, at }) => at < files.length && files[at] !== last)
+        .toSorted((left, right) => nextOf(left).until.timeMs - nextOf(right).until.timeMs);
+      if (oldest === undefined) return expired;
+      const file = nextOf(oldest);
+      if (excess <= 0 && file.until.timeMs >= oldestMs) return expired;
       excess -= file.length;
-      oldest!.drop(1);
+      oldest.at++;
+      expired.push({ files: oldest.files, file });
     }
+  }
+
+  #reportBrokenHold(): void {
+    const { clock, report } = this.#node.environment;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#reportedMs < limits.keptPauseMs) return;
+    this.#reportedMs = nowMs;
+    report("warn", "no space to hold changes for a consumer", { heldBytes: this.#heldBytes });
   }
 
   #historyOf(shard: number): ShardHistory {

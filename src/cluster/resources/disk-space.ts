@@ -121,9 +121,14 @@ export class DiskSpace {
     return Math.max(0, this.#balanceBytes);
   }
 
+  /** The free space below which space is low. */
+  get lowBytes(): number {
+    return this.neededBytes * LOW_FACTOR;
+  }
+
   /** Whether space is low, so that all garbage should be collected now. */
   get isLow(): boolean {
-    return this.freeBytes < this.neededBytes * LOW_FACTOR;
+    return this.freeBytes < this.lowBytes;
   }
 
   /**

@@ -55,9 +55,11 @@ export interface StandbyService {
   report(): StandbyReport;
 }
 
-/** Reports the state of the change feed. */
+/** What other features need from the change feed. */
 export interface ChangeFeedService {
   report(): FeedReport;
+  /** Renews the hold on the changes that the standby on this connection has yet to read. */
+  onStandbyActive(session: Session): void;
 }
 
 /** Reports the Redis or Valkey servers that replicate from this node. */

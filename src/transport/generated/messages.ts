@@ -1706,6 +1706,7 @@ export interface FeedRequest {
   readonly prefix: Uint8Array | undefined;
   readonly bytesMax: number;
   readonly part: FeedPart | undefined;
+  readonly hold: FeedHold | undefined;
 }
 
 /** Decodes `FeedRequest`. Missing fields are zero, empty or undefined. */
@@ -1725,6 +1726,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     prefix: undefined,
     bytesMax: 0,
     part: undefined,
+    hold: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1742,6 +1744,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     else if (field === 12) obj.prefix = pbf.readBytes();
     else if (field === 13) obj.bytesMax = pbf.readVarint();
     else if (field === 14) obj.part = readFeedPart(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 15) obj.hold = readFeedHold(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1762,6 +1765,29 @@ export function writeFeedRequest(obj: FeedRequest, pbf: PbfWriter): void {
   if (obj.prefix != null) pbf.writeBytesField(12, obj.prefix);
   if (obj.bytesMax) pbf.writeVarintField(13, obj.bytesMax);
   if (obj.part) pbf.writeMessage(14, writeFeedPart, obj.part);
+  if (obj.hold) pbf.writeMessage(15, writeFeedHold, obj.hold);
+}
+
+/** `FeedHold` in proto/kvorum.proto. */
+export interface FeedHold {
+  readonly timeMs: number;
+}
+
+/** Decodes `FeedHold`. Missing fields are zero, empty or undefined. */
+export function readFeedHold(pbf: PbfReader, end?: number): FeedHold {
+  const obj: Filling<FeedHold> = {
+    timeMs: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.timeMs = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `FeedHold`, omitting zero and empty fields. */
+export function writeFeedHold(obj: FeedHold, pbf: PbfWriter): void {
+  if (obj.timeMs) pbf.writeVarintField(1, obj.timeMs);
 }
 
 /** `FeedPart` in proto/kvorum.proto. */

@@ -12,6 +12,7 @@ import type { FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import type { CommandLine, SessionUser } from "../../core/users.ts";
+import { ReaderHold } from "./reader-hold.ts";
 
 /** One command's request to read from the change feed. */
 export interface FeedReadRequest extends FeedStart {
@@ -62,6 +63,8 @@ async function gather(reader: ChangeReader, countMax: number, waitMs: number) {
 export class FeedReaders implements FeaturePart {
   #feed: ChangeFeed | null = null;
   readonly #cached = new Map<Session, CachedReader>();
+  /** A hold outlives the reader, which any read with other options replaces. */
+  readonly #holds = new Map<Session, ReaderHold>();
   readonly #pendingReads = new Map<Session, PendingFeedRead>();
 
   /** @throws DbError `REFUSED` if the server is not attached to a node. */
@@ -88,6 +91,11 @@ export class FeedReaders implements FeaturePart {
 
   bytesOf(session: Session): number {
     return this.#cached.get(session)?.reader.bytes ?? 0;
+  }
+
+  /** Renews the hold on the changes that the standby on this connection has yet to read. */
+  onStandbyActive(session: Session): void {
+    this.#holds.get(session)?.onStandbyActive();
   }
 
   /**
@@ -148,9 +156,19 @@ export class FeedReaders implements FeaturePart {
       this.#cached.set(session, cached);
     }
     if (from === null && request.hidesStart) await cached.reader.next(1, 0);
+    const { latestMs } = this.feed;
+    const hold = request.copy ? this.#holdOf(session) : null;
+    hold?.beforeRead(from, latestMs);
     const events = await gather(cached.reader, countMax, waitMs);
+    if (this.#cached.get(session) === cached) hold?.afterRead(events, latestMs);
     if (events.length > 0) cached.from = request.idOf(events.at(-1)!);
     return events;
+  }
+
+  #holdOf(session: Session): ReaderHold {
+    const hold = this.#holds.get(session) ?? new ReaderHold(this.feed.sources.holds);
+    this.#holds.set(session, hold);
+    return hold;
   }
 
   #closeReader(session: Session): void {
@@ -172,11 +190,13 @@ export class FeedReaders implements FeaturePart {
 
   onReset(session: Session): void {
     this.#closeReader(session);
+    this.#holds.get(session)?.close();
+    this.#holds.delete(session);
   }
 
   onClosed(session: Session): void {
     this.#pendingReads.delete(session);
-    this.#closeReader(session);
+    this.onReset(session);
   }
 
   unblockAll(

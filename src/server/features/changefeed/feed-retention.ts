@@ -9,6 +9,7 @@ import { type Parameter, shared, tunable, withFormerName } from "../../config/pa
 import { type ParsedValue, readMemory, UNBOUNDED } from "../../config/values.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import type { Session } from "../../core/session.ts";
 import type { FeedReport } from "../../report/types.ts";
 import { FeedReaders } from "./feed-readers.ts";
 
@@ -43,6 +44,10 @@ export class FeedRetention implements FeaturePart {
     const { text, keep } = this.setting;
     const readers = this.#server.get(FeedReaders).count;
     return { logKeep: keep === null ? null : text, keptBytes: this.bytes, readers };
+  }
+
+  onStandbyActive(session: Session): void {
+    this.#server.get(FeedReaders).onStandbyActive(session);
   }
 
   /** The size of the retained changes in this node's files. */

@@ -113,11 +113,18 @@ export class RedisReplicas implements FeaturePart {
     this.handshakeOf(session).port ??= 0;
     this.#serve(new ReplicationLink(session, true), async (link, node) => {
       await node.changeFeed.requireReady();
-      let writer = before?.writerAt(offset) ?? null;
-      if (writer === null) writer = await this.#fullResync(link, node, before);
-      else link.accept(`CONTINUE ${id}`);
-      link.history = writer.history;
-      await sendChanges(link, node, writer);
+      const { holds } = node.changeFeed.sources;
+      try {
+        let writer = before?.writerAt(offset) ?? null;
+        if (writer === null) writer = await this.#fullResync(link, node, before);
+        else link.accept(`CONTINUE ${id}`);
+        link.history = writer.history;
+        await sendChanges(link, node, writer);
+      } finally {
+        // A replica that has loaded the file can resume with a partial resync.
+        if (link.phase === "online" && link.history?.hasEnded === false) holds.abandon(link);
+        else holds.release(link);
+      }
     });
   }
 
@@ -220,6 +227,8 @@ export class RedisReplicas implements FeaturePart {
     // If `changefeed-retention` was just enabled, changes are retained from this point on.
     await node.changeFeed.currentPosition();
     const writer = await this.#withCut(link, node, async (cut) => {
+      // The link's own timeout ends this hold if the replica stops reading.
+      node.changeFeed.sources.holds.set(link, cut.timeMs, Infinity);
       if (cut.hasTimedMembers && !handshake.isKvorum) throw memberTtlError();
       // If the previous stream ended because a hash field had a TTL, assume such fields. That field
       // may be gone by now, but another one is likely to follow soon.

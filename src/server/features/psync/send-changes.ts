@@ -27,15 +27,21 @@ export async function sendChanges(
 ): Promise<never> {
   const { clock } = link.session.server;
   const reader = changeFeed.open(ALL_CHANGES, { from: writer.id, copy: false });
+  const { holds } = changeFeed.sources;
   link.phase = "online";
+  let isBehind = true;
   try {
     for (let pingMs = 0; ; await link.pause()) {
       const queryCount = link.offsetQueries.length;
+      const { latestMs } = changeFeed;
+      if (isBehind) holds.set(link, Number.parseInt(writer.id, 10));
+      else holds.release(link);
       const events = await nextOf(reader, queryCount > 0 ? 0 : WAIT_MS);
       // Send no PING while the feed is stalled, so that the replica eventually detects a timeout.
       if (events === null) await link.pause(RETRY_MS);
       if (events === null) continue;
       for (const event of events) writer.add(event);
+      isBehind &&= events.length > 0 && Number.parseInt(writer.id, 10) < latestMs;
       sendLibraries(link, writer);
       if (writer.isAtEnd && clock.monotonicMs() >= pingMs) {
         writer.insert(["PING"]);

@@ -60,6 +60,20 @@ function end(session: Session, args: Args, reply: ReplyWriter): void {
   });
 }
 
+function describeSource(session: Session, _args: Args, reply: ReplyWriter): void {
+  const { server } = session;
+  server.feed?.onStandbyActive(session);
+  writeTexts(
+    primaryInfoFor(session, server.get(StandbyNode).restrictedSessions.has(session)),
+    reply,
+  );
+}
+
+function readPart(session: Session, args: Args, reply: ReplyWriter): void {
+  session.server.feed?.onStandbyActive(session);
+  session.server.get(ValueTransfers).read(session, args, reply);
+}
+
 const ADMIN_COMMON = {
   flags: ["admin", "noscript", "no_multi"],
   since: "0.3.0",
@@ -98,11 +112,7 @@ const commands = container(
       summary:
         "Returns the information that a standby needs about this cluster and the user's " +
         "permissions.",
-      run: (session, _args, reply) =>
-        writeTexts(
-          primaryInfoFor(session, session.server.get(StandbyNode).restrictedSessions.has(session)),
-          reply,
-        ),
+      run: describeSource,
     },
     {
       name: "part",
@@ -112,7 +122,7 @@ const commands = container(
       barrier: true,
       summary: "Returns the next commands with which a standby rebuilds a large collection.",
       syntax: "database:integer name number:integer",
-      run: (session, args, reply) => session.server.get(ValueTransfers).read(session, args, reply),
+      run: readPart,
     },
   ],
 );

@@ -19,7 +19,7 @@ import {
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
 import { BatchBuilder } from "./batch-builder.ts";
-import { FeedBacklog } from "./feed-backlog.ts";
+import { ResyncBackoff } from "./resync-backoff.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
 
@@ -51,6 +51,7 @@ async function* batchesOf(
 export class StandbyReader {
   readonly #server: RespServer;
   readonly #applier: StandbyApplier;
+  readonly #resyncs = new ResyncBackoff();
   #link: PrimaryLink | null = null;
   #isEnded = false;
   /** The index in the primary's host list at which the next connection attempt starts. */
@@ -76,7 +77,16 @@ export class StandbyReader {
         if (!this.#isEnded && error.code !== SUPERSEDED) await this.#recordProblem(store, error);
       }
       this.#link?.close();
-      if (!this.#isEnded) await sleep(this.#server.scheduler, limits.followRetryMs);
+      await this.#pause(Math.max(limits.followRetryMs, this.#resyncs.takePauseMs()));
+    }
+  }
+
+  /** Ends early if `kvorum cluster follow` is run again, which clears the problem. */
+  async #pause(ms: number): Promise<void> {
+    const { scheduler, systemData } = this.#server;
+    for (let leftMs = ms; leftMs > 0 && !this.#isEnded; leftMs -= limits.followRetryMs) {
+      await sleep(scheduler, limits.followRetryMs);
+      if (new StandbyStateStore(systemData).state?.problem === null) return;
     }
   }
 
@@ -130,13 +140,13 @@ export class StandbyReader {
       state.sourceId,
       this.#hostIndex,
     ));
-    const backlog = new FeedBacklog(link, state.sourceId, state.id);
     const builder = new BatchBuilder(
       state,
       link,
       (batch, next) => this.#store(store, batch, next),
-      (database, key, value) => this.#stage(store, backlog, database, key, value),
+      (database, key, value) => this.#stage(store, database, key, value),
     );
+    let from = state.id;
     let events: FeedEvent[] = [];
     let isQuiet = true;
     while (!this.#isEnded) {
@@ -144,17 +154,33 @@ export class StandbyReader {
       // Only a non-blocking read can confirm that the standby has all changes. Use one after a
       // quiet period, or if an admin operation has requested a confirmation.
       const waits: boolean = !isQuiet && token === store.state!.confirmedTurn;
+      from = events.at(-1)?.id ?? from;
       // Fetch the next events while the current ones are written.
-      if (waits) backlog.prefetch();
+      const prefetched = waits && Promise.allSettled([link.read(from, state.sourceId, true)]);
       if (!(await builder.addEvents(events))) return;
       const confirmedMs = Math.floor(server.nowMs());
-      events = await backlog.next(confirmedMs);
+      const [next] = await (prefetched ||
+        Promise.allSettled([link.read(from, state.sourceId, false)]));
+      if (next.status === "rejected") throw next.reason;
+      events = next.value;
+      // Only the first event of a new standby is a reset that does not mean a lost position.
+      if (events.findLastIndex(({ event }) => event === "reset") >= (from === null ? 1 : 0))
+        this.#admitResync(state.name);
       isQuiet = waits && events.length === 0;
       if (waits || events.length > 0) continue;
       builder.noteCaughtUp();
+      this.#resyncs.onCaughtUp();
       const confirmed = { confirmedMs, confirmedTurn: token, ahead: [], problem: null };
       await store.put({ ...store.state!, ...confirmed }, { batch: NO_BATCH });
     }
+  }
+
+  /** @throws DbError if the resync must wait. The data stays as it is until then. */
+  #admitResync(source: string): void {
+    const { clock, report } = this.#server;
+    if (!this.#resyncs.admit(clock.monotonicMs()))
+      throw new DbError("REFUSED", this.#resyncs.problem!);
+    report("warn", "standby needs a full resync", { source });
   }
 
   async #store(store: StandbyStateStore, batch: BatchWriter, next: StandbyPosition): Promise<void> {
@@ -164,12 +190,14 @@ export class StandbyReader {
     const isStaged = (before.staged ?? []).length > 0;
     const rejection = batch.count > 0 && !isStaged ? this.#writeRejection() : null;
     if (rejection !== null) throw rejection;
+    if (next.isWhole) this.#resyncs.onWhole(server.clock.monotonicMs());
+    const { problem } = this.#resyncs;
     if (!next.isWhole && (before.isWhole || before.id === null)) {
-      await store.put({ ...before, isLoading: true, problem: null });
+      await store.put({ ...before, isLoading: true, problem });
       await sleep(server.scheduler, limits.followNoticeMs);
     }
     const isLoading = !next.isWhole || before.isLoading;
-    await this.#commit(store, batch, { ...next, isLoading, staged: [], problem: null });
+    await this.#commit(store, batch, { ...next, isLoading, staged: [], problem });
     await this.#endLoading(store);
   }
 
@@ -183,7 +211,6 @@ export class StandbyReader {
   /** Writes a collection to a temporary key, in batches that do not advance the position. */
   async #stage(
     store: StandbyStateStore,
-    backlog: FeedBacklog,
     database: number,
     key: Uint8Array,
     { parts }: FetchedParts,
@@ -199,9 +226,8 @@ export class StandbyReader {
       // RENAME on the primary, it exists twice until its transfer ends.
       if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
       bytes += batch.buffer.length;
-      await this.#commit(store, batch, { staged, problem: null });
+      await this.#commit(store, batch, { staged, problem: this.#resyncs.problem });
       failpoints.reached?.("standby.part.applied");
-      await backlog.fill(this.#server.nowMs());
     }
     failpoints.reached?.("standby.value.staged");
     return name;
