@@ -191,7 +191,7 @@ test.each([
   }
 });
 
-async function addReadReplica(): Promise<void> {
+async function addReadReplica(ms = 10_000): Promise<void> {
   const open = ClusterNode.open.bind(ClusterNode);
   const spy = vi
     .spyOn(ClusterNode, "open")
@@ -199,10 +199,62 @@ async function addReadReplica(): Promise<void> {
       open(environment, { ...options, address: { ...options.address, isReplica: true } }),
     );
   site.fleet.add().start();
-  await site.advance(10_000);
+  await site.advance(ms);
   spy.mockRestore();
   expect(node().system.replica.raft.conf).toMatchObject({ voters: [1], learners: [2] });
 }
+
+/** Returns the number of keys, and of keys with an expiration time, on each node. */
+function keyCounts(): number[][] {
+  return site.fleet.machines.map(({ server }) => {
+    const [db] = server!.cluster.node.system.replica.applier.keyspace.store.databases;
+    return [db!.keys, db!.keysWithExpiry];
+  });
+}
+
+describe("replicas that join the only replica", () => {
+  const DERIVED = "COPY {a}s {a}c; EXPIRE {a}c 1000";
+
+  async function addVoters(ms: number): Promise<void> {
+    for (let count = 0; count < 2; count++) site.fleet.add().start();
+    await site.advance(ms);
+    expect(node().system.replica.raft.conf.voters).toHaveLength(3);
+  }
+
+  test.each([false, true])("do not apply a skipped write (restart: %s)", async (restarts) => {
+    await start(1);
+    corrupterOf("a")();
+    expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+    if (restarts) await site.advance(1_000).then(() => restart(() => {}));
+    await addVoters(30_000);
+    expect(keyCounts()).toEqual(Array.from({ length: 3 }, () => [3, 0]));
+  });
+
+  test("replace its state if it skips earlier writes in a replay", async () => {
+    await start(1);
+    const corrupt = corrupterOf("{a}s");
+    await run(`${DERIVED}; COPY {a}s {a}d; RENAME {a}d {a}e`);
+    await addVoters(3_000);
+    await restart(corrupt);
+    await site.advance(10_000);
+    expect(site.lines).toContain(SKIPPED);
+    expect(keyCounts()).toEqual(Array.from({ length: 3 }, () => [5, 1]));
+  });
+
+  test("repair a key of a skipped write with its expiration time", async () => {
+    await start(1);
+    const corrupt = corrupterOf("{a}s");
+    await run(DERIVED);
+    await addReadReplica(1_000);
+    await restart(corrupt);
+    expect(site.lines).toContain(SKIPPED);
+    expect(await run("STRLEN {a}c")).toBe("5000");
+    expect(keyCounts()).toEqual(Array.from({ length: 2 }, () => [4, 1]));
+    await run("PEXPIRE {a}c 100");
+    await site.advance(2_000);
+    expect(keyCounts()).toEqual(Array.from({ length: 2 }, () => [3, 0]));
+  });
+});
 
 /** Holds back the finalize step that unlocks a key's slot, until `resume` is called. */
 function holdFinalize(key: string) {

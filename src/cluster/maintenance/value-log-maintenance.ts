@@ -21,6 +21,7 @@ import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
 import { CorruptSteps } from "./corrupt-steps.ts";
 import { formatKeys } from "./only-replica.ts";
 import { loadEntryKeys, mayDropPinnedCorruption } from "./needed-keys.ts";
+import { SkippedEntries } from "./skipped-entries.ts";
 import type { ValueCache } from "./value-cache.ts";
 
 /** What value log maintenance needs from the node. */
@@ -43,6 +44,7 @@ export class ValueLogMaintenance {
   readonly #gc: ValueLogGc;
   readonly #resync: ResyncRepair;
   readonly #entries: EntryRepair;
+  readonly #skipped: SkippedEntries;
   readonly #replica: Replica;
   readonly #node: ValueLogMaintenanceOwner;
   readonly #cache: ValueCache | null;
@@ -60,6 +62,7 @@ export class ValueLogMaintenance {
     this.#gc = new ValueLogGc(files, shard, node);
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
+    this.#skipped = new SkippedEntries(shard, this.#entries, this.#resync);
     replica.persister.onEntries = (entries) => {
       const { context, keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, context, entries);
@@ -71,6 +74,7 @@ export class ValueLogMaintenance {
   attach({ store }: MemoryKeyspace): void {
     this.#resync.isTorn = false;
     this.#neededPages = null;
+    this.#skipped.reset();
     this.#entries.attach(store);
   }
 
@@ -84,9 +88,9 @@ export class ValueLogMaintenance {
     return this.#entries.count;
   }
 
-  /** See {@link EntryRepair.blocksTransfers}. */
+  /** See {@link EntryRepair.blocksTransfers} and {@link SkippedEntries.isUnsaved}. */
   get blocksTransfers(): boolean {
-    return this.#entries.blocksTransfers;
+    return this.#entries.blocksTransfers || this.#skipped.isUnsaved;
   }
 
   /**
@@ -150,7 +154,7 @@ export class ValueLogMaintenance {
     if (index > this.#startupIndex) {
       // The clients get an error. A snapshot keeps a replay from treating them as acknowledged.
       applier.skipOperations(operations);
-      this.#entries.saveSoon();
+      this.#skipped.onSkipped(index);
       return;
     }
     const steps = new CorruptSteps(applier);
@@ -158,6 +162,7 @@ export class ValueLogMaintenance {
     applier.context.stepFilter = steps;
     const { count, lostKeys } = steps;
     if (count === 0) return;
+    this.#skipped.onSkippedInReplay(index);
     const keys = [...new Set(lostKeys.map((key) => formatKeys([key])))].join(" ");
     const fields = { shard: options.shard, index, count, keys };
     environment.report("error", "corrupt data: logged writes skipped", fields);
@@ -213,19 +218,20 @@ export class ValueLogMaintenance {
   }
 
   get isIdle(): boolean {
-    return (
-      !this.#isWaitingForPins && this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle
-    );
+    if (this.#isWaitingForPins || !this.#skipped.isIdle) return false;
+    return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
   }
 
   /** Called after entries have been applied. */
   afterApply(): void {
+    this.#skipped.afterApply();
     this.#gc.afterApply();
   }
 
   /** Called on every tick of the shard. */
   tick(): void {
     this.#gc.tick();
+    this.#skipped.tick();
     this.#entries.tick();
     if (this.#isWaitingForPins) this.#resumeApplying();
   }

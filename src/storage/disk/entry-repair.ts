@@ -344,6 +344,11 @@ function installValue(
   store.locateKeyOf(db, cold);
   table.replace(made);
   if (arena.expireAt(cold) !== NO_EXPIRY) expiry.replace(cold, made);
+  else if (arena.expireAt(made) !== NO_EXPIRY) {
+    // A key whose value a replay could not compute has lost its expiration time too.
+    expiry.link(made, arena.expireAt(made), store.nowMs);
+    db.keysWithExpiry++;
+  }
   pins.moved(cold, made);
   arena.retire(cold);
   // The leaf's image, which is its copy in the value log, refers to the corrupt entry.
