@@ -70,8 +70,8 @@ export const serverSettings: readonly ServerSetting[] = [
   {
     name: "cluster-port",
     text:
-      "additional port for Redis Cluster clients, on which a node always redirects with MOVED " +
-      "instead of forwarding commands",
+      "additional port for Redis Cluster clients, on which a node redirects with MOVED instead " +
+      "of forwarding commands, except for the Node.js library",
     ...PORT,
   },
   {
@@ -94,7 +94,7 @@ export const serverSettings: readonly ServerSetting[] = [
     value: "auto|always|never",
     text:
       "which clients receive MOVED redirects on the main port: those that requested the " +
-      "cluster topology (auto), all (always) or none (never)",
+      "cluster topology (auto), all except the Node.js library (always) or none (never)",
     group: "Network",
     defaultValue: "auto",
     parameter: "redirect",

@@ -302,7 +302,7 @@ const nodeParameters: readonly Parameter[] = [
     name: "redirect",
     summary:
       "Which clients receive MOVED redirects: those that requested the cluster topology " +
-      "(auto), all (always) or none (never).",
+      "(auto), all except the Node.js library (always) or none (never).",
     get: ({ node }) => node.settings.redirect,
     read: (text) => readWord(text, REDIRECT),
     choices: REDIRECT,
