@@ -315,6 +315,23 @@ test.each([0, 1])("a voter with %i learners drops a pinned, corrupt slot", async
   expect(await after(3_000, "MGET {a}0 {b}0")).toEqual(["1", "1"]);
 });
 
+test("a replay of a failed transaction does not undo a later write", async () => {
+  await start(1);
+  corrupterOf("a")();
+  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+  expect(await run("SETNX {a}n later")).toBe("1");
+  await restart(() => {});
+  expect(await run("GET {a}n")).toBe("later");
+});
+
+test("writes continue if no snapshot can follow a failed transaction", async () => {
+  await start(1);
+  corrupterOf("a")();
+  vi.spyOn(node().system.maintenance, "saveInBackground").mockReturnValue();
+  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+  expect(await run("DEL a")).toBe("1");
+});
+
 test("a failed read of a page in a replay loses no acknowledged write", async () => {
   await start(1);
   expect(await run("LSET a 150 new")).toBe("OK");

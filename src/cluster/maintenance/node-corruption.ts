@@ -32,6 +32,7 @@ export interface NodeCorruptionShard extends RepairReplyShard {
     loadOnOnlyReplica(entry: Entry): boolean;
     waitsForCache(index: number): boolean;
     waitsForPins(entry: Entry): boolean;
+    waitsForSnapshot(): boolean;
   } | null;
 }
 
@@ -84,6 +85,7 @@ export class NodeCorruption {
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
     if (type !== EntryType.normal) return true;
+    if (valueMaintenance?.waitsForSnapshot() === true) return false;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
     if (!(keeps || keyspace.hasColdValues)) return true;
     const isOnlyVoter = isSoleVoter(raft.conf, raft.id);

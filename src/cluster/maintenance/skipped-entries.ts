@@ -2,22 +2,26 @@
 // Another replica that applies the same Raft log entries does not skip them. See
 // docs/internals/corruption.md.
 import { DbError } from "../../base/errors.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { EntryType } from "../../raft/types.ts";
-import type { EntryRepair } from "./entry-repair.ts";
-import type { OnlyReplicaShard } from "./only-replica.ts";
+import type { EntryRepair, EntryRepairShard } from "./entry-repair.ts";
 import type { ResyncRepair } from "./resync-repair.ts";
 
 export class SkippedEntries {
-  readonly #shard: OnlyReplicaShard;
+  readonly #clock: Clock;
+  readonly #shard: EntryRepairShard;
   readonly #entries: EntryRepair;
   readonly #resync: ResyncRepair;
   /** The last entry with skipped writes, and the last one that a replay would apply differently. */
   #lastIndex = 0;
   #lastNewIndex = 0;
+  #waitEndMs = 0;
   /** Why this replica needs the state of another voter, or null if it does not. */
   #divergence: DbError | null = null;
 
-  constructor(shard: OnlyReplicaShard, entries: EntryRepair, resync: ResyncRepair) {
+  constructor(clock: Clock, shard: EntryRepairShard, entries: EntryRepair, resync: ResyncRepair) {
+    this.#clock = clock;
     this.#shard = shard;
     this.#entries = entries;
     this.#resync = resync;
@@ -28,12 +32,21 @@ export class SkippedEntries {
     return this.#lastNewIndex > (this.#shard.snapshots.newest?.index ?? 0);
   }
 
+  /**
+   * Whether later entries must wait for a snapshot, because a replay could change their results.
+   * The wait is limited, because a full disk may need deletions before a snapshot fits.
+   */
+  get blocksApplying(): boolean {
+    return this.isUnsaved && this.#clock.monotonicMs() < this.#waitEndMs;
+  }
+
   get isIdle(): boolean {
     return !this.isUnsaved && this.#divergence === null;
   }
 
   /** Called before a new entry is applied without some of its writes. */
   onSkipped(index: number): void {
+    if (!this.isUnsaved) this.#waitEndMs = this.#clock.monotonicMs() + limits.skipSaveWaitMsMax;
     this.#lastIndex = this.#lastNewIndex = index;
   }
 
@@ -64,7 +77,8 @@ export class SkippedEntries {
   }
 
   tick(): void {
-    if (this.isUnsaved && !this.#shard.snapshots.saving) this.#entries.saveSoon();
+    if (this.blocksApplying) this.#shard.maintenance.saveInBackground(true);
+    else if (this.isUnsaved && !this.#shard.snapshots.saving) this.#entries.saveSoon();
     if (this.#divergence !== null) this.#resync.tryResync(this.#divergence, () => true);
   }
 }

@@ -50,6 +50,7 @@ export class ValueLogMaintenance {
   readonly #cache: ValueCache | null;
   #cacheCheckedIndex = 0;
   #isWaitingForPins = false;
+  #isWaitingForSnapshot = false;
   #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
@@ -62,7 +63,7 @@ export class ValueLogMaintenance {
     this.#gc = new ValueLogGc(files, shard, node);
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
-    this.#skipped = new SkippedEntries(shard, this.#entries, this.#resync);
+    this.#skipped = new SkippedEntries(node.environment.clock, shard, this.#entries, this.#resync);
     replica.persister.onEntries = (entries) => {
       const { context, keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, context, entries);
@@ -118,6 +119,11 @@ export class ValueLogMaintenance {
   waitsForPins({ data }: Entry): boolean {
     this.#isWaitingForPins = mayDropPinnedCorruption(this.#replica.applier.keyspace, data);
     return this.#isWaitingForPins;
+  }
+
+  /** See {@link SkippedEntries.blocksApplying}. */
+  waitsForSnapshot(): boolean {
+    return (this.#isWaitingForSnapshot = this.#skipped.blocksApplying);
   }
 
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
@@ -218,7 +224,7 @@ export class ValueLogMaintenance {
   }
 
   get isIdle(): boolean {
-    if (this.#isWaitingForPins || !this.#skipped.isIdle) return false;
+    if (this.#isWaitingForPins || this.#isWaitingForSnapshot || !this.#skipped.isIdle) return false;
     return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
   }
 
@@ -233,7 +239,7 @@ export class ValueLogMaintenance {
     this.#gc.tick();
     this.#skipped.tick();
     this.#entries.tick();
-    if (this.#isWaitingForPins) this.#resumeApplying();
+    if (this.#isWaitingForPins || this.#isWaitingForSnapshot) this.#resumeApplying();
   }
 
   /** Stops all maintenance and closes the value log. */
