@@ -18,7 +18,11 @@ if (!import.meta.url.endsWith(AS_HOOKS)) {
 /** The Node.js module hook that loads a module's source text. */
 export async function load(url, context, loadOther) {
   if (!new URL(url).pathname.endsWith(".ts")) return loadOther(url, context);
-  const sourcefile = fileURLToPath(url);
+  return { format: "module", source: await stripTypes(fileURLToPath(url)), shortCircuit: true };
+}
+
+/** Returns the JavaScript that runs for a TypeScript file, with an inline source map. */
+export async function stripTypes(sourcefile) {
   const text = readFileSync(sourcefile, "utf8");
   const options = {
     loader: "ts",
@@ -37,5 +41,5 @@ export async function load(url, context, loadOther) {
     writeFileSync(partial, (await transform(text, options)).code);
     renameSync(partial, cached);
   }
-  return { format: "module", source: readFileSync(cached, "utf8"), shortCircuit: true };
+  return readFileSync(cached, "utf8");
 }
