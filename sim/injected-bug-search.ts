@@ -1,9 +1,9 @@
-// `npm run sim -- --planted`: searches for seeds with which injected bugs break the expected rules.
+// `npm run sim -- --bug`: searches for seeds with which injected bugs break the expected rules.
 import { performance } from "node:perf_hooks";
 import type { SimOptions } from "./options.ts";
 import { BUG_REPRODUCTIONS, type BugReproduction, runSpecOf } from "./injected-bug-seeds.ts";
 import { isExpected, formatRule } from "./run/expected.ts";
-import { injectBug } from "./run/inject-bug.ts";
+import { INJECTED_BUGS, injectBug } from "./run/inject-bug.ts";
 import { runSeed, type SeedReport } from "./run/run-seed.ts";
 import { SeedPool, type SeedTask } from "./run/pool.ts";
 import { formatFinding } from "./run/summary.ts";
@@ -14,6 +14,7 @@ type Print = (text: string) => void;
 /** Searches for, surveys or traces the requested bugs. Returns how many of them were not found. */
 export async function searchInjectedBugs(options: SimOptions, print: Print): Promise<number> {
   const { injected, overrides, trace } = options;
+  if (options.ordinary) return surveyOrdinary(options, print);
   if (injected !== "all") injectBug(injected);
   const entries = Object.entries(BUG_REPRODUCTIONS).filter(
     ([bug]) => injected === "all" || injected === bug,
@@ -26,6 +27,36 @@ export async function searchInjectedBugs(options: SimOptions, print: Print): Pro
     const entry = { ...own, ...overrides };
     const isFound = await (trace ? traceSeed : search)(bug, entry, options, print);
     if (!isFound) missed++;
+  }
+  return missed;
+}
+
+/**
+ * Counts the ordinary runs that find each bug. The count is meaningful only if the same seeds pass
+ * without a bug, because any finding counts.
+ */
+async function surveyOrdinary(options: SimOptions, print: Print): Promise<number> {
+  const { injected, overrides, from, seeds, survey } = options;
+  let missed = 0;
+  for (const bug of injected === "all" ? INJECTED_BUGS : [injected]) {
+    injectBug(bug);
+    const tasks = Array.from({ length: seeds }, (_, at) => from + at).map((seed) => ({
+      ...overrides,
+      seed,
+      without: [],
+      bug,
+    }));
+    const hits: string[] = [];
+    let runs = 0;
+    await new SeedPool(options.jobs).run(tasks.values(), (result) => {
+      runs++;
+      if (result.kind === "error") print(`${bug}: seed ${result.seed}: ${result.text}`);
+      else if (result.report.findings.length > 0)
+        hits.push(`  seed ${result.report.seed}: ${formatRule(result.report.findings[0]!)}`);
+      return survey || hits.length === 0;
+    });
+    print([`${bug}: found by ${hits.length} of ${runs} ordinary seeds`, ...hits].join("\n"));
+    if (hits.length === 0) missed++;
   }
   return missed;
 }
@@ -51,7 +82,7 @@ function* tasksOf(bug: string, entry: BugReproduction, options: SimOptions): Gen
   const { from, seeds, minutes } = options;
   const endMs = minutes === 0 ? Infinity : performance.now() + minutes * 60_000;
   for (let seed = from; seed < from + seeds && performance.now() < endMs; seed++) {
-    yield { ...runSpecOf(entry, seed), without: [], planted: bug };
+    yield { ...runSpecOf(entry, seed), without: [], bug };
   }
 }
 

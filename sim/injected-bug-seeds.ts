@@ -1,5 +1,5 @@
 // For each injected bug: the run settings and seed that find it, and the rule that it must break.
-// docs/internals/injected-bugs.md describes the bugs. `npm run sim -- --planted NAME` searches for
+// docs/internals/injected-bugs.md describes the bugs. `npm run sim -- --bug NAME` searches for
 // a new seed and prints the entry for this table.
 import type { WAL_BUGS, ScriptedBug, SHARD_BUGS } from "../src/base/testing/injected-bug-groups.ts";
 import type { InjectedBug } from "../src/base/injected-bugs.ts";
@@ -23,15 +23,15 @@ export function runSpecOf(
   return { ...entry, seed, stopAt: [entry, ...(entry.equivalents ?? [])] };
 }
 
-const NO_UNEXPECTED_EXIT = "a server ends for a reason";
-const EQUAL_STATES = "equal logs make equal states";
+const NO_UNEXPECTED_EXIT = "no unexpected server exit";
+const EQUAL_STATES = "replicas with equal logs have equal states";
 const ONE_LEASE = "one lease at a time";
-const LEADER_COMPLETENESS = "a leader has all that is committed";
-const SHARDS_AVAILABLE = "an accepted act leaves all shards serving";
+const LEADER_COMPLETENESS = "leader completeness";
+const SHARDS_AVAILABLE = "admin operations keep all shards available";
 const SERIALIZABLE = "transactions are strictly serializable";
-const EXACTLY_ONCE = "counters count exactly once";
+const EXACTLY_ONCE = "increments are applied exactly once";
 const SESSION_ORDER = "a connection's commands keep their order";
-const NO_DISK_DATA_LOSS = "what is on disk is neither refused nor gone";
+const NO_DISK_DATA_LOSS = "the disk engine rejects and loses no data";
 
 /** Frequent faults under a steady workload. */
 const BUSY: PlanTuning = { clients: 4, thinkMs: 100, faultEveryMs: [100, 600] };
@@ -43,16 +43,16 @@ const UNEVEN_LINKS: PlanTuning = { delayMs: { min: 0.05, max: 10 } };
  * `faultNames`, those kinds are injected instead.
  */
 function byFault(fault: string, seed: number, tuning: PlanTuning = {}): RunSpec {
-  return { seed, commands: 400, load: "counter", fault, tuning: { ...BUSY, ...tuning } };
+  return { seed, commands: 400, workload: "counter", fault, tuning: { ...BUSY, ...tuning } };
 }
 
 /** Returns a run that consists only of a scenario, with no workload before it. */
 function byScenario(
-  trial: string,
+  scenario: string,
   seed: number,
   rule: Exclude<ExpectedFinding["rule"], typeof NO_UNEXPECTED_EXIT>,
 ): BugReproduction {
-  return { seed, commands: 0, load: "counter", trial, rule };
+  return { seed, commands: 0, workload: "counter", scenario, rule };
 }
 
 /**
@@ -64,13 +64,9 @@ type SimulatedBug = Exclude<
   (typeof SHARD_BUGS | typeof WAL_BUGS)[number] | ScriptedBug
 >;
 
-/**
- * The run that finds each bug. `load` is the workload and `trial` is the scenario, as on the
- * command line. The names are explained in workloads/workloads.ts, scenarios/scenarios.ts, faults/
- * and, for rules, invariants/names.ts.
- */
+/** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
-  voteNotPersisted: { ...byFault("forgotten vote", 3), rule: "one leader in a term" },
+  voteNotPersisted: { ...byFault("forgotten vote", 3), rule: "election safety" },
   oldTermCommittedByCount: {
     seed: 11,
     commands: 600,
@@ -94,13 +90,13 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   staleCompletionCounted: {
     ...byFault("slow quorum", 4, { clients: 8, thinkMs: 20 }),
     knobs: { sync: "always" },
-    rule: "what is committed is on the disks of a quorum",
+    rule: "committed entries are durable on a quorum",
   },
   leaseFromLatestHeartbeat: {
     ...byFault("isolate", 1, { thinkMs: 400, faultEveryMs: [500, 2_000] }),
     rule: ONE_LEASE,
   },
-  leaseKeptAfterTransfer: { ...byFault("unheard successor", 1), rule: ONE_LEASE },
+  leaseKeptAfterTransfer: { ...byFault("transfer without replies", 1), rule: ONE_LEASE },
   voteInsideLease: {
     ...byFault("forgotten lease", 1, {
       clients: 2,
@@ -124,22 +120,27 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: NO_UNEXPECTED_EXIT,
     cause: "RAFT_STATE_DAMAGED",
   },
-  jointChangeSkipped: { ...byFault("split growth", 2), rule: ONE_LEASE },
-  rolledBackWritesLogged: { seed: 1, commands: 200, load: "undone", rule: "what fails is undone" },
+  jointChangeSkipped: { ...byFault("partitioned join", 2), rule: ONE_LEASE },
+  rolledBackWritesLogged: {
+    seed: 1,
+    commands: 200,
+    workload: "rollback",
+    rule: "failed atomic operations are rolled back",
+  },
   snapshotOmitsStoredReplies: {
-    ...byFault("lost answers", 2, {
+    ...byFault("lost responses", 2, {
       ...SLOW_LINKS,
       clients: 6,
       thinkMs: 30,
       replyTimeoutMs: 15_000,
       faultEveryMs: [30, 200],
-      faultNames: ["lost answers", "snapshot"],
+      faultNames: ["lost responses", "snapshot"],
     }),
     commands: 600,
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("slow succession", 25, {
+    ...byFault("slow failover", 25, {
       ...SLOW_LINKS,
       clients: 8,
       replyTimeoutMs: 5_000,
@@ -166,11 +167,11 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
       nodes: 1,
       thinkMs: 50,
       faultEveryMs: [50, 400],
-      faultNames: ["snapshot", "all gone"],
+      faultNames: ["snapshot", "crash all"],
       diskMs: { min: 2, max: 30 },
     }),
     commands: 1_200,
-    load: "scan",
+    workload: "scan",
     knobs: { segmentBytes: 16_384 },
     rule: NO_UNEXPECTED_EXIT,
     cause: "RAFT_STATE_DAMAGED",
@@ -183,39 +184,39 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   uncertainReportedNotApplied: {
     ...byFault("long tail", 3, { clients: 8, thinkMs: 50, replyTimeoutMs: 15_000 }),
     commands: 200,
-    load: "list",
+    workload: "list",
     rule: SERIALIZABLE,
   },
-  localReadOutOfOrder: { seed: 2, commands: 200, load: "session", rule: SESSION_ORDER },
+  localReadOutOfOrder: { seed: 2, commands: 200, workload: "session", rule: SESSION_ORDER },
   fencingTokenFromClockOnly: {
     seed: 1,
     commands: 200,
-    load: "lock",
-    rule: "locks and limits hold",
+    workload: "lock",
+    rule: "locks and rate limits hold",
   },
   subscribeConfirmedEarly: {
     seed: 3,
     commands: 200,
-    load: "channel",
+    workload: "pubsub",
     tuning: { ...UNEVEN_LINKS, nodes: 3 },
-    rule: "messages reach who listens",
+    rule: "messages reach their subscribers",
   },
   invalidationBeforeReadReply: {
     seed: 1,
     commands: 200,
-    load: "copy",
+    workload: "client cache",
     tuning: { ...UNEVEN_LINKS, nodes: 3, clients: 8, thinkMs: 0 },
-    rule: "copies that are void are dropped",
+    rule: "client-side caches are invalidated",
   },
   delayedEntriesVisibleEarly: {
     seed: 1,
     commands: 200,
-    load: "job",
-    rule: "jobs are done, once and in time",
+    workload: "job",
+    rule: "jobs complete once and are never early",
   },
   diskReadOvertaken: byScenario("beyond memory", 2, NO_DISK_DATA_LOSS),
   dirtyLeafNotWritten: byScenario("beyond memory", 1, NO_DISK_DATA_LOSS),
-  fullCacheKeepsLoading: byScenario("beyond memory", 3, "a cache keeps its limit"),
+  fullCacheKeepsLoading: byScenario("beyond memory", 3, "caches stay within their limit"),
   lostReplyAwaited: {
     ...byFault("resets", 3, {
       clients: 3,
@@ -225,43 +226,43 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
       delayMs: { min: 10, max: 25 },
     }),
     commands: 1_000,
-    rule: "a lost connection delays nobody",
+    rule: "commands make progress without faults",
   },
   deadVotersCounted: {
     seed: 2,
     commands: 0,
-    load: "counter",
-    fault: "beside the dead",
+    workload: "counter",
+    fault: "dead nodes",
     rule: SHARDS_AVAILABLE,
   },
   removedNodeInQuorum: {
     seed: 1,
     commands: 0,
-    load: "counter",
-    fault: "beside the dead",
+    workload: "counter",
+    fault: "dead nodes",
     rule: SHARDS_AVAILABLE,
   },
   clockUpperBoundIgnored: byScenario("clock behind", 2, "expiring strings are linearizable"),
-  runningTxnReportedEnded: byScenario("slow decision", 3, SERIALIZABLE),
-  txnCommittedByOtherLeader: byScenario("late decision", 3, SERIALIZABLE),
-  abortOnUnknownCommit: byScenario("unknown decision", 7, SERIALIZABLE),
-  earlierStepAttemptsIgnored: byScenario("unknown decision", 3, EXACTLY_ONCE),
-  uncertainPipelineRetried: byScenario("unknown decision", 3, EXACTLY_ONCE),
+  runningTxnReportedEnded: byScenario("slow commit", 3, SERIALIZABLE),
+  txnCommittedByOtherLeader: byScenario("late commit", 3, SERIALIZABLE),
+  abortOnUnknownCommit: byScenario("unknown commit", 7, SERIALIZABLE),
+  earlierStepAttemptsIgnored: byScenario("unknown commit", 3, EXACTLY_ONCE),
+  uncertainPipelineRetried: byScenario("unknown commit", 3, EXACTLY_ONCE),
   txnRetriedWithoutRecord: {
-    ...byScenario("unheard decisions", 1, EXACTLY_ONCE),
+    ...byScenario("lost commit replies", 1, EXACTLY_ONCE),
     limits: { repliesOfSessionMax: 4 },
   },
   pipelineReadsNotValidated: byScenario("ordered reads", 1, SESSION_ORDER),
   readIgnoresSlotLocks: byScenario("ordered reads", 5, SESSION_ORDER),
-  migrationRecordDropped: byScenario("fallen taker", 1, "each slot has one owner"),
-  discardedReplyWriteRerun: byScenario("full tables", 1, EXACTLY_ONCE),
-  clockSkewUnbounded: byScenario("wrong clock", 6, "a wrong clock stays in its shards"),
+  migrationRecordDropped: byScenario("migration target crash", 1, "each slot has one owner"),
+  discardedReplyWriteRerun: byScenario("full reply tables", 1, EXACTLY_ONCE),
+  clockSkewUnbounded: byScenario("wrong clock", 6, "clock skew affects only the node's shards"),
   replyWithoutHlc: {
     seed: 24,
     commands: 150,
-    load: "backup",
+    workload: "backup",
     fault: "skew",
-    trial: "fallen taker",
-    rule: "a restored moment is a state that was",
+    scenario: "migration target crash",
+    rule: "restored recovery points are consistent",
   },
 };

@@ -37,7 +37,7 @@ describe("injected bugs", () => {
   test.each(Object.entries(BUG_REPRODUCTIONS))("%s is found", async (bug, entry) => {
     injectBug(bug);
     const { seed, others } = await findBug(entry, FALLBACK_SEEDS);
-    const advice = `Run "npm run sim -- --planted ${bug}" and update sim/injected-bug-seeds.ts.`;
+    const advice = `Run "npm run sim -- --bug ${bug}" and update sim/injected-bug-seeds.ts.`;
     const instead = `Other findings: ${others.join("; ") || "none"}.`;
     expect(seed, `No seed broke "${formatRule(entry)}". ${instead} ${advice}`).not.toBeNull();
     if (seed !== entry.seed) console.warn(`Seed ${entry.seed} of ${bug} is stale. ${advice}`);
@@ -47,7 +47,7 @@ describe("injected bugs", () => {
     injectBug("acknowledgedBeforeSync");
     const entry = BUG_REPRODUCTIONS.acknowledgedBeforeSync;
     const { seed } = await findBug(entry, FALLBACK_SEEDS);
-    const rule = "a server ends for a reason";
+    const rule = "no unexpected server exit";
     const unrelated = { ...entry, rule, cause: "TypeError", equivalents: [] } as const;
     const outcome = await findBug({ ...unrelated, seed: seed! }, []);
     expect(outcome.seed).toBeNull();
@@ -55,6 +55,6 @@ describe("injected bugs", () => {
   });
 
   test("an unknown bug name is rejected", () => {
-    expect(() => injectBug("nothing")).toThrow('there is no planted bug "nothing"');
+    expect(() => injectBug("nothing")).toThrow('unknown injected bug "nothing"');
   });
 });

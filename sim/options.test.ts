@@ -9,28 +9,30 @@ describe("parseOptions", () => {
     { argv: ["--seed", "7", "--trace"], expected: { from: 7, trace: true } },
     { argv: ["--from", "100", "--seeds", "50"], expected: { from: 100, seeds: 50 } },
     { argv: ["--minutes", "30"], expected: { minutes: 30, seeds: Number.MAX_SAFE_INTEGER } },
-    { argv: ["--planted"], expected: { injected: "all", seeds: 5_000 } },
-    { argv: ["--planted", "--jobs", "1"], expected: { injected: "all", jobs: 1 } },
-    { argv: ["--planted", "voteInsideLease"], expected: { injected: "voteInsideLease" } },
-    { argv: ["--planted", "--survey"], expected: { injected: "all", survey: true, seeds: 10 } },
-    { argv: ["--fault", "old tail"], expected: { fault: "old tail", seeds: 200 } },
-    { argv: ["--fault", "zone"], expected: { fault: "zone" } },
-    { argv: ["--splits"], expected: { splits: true, overrides: { splits: true } } },
-    { argv: ["--fault", "split step"], expected: { fault: "split step" } },
-    { argv: ["--load", "long reply"], expected: { load: "long reply" } },
+    { argv: ["--bug"], expected: { injected: "all", seeds: 5_000 } },
+    { argv: ["--bug", "--jobs", "1"], expected: { injected: "all", jobs: 1 } },
+    { argv: ["--bug", "voteInsideLease"], expected: { injected: "voteInsideLease" } },
+    { argv: ["--bug", "--survey"], expected: { injected: "all", survey: true, seeds: 10 } },
+    { argv: ["--fault", "old tail"], expected: { overrides: { fault: "old tail" }, seeds: 200 } },
+    { argv: ["--fault", "zone"], expected: { overrides: { fault: "zone" } } },
+    { argv: ["--splits"], expected: { overrides: { splits: true } } },
+    { argv: ["--fault", "split step"], expected: { overrides: { fault: "split step" } } },
+    { argv: ["--workload", "long reply"], expected: { overrides: { workload: "long reply" } } },
     {
       argv: ["--limit", "snapshotsMax=1", "--limit", "lockedKeysMax=3"],
-      expected: { limits: { snapshotsMax: 1, lockedKeysMax: 3 } },
+      expected: { overrides: { limits: { snapshotsMax: 1, lockedKeysMax: 3 } } },
     },
-    { argv: ["--no-minimise"], expected: { minimize: false } },
+    { argv: ["--short", "--replay"], expected: { overrides: { short: true }, replay: true } },
+    { argv: ["--load", "bank"], expected: { overrides: { workload: "bank" } } },
+    { argv: ["--no-minimize"], expected: { minimize: false } },
   ])("$argv", ({ argv, expected }) => {
     expect(parseOptions(argv)).toMatchObject(expected);
   });
 
   test("only the options that are given override the settings of an injected bug", () => {
-    expect(parseOptions(["--planted"]).overrides).toEqual({});
-    const { overrides } = parseOptions(["--planted", "--commands", "0", "--load", ""]);
-    expect(overrides).toEqual({ commands: 0, load: "" });
+    expect(parseOptions(["--bug"]).overrides).toEqual({});
+    const { overrides } = parseOptions(["--bug", "--commands", "0", "--workload", ""]);
+    expect(overrides).toEqual({ commands: 0, workload: "" });
   });
 
   test.each([
@@ -41,10 +43,10 @@ describe("parseOptions", () => {
     { argv: ["--minutes", "-1"], message: "--minutes" },
     { argv: ["--trace"], message: "--trace requires --seed N" },
     { argv: ["--fault", "rain"], message: 'unknown fault "rain". Valid names: isolate, ' },
-    { argv: ["--load", "rain"], message: 'unknown workload "rain". Valid names: string, ' },
+    { argv: ["--workload", "rain"], message: 'unknown workload "rain". Valid names: change feed, ' },
     { argv: ["--limit", "rain=1"], message: 'unknown limit "rain". Valid names: ' },
     { argv: ["--limit", "snapshotsMax"], message: "--limit snapshotsMax= must be a non-negative" },
-    { argv: ["--survey"], message: "--survey requires --planted" },
+    { argv: ["--survey"], message: "--survey requires --bug" },
     { argv: ["--sed", "1"], message: "--sed" },
   ])("rejects $argv", ({ argv, message }) => {
     expect(() => parseOptions(argv)).toThrow(message);

@@ -1,5 +1,4 @@
-// The command-line options of `npm run sim`. The flags call a workload a "load", a scenario a
-// "trial", and an injected bug a "planted" bug.
+// The command-line options of `npm run sim`.
 import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
 import { DEAD_NODES_FAULT } from "./faults/dead-nodes.ts";
@@ -9,25 +8,46 @@ import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
 import { WORKLOAD_NAMES } from "./workloads/workloads.ts";
 import { LIMIT_NAMES, type LimitValues } from "./run/limits.ts";
-import type { RunSpec } from "./run/run-seed.ts";
+import { DEFAULT_COMMANDS, type RunSpec } from "./run/run-seed.ts";
 import { SCENARIOS } from "./scenarios/scenarios.ts";
 import { BEYOND_MEMORY } from "./scenarios/beyond-memory.ts";
 
 /** The default number of seeds. */
 const SEEDS = 200;
-const COMMANDS = 1_000;
-const DEFAULT_RUN_SETTINGS = {
-  commands: COMMANDS,
-  fault: "",
-  onDisk: false,
-  splits: false,
-  load: "",
-  trial: "",
-  limits: {},
+/** The earlier names of some flags, which keep working. */
+const ALIASES: Readonly<Record<string, string>> = {
+  "--load": "--workload",
+  "--trial": "--scenario",
+  "--planted": "--bug",
+  "--no-minimise": "--no-minimize",
 };
 /** The default number of seeds within which each injected bug must be found. */
 const INJECTED_BUG_SEEDS = 5_000;
 const SURVEY_SEEDS = 10;
+
+const FLAGS = {
+  seed: { type: "string" },
+  seeds: { type: "string" },
+  from: { type: "string" },
+  minutes: { type: "string" },
+  jobs: { type: "string" },
+  commands: { type: "string" },
+  fault: { type: "string" },
+  "on-disk": { type: "boolean" },
+  splits: { type: "boolean" },
+  workload: { type: "string" },
+  scenario: { type: "string" },
+  limit: { type: "string", multiple: true },
+  bug: { type: "string" },
+  json: { type: "string" },
+  short: { type: "boolean" },
+  ordinary: { type: "boolean" },
+  replay: { type: "boolean" },
+  survey: { type: "boolean" },
+  trace: { type: "boolean" },
+  "no-minimize": { type: "boolean" },
+  help: { type: "boolean", short: "h" },
+} as const;
 
 /** The parsed command line. */
 export interface SimOptions {
@@ -37,30 +57,18 @@ export interface SimOptions {
   /** The wall-clock time limit in minutes, or 0 for no limit. */
   readonly minutes: number;
   readonly jobs: number;
-  readonly commands: number;
-  /** The name of the only kind of fault to inject. If empty, each seed chooses its faults. */
-  readonly fault: string;
-  /** Whether nodes use the disk engine, and offload each value as soon as it is not in use. */
-  readonly onDisk: boolean;
-  /** Whether every run splits shards in place. Otherwise, about half of the seeds do. */
-  readonly splits: boolean;
-  /** The name of the only workload to run (`--load`). If empty, each seed chooses its workloads. */
-  readonly load: string;
-  /**
-   * The name of the scenario (a scripted sequence of faults) that ends every run (`--trial`). If
-   * empty, each seed chooses one or none.
-   */
-  readonly trial: string;
-  /** Limit values that override those which a seed chooses. */
-  readonly limits: LimitValues;
   /** Whether to print every event. Requires a single seed. */
   readonly trace: boolean;
   /** The name of the injected bug to search for, or `all`. Empty for a normal run. */
   readonly injected: string;
-  /** The options on the command line that override the recorded run settings of an injected bug. */
+  /** The options that override what a seed chooses, or the recorded settings of an injected bug. */
   readonly overrides: Partial<RunSpec>;
   /** Whether to run all seeds with the injected bug, and report how many of them find it. */
   readonly survey: boolean;
+  /** Whether a search for an injected bug uses ordinary plans instead of the bug's own settings. */
+  readonly ordinary: boolean;
+  /** Whether to run the seeds again in reverse order, and compare the digests. */
+  readonly replay: boolean;
   /** Whether to minimize a failure, by omitting faults and lowered limits while it still occurs. */
   readonly minimize: boolean;
   /** The file to write the JSON report to, or empty for no report. */
@@ -73,24 +81,27 @@ export const HELP: string = `Usage: npm run sim -- [OPTIONS]
 
 Runs whole clusters in a deterministic simulation with injected faults, and checks the results.
 
+  --short          make short runs: a few simulated seconds with few workloads and faults
   --seed N         run only this seed
-  --seeds N        number of seeds to run (default: ${SEEDS}; with --planted: ${INJECTED_BUG_SEEDS})
+  --seeds N        number of seeds to run (default: ${SEEDS}; with --bug: ${INJECTED_BUG_SEEDS})
   --from N         first seed (default: 1)
   --minutes M      keep starting seeds for this many minutes
   --jobs N         number of processes (default: one per core)
-  --commands N     number of commands per run (default: ${COMMANDS})
+  --commands N     number of commands per run (default: ${DEFAULT_COMMANDS.long}; with --short: ${DEFAULT_COMMANDS.short})
   --fault NAME     inject only this kind of fault, such as "old tail"
   --on-disk        use the disk engine (see docs/internals/value-log.md)
   --splits         split shards in every run (see docs/internals/shard-splits.md)
-  --load NAME      run only this workload, such as "long reply"
-  --trial NAME     end each run with this scenario, such as "hot key"
+  --workload NAME  run only this workload, such as "long reply"
+  --scenario NAME  end each run with this scenario, such as "hot key"
   --limit N=VALUE  set a limit from docs/reference/limits.md; can be repeated
   --trace          print every event; requires --seed
-  --planted [NAME] search for a seed with which an injected bug (default: each bug) breaks its
+  --replay         run the seeds again in reverse order, and fail if a digest differs
+  --bug [NAME]     search for a seed with which an injected bug (default: each bug) breaks its
                    expected rule, and print its entry for sim/injected-bug-seeds.ts. Uses the bug's
-                   own settings, which --commands, --fault, --load, --trial and --limit override
-  --survey         with --planted: count how many seeds (default: ${SURVEY_SEEDS}) find the bug
-  --no-minimise    report failures without minimizing their faults and limits
+                   own settings, which the options above override
+  --survey         with --bug: count how many seeds (default: ${SURVEY_SEEDS}) find the bug
+  --ordinary       with --bug: ignore the bug's own settings, and count any finding
+  --no-minimize    report failures without minimizing their faults and limits
   --json FILE      write the report to this file as JSON
 
 Each failed seed is printed with the command that reproduces it, and the exit status is then 1.`;
@@ -100,33 +111,19 @@ Each failed seed is printed with the command that reproduces it, and the exit st
  * @throws Error if an option is unknown or has an invalid value.
  */
 export function parseOptions(argv: readonly string[]): SimOptions {
-  const args = withDefaultFor(argv, "--planted", "all");
+  const args = withDefaultFor(
+    argv.map((arg) => ALIASES[arg] ?? arg),
+    "--bug",
+    "all",
+  );
   const { values } = parseArgs({
     args,
-    options: {
-      seed: { type: "string" },
-      seeds: { type: "string" },
-      from: { type: "string" },
-      minutes: { type: "string" },
-      jobs: { type: "string" },
-      commands: { type: "string" },
-      fault: { type: "string" },
-      "on-disk": { type: "boolean" },
-      splits: { type: "boolean" },
-      load: { type: "string" },
-      trial: { type: "string" },
-      limit: { type: "string", multiple: true },
-      planted: { type: "string" },
-      json: { type: "string" },
-      survey: { type: "boolean" },
-      trace: { type: "boolean" },
-      "no-minimise": { type: "boolean" },
-      help: { type: "boolean", short: "h" },
-    },
+    options: FLAGS,
   });
-  const { seed, planted: injected = "", trace = false, survey = false } = values;
+  const { seed, bug: injected = "", trace = false, survey = false, ordinary = false } = values;
   if (trace && seed === undefined) throw new Error("--trace requires --seed N");
-  if (survey && injected === "") throw new Error("--survey requires --planted");
+  if (survey && injected === "") throw new Error("--survey requires --bug");
+  if (ordinary && injected === "") throw new Error("--ordinary requires --bug");
   const minutes = numberOf("--minutes", values.minutes, 0);
   const defaultSeeds = injected === "" ? SEEDS : survey ? SURVEY_SEEDS : INJECTED_BUG_SEEDS;
   const unlimited = minutes > 0 ? Number.MAX_SAFE_INTEGER : defaultSeeds;
@@ -134,12 +131,13 @@ export function parseOptions(argv: readonly string[]): SimOptions {
   const parseSeeds = injected === "" || survey ? countOf : numberOf;
   const seeds = seed === undefined ? parseSeeds("--seeds", values.seeds, unlimited) : 1;
   const overrides: Partial<RunSpec> = {
+    ...(values.short === true && { short: true }),
     ...(values.commands !== undefined && { commands: numberOf("--commands", values.commands, 0) }),
     ...(values.fault !== undefined && { fault: parseFaultName(values.fault) }),
     ...(values["on-disk"] === true && { onDisk: true }),
     ...(values.splits === true && { splits: true }),
-    ...(values.load !== undefined && { load: parseWorkloadName(values.load) }),
-    ...(values.trial !== undefined && { trial: parseScenarioName(values.trial) }),
+    ...(values.workload !== undefined && { workload: parseWorkloadName(values.workload) }),
+    ...(values.scenario !== undefined && { scenario: parseScenarioName(values.scenario) }),
     ...(values.limit !== undefined && { limits: parseLimits(values.limit) }),
   };
   return {
@@ -147,13 +145,13 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     seeds,
     minutes,
     jobs: Math.min(seeds, countOf("--jobs", values.jobs, availableParallelism())),
-    ...DEFAULT_RUN_SETTINGS,
-    ...overrides,
     overrides,
     survey,
+    ordinary,
+    replay: values.replay === true,
     trace,
     injected,
-    minimize: values["no-minimise"] !== true,
+    minimize: values["no-minimize"] !== true,
     json: values.json ?? "",
     help: values.help ?? false,
   };

@@ -199,7 +199,7 @@ describe("a restored cluster", () => {
     await site.send("SET", "kept", "1");
     await site.backUp();
     await site.advance(1_000);
-    await site.send("SET", "undone", "1");
+    await site.send("SET", "rollback", "1");
     const id = ((await site.send("KV.CHANGES")) as string[][])[0]![0]!;
     await site.advance(1_000);
     const machine = await site.restored(null);

@@ -296,20 +296,17 @@ type CombinedFaultRow = readonly [name: string, FaultKind["kind"], FaultKind["fo
 const ROWS: readonly CombinedFaultRow[] = [
   ["forgotten vote", "process", [1_500, 4_000], forgottenVote],
   ["forgotten lease", "process", [1_500, 3_000], forgottenLease],
-  ["unheard successor", "membership", [300, 1_200], unheardSuccessor],
+  ["transfer without replies", "membership", [300, 1_200], unheardSuccessor],
   ["long tail", "network", [9_000, 12_000], longTail],
-  ["clocks apart", "clock", [3_000, 9_000], clocksApart],
-  ["slow succession", "disk", [2_500, 4_500], slowSuccession],
+  ["skewed transfers", "clock", [3_000, 9_000], clocksApart],
+  ["slow failover", "disk", [2_500, 4_500], slowSuccession],
   ["slow quorum", "disk", [1_500, 4_000], slowQuorum],
-  ["split growth", "membership", [4_000, 9_000], splitGrowth],
+  ["partitioned join", "membership", [4_000, 9_000], splitGrowth],
   ["old tail", "network", [5_000, 9_000], oldTail],
-  ["short reigns", "network", [4_000, 9_000], shortReigns],
+  ["short terms", "network", [4_000, 9_000], shortReigns],
 ];
 
-/**
- * The faults that consist of several steps. Each is described at its setup function. The names are
- * fixed, because recorded seeds refer to them.
- */
+/** The faults that consist of several steps. Each is described at its setup function. */
 export const COMBINED_FAULTS: readonly FaultKind[] = ROWS.map(([name, kind, forMs, setUp]) => ({
   name,
   kind,

@@ -37,8 +37,8 @@ function wipe(context: FaultContext, random: SimRandom): ActiveFault | null {
   return { what: `${machine.name} wiped`, undo: () => context.restart(machine) };
 }
 
-/** The faults that corrupt one file (`"damage"`) or delete all files (`"wipe"`). */
+/** The faults that corrupt one file (`"corruption"`) or delete all files (`"wipe"`). */
 export const CORRUPTION_FAULTS: readonly FaultKind[] = [
-  { name: "damage", kind: "disk", weight: 3, forMs: [500, 3_000], begin: corruptFile },
+  { name: "corruption", kind: "disk", weight: 3, forMs: [500, 3_000], begin: corruptFile },
   { name: "wipe", kind: "disk", weight: 1, forMs: [500, 3_000], begin: wipe },
 ];

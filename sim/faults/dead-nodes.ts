@@ -11,7 +11,7 @@ import type { PhaseContext } from "../run/catch-up.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 
 /** The name of this phase for `--fault`. It means "admin operations while nodes are dead". */
-export const DEAD_NODES_FAULT = "beside the dead";
+export const DEAD_NODES_FAULT = "dead nodes";
 
 /** The fraction of runs that end with this phase. */
 const RUN_FRACTION = 0.25;

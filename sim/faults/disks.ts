@@ -43,7 +43,7 @@ function short(context: FaultContext, random: SimRandom): ActiveFault {
 }
 
 /**
- * The fault `"troubled disk"`. Injects slow calls, short writes and I/O errors at random until it
+ * The fault `"flaky disk"`. Injects slow calls, short writes and I/O errors at random until it
  * ends.
  */
 function flaky(context: FaultContext, random: SimRandom): ActiveFault {
@@ -67,7 +67,7 @@ function flaky(context: FaultContext, random: SimRandom): ActiveFault {
 export const DISK_FAULTS: readonly FaultKind[] = [
   { name: "slow disk", kind: "disk", weight: 4, forMs: [200, 4_000], begin: slow },
   { name: "full disk", kind: "disk", weight: 3, forMs: [200, 4_000], begin: full },
-  { name: "troubled disk", kind: "disk", weight: 4, forMs: [200, 4_000], begin: flaky },
+  { name: "flaky disk", kind: "disk", weight: 4, forMs: [200, 4_000], begin: flaky },
   { name: "short write", kind: "disk", weight: 2, forMs: [0, 0], begin: short },
   { name: "failing write", kind: "disk", weight: 2, forMs: [0, 0], begin: failing("write") },
   { name: "failing sync", kind: "disk", weight: 2, forMs: [0, 0], begin: failing("sync") },

@@ -71,6 +71,11 @@ export class FaultScheduler {
     );
   }
 
+  /** Whether further faults may begin. */
+  get isInjecting(): boolean {
+    return this.#running;
+  }
+
   /** Whether any fault is active. */
   get hasActiveFault(): boolean {
     return this.#active.size > 0;

@@ -68,9 +68,15 @@ function wipeOnceRemoved(context: FaultContext, machine: Machine, id: number): v
   machine.start();
 }
 
-/** The admin operations that are injected as faults. `"hand over"` is a leadership transfer. */
+/** The admin operations that are injected as faults. `"leadership transfer"` is a leadership transfer. */
 export const MEMBERSHIP_FAULTS: readonly FaultKind[] = [
-  { name: "hand over", kind: "membership", weight: 5, forMs: [0, 0], begin: beginTransfer },
+  {
+    name: "leadership transfer",
+    kind: "membership",
+    weight: 5,
+    forMs: [0, 0],
+    begin: beginTransfer,
+  },
   { name: "snapshot", kind: "membership", weight: 6, forMs: [0, 0], begin: save },
   { name: "remove", kind: "membership", weight: 2, forMs: [0, 0], begin: remove },
   { name: "join", kind: "membership", weight: 1, forMs: [0, 0], begin: add },

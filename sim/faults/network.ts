@@ -171,7 +171,7 @@ export const NETWORK_FAULTS: readonly FaultKind[] = [
   { name: "clog", kind: "network", weight: 3, forMs: [0, 0], begin: clog },
   { name: "slow network", kind: "network", weight: 2, forMs: [500, 5_000], begin: slowNetwork },
   { name: "spikes", kind: "network", weight: 2, forMs: [500, 5_000], begin: spikes },
-  { name: "narrow link", kind: "network", weight: 2, forMs: [500, 5_000], begin: narrow },
+  { name: "low bandwidth", kind: "network", weight: 2, forMs: [500, 5_000], begin: narrow },
   { name: "resets", kind: "network", weight: 3, forMs: [0, 0], begin: resets },
   { name: "resets in writes", kind: "network", weight: 2, forMs: [500, 5_000], begin: resetting },
   { name: "messages", kind: "network", weight: 4, forMs: [300, 5_000], begin: messages },

@@ -60,7 +60,7 @@ function beginLostReplies(context: FaultContext, random: SimRandom): ActiveFault
 
 /** Loses replies, so that writes which were already executed are sent again. */
 export const LOST_REPLIES: FaultKind = {
-  name: "lost answers",
+  name: "lost responses",
   kind: "network",
   weight: 6,
   forMs: [20, 400],

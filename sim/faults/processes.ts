@@ -83,12 +83,12 @@ function restartLoop(context: FaultContext, random: SimRandom): ActiveFault | nu
   return { what: `${machine.name} restarts every ${everyMs} ms`, undo };
 }
 
-/** The simulated process faults. `"all gone"` crashes all machines at the same time. */
+/** The simulated process faults. */
 export const PROCESS_FAULTS: readonly FaultKind[] = [
   { name: "kill", kind: "process", weight: 5, forMs: [1, 3_000], begin: kill },
   { name: "stop", kind: "process", weight: 3, forMs: [10, 3_000], begin: stop },
   { name: "power cut", kind: "process", weight: 5, forMs: [1, 3_000], begin: powerCut },
-  { name: "all gone", kind: "process", weight: 2, forMs: [1, 1_500], begin: crashAll },
+  { name: "crash all", kind: "process", weight: 2, forMs: [1, 1_500], begin: crashAll },
   { name: "pause", kind: "process", weight: 5, forMs: [50, 3_000], begin: pause },
   { name: "stall", kind: "process", weight: 3, forMs: [0, 0], begin: stall },
   { name: "restart loop", kind: "process", weight: 1, forMs: [500, 3_000], begin: restartLoop },

@@ -53,14 +53,14 @@ export function checkServerExit(
   const text = `${machine.name}: ${error.stack ?? error.message}`;
   const isFault = !isBug(error) && (!(error instanceof DbError) || FAULT_CODES.has(error.code));
   if (!isFault || !classes.includes("disk")) {
-    reportFinding("a server ends for a reason", text, causeOf(error));
+    reportFinding("no unexpected server exit", text, causeOf(error));
   } else if (isCorruptionError(error) && !machine.wasCorrupted) {
     reportFinding(
-      "a server ends for a reason",
+      "no unexpected server exit",
       `no file was touched, and yet ${text}`,
       causeOf(error),
     );
   } else if (machine.wasCorrupted && !("code" in error)) {
-    reportFinding("damage is named", text);
+    reportFinding("corruption is reported with an error code", text);
   }
 }

@@ -186,11 +186,11 @@ export class ShardMonitor {
     }
     const before = this.#persisted.get(machine.number);
     if (before !== undefined) {
-      this.#count("what was persisted is there after a restart");
+      this.#count("persisted state survives a restart");
       this.#persisted.delete(machine.number);
       if (raft.lastIndex < before.index) {
         const text = `${machine.name} had ${before.index} on disk, has ${raft.lastIndex}`;
-        this.#onViolation("what was persisted is there after a restart", text);
+        this.#onViolation("persisted state survives a restart", text);
       }
     }
     const seen: ObservedState = {
@@ -210,9 +210,9 @@ export class ShardMonitor {
 
   #checkRole(machine: Machine, server: ClusterNode, seen: ObservedState): void {
     const { raft } = this.#shardOf(server).replica;
-    this.#count("term never falls");
+    this.#count("terms never decrease");
     if (raft.term < seen.term) {
-      this.#onViolation("term never falls", `${machine.name}: ${seen.term} to ${raft.term}`);
+      this.#onViolation("terms never decrease", `${machine.name}: ${seen.term} to ${raft.term}`);
     }
     const isNew =
       raft.role === Role.leader && (seen.role !== Role.leader || seen.term !== raft.term);
@@ -225,20 +225,20 @@ export class ShardMonitor {
     const { raft } = this.#shardOf(server).replica;
     const other = this.#leaders.get(raft.term) ?? machine.number;
     this.#leaders.set(raft.term, machine.number);
-    this.#count("one leader in a term");
+    this.#count("election safety");
     if (other !== machine.number) {
       const text = `n${other} and ${machine.name} lead in term ${raft.term}`;
-      this.#onViolation("one leader in a term", text);
+      this.#onViolation("election safety", text);
     }
     this.#onChange("leader", machine);
-    this.#count("a leader has all that is committed");
+    this.#count("leader completeness");
     for (let index = raft.firstIndex; index < this.#committed.length; index++) {
       const known = this.#committed[index];
       // A stale leader of an earlier term does not need to have this entry.
       if (known === undefined || known.seenInTerm >= raft.term) continue;
       if (raft.termAt(index) === known.term) continue;
       const text = `${machine.name} leads term ${raft.term} without ${index} of term ${known.term}`;
-      this.#onViolation("a leader has all that is committed", text);
+      this.#onViolation("leader completeness", text);
       return;
     }
   }
@@ -246,14 +246,17 @@ export class ShardMonitor {
   #checkCommitIndex(machine: Machine, server: ClusterNode, seen: ObservedState): void {
     const { raft } = this.#shardOf(server).replica;
     const commit = raft.commitIndex;
-    this.#count("commit never falls");
+    this.#count("the commit index never decreases");
     if (commit < seen.commit) {
-      this.#onViolation("commit never falls", `${machine.name}: ${seen.commit} to ${commit}`);
+      this.#onViolation(
+        "the commit index never decreases",
+        `${machine.name}: ${seen.commit} to ${commit}`,
+      );
     }
-    this.#count("commit lies within the log");
+    this.#count("the commit index is within the log");
     if (commit > raft.lastIndex) {
       this.#onViolation(
-        "commit lies within the log",
+        "the commit index is within the log",
         `${machine.name}: ${commit} > ${raft.lastIndex}`,
       );
     }
@@ -278,7 +281,7 @@ export class ShardMonitor {
     const isSeen = ({ number, starts }: Machine): boolean =>
       this.#servedStarts.get(number) === starts;
     if (!this.#fleet.machines.every(isSeen)) return;
-    const rule = "what is committed is on the disks of a quorum";
+    const rule = "committed entries are durable on a quorum";
     this.#count(rule);
     const has = (id: number): boolean => (this.#durable.get(id) ?? 0) >= commit;
     const isMajority = (voters: readonly number[]): boolean =>
@@ -303,19 +306,22 @@ export class ShardMonitor {
 
   #checkApplied(machine: Machine, server: ClusterNode, seen: ObservedState): void {
     const { raft, applier } = this.#shardOf(server).replica;
-    this.#count("only what is committed is applied");
+    this.#count("only committed entries are applied");
     if (applier.appliedIndex > raft.commitIndex) {
       const text = `${machine.name}: ${applier.appliedIndex} beyond ${raft.commitIndex}`;
-      this.#onViolation("only what is committed is applied", text);
+      this.#onViolation("only committed entries are applied", text);
     }
-    this.#count("applied never falls");
+    this.#count("the applied index never decreases");
     if (applier.appliedIndex < seen.applied) {
       const text = `${machine.name}: ${seen.applied} to ${applier.appliedIndex}`;
-      this.#onViolation("applied never falls", text);
+      this.#onViolation("the applied index never decreases", text);
     }
-    this.#count("shard time never falls");
+    this.#count("the shard clock never decreases");
     if (applier.timeMs < seen.timeMs || applier.upperBoundMs < seen.upperBoundMs) {
-      this.#onViolation("shard time never falls", `${machine.name} at ${applier.appliedIndex}`);
+      this.#onViolation(
+        "the shard clock never decreases",
+        `${machine.name} at ${applier.appliedIndex}`,
+      );
     }
     this.#checkMemory(machine, server);
     this.#checkEviction(machine, server, seen);
@@ -330,8 +336,9 @@ export class ShardMonitor {
     const verdict = this.#evictions.check(node, shard, evictedKeys - seen.evicted);
     seen.evicted = evictedKeys;
     if (verdict === null) return;
-    this.#count("only a full memory evicts");
-    if (verdict !== "") this.#onViolation("only a full memory evicts", `${name}: ${verdict}`);
+    this.#count("keys are evicted only at the memory limit");
+    if (verdict !== "")
+      this.#onViolation("keys are evicted only at the memory limit", `${name}: ${verdict}`);
   }
 
   #checkMemory(machine: Machine, server: ClusterNode): void {
@@ -367,7 +374,7 @@ export class ShardMonitor {
       const machines = holders.filter((machine) => appliedBy(machine) === index);
       if (machines.length < 2 || this.#compared === index) continue;
       this.#compared = index;
-      this.#count("equal logs make equal states");
+      this.#count("replicas with equal logs have equal states");
       const digests = machines.flatMap(({ server }) => {
         const { keyspace } = this.#shardOf(server!.cluster).replica.applier;
         // Computing the digest may reveal a value that a disk fault corrupted. Skip that replica.
@@ -375,7 +382,7 @@ export class ShardMonitor {
       });
       if (new Set(digests).size <= 1) continue;
       const text = `${machines.map(({ name }) => name).join(", ")} differ at ${index}`;
-      this.#onViolation("equal logs make equal states", text);
+      this.#onViolation("replicas with equal logs have equal states", text);
     }
   }
 

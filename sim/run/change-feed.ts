@@ -32,7 +32,7 @@ const DONE_MS = 300_000;
 const AHEAD_CHANCE = 0.3;
 const AHEAD_MS = 600_000;
 /** The faults that can destroy a node's files. */
-const DATA_LOSS_FAULTS: ReadonlySet<string> = new Set(["damage", "wipe", "remove"]);
+const DATA_LOSS_FAULTS: ReadonlySet<string> = new Set(["corruption", "wipe", "remove"]);
 
 /** A reader, its client, and a promise that resolves when its read loop has stopped. */
 interface ActiveReader {
@@ -69,7 +69,7 @@ export class ChangeFeedRun {
     this.#phase.log(`log-keep is "${this.#workload.retention}"`);
     // Backups are restored by real time, so runs with backups do not set the hybrid logical clock
     // ahead.
-    if (this.#random.chance(AHEAD_CHANCE) && !plan.backsUp) {
+    if (this.#random.chance(AHEAD_CHANCE) && !plan.workloads.includes("backup")) {
       this.#phase.log(`the order time is ${AHEAD_MS} ms ahead`);
       const { hlc } = pick(this.#random, fleet.serving).server!.cluster.node.replicas;
       hlc.observe(Math.floor(fleet.world.clock.wallMs()) + AHEAD_MS);

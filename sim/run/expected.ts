@@ -3,7 +3,7 @@ import type { InvariantName } from "../invariants/names.ts";
 import type { RunFinding } from "./report.ts";
 
 /** The rule that every unjustified server exit breaks, whatever caused the exit. */
-export type ExitRule = "a server ends for a reason";
+export type ExitRule = "no unexpected server exit";
 
 /** A rule. An exit also needs its cause, so that an unrelated crash does not match. */
 export type ExpectedFinding =

@@ -8,7 +8,7 @@ export const INJECTED_BUGS: readonly InjectedBug[] = Object.keys(injectedBugs) a
 /** Enables one bug and disables all others. An empty name disables all bugs. */
 export function injectBug(name: string): void {
   if (name !== "" && !INJECTED_BUGS.includes(name as InjectedBug)) {
-    throw new Error(`there is no planted bug "${name}"; there are ${INJECTED_BUGS.join(", ")}`);
+    throw new Error(`unknown injected bug "${name}". Valid names: ${INJECTED_BUGS.join(", ")}`);
   }
   for (const each of INJECTED_BUGS) injectedBugs[each] = each === name;
 }

@@ -20,7 +20,7 @@ test("limits are picked from their ranges, and each is lowered in only some runs
 
 test("a run uses the given limits, and restores the previous values afterward", async () => {
   const { snapshotsMax } = limits;
-  const play = { seed: 3, commands: 10, load: "string", limits: { snapshotsMax: 7 } };
+  const play = { seed: 3, commands: 10, workload: "string", limits: { snapshotsMax: 7 } };
   const report = await runSeed(play);
   expect(report.limits).toMatchObject({ snapshotsMax: 7 });
   expect(limits.snapshotsMax).toBe(snapshotsMax);

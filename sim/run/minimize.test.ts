@@ -13,15 +13,9 @@ function replayOf(count: number, needed: readonly number[]) {
     const finding = { rule: "disk is bounded", atMs: 1, text: "" } as const;
     return {
       seed: 1,
-      commandsWanted: 1,
-      faultWanted: "",
-      isOnDisk: false,
-      splitsWanted: false,
-      crashes: [],
-      loadWanted: "",
-      trialWanted: "",
-      trial: "",
-      limitsWanted: {},
+      spec: { seed: 1 },
+      workloads: [],
+      scenario: "",
       limits: {},
       nodes: 3,
       findings: fails ? [finding] : [],
@@ -34,7 +28,7 @@ function replayOf(count: number, needed: readonly number[]) {
       commands: 0,
       events: 0,
       digest: "",
-      looked: [],
+      checks: [],
       failpoints: [],
     };
   };

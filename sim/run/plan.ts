@@ -1,6 +1,5 @@
 // Generates the plan of a simulated run from its seed. Most features have their own random
-// generator and are off while a bug is injected, so that adding a feature does not change what
-// recorded seeds do.
+// generator, so that adding a feature does not change what recorded seeds do.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { LinkDelay } from "../../src/platform/simulated/sim-link.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
@@ -11,10 +10,8 @@ import { FAILPOINT_FAULT, SPLIT_FAULT } from "../faults/failpoints.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
-import { injectedBugs } from "../../src/base/injected-bugs.ts";
 import type { EvictionPolicy } from "../../src/replica/expiry/eviction-policy.ts";
 import { FAULT_CLASSES, type FaultClass } from "../faults/fault-context.ts";
-import { LIMIT_WORKLOAD_NAMES, type LimitWorkloadName } from "../workloads/workloads.ts";
 import { SCENARIOS } from "../scenarios/scenarios.ts";
 import type { ExpectedFinding } from "./expected.ts";
 import { pickLimits, type LimitValues } from "./limits.ts";
@@ -30,10 +27,12 @@ export interface SimPlan {
   readonly knobs: ServerKnobs;
   /** The lowered limits. */
   readonly limits: LimitValues;
-  /** The additional workloads that exceed limits. */
-  readonly limitWorkloads: readonly LimitWorkloadName[];
-  /** The name of the only workload to run, or empty to run all. */
-  readonly onlyWorkload: string;
+  /** Whether the run is short. See short-plan.ts. */
+  readonly isShort: boolean;
+  /** Whether the run may draw workloads that exceed limits. */
+  readonly exceedsLimits: boolean;
+  /** The names of the workloads. They are drawn last, because they depend on the rest. */
+  readonly workloads: readonly string[];
   /** Whether the run ends with machines that restart or join during heavy writing. */
   readonly hasCatchUpPhase: boolean;
   /**
@@ -41,17 +40,15 @@ export interface SimPlan {
    * none.
    */
   readonly scenario: string;
-  /** Whether to add the workloads in which scripts return errors and operations are rolled back. */
-  readonly scriptsFail: boolean;
-  /** Whether backups are taken during the run and restored at its end. */
-  readonly backsUp: boolean;
-  /** Whether changes are retained and clients read the change feed. */
-  readonly readsChanges: boolean;
   /** Whether the run ends by removing and draining nodes while other nodes are dead. */
   readonly hasDeadNodesPhase: boolean;
   readonly clients: number;
   /** The number of commands after which the clients stop. */
   readonly commands: number;
+  /** The simulated time after which the clients stop, even if commands remain. */
+  readonly workMsMax: number;
+  /** The event budget. A run that exceeds it has a livelock, and ends with a finding. */
+  readonly eventsMax: number;
   /** The maximum pause of a client after each step. */
   readonly thinkMs: number;
   readonly replyTimeoutMs: number;
@@ -120,13 +117,10 @@ const REPLICATION_FACTOR = 3;
 const EXCEEDS_LIMITS_CHANCE = 0.35;
 /** The fraction of the requested commands that runs with expensive commands send. */
 const EXPENSIVE_FRACTION = 0.3;
-/** The probability of each limit-exceeding workload, in runs that exceed limits. */
-const LIMIT_WORKLOAD_CHANCE = 0.35;
+const WORK_MS_MAX = 60_000;
+const EVENTS_MAX = 5_000_000;
 const CATCH_UP_CHANCE = 0.5;
 const SLOW_LINKS_CHANCE = 0.3;
-const SCRIPTS_FAIL_CHANCE = 0.3;
-const BACKUP_CHANCE = 0.2;
-const CHANGE_FEED_CHANCE = 0.2;
 /** The probability of each fault in `PAIR_FAULTS`. */
 const PAIR_FAULT_CHANCE = 0.3;
 /**
@@ -154,25 +148,18 @@ const ZONED_THINK_MS: readonly [number, number] = [500, 2_500];
  */
 const POLICIES = ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"] as const;
 
-function hasInjectedBug(): boolean {
-  return Object.values(injectedBugs).includes(true);
-}
-
 /** Whether the run of this seed has workloads that are designed to exceed limits. */
 function exceedsLimits(seed: number): boolean {
-  return new SimRandom(seed ^ 0x6c696d69).chance(EXCEEDS_LIMITS_CHANCE) && !hasInjectedBug();
+  return new SimRandom(seed ^ 0x6c696d69).chance(EXCEEDS_LIMITS_CHANCE);
 }
 
-/**
- * Picks the memory limit that some runs have. Runs with an injected bug have none, because their
- * seeds were recorded without one.
- */
+/** Picks the memory limit that some runs have. */
 function pickMemoryLimit(seed: number): {
   maxMemoryBytes: number;
   maxMemoryPolicy: EvictionPolicy;
 } {
   const random = new SimRandom(seed ^ 0x66756c6c);
-  const hasLimit = random.chance(EVICTING_CHANCE) && !hasInjectedBug();
+  const hasLimit = random.chance(EVICTING_CHANCE);
   if (!hasLimit) return { maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" };
   const maxMemoryPolicy = POLICIES[random.between(0, POLICIES.length - 1)]!;
   return { maxMemoryBytes: MEMORY_BYTES, maxMemoryPolicy };
@@ -181,19 +168,22 @@ function pickMemoryLimit(seed: number): {
 /** Picks the size of the log cache. A small cache drops entries early and reuses their buffers. */
 function pickCachedLogBytes(seed: number): number {
   const random = new SimRandom(seed ^ 0x63616368);
-  const isSmall = random.chance(SMALL_CACHE_CHANCE) && !hasInjectedBug();
+  const isSmall = random.chance(SMALL_CACHE_CHANCE);
   return isSmall ? SMALL_CACHE_BYTES : defaultNodeOptions.cachedLogBytes;
 }
 
 /**
- * Makes every third seed use both storage engines in one cluster, unless a bug is injected. Some of
- * these runs also get the scenario `beyond memory`.
+ * Makes every third seed use both storage engines in one cluster. Some of the long runs among
+ * them also get the scenario `beyond memory`.
  */
 export function withMixedEngines(plan: SimPlan): SimPlan {
-  if (plan.seed % 3 !== 0 || hasInjectedBug()) return plan;
+  if (plan.seed % 3 !== 0) return plan;
   const mixed = withEngines(plan, "half");
   const isEligible =
-    plan.scenario === "" && plan.knobs.maxMemoryBytes === 0 && !plan.hasCatchUpPhase;
+    !plan.isShort &&
+    plan.scenario === "" &&
+    plan.knobs.maxMemoryBytes === 0 &&
+    !plan.hasCatchUpPhase;
   const goesBeyond =
     isEligible && new SimRandom(plan.seed ^ 0x6f757467).chance(BEYOND_MEMORY_CHANCE);
   return goesBeyond ? withScenario(mixed, BEYOND_MEMORY) : mixed;
@@ -210,26 +200,25 @@ const PAGE_LIMITS = ["pagedValueBytesMin", "pageBytesMax"] as const;
 /** Returns the plan with the disk engine on all machines or on half of them. */
 export function withValuesOnDisk(plan: SimPlan): SimPlan {
   const { pagedValueBytesMin, pageBytesMax } = pickLimits(plan.seed, PAGE_LIMITS);
-  const paged = hasInjectedBug() ? {} : { pagedValueBytesMin, pageBytesMax };
-  const limits = { ...plan.limits, ...paged } as LimitValues;
+  const limits = { ...plan.limits, pagedValueBytesMin, pageBytesMax } as LimitValues;
   return withEngines({ ...plan, limits }, plan.seed % 2 === 0 ? "all" : "half");
 }
 
 /** Picks whether the cluster is resharded. */
 function pickResharding(seed: number): boolean {
-  return new SimRandom(seed ^ 0x73686172).chance(SHARDED_CHANCE) && !hasInjectedBug();
+  return new SimRandom(seed ^ 0x73686172).chance(SHARDED_CHANCE);
 }
 
-/** Returns whether the seed adds splits to a plan. Runs with an injected bug get none. */
+/** Returns whether the seed adds splits to a plan. */
 export function picksSplits({ seed, reshards }: SimPlan): boolean {
-  return reshards && new SimRandom(seed ^ 0x68616c66).chance(SPLITS_CHANCE) && !hasInjectedBug();
+  return reshards && new SimRandom(seed ^ 0x68616c66).chance(SPLITS_CHANCE);
 }
 
 /** Returns the plan with splits in place, and with crashes at their steps. */
 export function withSplits(plan: SimPlan): SimPlan {
   const { faultNames } = plan;
   // Other faults would disrupt a fault on which the run focuses.
-  const keepsFaults = faultNames === null || faultNames.length === 1 || hasCombinedFocus(plan);
+  const keepsFaults = faultNames === null || faultNames.length <= 1 || hasCombinedFocus(plan);
   const names = keepsFaults ? faultNames : [...faultNames, SPLIT_FAULT];
   return { ...plan, reshards: true, splits: true, faultNames: names };
 }
@@ -249,14 +238,6 @@ function pickPlacedNodes(seed: number): number {
   return pickResharding(seed) && random.chance(FEW_REPLICAS_CHANCE) ? random.between(4, 5) : 0;
 }
 
-/** Picks the workloads that exceed limits. */
-function pickLimitWorkloads(seed: number): LimitWorkloadName[] {
-  const random = new SimRandom(seed ^ 0x6265796f);
-  return exceedsLimits(seed)
-    ? LIMIT_WORKLOAD_NAMES.filter(() => random.chance(LIMIT_WORKLOAD_CHANCE))
-    : [];
-}
-
 /** Picks the bandwidth of the links, or null for no limit. */
 function pickBytesPerMs(seed: number): number | null {
   const random = new SimRandom(seed ^ 0x736c6f77);
@@ -268,7 +249,7 @@ function pickBytesPerMs(seed: number): number | null {
 /** Picks the number of zones, or 0 for none. */
 function pickZones(seed: number, nodes: number): number {
   const isZoned = new SimRandom(seed ^ 0x7a6f6e65).chance(ZONED_CHANCE);
-  return isZoned && nodes >= ZONES && !hasInjectedBug() ? ZONES : 0;
+  return isZoned && nodes >= ZONES ? ZONES : 0;
 }
 
 /** Adds the zone fault. Picking it with the other faults would change the faults of every seed. */
@@ -279,9 +260,8 @@ function withZoneFault(names: string[] | null, zones: number): string[] | null {
 /** The minimum client pause, which makes the workload last long enough for combined faults. */
 const FOCUSED_THINK_MS_MIN = 100;
 
-/** Generates a plan with only the named kind of fault. The seed determines its frequency. */
-export function generateFocusedPlan(seed: number, commands: number, fault: string): SimPlan {
-  const plan = generateBasePlan(seed, commands);
+/** Returns the plan with only the named kind of fault. The seed determines its frequency. */
+export function withOnlyFault(plan: SimPlan, fault: string): SimPlan {
   const thinkMs = Math.max(plan.thinkMs, FOCUSED_THINK_MS_MIN);
   const faults = { faultClasses: FAULT_CLASSES, faultNames: [fault], pairFaults: [fault] };
   const focused = { ...plan, thinkMs, ...faults };
@@ -327,14 +307,7 @@ export function withScenario(plan: SimPlan, scenario: string): SimPlan {
     // migrate.
     const { slotBytesMax: _, ...lowered } = plan.limits;
     const limits = { ...lowered, cacheMarginBytesMin: 1 };
-    return {
-      ...plan,
-      scenario,
-      knobs: { ...knobs, ...memory },
-      limits,
-      hasCatchUpPhase: false,
-      readsChanges: false,
-    };
+    return { ...plan, scenario, knobs: { ...knobs, ...memory }, limits, hasCatchUpPhase: false };
   }
   const { loweredLimits } = SCENARIOS.find(({ name }) => name === scenario)!;
   return {
@@ -356,7 +329,7 @@ function withPairFaults(plan: SimPlan): SimPlan {
     random.chance(PAIR_FAULT_CHANCE),
   );
   // Other faults would disrupt a combined fault.
-  if (hasCombinedFocus(plan) || hasInjectedBug()) return plan;
+  if (hasCombinedFocus(plan)) return plan;
   return {
     ...plan,
     pairFaults,
@@ -364,10 +337,7 @@ function withPairFaults(plan: SimPlan): SimPlan {
   };
 }
 
-/**
- * Generates the plan for a seed. With the same arguments and injected bugs, the plan is always the
- * same.
- */
+/** Generates the plan of a long run. The same arguments always give the same plan. */
 export function generatePlan(seed: number, commands: number): SimPlan {
   const plan = withPairFaults(generateBasePlan(seed, commands));
   const { reshards, usesBalancer, nodes, knobs, hasCatchUpPhase } = plan;
@@ -379,7 +349,8 @@ export function generatePlan(seed: number, commands: number): SimPlan {
   return { ...withScenario(plan, name), commands: Math.ceil(commands * EXPENSIVE_FRACTION) };
 }
 
-function generateBasePlan(seed: number, commands: number): SimPlan {
+/** Generates the part of a plan that long, short and focused runs share. */
+export function generateBasePlan(seed: number, commands: number): SimPlan {
   const random = new SimRandom(seed ^ 0x706c616e);
   const pick = <T>(...of: readonly T[]): T => of[random.between(0, of.length - 1)]!;
   const mix = pick<FaultMix>("classes", "classes", "swarm", "focused");
@@ -407,18 +378,18 @@ function generateBasePlan(seed: number, commands: number): SimPlan {
       ...pickMemoryLimit(seed),
       iterationMs: pick(0, 0, 0.05, 0.5, 3),
     },
-    limits: hasInjectedBug() ? {} : pickLimits(seed),
-    limitWorkloads: pickLimitWorkloads(seed),
-    onlyWorkload: "",
+    limits: pickLimits(seed),
+    isShort: false,
+    exceedsLimits: exceedsLimits(seed),
+    workloads: [],
     hasCatchUpPhase:
       exceedsLimits(seed) && new SimRandom(seed ^ 0x6177617a).chance(CATCH_UP_CHANCE),
     scenario: "",
-    scriptsFail: new SimRandom(seed ^ 0x6661696c).chance(SCRIPTS_FAIL_CHANCE) && !hasInjectedBug(),
-    backsUp: new SimRandom(seed ^ 0x6261636b ^ 1).chance(BACKUP_CHANCE) && !hasInjectedBug(),
-    readsChanges: new SimRandom(seed ^ 0x66656564).chance(CHANGE_FEED_CHANCE) && !hasInjectedBug(),
-    hasDeadNodesPhase: pickDeadNodesPhase(seed) && !hasInjectedBug(),
+    hasDeadNodesPhase: pickDeadNodesPhase(seed),
     clients: random.between(2, 8),
     commands: exceedsLimits(seed) ? Math.ceil(commands * EXPENSIVE_FRACTION) : commands,
+    workMsMax: WORK_MS_MAX,
+    eventsMax: EVENTS_MAX,
     // Combined faults take time, so longer pauses make the workload last long enough.
     thinkMs: isFocused ? pick(100, 400, 1_200) : pick(0, 50, 200, 400),
     replyTimeoutMs: pick(300, 1_500, 5_000, 15_000),

@@ -9,7 +9,7 @@ export interface SeedTask extends RunSpec {
   /** See {@link Omissions}. */
   readonly without: readonly (number | string)[];
   /** The name of the injected bug to enable, or empty for none. */
-  readonly planted: string;
+  readonly bug: string;
 }
 
 /** The response of a child process: a report, or the error that aborted the run. */

@@ -5,43 +5,36 @@ import type { ServerKnobs } from "../cluster/server.ts";
 import { SPLIT_FAULT } from "../faults/failpoints.ts";
 import type { FaultClass } from "../faults/fault-context.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import { LIMIT_WORKLOAD_NAMES } from "../workloads/workloads.ts";
 import type { ExpectedFinding } from "./expected.ts";
 import type { LimitValues } from "./limits.ts";
 import {
-  generateFocusedPlan,
+  generateBasePlan,
   generatePlan,
   picksSplits,
   type SimPlan,
   withMixedEngines,
+  withOnlyFault,
   withScenario,
   withSplits,
   withValuesOnDisk,
 } from "./plan.ts";
 import type { RunFinding, RunReport } from "./report.ts";
 import { SimRun } from "./run.ts";
+import { shortened } from "./short-plan.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
+import { pickWorkloads } from "./workloads.ts";
 
-/**
- * The result of one seed, in a form that can be sent between processes. The fields that end in
- * "Wanted" repeat the request, so that the run can be reproduced.
- *
- * The field names are fixed, because `--json` writes them. In them, "load" is the workload, "trial"
- * is the scenario, and `looked` has the number of checks of each rule.
- */
+/** The number of commands after which the clients stop, unless a run specifies it. */
+export const DEFAULT_COMMANDS = { long: 1_000, short: 300 } as const;
+
+/** The result of one seed, in a form that can be sent between processes. `--json` writes it. */
 export interface SeedReport {
   readonly seed: number;
-  readonly commandsWanted: number;
-  /** The name of the only kind of fault, or empty if the seed chose the faults. */
-  readonly faultWanted: string;
-  readonly isOnDisk: boolean;
-  readonly splitsWanted: boolean;
-  readonly loadWanted: string;
-  readonly trialWanted: string;
+  /** The request, with which the run can be reproduced. */
+  readonly spec: RunSpec;
+  readonly workloads: readonly string[];
   /** The scenario in the run's plan, or empty if there was none. */
-  readonly trial: string;
-  /** The limits that were requested explicitly. */
-  readonly limitsWanted: LimitValues;
+  readonly scenario: string;
   /** All limits that were lowered. */
   readonly limits: LimitValues;
   readonly nodes: number;
@@ -57,19 +50,19 @@ export interface SeedReport {
   readonly commands: number;
   readonly events: number;
   readonly digest: string;
-  readonly looked: readonly (readonly [InvariantName, number])[];
+  /** How often each rule was checked. */
+  readonly checks: readonly (readonly [InvariantName, number])[];
   readonly failpoints: readonly (readonly [Failpoint, number])[];
   /** The number of crashes at each failpoint. */
   readonly crashes: readonly (readonly [Failpoint, number])[];
 }
 
-/**
- * Specifies a run: a seed, and overrides for the plan that the seed generates. `load` and `trial`
- * are named after their command-line flags.
- */
+/** Specifies a run: a seed, and overrides for the plan that the seed generates. */
 export interface RunSpec {
   readonly seed: number;
-  readonly commands: number;
+  /** Whether the run is short. See short-plan.ts. */
+  readonly short?: boolean;
+  readonly commands?: number;
   /** The name of the only kind of fault. If empty or absent, the seed chooses the faults. */
   readonly fault?: string;
   /** See `--on-disk`. */
@@ -77,9 +70,9 @@ export interface RunSpec {
   /** Whether shards are split in place. If false or absent, the seed chooses. */
   readonly splits?: boolean;
   /** The name of the only workload. If empty or absent, the seed chooses the workloads. */
-  readonly load?: string;
+  readonly workload?: string;
   /** The name of the scenario. If empty or absent, the seed chooses whether to have one. */
-  readonly trial?: string;
+  readonly scenario?: string;
   /** Limit values that override those which the seed chooses. */
   readonly limits?: LimitValues;
   /** Server settings that override those which the seed chooses. */
@@ -121,47 +114,43 @@ export async function runSeed(
   return summarize(report, spec, performance.now() - startedMs, (user + system) / 1000);
 }
 
-function planOf(spec: RunSpec, without: Omissions): SimPlan {
-  const { seed, commands, fault = "", onDisk = false, load = "", trial = "", limits = {} } = spec;
-  const generated =
-    fault === "" ? generatePlan(seed, commands) : generateFocusedPlan(seed, commands, fault);
-  const withOverride = trial === "" ? generated : withScenario(generated, trial);
-  const isFocused = `${fault}${load}${trial}` !== "";
-  const mixed = isFocused ? withOverride : withMixedEngines(withOverride);
+function generatedPlanOf({ seed, short = false, fault = "", commands }: RunSpec): SimPlan {
+  const count = commands ?? DEFAULT_COMMANDS[short ? "short" : "long"];
+  if (!short && fault === "") return generatePlan(seed, count);
+  const base = generateBasePlan(seed, count);
+  const plan = short ? { ...shortened(base), commands: count } : base;
+  return fault === "" ? plan : withOnlyFault(plan, fault);
+}
+
+/** Returns the plan of a run. It does not depend on whether a bug is injected. */
+export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
+  const { fault = "", onDisk = false, workload = "", scenario = "", limits = {} } = spec;
+  const generated = generatedPlanOf(spec);
+  const withOverride = scenario === "" ? generated : withScenario(generated, scenario);
+  const mixed = scenario === "" ? withMixedEngines(withOverride) : withOverride;
   const stored = onDisk ? withValuesOnDisk(withOverride) : mixed;
   const splits = spec.splits === true || fault === SPLIT_FAULT || picksSplits(stored);
-  const plan = splits ? withSplits(stored) : stored;
-  const small = Object.entries({ ...plan.limits, ...limits }).filter(
+  const chosen = splits ? withSplits(stored) : stored;
+  const lowered = Object.entries({ ...chosen.limits, ...limits }).filter(
     ([name]) => !without.has(name),
   );
-  return {
-    ...plan,
+  const plan = {
+    ...chosen,
     ...spec.tuning,
-    knobs: { ...plan.knobs, ...spec.knobs },
+    knobs: { ...chosen.knobs, ...spec.knobs },
     stopAt: spec.stopAt ?? [],
-    limits: Object.fromEntries(small),
-    backsUp: load === "" ? plan.backsUp : load === "backup",
-    readsChanges: load === "" ? plan.readsChanges : load === "changes",
-    scriptsFail: plan.scriptsFail || load === "script error" || load === "undone",
-    ...(load !== "" && {
-      onlyWorkload: load,
-      limitWorkloads: LIMIT_WORKLOAD_NAMES.filter((name) => name === load),
-    }),
+    limits: Object.fromEntries(lowered),
   };
+  return { ...plan, workloads: workload === "" ? pickWorkloads(plan) : [workload] };
 }
 
 function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: number): SeedReport {
   const { plan, findings, undecided, faults, simulatedMs, commands, events, digest } = report;
   return {
     seed: plan.seed,
-    commandsWanted: spec.commands,
-    faultWanted: spec.fault ?? "",
-    isOnDisk: spec.onDisk === true,
-    splitsWanted: spec.splits === true,
-    loadWanted: spec.load ?? "",
-    trialWanted: spec.trial ?? "",
-    trial: plan.scenario,
-    limitsWanted: spec.limits ?? {},
+    spec,
+    workloads: plan.workloads,
+    scenario: plan.scenario,
     limits: plan.limits,
     nodes: plan.nodes,
     findings,
@@ -177,7 +166,7 @@ function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: numb
     commands,
     events,
     digest,
-    looked: [...report.checkCounts],
+    checks: [...report.checkCounts],
     failpoints: [...report.failpoints],
     crashes: [...report.crashes],
   };

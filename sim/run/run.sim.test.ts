@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { SimRun } from "./run.ts";
 import { NoTranscript } from "./transcript.ts";
-import { runSeed } from "./run-seed.ts";
+import { planOf, runSeed } from "./run-seed.ts";
 import { generatePlan } from "./plan.ts";
 
 const COMMANDS = 150;
@@ -18,7 +18,7 @@ describe("a run", () => {
   });
 
   test("with the job workload completes each job once and on time", async () => {
-    const { findings, failpoints } = await runSeed({ seed: 1, commands: 300, load: "job" });
+    const { findings, failpoints } = await runSeed({ seed: 1, commands: 300, workload: "job" });
     expect(findings).toEqual([]);
     expect(new Map(failpoints).get("release.proposed")).toBeGreaterThan(10);
   });
@@ -30,14 +30,14 @@ describe("a run", () => {
   });
 
   test("at its memory limit evicts only expendable keys, and detects otherwise", async () => {
-    const plan = { ...generatePlan(7, 1000), readsChanges: false };
+    const plan = { ...planOf({ seed: 7 }), workloads: ["cache", "scan"] };
     expect(plan.knobs.maxMemoryPolicy).toBe("volatile-lru");
     const right = await new SimRun(plan, new NoTranscript()).run();
     expect(right.findings).toEqual([]);
-    expect(right.checkCounts.get("only a full memory evicts")).toBeGreaterThan(0);
+    expect(right.checkCounts.get("keys are evicted only at the memory limit")).toBeGreaterThan(0);
     const knobs = { ...plan.knobs, maxMemoryPolicy: "allkeys-lru" } as const;
     const wrong = await new SimRun({ ...plan, knobs }, new NoTranscript()).run();
-    expect(wrong.findings.map(({ rule }) => rule)).toContain("scans find what is there");
+    expect(wrong.findings.map(({ rule }) => rule)).toContain("scans return all existing keys");
   });
 
   test("has a plan that depends only on the seed", () => {

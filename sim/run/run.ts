@@ -22,12 +22,7 @@ import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { checkMemoryBounds } from "../invariants/memory.ts";
 import { IdleMonitor } from "../invariants/idle.ts";
-import {
-  checkLatency,
-  isLatencyBounded,
-  lockAllShardsMs,
-  PIPELINE_MAX,
-} from "../invariants/latency.ts";
+import { ProgressCheck } from "../invariants/progress.ts";
 import { checkServerExit } from "../invariants/server-exits.ts";
 import { checkEngines } from "../invariants/engines.ts";
 import { ClusterMonitor } from "../invariants/cluster-monitor.ts";
@@ -50,8 +45,6 @@ import type { Transcript } from "./transcript.ts";
 import { BEYOND_MEMORY, runBeyondMemory } from "../scenarios/beyond-memory.ts";
 import type { ScenarioRun } from "../scenarios/scenario-context.ts";
 
-/** The maximum duration of the fault phase. After it, the clients stop even if commands remain. */
-const FAULT_PHASE_MS_MAX = 60_000;
 /** The time within which a healed cluster must acknowledge a write. */
 const HEALED_MS = 10_000;
 /** The time within which the final reads must complete. */
@@ -71,8 +64,8 @@ const RESTART_AFTER_MS = 200;
 const STARTS_MAX = 1_000;
 const FINDINGS_MAX = 20;
 
-/** Unwinds a run that has produced one of the findings in `SimPlan.stopAt`. */
-class ExpectedFound extends Error {}
+/** Unwinds a run that has a finding of `SimPlan.stopAt`, or has used up its event budget. */
+class RunStopped extends Error {}
 
 /** Runs and checks one plan. */
 export class SimRun {
@@ -85,6 +78,7 @@ export class SimRun {
   readonly #faultContext: FaultContext;
   readonly #faultScheduler: FaultScheduler;
   readonly #meter: FailpointMeter;
+  readonly #progress: ProgressCheck;
   readonly #workloads: readonly Workload[];
   readonly #reshardingDriver: ReshardingDriver | null;
   readonly #splitter: Splitter | null;
@@ -95,10 +89,10 @@ export class SimRun {
   #clientNumber = 0;
   #idleClients = 0;
   #isWorking = false;
-  #hasFoundExpected = false;
+  #mustStop = false;
   /**
-   * Whether the scenario `beyond memory` is running. It disables the latency check, because writes
-   * are throttled, and the comparison of replicas, which would fill the caches.
+   * Whether the scenario `beyond memory` is running. It disables the comparison of replicas, which
+   * would fill the caches.
    */
   #isBeyondMemory = false;
 
@@ -149,6 +143,9 @@ export class SimRun {
     if (splitter !== null) more.push(splitFault(this.#meter, (random) => splitter.split(random)));
     this.#splitter = splitter;
     this.#faultScheduler = new FaultScheduler(this.#faultContext, faults, more, plan.seed, onFault);
+    this.#progress = new ProgressCheck(plan, this.#fleet, this.#faultScheduler, (text) =>
+      this.#reportFinding("commands make progress without faults", text),
+    );
     this.#workloads = workloadsOf(plan);
     const backupWorkload = this.#workloads.find((each) => each instanceof BackupWorkload);
     this.#backups =
@@ -171,11 +168,12 @@ export class SimRun {
     await loadScripts();
     this.#meter.open();
     changeLimits(this.#plan.limits);
-    this.#transcript.fault(`limits: ${formatLimits(this.#plan.limits) || "as in a server"}`);
+    this.#transcript.fault(`limits: ${formatLimits(this.#plan.limits) || "defaults"}`);
+    this.#transcript.fault(`workloads: ${this.#plan.workloads.join(", ")}`);
     try {
       return await this.#runPhases();
     } catch (error) {
-      if (error instanceof ExpectedFound) return this.#report([]);
+      if (error instanceof RunStopped) return this.#report([]);
       throw error;
     } finally {
       changeLimits({});
@@ -189,11 +187,11 @@ export class SimRun {
     for (const { host } of this.#fleet.machines) host.storage.latencyMs = plan.diskMs;
     this.#scheduleDeepChecks();
     const first = this.#newClient();
-    await this.#awaitWithin("prepares", this.#prepare(first), HEALED_MS);
+    await this.#awaitWithin("the preparation", this.#prepare(first), HEALED_MS);
     await this.#runWorkloads();
     this.#heal();
     await this.#checkLiveness(first);
-    await runDeadNodesPhase(this.#phase("an accepted act leaves all shards serving"));
+    await runDeadNodesPhase(this.#phase("admin operations keep all shards available"));
     this.#monitor.checkDeep();
     return this.#report(this.#checkHistories());
   }
@@ -215,7 +213,7 @@ export class SimRun {
     this.#backups?.start();
     this.#changes?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
-    await this.#until(() => this.#areClientsDone, FAULT_PHASE_MS_MAX);
+    await this.#until(() => this.#areClientsDone, this.#plan.workMsMax);
     this.#isWorking = false;
   }
 
@@ -236,7 +234,7 @@ export class SimRun {
   }
 
   #heal(): void {
-    this.#transcript.fault("all is healed");
+    this.#transcript.fault("all faults have ended");
     this.#faultContext.healed = true;
     this.#faultScheduler.stop();
     this.#reshardingDriver?.stop();
@@ -246,19 +244,20 @@ export class SimRun {
   }
 
   async #checkLiveness(client: WorkloadClient): Promise<void> {
-    await this.#awaitWithin("a healed quorum serves", this.#probe(client), HEALED_MS);
+    await this.#awaitWithin("a write", this.#probe(client), HEALED_MS);
     // Let the outstanding commands finish first, because they are part of the history.
     await this.#until(() => this.#areClientsDone, READ_MS);
     if (this.#plan.hasCatchUpPhase)
-      await runCatchUpPhase(this.#phase("who is behind catches up"), client);
-    await this.#awaitWithin("everything is read", this.#readAll(client), READ_MS);
+      await runCatchUpPhase(this.#phase("lagging nodes catch up"), client);
+    await this.#awaitWithin("the final reads", this.#readAll(client), READ_MS);
     await this.#backups?.check();
+    if (this.#plan.isShort && this.#plan.scenario === "" && this.#changes === null) return;
     this.#changes?.pause();
     if (this.#findings.length === 0) await this.#runScenario();
     const equal = await this.#until(() => this.#fleet.isConverged, CONVERGED_MS);
     if (!equal) {
-      const text = `not equal ${CONVERGED_MS} ms after healing: ${this.#fleet.describe()}`;
-      this.#reportFinding("a healed quorum serves", text);
+      const text = `the replicas differ ${CONVERGED_MS} ms after the faults: ${this.#fleet.describe()}`;
+      this.#reportFinding("the cluster is available after faults", text);
     } else await this.#checkBecomesIdle();
   }
 
@@ -284,9 +283,11 @@ export class SimRun {
     };
     const { scenario } = this.#plan;
     this.#isBeyondMemory = scenario === BEYOND_MEMORY;
+    this.#progress.isSuspended = this.#isBeyondMemory;
     if (this.#isBeyondMemory) await runBeyondMemory(run, () => this.#newClient());
     else await runScenario(scenario, run);
     this.#isBeyondMemory = false;
+    this.#progress.isSuspended = false;
   }
 
   async #checkBecomesIdle(): Promise<void> {
@@ -295,7 +296,7 @@ export class SimRun {
     for (let left = idleMonitor.check(); left !== null; left = idleMonitor.check()) {
       if (this.#world.nowMs > endMs) {
         const text = `not within ${IDLE_MS} ms: ${left}: ${this.#fleet.describe()}`;
-        this.#reportFinding("a healed cluster comes to rest", text);
+        this.#reportFinding("the cluster becomes idle after faults", text);
         return;
       }
       // Simulated time stops advancing once the run has reached the maximum number of findings.
@@ -304,7 +305,7 @@ export class SimRun {
       synchronizeClocks(this.#fleet.machines);
       this.#reshardingDriver?.settle();
     }
-    this.#transcript.fault("all is at rest");
+    this.#transcript.fault("the cluster is idle");
     await this.#changes?.check();
   }
 
@@ -337,7 +338,9 @@ export class SimRun {
         undecided.push(...result.undecided);
       }
     }
-    checkEngines(this.#fleet, (text) => this.#reportFinding("engines hold together", text));
+    checkEngines(this.#fleet, (text) =>
+      this.#reportFinding("storage engines are consistent", text),
+    );
     return undecided;
   }
 
@@ -346,24 +349,20 @@ export class SimRun {
   #newClient(): WorkloadClient {
     const number = ++this.#clientNumber;
     const process = this.#world.host(`client${number}`).start();
-    const found = (text: string): void =>
-      this.#reportFinding("a lost connection delays nobody", text);
-    const isQuick = isLatencyBounded(this.#plan);
+    const progress = this.#progress;
     return new WorkloadClient({
       process,
       random: new SimRandom(this.#plan.seed + Math.imul(number, 0x85ebca6b)),
       servers: () => this.#fleet.machines.map(({ name }) => ({ host: name, port: CLIENT_PORT })),
       nowMs: () => this.#world.clock.wallMs(),
       nextClientNumber: () => ++this.#clientNumber,
-      replyTimeoutMs: this.#plan.replyTimeoutMs,
-      faultFreeId: () => this.#faultFreePeriodId(),
-      lockAllShardsMs: () => (isQuick ? lockAllShardsMs(this.#fleet) : Infinity),
-      onCompleted: (result, commands) => {
-        // Long pipelines are exempt, because each command may wait for the previous one in another
-        // shard.
-        if (isQuick && !this.#isBeyondMemory && commands <= PIPELINE_MAX)
-          checkLatency(result, this.#fleet, this.#faultScheduler, found);
+      get replyTimeoutMs() {
+        return progress.replyTimeoutMs;
       },
+      faultFreeId: () => this.#faultFreePeriodId(),
+      hadFaultWithin: (ms) => progress.hadFaultWithin(ms),
+      lockAllShardsMs: () => progress.lockAllShardsMs,
+      onCompleted: (_result, completion) => progress.check(completion),
     });
   }
 
@@ -384,7 +383,7 @@ export class SimRun {
    * its data is corrupt and prevents startup, the machine is wiped and rejoins as a new member.
    */
   #onExit(machine: Machine, { error, served }: ServerExit): void {
-    this.#transcript.fault(`${machine.name} ended by itself: ${error.message}`);
+    this.#transcript.fault(`${machine.name} exited: ${error.message}`);
     const { faultClasses } = this.#plan;
     checkServerExit(machine, error, faultClasses, (...finding) => this.#reportFinding(...finding));
     // With a relaxed sync mode, a failed sync can drop writes that were already acknowledged.
@@ -416,15 +415,22 @@ export class SimRun {
    * Runs the simulation until `isDone`, and checks the invariants after each event. Returns false
    * on timeout. Once the run has `FINDINGS_MAX` findings, it returns true immediately.
    *
-   * @throws ExpectedFound as soon as the run has a finding of `SimPlan.stopAt`.
+   * @throws RunStopped as soon as the run must stop.
    */
   async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
     const isInTime = await this.#world.runUntil(() => {
       this.#monitor.check();
-      return this.#hasFoundExpected || this.#findings.length >= FINDINGS_MAX || isDone();
+      if (this.#world.eventsRun > this.#plan.eventsMax) this.#stopAtEventBudget();
+      return this.#mustStop || this.#findings.length >= FINDINGS_MAX || isDone();
     }, limitMs);
-    if (this.#hasFoundExpected) throw new ExpectedFound();
+    if (this.#mustStop) throw new RunStopped();
     return isInTime;
+  }
+
+  #stopAtEventBudget(): void {
+    const text = `${this.#plan.eventsMax} events: ${this.#fleet.describe()}`;
+    this.#reportFinding("a run stays within its event budget", text);
+    this.#mustStop = true;
   }
 
   /** Runs the simulation until a promise settles. A timeout is a finding. */
@@ -439,16 +445,16 @@ export class SimRun {
       await promise;
       return;
     }
-    const text = `${what}: not within ${limitMs} ms: ${this.#fleet.describe()}`;
-    this.#reportFinding("a healed quorum serves", text);
+    const text = `${what} did not complete within ${limitMs} ms: ${this.#fleet.describe()}`;
+    this.#reportFinding("the cluster is available after faults", text);
   }
 
   #reportFinding(rule: InvariantName, text: string, cause?: string): void {
     if (this.#findings.length >= FINDINGS_MAX) return;
-    this.#transcript.fault(`BROKEN: ${rule}: ${text}`);
+    this.#transcript.fault(`FINDING: ${rule}: ${text}`);
     const finding = { rule, atMs: this.#world.nowMs, text, ...(cause !== undefined && { cause }) };
     this.#findings.push(finding);
-    this.#hasFoundExpected ||= isExpected(finding, this.#plan.stopAt);
+    this.#mustStop ||= isExpected(finding, this.#plan.stopAt);
   }
 
   #report(undecided: readonly string[]): RunReport {

@@ -8,17 +8,14 @@ import { ZONE_FAULT } from "../faults/zones.ts";
 import { INVARIANTS } from "../invariants/names.ts";
 import { formatRule } from "./expected.ts";
 import { LIMIT_NAMES, formatLimits } from "./limits.ts";
-import type { SeedReport, Omissions } from "./run-seed.ts";
+import type { Omissions, RunSpec, SeedReport } from "./run-seed.ts";
 import type { RunFinding } from "./report.ts";
 
 const KINDS = [...FAULTS, ...PAIR_FAULTS];
 /** The faults that a run sets up itself. All of them affect processes. */
 const RUN_FAULTS = [ZONE_FAULT.name, FAILPOINT_FAULT, SPLIT_FAULT];
 
-/**
- * The totals over all seeds of one invocation. The field names are fixed, because `--json` writes
- * them. `trials` counts the runs of each scenario, and `looked` the checks of each rule.
- */
+/** The totals over all seeds of one invocation. `--json` writes them. */
 export class SeedSummary {
   seeds = 0;
   failed = 0;
@@ -28,8 +25,10 @@ export class SeedSummary {
   commands = 0;
   events = 0;
   simulatedMs = 0;
-  /** The wall-clock time of the runs, summed over all processes. */
-  playedMs = 0;
+  /** The highest number of events of any run. */
+  eventsMax = 0;
+  /** The CPU time of the runs, summed over all processes. */
+  cpuMs = 0;
   readonly faults: Map<string, number> = new Map(
     [...KINDS.map(({ name }) => name), ...RUN_FAULTS].map((name) => [name, 0]),
   );
@@ -38,8 +37,10 @@ export class SeedSummary {
   readonly crashes: Map<string, number> = new Map();
   /** For each limit, the number of runs in which it was lowered. */
   readonly limits: Map<string, number> = new Map();
-  readonly trials: Map<string, number> = new Map();
-  readonly looked: Map<string, number> = new Map(INVARIANTS.map((name) => [name, 0]));
+  readonly workloads: Map<string, number> = new Map();
+  readonly scenarios: Map<string, number> = new Map();
+  /** How often each rule was checked. */
+  readonly checks: Map<string, number> = new Map(INVARIANTS.map((name) => [name, 0]));
 
   add(report: SeedReport): void {
     this.seeds++;
@@ -50,33 +51,33 @@ export class SeedSummary {
     this.commands += report.commands;
     this.events += report.events;
     this.simulatedMs += report.simulatedMs;
-    this.playedMs += report.wallMs;
+    this.cpuMs += report.cpuMs;
+    this.eventsMax = Math.max(this.eventsMax, report.events);
+    for (const name of report.workloads) addTo(this.workloads, name, 1);
     for (const name of LIMIT_NAMES) if (name in report.limits) addTo(this.limits, name, 1);
-    if (report.trial !== "") addTo(this.trials, report.trial, 1);
+    if (report.scenario !== "") addTo(this.scenarios, report.scenario, 1);
     for (const { name } of report.faults) addTo(this.faults, name, 1);
-    for (const [rule, count] of report.looked) addTo(this.looked, rule, count);
+    for (const [rule, count] of report.checks) addTo(this.checks, rule, count);
     for (const [name, count] of report.failpoints) addTo(this.failpoints, name, count);
     for (const [name, count] of report.crashes) addTo(this.crashes, name, count);
   }
 
   /** Formats the totals. `wallMs` is the elapsed time of the whole invocation. */
   format(wallMs: number, jobs: number): string {
-    const perSecond = (this.seeds / this.playedMs) * 1000;
     const hours = (this.simulatedMs / 3_600_000).toFixed(2);
-    const times = (this.simulatedMs / this.playedMs).toFixed(0);
     const each = (total: number): string => (total / this.seeds).toFixed(0);
     const lines = [
       `seeds        ${this.seeds}, ${this.failed} failed, ${this.undecided} undecided`,
-      `simulated    ${hours} h in ${(wallMs / 1000).toFixed(1)} s, ${times} times as fast as ` +
-        `time in each of ${jobs} processes`,
-      `speed        ${perSecond.toFixed(1)} seeds a second and core, ` +
-        `${each(this.commands)} commands and ${each(this.events)} events each`,
+      `simulated    ${hours} h in ${(wallMs / 1000).toFixed(1)} s, with ${jobs} processes`,
+      `per seed     ${each(this.cpuMs)} ms of CPU time, ${each(this.commands)} commands, ` +
+        `${each(this.events)} events (at most ${this.eventsMax})`,
+      `workloads    ${formatCounts(this.workloads)}`,
       ...this.#faultLines(),
       `splits       in ${this.splits} seeds`,
-      `trials       ${[...this.trials].map(([name, count]) => `${name} ${count}`).join(", ")}`,
-      `small limits ${[...this.limits].map(([name, count]) => `${name} ${count}`).join(", ")}`,
+      `scenarios    ${formatCounts(this.scenarios)}`,
+      `limits       ${formatCounts(this.limits)}`,
       ...this.#failpointLines(),
-      `rules        ${[...this.looked].map(([rule, count]) => `${rule} ${count}`).join("; ")}`,
+      `rules        ${[...this.checks].map(([rule, count]) => `${rule} ${count}`).join("; ")}`,
     ];
     return lines.join("\n");
   }
@@ -89,7 +90,7 @@ export class SeedSummary {
       `failpoints   ${reached} of ${counts.length} reached` +
         (missed.length === 0 ? "" : `; never: ${missed.join(", ")}`),
       `             ${counts.map(([name, count]) => `${name} ${count}`).join(", ")}`,
-      `crashes at   ${[...this.crashes].map(([name, count]) => `${name} ${count}`).join(", ")}`,
+      `crashes at   ${formatCounts(this.crashes)}`,
     ];
   }
 
@@ -104,27 +105,41 @@ export class SeedSummary {
   }
 }
 
+function formatCounts(counts: ReadonlyMap<string, number>): string {
+  return [...counts].map(([name, count]) => `${name} ${count}`).join(", ");
+}
+
 function addTo(counts: Map<string, number>, name: string, count: number): void {
   counts.set(name, (counts.get(name) ?? 0) + count);
 }
 
+/** Returns the command that reproduces a run. */
+export function commandOf(spec: RunSpec): string {
+  const named = (flag: string, name = ""): string[] => (name === "" ? [] : [`${flag} "${name}"`]);
+  const flags = [
+    ...(spec.short === true ? ["--short"] : []),
+    `--seed ${spec.seed}`,
+    ...(spec.commands === undefined ? [] : [`--commands ${spec.commands}`]),
+    ...(spec.onDisk === true ? ["--on-disk"] : []),
+    ...(spec.splits === true ? ["--splits"] : []),
+    ...named("--fault", spec.fault),
+    ...named("--workload", spec.workload),
+    ...named("--scenario", spec.scenario),
+    ...Object.entries(spec.limits ?? {}).map(([name, value]) => `--limit ${name}=${value}`),
+  ];
+  return `npm run sim -- ${flags.join(" ")} --trace`;
+}
+
 /** Formats a failed seed. The first line has the command that reproduces it. */
 export function formatFailure(report: SeedReport, without: Omissions): string {
-  const { seed, commandsWanted, faultWanted, isOnDisk, findings, schedule, nodes } = report;
-  const fault = faultWanted === "" ? "" : ` --fault "${faultWanted}"`;
-  const engine = isOnDisk ? " --on-disk" : "";
-  const splits = report.splitsWanted ? " --splits" : "";
-  const load = report.loadWanted === "" ? "" : ` --load "${report.loadWanted}"`;
-  const limits = Object.entries(report.limitsWanted).map(([name, to]) => ` --limit ${name}=${to}`);
-  const trial = report.trialWanted === "" ? "" : ` --trial "${report.trialWanted}"`;
-  const others = `${fault}${engine}${splits}${load}${trial}${limits.join("")}`;
-  const flags = `--seed ${seed} --commands ${commandsWanted}${others}`;
-  const left = without.size === 0 ? "" : ` (${without.size} that do not matter left out)`;
+  const { seed, spec, findings, schedule, nodes, workloads } = report;
+  const omitted = without.size === 0 ? "" : ` (without ${without.size} that do not matter)`;
   return [
-    `seed ${seed} FAILED: npm run sim -- ${flags} --trace`,
-    `${nodes} nodes; small limits: ${formatLimits(report.limits) || "none"}; faults${left}:`,
+    `seed ${seed} FAILED: ${commandOf(spec)}`,
+    `${nodes} nodes; workloads: ${workloads.join(", ")}`,
+    `lowered limits: ${formatLimits(report.limits) || "none"}; faults${omitted}:`,
     ...schedule.map((line) => `  ${line}`),
-    ...(report.trial === "" ? [] : [`  at the end the trial "${report.trial}"`]),
+    ...(report.scenario === "" ? [] : [`  then the scenario "${report.scenario}"`]),
     ...findings.map(formatFinding),
   ].join("\n");
 }

@@ -14,7 +14,7 @@ function respond(message: SeedResult): void {
 process.on("message", (message) => {
   const task = message as SeedTask;
   currentSeed = task.seed;
-  injectBug(task.planted);
+  injectBug(task.bug);
   runSeed(task, new Set(task.without)).then(
     (report) => respond({ kind: "report", report }),
     (error: unknown) => {
@@ -25,6 +25,6 @@ process.on("message", (message) => {
 });
 process.on("disconnect", () => process.exit(0));
 process.on("unhandledRejection", (reason) => {
-  process.stderr.write(`seed ${currentSeed}: a promise was rejected and nobody listened\n`);
+  process.stderr.write(`seed ${currentSeed}: unhandled rejection\n`);
   throw reason;
 });

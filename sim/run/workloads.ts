@@ -1,32 +1,37 @@
-// Creates the workloads of a run from its plan.
+// Chooses and creates the workloads of a run. Each workload has its own random generators, so that
+// adding one does not change which others a seed draws.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { hashText } from "../../src/platform/simulated/trace.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
-import { BackupWorkload } from "../workloads/backups.ts";
-import { ChangeFeedWorkload } from "../workloads/change-feed.ts";
-import { JobWorkload } from "../workloads/jobs.ts";
-import { ScriptErrorWorkload } from "../workloads/script-errors.ts";
-import { RollbackWorkload } from "../workloads/rollback.ts";
+import { BEYOND_MEMORY } from "../scenarios/beyond-memory.ts";
 import type { Workload } from "../workloads/workload.ts";
-import { generateWorkloads, createLimitWorkloads } from "../workloads/workloads.ts";
+import { type WorkloadRow, WORKLOADS } from "../workloads/workloads.ts";
 import type { SimPlan } from "./plan.ts";
 
-/** Returns all workloads of a plan, or only the one that the plan selects. */
+/** Returns the names of the workloads that an otherwise complete plan draws. */
+export function pickWorkloads(plan: SimPlan): string[] {
+  const isDrawn = (row: WorkloadRow): boolean => {
+    if (row.evicts === !evicts(plan)) return false;
+    // Retained changes would take the memory and disk space that this scenario measures.
+    if (row.name === "change feed" && plan.scenario === BEYOND_MEMORY) return false;
+    const random = new SimRandom(plan.seed ^ hashText(`draw ${row.name}`));
+    if (plan.isShort) return random.chance(row.short);
+    return (plan.exceedsLimits || row.exceedsLimits !== true) && random.chance(row.long);
+  };
+  const names = WORKLOADS.filter(isDrawn).map(({ name }) => name);
+  return names.length > 0 ? names : ["counter"];
+}
+
+/** Creates the workloads of a plan. */
 export function workloadsOf(plan: SimPlan): Workload[] {
-  const { seed, faultClasses, knobs, largeFraction, limitWorkloads, onlyWorkload } = plan;
+  const { seed, faultClasses, largeFraction, workloads } = plan;
   const skewMs = faultClasses.includes("clock") ? SKEW_MS_MAX : 0;
-  if (onlyWorkload === "job") return [new JobWorkload(skewMs)];
-  const random = new SimRandom(seed ^ 0x6c6f6164);
-  const standard = generateWorkloads(random, skewMs, largeFraction, knobs.maxMemoryBytes > 0);
-  const failing = plan.scriptsFail ? [new ScriptErrorWorkload(), new RollbackWorkload()] : [];
-  const backup = plan.backsUp ? [new BackupWorkload()] : [];
-  // The change feed workload comes first, so that its readers start before any key is written.
-  const feed = plan.readsChanges ? [new ChangeFeedWorkload(random, onlyWorkload !== "")] : [];
-  const all = [
-    ...feed,
-    ...standard,
-    ...failing,
-    ...backup,
-    ...createLimitWorkloads(limitWorkloads),
-  ];
-  return onlyWorkload === "" ? all : all.filter(({ name }) => name === onlyWorkload);
+  const setup = { skewMs, largeFraction, evicts: evicts(plan), isOnly: workloads.length === 1 };
+  return WORKLOADS.filter(({ name }) => workloads.includes(name)).map((row) =>
+    row.create({ ...setup, random: new SimRandom(seed ^ hashText(row.name)) }),
+  );
+}
+
+function evicts({ knobs }: SimPlan): boolean {
+  return knobs.maxMemoryBytes > 0;
 }

@@ -10,12 +10,12 @@ import type { Machine } from "../cluster/machine.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
 import type { ScenarioRun } from "./scenario-context.ts";
 
-/** The name of this scenario for `--trial`. */
+/** The name of this scenario for `--scenario`. */
 export const BEYOND_MEMORY = "beyond memory";
 /** The cache size of each node with the disk engine in this scenario. */
 export const CACHE_BYTES: number = 384 * 1024;
 
-const KEPT_RULE = "what is on disk is neither refused nor gone";
+const KEPT_RULE = "the disk engine rejects and loses no data";
 const KEYS = 2_400;
 /**
  * The keys use few slots, so that the leaves (the pages of the hash table) are as full as with
@@ -46,7 +46,7 @@ export async function runBeyondMemory(
   run: ScenarioRun,
   clients: () => WorkloadClient,
 ): Promise<void> {
-  run.log(`trial: ${BEYOND_MEMORY}`);
+  run.log(`scenario: ${BEYOND_MEMORY}`);
   await new BeyondMemoryScenario(run, Array.from({ length: CLIENTS }, clients)).run();
 }
 
@@ -221,7 +221,7 @@ class BeyondMemoryScenario {
     else if (hasReadsInEntry || hasNewReplica) this.#enforced.delete(machine);
     else if (bytes > CACHE_BYTES * LIMIT_FACTOR + ENTRY_BYTES && this.#enforced.has(machine)) {
       const text = `${machine.name} has ${bytes} of ${CACHE_BYTES} bytes`;
-      this.#reportFinding("a cache keeps its limit", text);
+      this.#reportFinding("caches stay within their limit", text);
     }
   }
 

@@ -103,7 +103,7 @@ export class CounterWriters {
       for (const [at, { key, least, most }] of counters.entries()) {
         if (values[at]! >= least && values[at]! <= most) continue;
         const text = `${key} is ${values[at]}, raised ${least} to ${most} times (${style})`;
-        run.reportFinding("counters count exactly once", text);
+        run.reportFinding("increments are applied exactly once", text);
       }
     }
     reader.disconnect();

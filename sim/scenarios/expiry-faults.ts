@@ -162,7 +162,7 @@ async function checkKeysExist(
     const { replies } = await client.sendUntilOk(["GET", key]);
     if (replies![0]!.kind !== "nil") continue;
     const text = `${key} has expired in shard ${shard}, which ${wrong.name} never led`;
-    context.run.reportFinding("a wrong clock stays in its shards", text);
+    context.run.reportFinding("clock skew affects only the node's shards", text);
   }
 }
 

@@ -186,7 +186,7 @@ export class ScenarioContext {
   async expectReply(promise: Promise<unknown>): Promise<boolean> {
     if (await this.within(promise, REPLY_MS_MAX)) return true;
     const text = `a trial is not answered within ${REPLY_MS_MAX} ms: ${this.fleet.describe()}`;
-    this.run.reportFinding("a healed quorum serves", text);
+    this.run.reportFinding("the cluster is available after faults", text);
     return false;
   }
 }

@@ -1,4 +1,4 @@
-// The list of scenarios (`--trial`). A scenario runs alone on a sharded cluster after the
+// The list of scenarios (`--scenario`). A scenario runs alone on a sharded cluster after the
 // workloads' final reads. Other faults would make its checks inconclusive, and a clock jump of an
 // hour would do the same to the workloads' checkers.
 import type { LimitName } from "../../src/base/limits/limits.ts";
@@ -28,30 +28,24 @@ export interface Scenario {
   run(context: ScenarioContext): Promise<void>;
 }
 
-/**
- * All scenarios that need a sharded cluster. Recorded seeds depend on their names and order, and
- * each `run` function describes its scenario.
- *
- * In the names, "away" means down, "tables" are the tables of stored replies, a "decision" is the
- * commit of a cross-shard transaction, and a "taker" is the target shard of a slot migration.
- */
+/** All scenarios that need a sharded cluster. Each `run` function describes its scenario. */
 export const SCENARIOS: readonly Scenario[] = [
-  { name: "all away", loweredLimits: [], run: allNodesDown },
-  { name: "one away", loweredLimits: ["sessionIdleMsMax"], run: oneNodeDown },
+  { name: "all nodes down", loweredLimits: [], run: allNodesDown },
+  { name: "one node down", loweredLimits: ["sessionIdleMsMax"], run: oneNodeDown },
   {
-    name: "full tables",
+    name: "full reply tables",
     loweredLimits: ["repliesOfSessionMax", "longRepliesBytesMax"],
     run: fullReplyTables,
   },
   { name: "wrong clock", loweredLimits: [], run: wrongClock },
   { name: "hot key", loweredLimits: [], run: hotKey },
-  { name: "no majority", loweredLimits: [], run: noQuorum },
+  { name: "no quorum", loweredLimits: [], run: noQuorum },
   { name: "full disks", loweredLimits: [], run: fullDisks },
-  { name: "slow decision", loweredLimits: [], run: slowDecision },
-  { name: "late decision", loweredLimits: [], run: lateDecision },
-  { name: "unknown decision", loweredLimits: ["commitMsMax"], run: unknownDecision },
-  { name: "unheard decisions", loweredLimits: ["repliesOfSessionMax"], run: lostCommitReplies },
-  { name: "fallen taker", loweredLimits: [], run: migrationTargetCrash },
+  { name: "slow commit", loweredLimits: [], run: slowDecision },
+  { name: "late commit", loweredLimits: [], run: lateDecision },
+  { name: "unknown commit", loweredLimits: ["commitMsMax"], run: unknownDecision },
+  { name: "lost commit replies", loweredLimits: ["repliesOfSessionMax"], run: lostCommitReplies },
+  { name: "migration target crash", loweredLimits: [], run: migrationTargetCrash },
   { name: "clock behind", loweredLimits: [], run: clockBehind },
   { name: "ordered reads", loweredLimits: [], run: orderedReads },
 ];
@@ -63,7 +57,7 @@ export async function runScenario(name: string, run: ScenarioRun): Promise<void>
   const context = new ScenarioContext(run);
   // If the cluster does not become balanced, the run's final idleness check reports it.
   if (!(await context.ensureSharded())) return;
-  run.log(`trial: ${name}`);
+  run.log(`scenario: ${name}`);
   run.faults.healed = false;
   await scenario.run(context);
   run.faults.healed = true;

@@ -80,7 +80,7 @@ export async function hotKey(context: ScenarioContext): Promise<void> {
   if (isViolation && fingerprint === stabilityFingerprint(context)) {
     const shards = [...new Set(starved.map(({ shard }) => shard))].join(" ");
     run.reportFinding(
-      "nobody starves",
+      "no client starves",
       `${writes}; their keys are in ${shards}, the hot in ${hotShard}`,
     );
   }
@@ -135,7 +135,7 @@ export async function noQuorum(context: ScenarioContext): Promise<void> {
   const text = `${left.name} has ${after} bytes open, ${waitsMs} ms after ${commands} commands`;
   run.log(text);
   if (after > before + OWN_BYTES + commands * BYTES_PER_COMMAND) {
-    run.reportFinding("what cannot go on costs little", text);
+    run.reportFinding("blocked operations use few resources", text);
   }
   for (const machine of others) run.faults.restart(machine);
 }
@@ -176,7 +176,7 @@ export async function fullDisks(context: ScenarioContext): Promise<void> {
   run.log(text);
   // Skip the check if servers restarted, because restarts cause events too.
   if (events > idleEvents * EVENTS_TIMES_MAX + EVENTS_MORE && starts === startsOf(full)) {
-    run.reportFinding("what cannot go on costs little", text);
+    run.reportFinding("blocked operations use few resources", text);
   }
   for (const { host } of full) host.storage.limitBytes = Number.POSITIVE_INFINITY;
   await writers.check();

@@ -46,7 +46,7 @@ const FAULTS = {
     "kill",
     "stop",
     "power cut",
-    "all gone",
+    "crash all",
     "pause",
     "isolate",
     "isolate one way",
@@ -106,7 +106,7 @@ export class RollingUpgrade {
   readonly #faultContext: FaultContext;
   readonly #operator: WorkloadClient;
   readonly #workloads: readonly Workload[] = [
-    new BankWorkload(8, true),
+    new BankWorkload(8),
     new CrossShardCounterWorkload(),
     new CounterWorkload(4),
     new TokenWorkload(),

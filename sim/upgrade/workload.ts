@@ -44,7 +44,7 @@ export class UncertainErrorClient extends WorkloadClient {
  */
 export class CrossShardCounterWorkload implements Workload {
   readonly name = "joint counter";
-  readonly rule: InvariantName = "counters count exactly once";
+  readonly rule: InvariantName = "increments are applied exactly once";
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];

@@ -15,7 +15,7 @@ const READ_TIMEOUT_MS = 30_000;
 
 export class AllKeysWorkload implements Workload {
   readonly name = "all keys";
-  readonly rule: InvariantName = "a healed quorum serves";
+  readonly rule: InvariantName = "the cluster is available after faults";
   readonly #findings: Finding[] = [];
   #readCount = 0;
 

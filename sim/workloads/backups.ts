@@ -16,7 +16,7 @@ export type GroupCounts = readonly number[];
 
 export class BackupWorkload implements Workload {
   readonly name = "backup";
-  readonly rule: InvariantName = "a restored moment is a state that was";
+  readonly rule: InvariantName = "restored recovery points are consistent";
   /** For each group, the acknowledged increments. `sent` counts all that may have taken effect. */
   readonly least: number[] = Array.from({ length: GROUPS }, () => 0);
   readonly sent: number[] = Array.from({ length: GROUPS }, () => 0);

@@ -20,14 +20,11 @@ const TRANSFER = `
 
 export class BankWorkload implements Workload {
   readonly name = "bank";
-  readonly rule: InvariantName = "transfers keep the sum";
+  readonly rule: InvariantName = "transfers preserve the total";
   readonly #accounts: readonly string[];
   readonly #reads: BankOperation[] = [];
 
-  readonly #usesScripts: boolean;
-
-  constructor(accounts: number, usesScripts: boolean) {
-    this.#usesScripts = usesScripts;
+  constructor(accounts: number) {
     this.#accounts = Array.from({ length: accounts }, (_, at) => `bank:${at}`);
   }
 
@@ -80,7 +77,7 @@ export class BankWorkload implements Workload {
     const from = this.#accounts[random.between(0, last)]!;
     const to = this.#accounts[random.between(0, last)]!;
     const amount = random.between(1, 30);
-    if (this.#usesScripts && random.chance(0.5)) {
+    if (random.chance(0.5)) {
       const { replies } = await client.send(["EVAL", TRANSFER, "2", from, to, `${amount}`]);
       if (outcomeOf(replies?.[0]) !== "ok") client.disconnect();
       return 1;

@@ -21,7 +21,7 @@ const PREFIX_BYTES = 12;
 
 export class CacheWorkload implements Workload {
   readonly name = "cache";
-  readonly rule: InvariantName = "what is evicted stays gone";
+  readonly rule: InvariantName = "evicted values never reappear";
   readonly #history: CacheOperation[] = [];
   #values = 0;
 

@@ -19,8 +19,8 @@ const TINY_RETENTIONS = ["16kb", "16kb", "64kb", "256kb", "3s", "32kb 10s"];
 const TINY_RETENTION_CHANCE = 0.3;
 
 export class ChangeFeedWorkload implements Workload, FeedObserver {
-  readonly name = "changes";
-  readonly rule: InvariantName = "the feed tells each change once and in order";
+  readonly name = "change feed";
+  readonly rule: InvariantName = "the change feed delivers each change once and in order";
   readonly steps: FeedStep[] = [];
   readonly retention: string;
   /** A feed ID from before any key was written. */

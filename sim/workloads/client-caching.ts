@@ -100,8 +100,8 @@ class CachingClient {
 }
 
 export class ClientCachingWorkload implements Workload {
-  readonly name = "copy";
-  readonly rule: InvariantName = "copies that are void are dropped";
+  readonly name = "client cache";
+  readonly rule: InvariantName = "client-side caches are invalidated";
   readonly #clients: CachingClient[] = [];
   #written = 0;
   #last: readonly CachedValue[] = [];

@@ -23,6 +23,14 @@ export interface SendResult {
   readonly replies: readonly ReplyValue[] | null;
 }
 
+/** How long a pipeline took, until its last reply or until the client gave up. */
+export interface Completion {
+  readonly commands: readonly (readonly string[])[];
+  readonly tookMs: number;
+  /** The longest time without a reply. */
+  readonly longestWaitMs: number;
+}
+
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;
@@ -48,8 +56,13 @@ export interface ClientEnvironment {
    * Infinity if replication is slow by configuration.
    */
   lockAllShardsMs?(): number;
-  /** Called when a pipeline completes, with the number of commands in it. */
-  onCompleted?(result: SendResult, commands: number): void;
+  /**
+   * Whether a fault may have affected the cluster within the last `ms` milliseconds. If this is
+   * absent, one always may have.
+   */
+  hadFaultWithin?(ms: number): boolean;
+  /** Called when a pipeline completes or times out. */
+  onCompleted?(result: SendResult, completion: Completion): void;
 }
 
 /** A client that runs one workload step at a time. */
@@ -74,6 +87,11 @@ export class WorkloadClient {
   /** See {@link ClientEnvironment.faultFreeId}. */
   faultFreeId(): string | null {
     return this.#environment.faultFreeId();
+  }
+
+  /** See {@link ClientEnvironment.hadFaultWithin}. */
+  hadFaultWithin(ms: number): boolean {
+    return this.#environment.hadFaultWithin?.(ms) ?? true;
   }
 
   /** See {@link ClientEnvironment.lockAllShardsMs}. */
@@ -151,11 +169,25 @@ export class WorkloadClient {
     const client = this.#number;
     const invokedAt = this.nowMs();
     const connection = this.#connection;
+    let [repliedAt, longestWaitMs] = [invokedAt, 0];
+    const noteWait = (): void => {
+      longestWaitMs = Math.max(longestWaitMs, this.nowMs() - repliedAt);
+      repliedAt = this.nowMs();
+    };
+    const onEach: OnReply = (reply, index) => {
+      noteWait();
+      onReply?.(reply, index);
+    };
     const replies =
-      (await connection?.send(commands, this.#environment.replyTimeoutMs, onReply)) ?? null;
+      (await connection?.send(commands, this.#environment.replyTimeoutMs, onEach)) ?? null;
+    noteWait();
     const returnedAt = replies === null ? Infinity : this.nowMs();
     const result = { client, invokedAt, returnedAt, replies };
-    this.#environment.onCompleted?.(result, commands.length);
+    this.#environment.onCompleted?.(result, {
+      commands,
+      tookMs: repliedAt - invokedAt,
+      longestWaitMs,
+    });
     return result;
   }
 }

@@ -12,7 +12,7 @@ const READ: CounterAction = { kind: "read" };
 
 export class CounterWorkload implements Workload {
   readonly name = "counter";
-  readonly rule: InvariantName = "counters count exactly once";
+  readonly rule: InvariantName = "increments are applied exactly once";
   readonly #counters: readonly string[];
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();

@@ -25,7 +25,7 @@ const PAUSE_MS = 100;
 
 export class JobWorkload implements Workload {
   readonly name = "job";
-  readonly rule: InvariantName = "jobs are done, once and in time";
+  readonly rule: InvariantName = "jobs complete once and are never early";
   readonly #history = emptyJobHistory();
   readonly #slackMs: number;
   #jobs = 0;

@@ -18,7 +18,7 @@ const INTERVAL_MS = 200;
 
 export class LockWorkload implements Workload {
   readonly name = "lock";
-  readonly rule: InvariantName = "locks and limits hold";
+  readonly rule: InvariantName = "locks and rate limits hold";
   readonly #evicts: boolean;
   readonly #acquisitions: LockAcquisition[] = [];
   readonly #allowedRequests: AllowedRequest[] = [];

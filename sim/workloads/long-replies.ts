@@ -34,7 +34,7 @@ interface LongRead {
 /** Checks that each reply is either complete or an error. */
 export class LongReplyWorkload implements Workload {
   readonly name = "long reply";
-  readonly rule: InvariantName = "what is too long is refused";
+  readonly rule: InvariantName = "oversized data is complete or rejected";
   readonly #findings: Finding[] = [];
   #checked = 0;
   #prepared = false;

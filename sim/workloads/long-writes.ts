@@ -17,7 +17,7 @@ const BLOCKS_MAX = 100;
 
 export class LongWriteWorkload implements Workload {
   readonly name = "long write";
-  readonly rule: InvariantName = "what is too long is refused";
+  readonly rule: InvariantName = "oversized data is complete or rejected";
   readonly #outcomes: Outcome[] = [];
   readonly #findings: Finding[] = [];
   #checked = 0;

@@ -64,7 +64,7 @@ class ManyChannelsSubscriber {
 
 export class ManyChannelsWorkload implements Workload {
   readonly name = "many channels";
-  readonly rule: InvariantName = "messages reach who listens";
+  readonly rule: InvariantName = "messages reach their subscribers";
   readonly #subscribers: ManyChannelsSubscriber[] = [];
   readonly #findings: Finding[] = [];
   #messages = 0;

@@ -17,7 +17,7 @@ const LONG_KEY = "{many tokens}:long";
 
 export class ManyTokensWorkload implements Workload {
   readonly name = "many tokens";
-  readonly rule: InvariantName = "counters count exactly once";
+  readonly rule: InvariantName = "increments are applied exactly once";
   readonly #findings: Finding[] = [];
   #tokens = 0;
   #repeated = 0;

@@ -29,8 +29,8 @@ const FAULT_FREE_ROUNDS = 2;
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 export class PubSubWorkload implements Workload {
-  readonly name = "channel";
-  readonly rule: InvariantName = "messages reach who listens";
+  readonly name = "pubsub";
+  readonly rule: InvariantName = "messages reach their subscribers";
   readonly #publications: Writable<Publication>[] = [];
   readonly #subscribers: SubscriberHistory[] = [];
 

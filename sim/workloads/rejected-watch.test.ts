@@ -42,9 +42,9 @@ function rejectingNetwork(received: string[]): Network {
 const workloads: { name: string; load: Workload }[] = [
   {
     name: "compare-and-set",
-    load: new StringWorkload({ name: "s", keys: 2, expiring: false, skewMs: 0, scripts: false }),
+    load: new StringWorkload({ name: "s", keys: 2, expiring: false, skewMs: 0 }),
   },
-  { name: "transfers", load: new BankWorkload(3, false) },
+  { name: "transfers", load: new BankWorkload(3) },
 ];
 
 test.each(workloads)("$name: runs no transaction after a rejected WATCH", async ({ load }) => {

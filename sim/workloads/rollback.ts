@@ -48,9 +48,9 @@ function groupOf(name: string): CounterGroup {
 
 /** Uses two groups of keys. One may span several shards, and the other is in a single slot. */
 export class RollbackWorkload implements Workload {
-  readonly name = "undone";
-  readonly rule: InvariantName = "what fails is undone";
-  readonly #groups: readonly CounterGroup[] = [groupOf("undone"), groupOf("{undone}")];
+  readonly name = "rollback";
+  readonly rule: InvariantName = "failed atomic operations are rolled back";
+  readonly #groups: readonly CounterGroup[] = [groupOf("rollback"), groupOf("{undone}")];
   #tokens = 0;
 
   async step(client: WorkloadClient): Promise<number> {

@@ -15,7 +15,7 @@ const LARGE_BYTES_MAX = 60_000;
 
 export class ScanWorkload implements Workload {
   readonly name = "scan";
-  readonly rule: InvariantName = "scans find what is there";
+  readonly rule: InvariantName = "scans return all existing keys";
   readonly #stable = Array.from({ length: STABLE_KEYS }, (_, at) => `stays:${at}`);
   readonly #findings: Finding[] = [];
   readonly #largeFraction: number;

@@ -42,7 +42,7 @@ interface ScriptCall {
 /** Checks that each script runs at most once, and exactly once if the client received its error. */
 export class ScriptErrorWorkload implements Workload {
   readonly name = "script error";
-  readonly rule: InvariantName = "a script's error is its own";
+  readonly rule: InvariantName = "script errors are not server errors";
   readonly #calls: ScriptCall[] = [];
   readonly #findings: Finding[] = [];
 

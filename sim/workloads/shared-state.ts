@@ -32,8 +32,8 @@ interface Subject {
 
 /** Reads each change back immediately, and again after the faults end. */
 export class SharedStateWorkload implements Workload {
-  readonly name = "shared state";
-  readonly rule: InvariantName = "changes of users and settings last";
+  readonly name = "users and settings";
+  readonly rule: InvariantName = "changes of users and settings persist";
   /**
    * The subjects whose state is known. An indeterminate change may take effect at any time, so it
    * removes its subject from this list.

@@ -26,7 +26,7 @@ interface CounterBounds {
  */
 export class ShortConnectionWorkload implements Workload {
   readonly name = "short connection";
-  readonly rule: InvariantName = "counters count exactly once";
+  readonly rule: InvariantName = "increments are applied exactly once";
   readonly #counters: readonly CounterBounds[] = Array.from({ length: KEYS }, (_, at) => ({
     key: `short connection:${at}`,
     sent: 0,

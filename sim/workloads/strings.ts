@@ -60,8 +60,6 @@ export interface StringWorkloadOptions {
   readonly expiring: boolean;
   /** The maximum clock skew of any node. */
   readonly skewMs: number;
-  /** Whether some compare-and-set operations use a script. */
-  readonly scripts: boolean;
 }
 
 /** All clients contend for a few keys. */
@@ -175,10 +173,9 @@ export class StringWorkload implements Workload {
     }
     const expected = plainReply(shown) as string | null;
     const value = this.#newValue();
-    const commands =
-      this.#options.scripts && client.random.chance(0.5)
-        ? [["EVAL", COMPARE_AND_SET, "1", key, expected ?? "", value], ["UNWATCH"]]
-        : [["MULTI"], ["SET", key, value], ["EXEC"]];
+    const commands = client.random.chance(0.5)
+      ? [["EVAL", COMPARE_AND_SET, "1", key, expected ?? "", value], ["UNWATCH"]]
+      : [["MULTI"], ["SET", key, value], ["EXEC"]];
     const done = await client.send(...commands);
     const action = { name: "compare-and-set", expected, value } as const;
     const reply = done.replies?.[commands.length === 2 ? 0 : 2];

@@ -13,7 +13,7 @@ const PAUSE_MS_MAX = 300;
 /** Writes with KV.ONCE, so that a client can resolve an indeterminate write by retrying it. */
 export class TokenWorkload implements Workload {
   readonly name = "token";
-  readonly rule: InvariantName = "counters count exactly once";
+  readonly rule: InvariantName = "increments are applied exactly once";
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];

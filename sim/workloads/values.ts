@@ -25,7 +25,7 @@ const WAITS = ["0.01", "0.3"];
 
 export class ValueWorkload implements Workload {
   readonly name = "value";
-  readonly rule: InvariantName = "queues hand out once";
+  readonly rule: InvariantName = "each element is popped exactly once";
   readonly #queues = Array.from({ length: QUEUES }, (_, at) => `queue:${at}`);
   readonly #history: QueueOperation[] = [];
   readonly #finals = new Map<string, readonly string[]>();

@@ -1,110 +1,134 @@
-// Chooses the workloads of a run. The workload names are fixed, because recorded seeds refer to
-// them.
-import { type InjectedBug, injectedBugs } from "../../src/base/injected-bugs.ts";
+// The table of workloads: how each is created, and how often simulated runs draw it.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { AllKeysWorkload } from "./all-keys.ts";
+import { BackupWorkload } from "./backups.ts";
 import { BankWorkload } from "./bank.ts";
 import { CacheWorkload } from "./cache.ts";
-import { PubSubWorkload } from "./pubsub.ts";
-import { CounterWorkload } from "./counters.ts";
+import { ChangeFeedWorkload } from "./change-feed.ts";
 import { ClientCachingWorkload } from "./client-caching.ts";
+import { CounterWorkload } from "./counters.ts";
+import { JobWorkload } from "./jobs.ts";
 import { ListAppendWorkload } from "./lists.ts";
 import { LockWorkload } from "./locks.ts";
-import { ScanWorkload } from "./scans.ts";
-import { SessionWorkload } from "./sessions.ts";
-import { SharedStateWorkload } from "./shared-state.ts";
-import { StringWorkload } from "./strings.ts";
-import { ValueWorkload } from "./values.ts";
-import { TokenWorkload } from "./tokens.ts";
-import type { Workload } from "./workload.ts";
-import { AllKeysWorkload } from "./all-keys.ts";
 import { LongReplyWorkload } from "./long-replies.ts";
 import { LongWriteWorkload } from "./long-writes.ts";
 import { ManyChannelsWorkload } from "./many-channels.ts";
 import { ManyTokensWorkload } from "./many-tokens.ts";
+import { PubSubWorkload } from "./pubsub.ts";
+import { RollbackWorkload } from "./rollback.ts";
+import { ScanWorkload } from "./scans.ts";
+import { ScriptErrorWorkload } from "./script-errors.ts";
+import { SessionWorkload } from "./sessions.ts";
+import { SharedStateWorkload } from "./shared-state.ts";
 import { ShortConnectionWorkload } from "./short-connections.ts";
+import { StringWorkload } from "./strings.ts";
+import { TokenWorkload } from "./tokens.ts";
+import { ValueWorkload } from "./values.ts";
+import type { Workload } from "./workload.ts";
 
-/** The name of a workload that exceeds the server's limits. */
-export type LimitWorkloadName =
-  | "all keys"
-  | "long reply"
-  | "long write"
-  | "many channels"
-  | "many tokens"
-  | "short connection";
+/** The properties of a run that its workloads depend on. */
+export interface WorkloadSetup {
+  /** The generator for choices such as the number of keys. */
+  readonly random: SimRandom;
+  /** The maximum clock skew of any node. */
+  readonly skewMs: number;
+  /** The fraction of large values in the scan workload. */
+  readonly largeFraction: number;
+  /** Whether keys with a TTL may be evicted, in which case no workload relies on them. */
+  readonly evicts: boolean;
+  /** Whether the run has no other workload. */
+  readonly isOnly: boolean;
+}
 
-/** A run that exceeds limits uses some of these. */
-const LIMIT_WORKLOADS: Readonly<Record<LimitWorkloadName, () => Workload>> = {
-  "all keys": () => new AllKeysWorkload(),
-  "long reply": () => new LongReplyWorkload(),
-  "long write": () => new LongWriteWorkload(),
-  "many channels": () => new ManyChannelsWorkload(),
-  "many tokens": () => new ManyTokensWorkload(),
-  "short connection": () => new ShortConnectionWorkload(),
-};
+/** One workload. */
+export interface WorkloadRow {
+  readonly name: string;
+  /** The probabilities with which a long and a short run draw it. */
+  readonly long: number;
+  readonly short: number;
+  /** It exceeds the server's limits. Of the long runs, only those that exceed limits draw it. */
+  readonly exceedsLimits?: true;
+  /** If set, only runs with (true) or without (false) eviction draw it. */
+  readonly evicts?: boolean;
+  create(setup: WorkloadSetup): Workload;
+}
 
-/** The names of all workloads that exceed limits. */
-export const LIMIT_WORKLOAD_NAMES: readonly LimitWorkloadName[] = Object.keys(
-  LIMIT_WORKLOADS,
-) as LimitWorkloadName[];
+function stringWorkload({ random, skewMs }: WorkloadSetup, expiring: boolean): Workload {
+  const keys = expiring ? random.between(6, 14) : random.between(3, 10);
+  return new StringWorkload({ name: expiring ? "expiring" : "string", keys, expiring, skewMs });
+}
 
-/**
- * The names of all workloads that a run may have. "channel" is Pub/Sub, "copy" is client-side
- * caching, "undone" is rollback, "changes" is the change feed, "token" is idempotency tokens,
- * "value" is queues and all data types, and "shared state" is users and settings.
- */
-export const WORKLOAD_NAMES: readonly string[] = [
-  ...["string", "expiring", "cache", "list", "bank", "counter", "session", "scan", "value"],
-  "job",
-  ...["token", "shared state", "channel", "copy", "script error", "undone", "backup", "changes"],
-  "lock",
-  ...LIMIT_WORKLOAD_NAMES,
+/** These are in every long run that they suit, and also run against real processes. */
+const STANDARD: readonly Omit<WorkloadRow, "long">[] = [
+  { name: "string", short: 0.1, create: (setup) => stringWorkload(setup, false) },
+  { name: "expiring", short: 0.1, evicts: false, create: (setup) => stringWorkload(setup, true) },
+  { name: "cache", short: 1, evicts: true, create: () => new CacheWorkload() },
+  {
+    name: "list",
+    short: 0.15,
+    create: ({ random }) => new ListAppendWorkload(random.between(1, 4)),
+  },
+  { name: "bank", short: 0.1, create: ({ random }) => new BankWorkload(random.between(2, 6)) },
+  {
+    name: "counter",
+    short: 0.4,
+    create: ({ random }) => new CounterWorkload(random.between(1, 3)),
+  },
+  {
+    name: "session",
+    short: 0.15,
+    create: ({ random }) => new SessionWorkload(random.between(1, 5)),
+  },
+  {
+    name: "scan",
+    short: 0.05,
+    create: ({ evicts, largeFraction }) => new ScanWorkload(evicts ? 0 : largeFraction),
+  },
+  { name: "value", short: 0.1, create: () => new ValueWorkload() },
+  { name: "token", short: 0.1, create: () => new TokenWorkload() },
+  { name: "users and settings", short: 0.05, create: () => new SharedStateWorkload() },
+  { name: "pubsub", short: 0.05, create: () => new PubSubWorkload() },
+  { name: "lock", short: 0.05, create: ({ evicts }) => new LockWorkload(evicts) },
+  { name: "client cache", short: 0.05, create: () => new ClientCachingWorkload() },
 ];
 
-/** Creates the named workloads that exceed limits. */
-export function createLimitWorkloads(names: readonly LimitWorkloadName[]): Workload[] {
-  return names.map((name) => LIMIT_WORKLOADS[name]());
-}
+const EXCEEDING = { long: 0.35, short: 0.02, exceedsLimits: true } as const;
 
 /**
- * Whether no injected bug other than `bug` is enabled. Some workloads run with an injected bug only
- * if they are needed to detect it.
+ * All workloads, in the order in which they are prepared. The change feed comes first, so that its
+ * readers start before any key is written. It and the backups are checked in phases that short runs
+ * do not have.
  */
-function hasNoBugExcept(bug: InjectedBug): boolean {
-  return Object.entries(injectedBugs).every(([name, isOn]) => !isOn || name === bug);
-}
+export const WORKLOADS: readonly WorkloadRow[] = [
+  {
+    name: "change feed",
+    long: 0.2,
+    short: 0,
+    create: ({ random, isOnly }) => new ChangeFeedWorkload(random, isOnly),
+  },
+  ...STANDARD.map((row) => ({ ...row, long: 1 })),
+  { name: "script error", long: 0.3, short: 0.05, create: () => new ScriptErrorWorkload() },
+  { name: "rollback", long: 0.3, short: 0.05, create: () => new RollbackWorkload() },
+  { name: "job", long: 0, short: 0, create: ({ skewMs }) => new JobWorkload(skewMs) },
+  { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
+  { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },
+  { name: "long reply", ...EXCEEDING, create: () => new LongReplyWorkload() },
+  { name: "long write", ...EXCEEDING, create: () => new LongWriteWorkload() },
+  { name: "many channels", ...EXCEEDING, create: () => new ManyChannelsWorkload() },
+  { name: "many tokens", ...EXCEEDING, create: () => new ManyTokensWorkload() },
+  { name: "short connection", ...EXCEEDING, create: () => new ShortConnectionWorkload() },
+];
 
-/**
- * Creates the standard workloads, with random numbers of keys for the clients to contend for.
- *
- * @param skewMs The maximum clock skew of any node.
- * @param largeFraction The fraction of large values in the scan workload.
- * @param evicts Whether keys with a TTL may be evicted, in which case no workload relies on them.
- */
+/** The names of all workloads. */
+export const WORKLOAD_NAMES: readonly string[] = WORKLOADS.map(({ name }) => name);
+
+/** Creates the standard workloads. See {@link WorkloadSetup} for the arguments. */
 export function generateWorkloads(
   random: SimRandom,
   skewMs: number,
   largeFraction: number,
   evicts: boolean,
 ): Workload[] {
-  // The recorded seeds of injected bugs were found without some of the workloads. Adding those
-  // would invalidate the seeds.
-  const hasInjectedBug = Object.values(injectedBugs).includes(true);
-  const ofStrings = { skewMs, scripts: !hasInjectedBug };
-  const strings = { name: "string", keys: random.between(3, 10), expiring: false, ...ofStrings };
-  const expiring = { name: "expiring", keys: random.between(6, 14), expiring: true, ...ofStrings };
-  return [
-    new StringWorkload(strings),
-    evicts ? new CacheWorkload() : new StringWorkload(expiring),
-    new ListAppendWorkload(random.between(1, 4)),
-    new BankWorkload(random.between(2, 6), !hasInjectedBug),
-    new CounterWorkload(random.between(1, 3)),
-    new SessionWorkload(random.between(1, 5)),
-    new ScanWorkload(evicts ? 0 : largeFraction),
-    ...(hasInjectedBug
-      ? []
-      : [new ValueWorkload(), new TokenWorkload(), new SharedStateWorkload()]),
-    ...(hasNoBugExcept("subscribeConfirmedEarly") ? [new PubSubWorkload()] : []),
-    ...(hasNoBugExcept("fencingTokenFromClockOnly") ? [new LockWorkload(evicts)] : []),
-    ...(hasNoBugExcept("invalidationBeforeReadReply") ? [new ClientCachingWorkload()] : []),
-  ];
+  const setup = { random, skewMs, largeFraction, evicts, isOnly: false };
+  return STANDARD.filter((row) => row.evicts !== !evicts).map((row) => row.create(setup));
 }

@@ -17,13 +17,13 @@ function simulate(...args: string[]): Promise<{ readonly status: number; readonl
 }
 
 test("runs seeds and prints a summary", async () => {
-  const { status, text } = await simulate("--seeds", "2", "--commands", "20", "--no-minimise");
+  const { status, text } = await simulate("--seeds", "2", "--commands", "20", "--no-minimize");
   expect(text).toContain("seeds        2, 0 failed, 0 undecided");
   expect(status).toBe(0);
 });
 
 test("exits with 1 if no seed finds an injected bug", async () => {
-  const { status, text } = await simulate("--planted", "voteInsideLease", "--seeds", "0");
+  const { status, text } = await simulate("--bug", "voteInsideLease", "--seeds", "0");
   expect(text).toContain("voteInsideLease: found by 0 of 0 seeds");
   expect(status).toBe(1);
 });

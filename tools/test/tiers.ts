@@ -43,7 +43,7 @@ export async function simulate(steps: Steps, node: string, jobs: number): Promis
   const seeds = countsOf(steps.environment).simulatorSeeds;
   const first = 1 + seedOffsetOf(steps.environment);
   const options = ["--from", `${first}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
-  const command = fromSource("sim/main.ts", ...options, "--no-minimise").with(0, node);
+  const command = fromSource("sim/main.ts", ...options, "--no-minimize").with(0, node);
   await steps.check(`simulator, ${seeds} seeds from ${first}`, command);
 }
 

@@ -172,7 +172,7 @@ export class LongRunWorkload {
 
   #newSegment(): HistorySegment {
     const workloads = [
-      new BankWorkload(ACCOUNTS, true),
+      new BankWorkload(ACCOUNTS),
       new ListAppendWorkload(4),
       new CounterWorkload(3),
       new SessionWorkload(4),

@@ -1,0 +1,85 @@
+// Checks that commands make progress while no fault is active. Connection resets do not count as a
+// fault here, because nodes must reconnect immediately and resend what was lost.
+import type { Fleet } from "../cluster/fleet.ts";
+import type { FaultScheduler } from "../faults/fault-scheduler.ts";
+import type { SimPlan } from "../run/plan.ts";
+import type { Completion } from "../workloads/client.ts";
+
+/** No command may take this long without a fault. It is below all of the server's timeouts. */
+const LATENCY_MS_MAX = 3_000;
+/**
+ * The time that each shard may add to a command that locks all shards. Under contention it locks
+ * them one after another, and each lock costs a commit and a wait for the transactions before it.
+ */
+const LOCK_SHARD_MS = 250;
+/**
+ * The limit applies to a whole pipeline of up to this many commands. In a longer one, it applies to
+ * the wait for each reply, because each command may wait for the previous one in another shard.
+ */
+const PIPELINE_MAX = 20;
+/** A cluster may remain slow for this long after a fault. */
+const RECOVERY_MS = 10_000;
+/** The reply timeout of clients without a fault. A shorter one would hide a stalled command. */
+const FAULT_FREE_TIMEOUT_MS = 15_000;
+
+/** The progress check of one run. */
+export class ProgressCheck {
+  readonly #plan: SimPlan;
+  readonly #fleet: Fleet;
+  readonly #faults: FaultScheduler;
+  readonly #reportFinding: (text: string) => void;
+  /** Set while a scenario injects its own faults. */
+  isSuspended = false;
+
+  constructor(
+    plan: SimPlan,
+    fleet: Fleet,
+    faults: FaultScheduler,
+    reportFinding: (text: string) => void,
+  ) {
+    this.#plan = plan;
+    this.#fleet = fleet;
+    this.#faults = faults;
+    this.#reportFinding = reportFinding;
+  }
+
+  /**
+   * Whether the limit applies. It does not if replication is slow by configuration: with one entry
+   * for each round trip, a follower outside the quorum falls behind without bound.
+   */
+  get #isBounded(): boolean {
+    const { bytesPerMs, hasCatchUpPhase, knobs } = this.#plan;
+    const isStopAndWait = knobs.entryBytesPerMessageMax === 1 && knobs.inflightMessagesMax === 1;
+    return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait;
+  }
+
+  /** Whether a fault may still have affected the cluster within the last `ms` milliseconds. */
+  hadFaultWithin(ms: number): boolean {
+    const sinceMs = this.#fleet.world.nowMs - ms - RECOVERY_MS;
+    return this.isSuspended || this.#faults.hadFaultSince(sinceMs, "resets");
+  }
+
+  /** The time for which a client waits for the replies to commands that it sends now. */
+  get replyTimeoutMs(): number {
+    const { replyTimeoutMs } = this.#plan;
+    const isFaultFree = !this.#faults.isInjecting && !this.hadFaultWithin(0);
+    return isFaultFree ? Math.max(replyTimeoutMs, FAULT_FREE_TIMEOUT_MS) : replyTimeoutMs;
+  }
+
+  /** The time within which a command must have locked all shards, if there are no faults. */
+  get lockAllShardsMs(): number {
+    if (!this.#isBounded) return Infinity;
+    const { serving } = this.#fleet;
+    const counts = serving.map(({ server }) => server!.cluster.node.shardSet.plan.shards.length);
+    return Math.max(0, ...counts) * LOCK_SHARD_MS;
+  }
+
+  /** Checks a pipeline that has just completed or timed out. */
+  check({ commands, tookMs, longestWaitMs }: Completion): void {
+    const waitedMs = commands.length <= PIPELINE_MAX ? tookMs : longestWaitMs;
+    if (waitedMs < LATENCY_MS_MAX || waitedMs < this.lockAllShardsMs) return;
+    if (this.hadFaultWithin(tookMs)) return;
+    const names = commands.slice(0, PIPELINE_MAX).map(([name]) => name);
+    this.#reportFinding(`a client waited ${Math.round(waitedMs)} ms for ${names.join(" ")}`);
+  }
+}
