@@ -250,7 +250,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   uncertainPipelineRetried: byScenario("unknown commit", 3, EXACTLY_ONCE),
   txnRetriedWithoutRecord: {
     ...byScenario("lost commit replies", 1, EXACTLY_ONCE),
-    limits: { repliesOfSessionMax: 4 },
+    limits: { repliesPerSessionMax: 4 },
   },
   pipelineReadsNotValidated: byScenario("ordered reads", 1, SESSION_ORDER),
   readIgnoresSlotLocks: byScenario("ordered reads", 5, SESSION_ORDER),

@@ -103,7 +103,7 @@ test("a node without a lease fails a pipeline after one wait, and serves stale r
   const replies = await site.run(client.callAll(lines.map((line) => line.split(" "))));
   const down = expect.stringMatching(/^CLUSTERDOWN/);
   expect(replies.map(plain)).toEqual([down, down, "OK", "QUEUED", down, "OK", "v"]);
-  expect(site.world.nowMs - startMs).toBeLessThan(limits.aloneMsMax + 200);
+  expect(site.world.nowMs - startMs).toBeLessThan(limits.noQuorumMsMax + 200);
   site.world.fabric.healAll();
   await site.advance(3_000);
   expect(plain(await site.run(client.call("DEL", "k")))).toBe("1");

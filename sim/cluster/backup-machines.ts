@@ -29,7 +29,7 @@ export function backupConnector(
   defaultHost: string,
   waitsForShards = false,
 ): ConnectToNode {
-  const replyTimeoutMs = REPLY_TIMEOUT_MS + (waitsForShards ? 2 * limits.loanStepMsMax : 0);
+  const replyTimeoutMs = REPLY_TIMEOUT_MS + (waitsForShards ? 2 * limits.txnStepMsMax : 0);
   return async (address) => {
     const connection = new WorkloadConnection(process);
     if (!(await connection.connect(address?.host ?? defaultHost, CLIENT_PORT, CONNECT_MS_MAX))) {

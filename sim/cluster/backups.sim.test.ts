@@ -291,7 +291,7 @@ describe("an incremental backup", () => {
   });
 
   test("has no gap after snapshots if it is continuous, and applies retention", async () => {
-    changeLimits({ backupMomentMsMax: 300, backupLogBytesMin: 20_000 });
+    changeLimits({ backupRotationMsMax: 300, backupLogBytesMin: 20_000 });
     const site = await Site.of(1, { ...SHORT_LOG, snapshotLogBytes: 8 * 1024 });
     const backup = await site.open(true);
     const times: number[] = [];
@@ -454,7 +454,7 @@ test("a base snapshot that was fetched is not fetched again when its node fails"
   await site.beginResharding(2);
   await site.advance(5_000);
   for (const machine of site.fleet.machines) await site.sendTo(machine, "SAVE");
-  changeLimits({ backupPieceBytes: 1024 });
+  changeLimits({ backupChunkBytes: 1024 });
   const backup = await site.open();
   const taking = backup.take();
   const { storage } = site.process.host;

@@ -23,7 +23,7 @@ const scattered = (at: number): string => keyOf((at * 7_919) % KEYS);
 const nodeOf = ({ server }: Machine): KvorumNode => server!.cluster.node;
 
 async function siteOf(nodes: number, knobs: Partial<ServerKnobs> = {}): Promise<ClusterFixture> {
-  changeLimits({ cacheMarginBytesMin: 1, heldLogBytesMax: 128 * 1024 });
+  changeLimits({ cacheMarginBytesMin: 1, unappliedLogBytesMax: 128 * 1024 });
   const site = await ClusterFixture.of(nodes, { onDisk: "all", sync: "always", ...knobs });
   await configure(site, "maxmemory", `${LIMIT_BYTES}`);
   return site;

@@ -69,11 +69,11 @@ test.each([
       words.some((word) => typeof word === "string" && word.includes("/kept/"));
     const { bytes } = leader.server!.cluster.node.retainedChanges;
     const wordBytes = commands[name](WRITES).join("").length;
-    expect(bytes).toBeGreaterThan(WRITES * VALUE.length - limits.keptBlockBytes);
+    expect(bytes).toBeGreaterThan(WRITES * VALUE.length - limits.feedBlockBytes);
     expect(bytes).toBeLessThan(WRITES * (wordBytes + CHANGE_HEAD_BYTES_MAX));
     const keptWrites = writes.mock.calls.filter(isKept).length;
     expect(keptWrites).toBeGreaterThan(0);
-    expect(keptWrites).toBeLessThanOrEqual(bytes / limits.keptBlockBytes);
+    expect(keptWrites).toBeLessThanOrEqual(bytes / limits.feedBlockBytes);
     expect(syncs.mock.calls.filter(isKept)).toEqual([]);
   },
 );

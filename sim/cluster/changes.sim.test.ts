@@ -131,7 +131,7 @@ test("invalid requests are rejected with a specific error", async () => {
 });
 
 test("a request for many changes gets each once, in replies of bounded size", async () => {
-  changeLimits({ feedAnswerBytes: 2_000, feedReplyBytes: 10_000 });
+  changeLimits({ feedFetchBytes: 2_000, feedReplyBytes: 10_000 });
   const site = await ChangeFeedFixture.withRetention(3, 3);
   const keys = Array.from({ length: 100 }, (_, at) => `key:${at}`);
   const start = ((await site.send("KV.CHANGES")) as string[][])[0]![0]!;

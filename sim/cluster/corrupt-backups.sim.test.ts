@@ -80,7 +80,7 @@ test.each<[string, (site: BackupFixture, snapshot: string) => Promise<unknown>]>
     (site) => flipBit(site, recoveryPointFileName(1)).then(() => check(site)),
   ],
 ])("a continuous backup fetches a new base when %s", async (_title, injectFault) => {
-  changeLimits({ backupMomentMsMax: 300 });
+  changeLimits({ backupRotationMsMax: 300 });
   const site = await withSnapshot();
   const backup = await site.open(true);
   const first = await site.run(backup.take());

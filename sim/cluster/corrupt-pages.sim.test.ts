@@ -275,7 +275,7 @@ function holdFinalize(key: string) {
     hold.isReached ||=
       hold.keyspace.ownership.isLocked(slot) &&
       data.length > ENTRY_HEADER_BYTES &&
-      operationCommandId(viewOf(data), ENTRY_HEADER_BYTES) === CommandId.returnKeys;
+      operationCommandId(viewOf(data), ENTRY_HEADER_BYTES) === CommandId.finalizeTxn;
     return !hold.isReached && mayApply(entry);
   };
   return hold;

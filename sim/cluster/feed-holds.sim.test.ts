@@ -9,13 +9,13 @@ const RETENTION_BYTES = 16_384;
 const ELEMENTS = 4_000;
 const LIMITS = {
   changeValueBytesMax: 1_024,
-  followBatchBytes: 1_024,
+  standbyBatchBytes: 1_024,
   pagedValueBytesMin: 1_024,
   pageBytesMax: 512,
   valuePartArgumentsMax: 1,
-  feedCopyKeysMax: 5,
-  feedAnswerBytes: 4_096,
-  followNoticeMs: 1,
+  feedSnapshotKeysMax: 5,
+  feedFetchBytes: 4_096,
+  standbyResyncNoticeMs: 1,
 };
 
 beforeEach(() => changeLimits(LIMITS));

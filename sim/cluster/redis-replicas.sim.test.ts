@@ -70,7 +70,7 @@ class FakeRedisReplica {
 }
 
 test("a replica that stalls during the RDB transfer is dropped, and the next starts", async () => {
-  changeLimits({ redisReplicaSilentMsMax: 3_000 });
+  changeLimits({ redisReplicaUnresponsiveMsMax: 3_000 });
   const site = await ChangeFeedFixture.withRetention(1);
   for (let at = 0; at < 8; at++) await site.send("SETRANGE", `long:${at}`, "500000", "x");
   const stuck = await FakeRedisReplica.requestSync(site, 0, "SYNC");
@@ -94,7 +94,7 @@ test("a replica that stalls during the RDB transfer is dropped, and the next sta
 });
 
 test("unresponsive replicas are dropped and can resume; a responsive one stays", async () => {
-  changeLimits({ redisReplicaSilentMsMax: 3_000 });
+  changeLimits({ redisReplicaUnresponsiveMsMax: 3_000 });
   const site = await ChangeFeedFixture.withRetention(1);
   const loading = await FakeRedisReplica.requestSync(site, 1);
   const silent = await (await FakeRedisReplica.requestSync(site, 2)).goOnline();
@@ -114,7 +114,7 @@ test("unresponsive replicas are dropped and can resume; a responsive one stays",
 
 test("repeated full resyncs back off up to a limit, without delaying other replicas", async () => {
   // The backoff must not count toward the replica's inactivity timeout.
-  changeLimits({ redisReplicaPauseMsMax: 3_000, redisReplicaSilentMsMax: 1_500 });
+  changeLimits({ redisReplicaPauseMsMax: 3_000, redisReplicaUnresponsiveMsMax: 1_500 });
   const site = await ChangeFeedFixture.withRetention(1);
   const secondsFor = async (port: number): Promise<number> => {
     const replica = await FakeRedisReplica.requestSync(site, port);
@@ -133,7 +133,7 @@ test("repeated full resyncs back off up to a limit, without delaying other repli
 });
 
 test("if too many replicas are disconnected, the first to leave needs a full resync", async () => {
-  changeLimits({ redisReplicasAwayMax: 2 });
+  changeLimits({ redisReplicasOfflineMax: 2 });
   const site = await ChangeFeedFixture.withRetention(1);
   const replicas: FakeRedisReplica[] = [];
   for (const port of [1, 2, 3, 4])

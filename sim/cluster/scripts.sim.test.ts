@@ -134,7 +134,7 @@ test("scripts see in-flight writes of any kind without waiting for them", async 
   const clients = Array.from({ length: 12 }, () => clientAt(true));
   let ahead = 0;
   failpoints.reached = (name) => {
-    if (name === "scripts.ahead") ahead++;
+    if (name === "scripts.speculated") ahead++;
   };
   const replies: Promise<ReplyValue>[] = [];
   for (let round = 0; round < 20; round++) {

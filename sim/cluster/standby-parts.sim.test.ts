@@ -12,7 +12,7 @@ const FUTURE_MS = 4e12;
 const NAMES = Array.from({ length: 300 }, (_, at) => `element-${at}-`.padEnd(70, "x"));
 const LIMITS = {
   changeValueBytesMax: 1_024,
-  followBatchBytes: 1_024,
+  standbyBatchBytes: 1_024,
   // No batch can hold a whole collection.
   valueBytesMax: 16_384,
   pagedValueBytesMin: 1_024,
@@ -281,7 +281,7 @@ test.each([
 ])("a transfer outlasts the retention while %i bytes can be held", async (bytes, resyncs) => {
   changeLimits({
     ...LIMITS,
-    followBeatMs: 1,
+    standbyHeartbeatMs: 1,
     feedHeldBytesFallback: bytes,
     valuePartArgumentsMax: 1,
   });

@@ -89,7 +89,7 @@ function leaderOf({ fleet }: ChangeFeedFixture, shard: number): Machine {
 }
 
 test("a full batch ends at a transaction boundary", async () => {
-  changeLimits({ followBatchBytes: 1 });
+  changeLimits({ standbyBatchBytes: 1 });
   const regions = await Regions.of([1, 1], [1, 3]);
   const { map } = regions.standby.fleet.leader!.server!.cluster.node.router;
   expect(map.ownerOf(3_300)).not.toBe(map.ownerOf(7_365));
@@ -106,7 +106,7 @@ test("a full batch ends at a transaction boundary", async () => {
 });
 
 test("a standby lags an idle primary by one heartbeat, unless the primary hangs", async () => {
-  changeLimits({ followBeatMs: 50 });
+  changeLimits({ standbyHeartbeatMs: 50 });
   const { primary, standby } = await Regions.of([1, 2], [1, 1]);
   const behindMs = async (): Promise<number> =>
     Number(await standby.replicationField("following_behind_ms"));
@@ -122,7 +122,7 @@ test("a standby lags an idle primary by one heartbeat, unless the primary hangs"
 });
 
 test("if a primary node stops, the standby switches to the next after a pause", async () => {
-  changeLimits({ followRetryMs: 2_000 });
+  changeLimits({ standbyRetryMs: 2_000 });
   const regions = await Regions.of([3, 1], [1, 1]);
   const { primary, standby } = regions;
   const [read] = primary.fleet.machines;
@@ -136,7 +136,7 @@ test("if a primary node stops, the standby switches to the next after a pause", 
 });
 
 test("during a resync no node serves partial data, and a down node is not awaited", async () => {
-  changeLimits({ followNoticeMs: 300, followBatchBytes: 200 });
+  changeLimits({ standbyResyncNoticeMs: 300, standbyBatchBytes: 200 });
   const regions = await Regions.of([1, 1], [3, 3]);
   const { primary, standby } = regions;
   const late = standby.fleet.machines.find((machine) => machine !== standby.fleet.leader)!;
@@ -188,7 +188,7 @@ test("promotion times out on an unresponsive primary and reports a correct time"
 });
 
 test("a lagging standby is promoted between two transactions and reports its lag", async () => {
-  changeLimits({ catchUpMsMax: 20, followBatchBytes: 1, followRetryMs: 10 });
+  changeLimits({ catchUpMsMax: 20, standbyBatchBytes: 1, standbyRetryMs: 10 });
   const regions = await Regions.of([1, 1], [3, 3]);
   const { primary, standby } = regions;
   await regions.write(300);
@@ -233,7 +233,7 @@ test("a promotion that waits for a shard is uncertain, and completes when it ret
 test.each([1, 2])(
   "leader failures and migrations in both clusters lose nothing (%i)",
   async (seed) => {
-    changeLimits({ followBatchBytes: 200 });
+    changeLimits({ standbyBatchBytes: 200 });
     const regions = await Regions.of([3, 2], [3, 3], seed);
     const { primary, standby } = regions;
     // Each step has the cluster, the shard whose leader fails, the target shard, and the slot
@@ -277,7 +277,7 @@ test.each([1, 2])(
 );
 
 test("splits and leader failures in both clusters lose nothing", async () => {
-  changeLimits({ followBatchBytes: 200 });
+  changeLimits({ standbyBatchBytes: 200 });
   const regions = await Regions.of([3, 1], [3, 1]);
   const { primary, standby } = regions;
   // The second split in each cluster divides a target of the first.

@@ -94,7 +94,7 @@ test("a node that was partitioned invalidates the keys that it missed, or all ke
   await world.advance(3000);
   expect(heard.splice(0)).toEqual(["invalidate a"]);
 
-  changeLimits({ awayLogBytesMin: 0, catchUpPauseMsMax: 0 });
+  changeLimits({ catchUpLogBytesMin: 0, catchUpPauseMsMax: 0 });
   await ask(reader, "GET a");
   cut();
   const before = dataOf(away);

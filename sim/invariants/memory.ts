@@ -36,7 +36,7 @@ const TABLES: readonly BoundedTable[] = [
   {
     name: "answers that wait for other nodes",
     bytesOf: ({ receiver }) => receiver.mostWaitingBytes,
-    bytesMax: () => limits.waitingAnswerBytesMax,
+    bytesMax: () => limits.pendingReplyBytesMax,
     // The first reply is always accepted, however long it is.
     overshootBytes: 8 * MIB,
   },

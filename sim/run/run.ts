@@ -266,7 +266,7 @@ export class SimRun {
       plan: this.#plan,
       fleet: this.#fleet,
       until: (isDone: () => boolean, limitMs: number) => this.#until(isDone, limitMs),
-      transfers: () => this.#meter.counts.get("send.begun") ?? 0,
+      transfers: () => this.#meter.counts.get("send.started") ?? 0,
       log: (text: string) => this.#transcript.fault(text),
       reportFinding: (text: string) => this.#reportFinding(rule, text),
     };

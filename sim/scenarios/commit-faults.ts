@@ -41,26 +41,26 @@ function blockInbound({ fleet, run }: ScenarioContext, targets: readonly Machine
 
 /**
  * Lets the writers run until a coordinator has the keys of all participants (the failpoint
- * `"loan.lent"`), and then stops them. Returns the coordinator's leader, or null on timeout.
+ * `"txn.prepared"`), and then stops them. Returns the coordinator's leader, or null on timeout.
  */
 async function untilPrepared(
   context: ScenarioContext,
   writers: CounterWriters,
 ): Promise<Machine | null> {
-  const coordinator = await context.untilReached("loan.lent");
+  const coordinator = await context.untilReached("txn.prepared");
   writers.stop();
   return coordinator;
 }
 
 /**
  * Disks are so slow that participants query the transaction's status, which they do after
- * `limits.lenderAsksMs`, before the commit entry is written.
+ * `limits.txnStatusQueryMs`, before the commit entry is written.
  */
 export async function slowDecision(context: ScenarioContext): Promise<void> {
   const { random, run } = context;
   const writers = new CounterWriters(context, TRANSACTIONS);
   await untilPrepared(context, writers);
-  const slowMs = limits.lenderAsksMs + random.between(500, 1_000);
+  const slowMs = limits.txnStatusQueryMs + random.between(500, 1_000);
   run.log(`disks take ${slowMs} ms`);
   setDisks(context, { min: slowMs, max: slowMs });
   await context.advance(slowMs);
@@ -77,7 +77,7 @@ export async function lateDecision(context: ScenarioContext): Promise<void> {
   const writers = new CounterWriters(context, TRANSACTIONS);
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
-    const forMs = limits.lenderAsksMs + FAILOVER_MS + random.between(-1_000, 1_000);
+    const forMs = limits.txnStatusQueryMs + FAILOVER_MS + random.between(-1_000, 1_000);
     run.log(`${coordinator.name} is cut off for ${forMs} ms`);
     const others = fleet.machines.filter((machine) => machine !== coordinator);
     const ends = others.map((other) => dropReplies(run.faults, coordinator, other));
@@ -96,7 +96,7 @@ export async function unknownDecision(context: ScenarioContext): Promise<void> {
   const writers = new CounterWriters(context, context.pick([TRANSACTIONS, PIPELINES]));
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
-    const forMs = limits.loanStepMsMax + limits.aloneMsMax + random.between(500, 1_500);
+    const forMs = limits.txnStepMsMax + limits.noQuorumMsMax + random.between(500, 1_500);
     run.log(`nothing reaches ${coordinator.name}, then nothing anybody, for ${forMs} ms`);
     const ends = [blockInbound(context, [coordinator])];
     await context.advance(APPENDED_MS);
@@ -146,12 +146,12 @@ export async function migrationTargetCrash(context: ScenarioContext): Promise<vo
   const count = context.shards.length + 1;
   // If the change fails, no slots migrate and no node is killed, which is harmless.
   node.sharding.change((plan) => reshardedPlan(plan, count, voters)).catch(() => {});
-  const failpoint = context.pick(["slots.locked", "slots.taken", "slots.taken"] as const);
+  const failpoint = context.pick(["slots.locked", "slots.imported", "slots.imported"] as const);
   const target = await context.untilReached(failpoint, (machine) => run.faults.kill(machine));
   if (target !== null) {
     run.log(`${target.name} is killed at ${failpoint}`);
     run.faults.restart(target);
-    await context.advance(limits.lenderAsksMs + FAILOVER_MS);
+    await context.advance(limits.txnStatusQueryMs + FAILOVER_MS);
   }
   await writers.check();
 }

@@ -34,7 +34,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "one node down", loweredLimits: ["sessionIdleMsMax"], run: oneNodeDown },
   {
     name: "full reply tables",
-    loweredLimits: ["repliesOfSessionMax", "longRepliesBytesMax"],
+    loweredLimits: ["repliesPerSessionMax", "longRepliesBytesMax"],
     run: fullReplyTables,
   },
   { name: "wrong clock", loweredLimits: [], run: wrongClock },
@@ -44,7 +44,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "slow commit", loweredLimits: [], run: slowDecision },
   { name: "late commit", loweredLimits: [], run: lateDecision },
   { name: "unknown commit", loweredLimits: ["commitMsMax"], run: unknownDecision },
-  { name: "lost commit replies", loweredLimits: ["repliesOfSessionMax"], run: lostCommitReplies },
+  { name: "lost commit replies", loweredLimits: ["repliesPerSessionMax"], run: lostCommitReplies },
   { name: "migration target crash", loweredLimits: [], run: migrationTargetCrash },
   { name: "clock behind", loweredLimits: [], run: clockBehind },
   { name: "ordered reads", loweredLimits: [], run: orderedReads },

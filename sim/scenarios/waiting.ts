@@ -125,8 +125,8 @@ export async function noQuorum(context: ScenarioContext): Promise<void> {
   for (const args of pairs) void send(context.client(left, IMPATIENT_MS), args);
   // The sum of all timeouts that a command can encounter in sequence.
   const waitsMs =
-    limits.forwardAnswerMsMax +
-    limits.loanStepMsMax +
+    limits.forwardReplyMsMax +
+    limits.txnStepMsMax +
     2 * limits.leaderlessMsMax +
     limits.commitMsMax +
     limits.lockedMsMax;

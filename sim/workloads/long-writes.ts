@@ -26,7 +26,7 @@ export class LongWriteWorkload implements Workload {
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
     if (random.chance(0.2)) return this.#checkStamps(client);
-    if (limits.memoryPiecesMax <= BLOCKS_MAX && random.chance(0.5)) return this.#useBlock(client);
+    if (limits.memoryBlocksMax <= BLOCKS_MAX && random.chance(0.5)) return this.#useBlock(client);
     const number = this.#outcomes.push("unknown") - 1;
     const longest = Math.min(limits.messageBytesMax, limits.transactionBytesMax);
     const bytes = random.between(1, sizeAboveLimit(longest));

@@ -166,7 +166,7 @@ export class Backup {
     if (draft === null) return null;
     const ageMs = this.#host.clock.monotonicMs() - draft.first!.atMs;
     try {
-      const isOpen = ageMs < limits.backupMomentMsMax && draft.isFull !== true;
+      const isOpen = ageMs < limits.backupRotationMsMax && draft.isFull !== true;
       const cut = isOpen ? await this.#nodes.cut() : null;
       if (cut !== null && (await this.#fetchNewEntries(draft, cut)))
         return await this.#commit(draft, cut);

@@ -162,7 +162,7 @@ async function* piecesOf(
   from: number,
   to: number,
 ): AsyncGenerator<Uint8Array> {
-  for (let at = from; at < to; at += limits.backupPieceBytes) {
-    yield await base.read(file, at, Math.min(limits.backupPieceBytes, to - at));
+  for (let at = from; at < to; at += limits.backupChunkBytes) {
+    yield await base.read(file, at, Math.min(limits.backupChunkBytes, to - at));
   }
 }

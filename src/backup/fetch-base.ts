@@ -200,7 +200,7 @@ async function* piecesOf(
 ): AsyncGenerator<Uint8Array> {
   const read = (at: number): Promise<Buffer> | null => {
     if (at >= to) return null;
-    const reading = node.read(shard, file, at, Math.min(limits.backupPieceBytes, to - at));
+    const reading = node.read(shard, file, at, Math.min(limits.backupChunkBytes, to - at));
     // Prevents an unhandled rejection if the read fails before it is awaited.
     void Promise.allSettled([reading]);
     return reading;

@@ -196,7 +196,7 @@ export class KeyWatcher implements CommandObserver {
   #changeBy(command: DataCommand, context: CommandContext, args: Args): KeyChange {
     if (command === expireKeysCommand) return this.#change("expired", context);
     if (command === evictKeysCommand) return this.#change("evicted", context);
-    if (command.id === CommandId.returnKeys) return this.#change("returned", context);
+    if (command.id === CommandId.finalizeTxn) return this.#change("returned", context);
     return { ...this.#change("command", context), ...excerptsOf(command, args) };
   }
 

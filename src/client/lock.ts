@@ -201,7 +201,7 @@ export async function acquireLock(
         throw new DbError("LOCKED", "another holder has the lock. Retry later, or increase waitMs");
       waiter ??= new LockWaiter(link, key);
       if (waiter.isFirst && hasLockCommands(link)) await waitAtNode(link, request, leftMs, signal);
-      else await waiter.wait(limits.lockLookMs, leftMs, signal);
+      else await waiter.wait(limits.lockPollMs, leftMs, signal);
     }
   } finally {
     waiter?.leave();
@@ -227,7 +227,7 @@ async function attempt(
     session.destroy();
     const isTransient = isTransientError(error) || isConnectionLost(error);
     if (!isTransient || link.clock.monotonicMs() >= untilMs) throw withLockKeys(error, request);
-    await link.pause(limits.lockLookMs);
+    await link.pause(limits.lockPollMs);
     return "changed";
   }
 }

@@ -61,7 +61,7 @@ export class RemoteConnection {
   readonly #isAlive: () => Promise<boolean>;
   /** The number of `send` calls that are waiting for replies. */
   #inFlight = 0;
-  #silenceMs = limits.silenceMsMin;
+  #silenceMs = limits.probeIntervalMsMin;
   #livenessTimer: Timer | null = null;
   #isQuitting = false;
 
@@ -117,7 +117,7 @@ export class RemoteConnection {
       throw new ConnectionError(error, true);
     } finally {
       this.#inFlight--;
-      this.#silenceMs = limits.silenceMsMin;
+      this.#silenceMs = limits.probeIntervalMsMin;
       this.#livenessTimer?.cancel();
       this.#livenessTimer = null;
       if (this.#inFlight > 0) this.#scheduleLivenessCheck();
@@ -161,7 +161,7 @@ export class RemoteConnection {
    * Sends periodic PINGs, because a subscriber may receive nothing for hours from a healthy node.
    */
   #scheduleHeartbeat(): void {
-    nodeScheduler.after(limits.silenceMsMin, () => {
+    nodeScheduler.after(limits.probeIntervalMsMin, () => {
       if (!this.isUsable) return;
       this.send([["PING"]], false).then(
         () => this.#scheduleHeartbeat(),
@@ -184,7 +184,7 @@ export class RemoteConnection {
       this.close();
       return;
     }
-    this.#silenceMs = Math.min(this.#silenceMs * 2, limits.silenceMsMax);
+    this.#silenceMs = Math.min(this.#silenceMs * 2, limits.probeIntervalMsMax);
     this.#scheduleLivenessCheck();
   }
 

@@ -221,7 +221,7 @@ export class RemoteLink implements DatabaseLink {
       connect: async () => {
         if (!isFirst) await pause(TRACKING_RECONNECT_MS);
         isFirst = false;
-        return sockets.connect(onInvalidate, limits.silenceMsMax);
+        return sockets.connect(onInvalidate, limits.probeIntervalMsMax);
       },
       retry: (read) => this.#retry(RetryPolicy.idempotent, read),
     });

@@ -1,5 +1,5 @@
-// A pool of idle sessions (dedicated connections). It keeps `limits.idleSessionsKept` of them, and
-// closes the others after `limits.idleSessionMsMax`, so its size follows recent demand.
+// A pool of idle sessions (dedicated connections). It keeps `limits.idleSessionPoolSize` of them,
+// and closes the others after `limits.idleSessionMsMax`, so its size follows recent demand.
 import { limits } from "../base/limits/limits.ts";
 import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
 
@@ -44,7 +44,7 @@ export class SessionPool<T> {
       return;
     }
     this.#idle.push({ session, sinceMs: this.#clock.monotonicMs() });
-    if (this.#idle.length > limits.idleSessionsKept)
+    if (this.#idle.length > limits.idleSessionPoolSize)
       this.#timer ??= this.#scheduler.after(limits.idleSessionMsMax, this.#closeExpired);
   }
 
@@ -57,12 +57,12 @@ export class SessionPool<T> {
 
   readonly #closeExpired = (): void => {
     const untilMs = this.#clock.monotonicMs() - limits.idleSessionMsMax;
-    const more = this.#idle.length - limits.idleSessionsKept;
+    const more = this.#idle.length - limits.idleSessionPoolSize;
     let old = 0;
     while (old < more && this.#idle[old]!.sinceMs <= untilMs) old++;
     for (const { session } of this.#idle.splice(0, old)) this.#close(session);
     this.#timer =
-      this.#idle.length > limits.idleSessionsKept
+      this.#idle.length > limits.idleSessionPoolSize
         ? this.#scheduler.after(limits.idleSessionMsMax, this.#closeExpired)
         : null;
   };

@@ -24,7 +24,7 @@ async function fill(cluster: SimCluster, number: number): Promise<number> {
 }
 
 test("rejects large values before they can crash the node", async () => {
-  changeLimits({ memoryPiecesMax: PIECES });
+  changeLimits({ memoryBlocksMax: PIECES });
   const cluster = new SimCluster(1);
   cluster.boot(1);
   await cluster.untilLeader();
@@ -38,7 +38,7 @@ test("rejects large values before they can crash the node", async () => {
   expect(await cluster.run(1, "DBSIZE")).toBe(`:${stored}\r\n`);
   // Simulates data that an earlier release accepted before it crashed. The values must share
   // blocks.
-  changeLimits({ memoryPiecesMax: stored - 5 });
+  changeLimits({ memoryBlocksMax: stored - 5 });
   cluster.kill(1);
   cluster.boot(1);
   await cluster.untilLeader();
@@ -59,7 +59,7 @@ test("a start with too many large values fails with advice that works", async ()
     await cluster.run(1, "SET", `k${at}`, value);
   }
   cluster.kill(1);
-  changeLimits({ memoryPiecesMax: 20 });
+  changeLimits({ memoryBlocksMax: 20 });
   const machine = cluster.boot(1);
   const thrown = await cluster
     .until("it ends", () => machine.failure !== null)
@@ -73,7 +73,7 @@ test("a start with too many large values fails with advice that works", async ()
   cluster.kill(1);
   const { clock, disk, scheduler } = cluster.world.host("n1").start();
   // A quarter of the addressable memory, as the error message recommends.
-  const cacheBytes = (limits.memoryPiecesMax * MIB) / 4;
+  const cacheBytes = (limits.memoryBlocksMax * MIB) / 4;
   const home = { clock, disk, scheduler, cacheBytes, onProgress: () => {} };
   await cluster.world.settle(convertDirectory(home, "/data", "disk"));
   cluster.kill(1);
@@ -89,7 +89,7 @@ test("a start with too many large values fails with advice that works", async ()
 });
 
 test("evicts keys at the address limit if an eviction policy is set", async () => {
-  changeLimits({ memoryPiecesMax: PIECES });
+  changeLimits({ memoryBlocksMax: PIECES });
   const cluster = new SimCluster(2);
   cluster.boot(1);
   await cluster.untilLeader();

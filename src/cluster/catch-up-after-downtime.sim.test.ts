@@ -9,7 +9,7 @@ const NODE = { segmentBytes: 16 * 1024, snapshotLogBytes: 16 * 1024, cachedLogBy
 const VALUE = "x".repeat(2_000);
 const RETAINED_BYTES = 1024 * 1024;
 
-beforeEach(() => changeLimits({ awayLogBytesMin: RETAINED_BYTES }));
+beforeEach(() => changeLimits({ catchUpLogBytesMin: RETAINED_BYTES }));
 afterEach(() => changeLimits({}));
 
 /** Forms a cluster of three nodes, and kills the third. */
@@ -94,7 +94,7 @@ describe("a node that was down", () => {
   });
 
   test("gets a snapshot if it is further behind than the log is retained", async () => {
-    changeLimits({ awayLogBytesMin: 32 * 1024 });
+    changeLimits({ catchUpLogBytesMin: 32 * 1024 });
     const cluster = await withoutThird(5);
     await write(cluster, 200);
     expect(retainedFiles(cluster, cluster.leader()).length).toBeLessThan(10);

@@ -155,7 +155,7 @@ describe("forwarded writes are applied exactly once", () => {
 
 describe("a follower that is far behind", () => {
   test("gets a snapshot while the leader keeps serving", async () => {
-    changeLimits({ awayLogBytesMin: 0, catchUpPauseMsMax: 0 });
+    changeLimits({ catchUpLogBytesMin: 0, catchUpPauseMsMax: 0 });
     onTestFinished(() => changeLimits({}));
     const cluster = new SimCluster(41);
     await cluster.form(3, 3);

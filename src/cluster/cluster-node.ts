@@ -7,7 +7,7 @@ import type { Authenticator } from "../platform/authenticator.ts";
 import type { Network } from "../platform/network.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { TransportEvent } from "../transport/event-reporter.ts";
-import { ActOutcome, JoinOutcome } from "../transport/generated/messages.ts";
+import { AdminOutcome, JoinOutcome } from "../transport/generated/messages.ts";
 import type {
   CallOrigin,
   CallReply,
@@ -147,7 +147,7 @@ export class ClusterNode {
 
   /** Shuts down the membership, the node and the transport, in that order. */
   async close(): Promise<void> {
-    failpoints.reached?.("close.begun");
+    failpoints.reached?.("close.started");
     this.membership.stop();
     await this.node.close();
     failpoints.reached?.("close.nodeClosed");
@@ -392,8 +392,8 @@ class NodeStartup implements PeerHandler {
     if (request.kind === "joinRequest") {
       reply(emptyJoinReply(JoinOutcome.tryLater, "it is not a cluster member yet"));
     } else if (request.kind === "statusRequest") reply(this.#status());
-    else if (request.kind === "actRequest") {
-      reply({ kind: "actReply", outcome: ActOutcome.actElsewhere, detail: "" });
+    else if (request.kind === "adminRequest") {
+      reply({ kind: "adminReply", outcome: AdminOutcome.adminNotLeader, detail: "" });
     } else if (this.#bootstrap === null) {
       reply(nonCandidateReply(request, this.#joinState !== null && this.#identity === null));
     } else this.#bootstrap.handleRequest(request).then(reply, this.#environment.onFatal);

@@ -27,10 +27,7 @@ const TRANSFER_TARGET_SILENCE_MS_MAX = 2 * HEARTBEAT_MS;
  */
 const STEP_DOWN_INTERVAL_MS = 10_000;
 
-/**
- * The fields of the `NodeHeartbeat` message that this file uses. The schema fixes their names:
- * `isEnding` means that the sender is shutting down.
- */
+/** The fields of the `NodeHeartbeat` message that this file uses. */
 export interface HeartbeatData {
   /** The sender's wall clock at the time of sending, in Unix milliseconds. */
   readonly wallMs: number;
@@ -44,7 +41,7 @@ export interface HeartbeatData {
   readonly isDiskFull: boolean;
   /** The replication lag of the other members. Empty unless the sender leads a shard. */
   readonly lags: readonly MemberLag[];
-  readonly isEnding: boolean;
+  readonly isShuttingDown: boolean;
   /** The shards whose replicas on the sender have no state or are receiving a snapshot. */
   readonly statelessShards: readonly number[];
   /** Whether the sender uses the disk engine. */
@@ -198,7 +195,8 @@ export class Heartbeats {
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData): void {
     const { clock } = this.#owner;
-    const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isEnding } = data;
+    const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isShuttingDown } =
+      data;
     this.hasPeersOnDisk ||= data.isOnDisk;
     if (data.isOnDisk) this.#peersOnDisk.set(from, maxMemoryBytes);
     else this.#peersOnDisk.delete(from);
@@ -224,7 +222,7 @@ export class Heartbeats {
       limitBytes: shardBytes === null ? this.#limitBytesOf(data) : Infinity,
       shardBytes,
       lags,
-      isEnding,
+      isShuttingDown,
       statelessShards: data.statelessShards,
       usage: data.usage,
       capacity: data.capacity,
@@ -343,7 +341,7 @@ export class Heartbeats {
    */
   canLead(id: number): boolean {
     const latest = this.#latest.get(id);
-    if (latest === undefined || latest.isEnding || latest.isLogFull) return false;
+    if (latest === undefined || latest.isShuttingDown || latest.isLogFull) return false;
     if (latest.isDiskFull && !this.#owner.isDiskFull()) return false;
     if (this.silentMs(id) > TRANSFER_TARGET_SILENCE_MS_MAX) return false;
     return Math.abs(latest.offsetMs - this.clockOffsetMs()) <= CLOCK_OFFSET_MS_MAX / 2;
@@ -461,7 +459,7 @@ export class Heartbeats {
     }
     const offsetMs = this.clockOffsetMs();
     if (Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX) return;
-    failpoints.reached?.("clock.stepsAside");
+    failpoints.reached?.("clock.skewed");
     this.#steppedDownMs = nowMs;
     owner.stepDownForClock(offsetMs);
   }
@@ -475,7 +473,7 @@ export class Heartbeats {
       isLogFull: owner.isLogFull(),
       isDiskFull: owner.isDiskFull(),
       lags,
-      isEnding: owner.isShuttingDown(),
+      isShuttingDown: owner.isShuttingDown(),
       statelessShards: owner.statelessShards(),
       isOnDisk: owner.isOnDisk,
       isBusy: this.#isBusy,

@@ -30,8 +30,8 @@ describe("a large value", () => {
     "of the maximum size is accepted by every node (higher limit: %s)",
     async (raised) => {
       setHigherLimit(raised);
-      const { operationBytesMax, earlierOperationBytesMax } = limits;
-      const most = raised ? operationBytesMax : earlierOperationBytesMax;
+      const { operationBytesMax, legacyOperationBytesMax } = limits;
+      const most = raised ? operationBytesMax : legacyOperationBytesMax;
       const value = "v".repeat(most - HEAD_BYTES);
       for (const node of NODES) {
         expect(await cluster.run(node, "set", `key:${node}`, value)).toBe("+OK\r\n");
@@ -42,13 +42,13 @@ describe("a large value", () => {
   );
 
   test("over the limit is rejected by every node, and changes nothing", async () => {
-    const value = "v".repeat(limits.earlierOperationBytesMax);
+    const value = "v".repeat(limits.legacyOperationBytesMax);
     for (const node of NODES) {
       const refusal = await cluster.run(node, "set", "key", value);
       expect(refusal).toMatch(
         /^-ERR .* too large: it has \d+ bytes, but the Raft log accepts at most \d+/,
       );
-      expect(refusal).toContain(` ${limits.earlierOperationBytesMax}\r\n`);
+      expect(refusal).toContain(` ${limits.legacyOperationBytesMax}\r\n`);
       expect(await cluster.run(node, "exists", "key")).toBe(":0\r\n");
     }
     for (const node of NODES) expect(cluster.machine(node).fatal).toBeNull();
@@ -56,7 +56,7 @@ describe("a large value", () => {
 
   test("is accepted even if it arrives together with other large values", async () => {
     const half = "v".repeat(limits.batchBytesMax - HEAD_BYTES);
-    const most = "v".repeat(limits.earlierOperationBytesMax - HEAD_BYTES);
+    const most = "v".repeat(limits.legacyOperationBytesMax - HEAD_BYTES);
     const clients = NODES.flatMap((node) => [cluster.client(node), cluster.client(node)]);
     const replies = clients.map((client, place) =>
       client.run("set", `key:${place}`, place % 2 === 0 ? half : most),

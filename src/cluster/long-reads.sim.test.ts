@@ -148,7 +148,7 @@ describe("a read that runs longer than the forwarding timeout", () => {
     for (let resets = 0; resets < 8; resets++) cluster.world.fabric.resetOne();
     const all = await cluster.world.settle(Promise.all(replies), 120_000);
     expect(all).toEqual(MACHINES.map(() => "*1\r\n$9\r\nfiller:77\r\n"));
-    expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(2 * limits.forwardAnswerMsMax);
+    expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(2 * limits.forwardReplyMsMax);
     expect(begun).toBe(MACHINES.length);
   });
 
@@ -168,7 +168,7 @@ describe("a read that runs longer than the forwarding timeout", () => {
       "*1\r\n$9\r\nfiller:77\r\n",
       "$1\r\nv\r\n",
     ]);
-    expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(2 * limits.forwardAnswerMsMax);
+    expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(2 * limits.forwardReplyMsMax);
   });
 
   test("is canceled on the leader when its client disconnects", async () => {

@@ -9,7 +9,11 @@ const REPLY = `*${TIMES}\r\n${`$${VALUE.length}\r\n${VALUE}\r\n`.repeat(TIMES)}`
 const NODES = [1, 2, 3];
 
 beforeEach(() => {
-  changeLimits({ messageBytesMax: 256 * 1024, answerPartBytes: 1024, partsQueueBytesMax: 4096 });
+  changeLimits({
+    messageBytesMax: 256 * 1024,
+    replyChunkBytes: 1024,
+    replyChunkQueueBytesMax: 4096,
+  });
 });
 afterEach(() => changeLimits({}));
 

@@ -472,8 +472,8 @@ export class KvorumNode {
         // Lags are sent only to the nodes that have replicas of the shards that this node leads,
         // and to the system shard's leader, which reports the status of the cluster.
         lags: lagRecipients.has(id) ? fields.lags : [],
-        newsAsTold: this.statusSender.validStatusesFor(id),
-        lacksNews: this.remoteShards.takeResendRequest(id),
+        validUpdates: this.statusSender.validStatusesFor(id),
+        isUpdateMissing: this.remoteShards.takeResendRequest(id),
         address: undefined,
         release: "",
       });

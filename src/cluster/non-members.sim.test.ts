@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { nodeAuthenticator } from "../platform/system/node-authenticator.ts";
 import { MessageType } from "../raft/types.ts";
-import { ActOutcome, type ActReply } from "../transport/generated/messages.ts";
+import { AdminOutcome, type AdminReply } from "../transport/generated/messages.ts";
 import type { PeerHandler } from "../transport/peer-handler.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
@@ -75,10 +75,10 @@ test.each([
 
 test("without a secret, a non-member can neither remove a node nor join", async () => {
   const { cluster, outsider } = await connectOutsider(() => ADVICE);
-  const act = { kind: "actRequest", act: 1, nodeId: 1, dryRun: true } as const;
-  const asked = outsider.call("n1", 17_000, act, 1_000);
-  const reply = (await cluster.world.settle(asked, 5_000)) as ActReply;
-  expect(reply.outcome).toBe(ActOutcome.actRefused);
+  const action = { kind: "adminRequest", action: 1, nodeId: 1, dryRun: true } as const;
+  const asked = outsider.call("n1", 17_000, action, 1_000);
+  const reply = (await cluster.world.settle(asked, 5_000)) as AdminReply;
+  expect(reply.outcome).toBe(AdminOutcome.adminRefused);
   expect(reply.detail).toContain("secret");
   const { failure } = cluster.boot(2, { join: [1] });
   expect(failure).toBe(null);

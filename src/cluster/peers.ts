@@ -28,11 +28,7 @@ import { accessLeaseOf } from "./access-lease-inputs.ts";
 const PARTS_VERSION = 7;
 /** The first protocol version that distinguishes a rejection from a command's error reply. */
 const OUTCOMES_VERSION = 8;
-/**
- * Flags in the `hops` field of a `Forward`, whose name is fixed by the schema. Earlier releases set
- * and read only the first flag. The schema also fixes `orderMs`, the sender's hybrid logical
- * timestamp.
- */
+/** The `flags` of a `Forward`. Earlier releases set and read only the first flag. */
 const FORWARD_READ = 0x100;
 const MAY_BE_RENEWED = 0x200;
 const HANDLES_UNDECLARED = 0x400;
@@ -45,11 +41,11 @@ const OUTCOMES = {
   uncertain: ForwardOutcome.uncertain,
 } as const;
 const TXN_ENDING_COMMANDS: ReadonlySet<number> = new Set([
-  CommandId.returnKeys,
-  CommandId.askHome,
-  CommandId.declineLoan,
-  CommandId.forgetLoans,
-  CommandId.giveSlots,
+  CommandId.finalizeTxn,
+  CommandId.queryTxnStatus,
+  CommandId.abortTxn,
+  CommandId.cleanUpTxns,
+  CommandId.exportSlots,
 ]);
 const TOO_MANY_REPLIES =
   "BUSY too many replies to forwarded writes are being stored for possible retries. Retry " +
@@ -99,13 +95,13 @@ export class Peers {
       acknowledged: operation.acknowledged,
       protocol: operation.protocol,
       database: 0,
-      hops:
+      flags:
         MAY_BE_RENEWED |
         (operation.isWrite ? 0 : FORWARD_READ) |
         (operation.handlesUndeclared ? HANDLES_UNDECLARED : 0),
       epoch: operation.epoch,
       term,
-      orderMs: this.#node.replicas.hlc.latestMs,
+      hlcMs: this.#node.replicas.hlc.latestMs,
       operation: operation.bytes,
     };
     return this.#node.send(to, forward);
@@ -126,7 +122,7 @@ export class Peers {
    */
   sendKeepalive(shard: number, to: number, sessions: readonly number[]): void {
     if (!this.#supportsParts(to)) return;
-    this.#node.send(to, { kind: "forwardsHeld", shard, sessions });
+    this.#node.send(to, { kind: "forwardsPending", shard, sessions });
   }
 
   /**
@@ -135,7 +131,7 @@ export class Peers {
    */
   reportAbandoned(shard: number, to: number, requests: readonly number[]): void {
     if (!this.#supportsParts(to)) return;
-    this.#node.send(to, { kind: "forwardsLeft", shard, requests });
+    this.#node.send(to, { kind: "forwardsCanceled", shard, requests });
   }
 
   #supportsParts(id: number): boolean {
@@ -152,11 +148,11 @@ export class Peers {
    * now.
    */
   sendReply(to: number, request: number, response: ForwardResponse, leader: number): boolean {
-    const orderMs = this.#node.replicas.hlc.latestMs;
+    const hlcMs = this.#node.replicas.hlc.latestMs;
     if (response.kind === "part") {
       const { at, length, data } = response;
       if (!this.#supportsParts(to)) return false;
-      return this.#node.send(to, { kind: "forwardPart", request, at, length, orderMs, data });
+      return this.#node.send(to, { kind: "forwardPart", request, at, length, hlcMs, data });
     }
     const sendsAsReply = response.kind === "refused" && !this.supportsOutcomes(to);
     const reply: ForwardReply = {
@@ -164,7 +160,7 @@ export class Peers {
       request,
       outcome: sendsAsReply ? ForwardOutcome.done : OUTCOMES[response.kind],
       leader,
-      orderMs,
+      hlcMs,
       reply: bytesOf(response),
     };
     return this.#node.send(to, reply);
@@ -199,10 +195,10 @@ export class Peers {
       case "forwardPart":
         this.#onReply(from, message, { ...message, kind: "part", data: message.data ?? NO_BYTES });
         break;
-      case "forwardsHeld":
+      case "forwardsPending":
         this.#node.remoteShards.onKeepalive(message.shard, from, message.sessions);
         break;
-      case "forwardsLeft":
+      case "forwardsCanceled":
         this.#node.shards.get(message.shard)?.receiver.onCanceled(from, message.requests);
         break;
       case "snapshotChunk":
@@ -213,8 +209,8 @@ export class Peers {
         break;
       case "nodeHeartbeat":
         this.#node.heartbeats.onHeartbeat(from, message);
-        this.#node.remoteShards.onStatusConfirmed(from, message.newsAsTold);
-        if (message.lacksNews) this.#node.statusSender.resendTo(from);
+        this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
+        if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
         break;
       case "channelMessage":
         this.channels.onChannelMessage(message);
@@ -222,13 +218,13 @@ export class Peers {
       case "channelInterest":
         this.channels.onInterest(from, message);
         break;
-      case "shardNews":
+      case "shardUpdate":
         this.#node.remoteShards.onStatus(from, message);
         break;
       case "shardWatch":
         this.#node.keyRelay.onWatch(from, message);
         break;
-      case "keyNews":
+      case "keyUpdate":
         this.#node.keyRelay.onUpdate(from, message);
         break;
       case "feedRequest":
@@ -237,10 +233,10 @@ export class Peers {
       case "feedReply":
         this.#node.changeFeed.sources.remote.onReply(from, message);
         break;
-      case "mendRequest":
+      case "repairRequest":
         this.#node.corruption.onRequest(from, message);
         break;
-      case "mendReply":
+      case "repairReply":
         this.#node.corruption.onReply(from, message);
         break;
       case "accessSync":
@@ -249,7 +245,7 @@ export class Peers {
       case "nodeLoad":
         this.#node.loadStats.onLoad(from, message);
         break;
-      case "channelInterestTaken":
+      case "channelInterestAck":
         this.channels.onInterestAck(from, message.version);
         break;
       default:
@@ -260,11 +256,11 @@ export class Peers {
   /** Delivers the result of a forwarded operation. The request number identifies its shard. */
   #onReply(
     from: number,
-    { request, orderMs }: Pick<ForwardReply, "request" | "orderMs">,
+    { request, hlcMs }: Pick<ForwardReply, "request" | "hlcMs">,
     response: ForwardResponse,
   ): void {
     const { remoteShards, replicas, shards, system } = this.#node;
-    if (!injectedBugs.replyWithoutHlc) replicas.hlc.observe(orderMs);
+    if (!injectedBugs.replyWithoutHlc) replicas.hlc.observe(hlcMs);
     const shard = remoteShards.onResponse(from, request, response);
     if (shard !== 0) (shards.get(shard) ?? system).replica.onAnswered();
   }
@@ -277,9 +273,9 @@ export class Peers {
   #runForward(from: number, forward: Forward): void {
     const shard = this.#node.shards.get(forward.shard);
     if (shard === undefined) return;
-    this.#node.replicas.hlc.observe(forward.orderMs);
-    const { request, session, sequence, acknowledged, protocol, epoch, term, hops } = forward;
-    const isWrite = (hops & FORWARD_READ) === 0;
+    this.#node.replicas.hlc.observe(forward.hlcMs);
+    const { request, session, sequence, acknowledged, protocol, epoch, term, flags } = forward;
+    const isWrite = (flags & FORWARD_READ) === 0;
     const operation = {
       request,
       session,
@@ -289,8 +285,8 @@ export class Peers {
       isWrite,
       epoch,
       term,
-      mayBeRenewed: (hops & MAY_BE_RENEWED) !== 0,
-      handlesUndeclared: (hops & HANDLES_UNDECLARED) !== 0,
+      mayBeRenewed: (flags & MAY_BE_RENEWED) !== 0,
+      handlesUndeclared: (flags & HANDLES_UNDECLARED) !== 0,
       bytes: forward.operation,
     };
     const isReplyStoreFull =
@@ -339,7 +335,7 @@ export class Peers {
   }
 
   onPeerDialled(id: number): void {
-    failpoints.reached?.("peer.dialled");
+    failpoints.reached?.("peer.dialed");
     if (injectedBugs.lostReplyAwaited) return;
     this.#node.remoteShards.resendTo(id);
   }

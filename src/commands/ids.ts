@@ -2,8 +2,7 @@
 
 /**
  * The ID of each data command. See `docs/internals/entry-format.md`. `define.ts` derives each key
- * from the command's name, so the keys are fixed too. Some use older terms, such as "loan" for a
- * cross-shard transaction (see `docs/reference/glossary.md`).
+ * from the command's name.
  */
 export const CommandId = {
   get: 1,
@@ -331,27 +330,27 @@ export const CommandId = {
   scriptedOnce: 213,
   /** The steps of a slot migration. See `migration-steps.ts`. */
   lockSlots: 214,
-  takeSlots: 215,
-  leaveSlots: 216,
-  declineSlots: 217,
+  importSlots: 215,
+  releaseSlots: 216,
+  abortMigration: 217,
   unlockSlots: 218,
   /**
    * The steps of a cross-shard transaction, in this order: prepare, finalize, abort, clean up and
    * commit. See `txn-steps.ts` and `txn-commit.ts`.
    */
-  lendKeys: 219,
-  returnKeys: 220,
-  declineLoan: 221,
-  forgetLoans: 222,
-  borrow: 223,
+  prepareTxn: 219,
+  finalizeTxn: 220,
+  abortTxn: 221,
+  cleanUpTxns: 222,
+  commitTxn: 223,
   /** The commit of a cross-shard transaction that contains scripts. */
-  scriptedBorrow: 224,
+  scriptedCommitTxn: 224,
   /** Returns key records for a cross-shard read. It is only sent in batches. See `read-keys.ts`. */
   readKeys: 225,
   /** Several scripts of one connection that are sent to the leader together. See `script.ts`. */
   scriptPipeline: 226,
   /** Checks whether a write has run. See `reply-lookup.ts`. */
-  recall: 227,
+  lookUpReply: 227,
   /** Validates a cross-shard read of all keys. It is only sent in batches. See `count-keys.ts`. */
   countKeys: 228,
   /** Discards stored replies that are no longer needed. See `end-sessions.ts`. */
@@ -363,10 +362,10 @@ export const CommandId = {
    * and export slots. See `leader-requests.ts`.
    */
   transact: 231,
-  askHome: 232,
-  giveSlots: 233,
+  queryTxnStatus: 232,
+  exportSlots: 233,
   /** Returns the index and hybrid logical timestamp of its log entry. See `entry-position.ts`. */
-  tellOrder: 234,
+  entryPosition: 234,
   /** Applies changes from the primary cluster on a standby cluster. See `standby-changes.ts`. */
   follow: 235,
   /** Runs the reads of cross-shard pipelines. It is only sent in batches. See `read-steps.ts`. */

@@ -69,7 +69,7 @@ const LEGACY_TEXTS = new Map<string, string>([
 /** These texts contain limits, which can change after this module is loaded. */
 function legacyLimitText(error: string): string | undefined {
   if (error === errors.tooMuchJson()) {
-    const most = limitText(limits.jsonMadeBytesMax);
+    const most = limitText(limits.jsonOutputBytesMax);
     return `ERR this would make more than ${most} of JSON: select fewer values`;
   }
   if (error === errors.documentTooLarge()) {

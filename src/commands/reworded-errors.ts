@@ -49,9 +49,9 @@ export const SECOND_PAUSE = "ERR XNACK accepts only one DELAY, AT or BACKOFF opt
 export const BAD_PAUSE =
   "ERR DELAY, AT and BACKOFF require a whole number of milliseconds, 0 or more";
 
-/** For a JSON command that exceeds `jsonMadeBytesMax`. */
+/** For a JSON command that exceeds `jsonOutputBytesMax`. */
 export function tooMuchJson(): string {
-  const most = limitText(limits.jsonMadeBytesMax);
+  const most = limitText(limits.jsonOutputBytesMax);
   return `ERR the command would produce more than ${most} of JSON: select fewer values`;
 }
 

@@ -80,7 +80,7 @@ async function stream(
   const { raw } = reply;
   for (let from = start; !request.socket.destroyed;) {
     const fromArgs = from === null ? [] : ["FROM", from];
-    const block = raw.headersSent ? ["BLOCK", String(limits.feedSilenceMsMax)] : [];
+    const block = raw.headersSent ? ["BLOCK", String(limits.feedUnresponsiveMsMax)] : [];
     const events = itemsOf(await client.send(["KV.CHANGES", ...fromArgs, ...options, ...block]));
     // The login can expire or be revoked while the session is still open.
     await context.logins.requiredUserOf(request);

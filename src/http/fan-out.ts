@@ -76,7 +76,7 @@ export class NodeHttpClient {
     this.#call = call;
     this.#node = node;
     this.#loginToken = loginToken;
-    this.#deadlineMs = call.context.server.clock.monotonicMs() + limits.httpNodeAnswerMs;
+    this.#deadlineMs = call.context.server.clock.monotonicMs() + limits.httpNodeReplyMs;
   }
 
   /** Sends a GET request and validates its JSON response against a schema. */
@@ -91,7 +91,7 @@ export class NodeHttpClient {
     }
   }
 
-  /** Sends a request. All requests of this instance share one deadline of `httpNodeAnswerMs`. */
+  /** Sends a request. All requests of this instance share one deadline of `httpNodeReplyMs`. */
   async text(method: NodeHttpRequest["method"], path: string): Promise<NodeResult<string>> {
     if (!this.#node.isOnline) return { why: "offline" };
     if (this.#node.httpPort === 0) return { why: "noHttp" };

@@ -130,7 +130,7 @@ describe("authentication", () => {
   });
 
   test("keeps a token valid until other logouts exceed the limit", async () => {
-    changeLimits({ endedLoginsMax: 40 });
+    changeLimits({ revokedLoginsMax: 40 });
     const tester = await start({ password: "secret" });
     const url = `http://127.0.0.1:${tester.port}/v1/login`;
     const logIn = async (): Promise<RequestInit> => {

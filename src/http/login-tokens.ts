@@ -55,7 +55,7 @@ interface PublicKey {
 interface RevokedTokens {
   /**
    * All of the user's tokens that expire at or before this time count as revoked. This covers the
-   * tokens that were dropped from `tokens` to keep it within `endedLoginsMax`.
+   * tokens that were dropped from `tokens` to keep it within `revokedLoginsMax`.
    */
   readonly untilMs: number;
   readonly tokens: readonly (readonly [signature: string, untilMs: number])[];
@@ -112,7 +112,7 @@ export class LoginTokens {
       this.#publishing ??= this.#publish(own).finally(() => (this.#publishing = null));
       const shared = this.#publishing;
       await new Promise<void>((resolve, reject) => {
-        const timer = scheduler.after(limits.httpNodeAnswerMs / 2, resolve);
+        const timer = scheduler.after(limits.httpNodeReplyMs / 2, resolve);
         shared.finally(() => timer.cancel()).then(resolve, reject);
       });
     }
@@ -164,7 +164,7 @@ export class LoginTokens {
       const unexpired = tokens.filter(([, endMs]) => endMs > clock.wallMs());
       const all = [...unexpired, [proof.signature, proof.untilMs] as const];
       all.sort(([, left], [, right]) => left - right);
-      const dropped = all.splice(0, all.length - limits.endedLoginsMax).at(-1);
+      const dropped = all.splice(0, all.length - limits.revokedLoginsMax).at(-1);
       const revoked: RevokedTokens = { untilMs: dropped?.[1] ?? untilMs, tokens: all };
       return JSON.stringify(revoked);
     });

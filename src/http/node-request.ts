@@ -44,7 +44,7 @@ export function requestNode(
     const handler: ConnectionHandler = {
       onData: (data, _view, length) => {
         bytes += length;
-        if (bytes > limits.httpNodeAnswerBytesMax) end({ failure: "unreadable" });
+        if (bytes > limits.httpNodeReplyBytesMax) end({ failure: "unreadable" });
         else parts.push(Buffer.from(data.subarray(0, length)));
       },
       onDrain: () => {},

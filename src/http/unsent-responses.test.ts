@@ -11,7 +11,7 @@ const LARGE = Buffer.alloc(16 * MIB, "x");
 let http: HttpTester;
 let readers: Socket[] = [];
 beforeEach(async () => {
-  changeLimits({ httpUnsentBytesMax: 40 * MIB, httpUnsentOfAllBytesMax: 60 * MIB });
+  changeLimits({ httpUnsentBytesMax: 40 * MIB, httpUnsentHardBytesMax: 60 * MIB });
   http = await HttpTester.start();
   await http.request("/v1/keys/long", { method: "PUT", body: LARGE });
   await http.request("/v1/keys/short", { method: "PUT", body: "x" });

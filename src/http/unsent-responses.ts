@@ -52,7 +52,7 @@ export class UnsentResponses {
         "too much response data is unread. Read your pending large responses, then retry",
       );
     }
-    if (all > limits.httpUnsentOfAllBytesMax) {
+    if (all > limits.httpUnsentHardBytesMax) {
       throw new Problem(
         "TRYAGAIN",
         "large responses are temporarily rejected because other clients have not read " +

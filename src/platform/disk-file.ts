@@ -111,7 +111,7 @@ export async function makeDirectories(disk: Disk, path: string): Promise<void> {
     await makeDirectories(disk, parent);
     await disk.makeDirectory(path);
   }
-  failpoints.reached?.("directory.made");
+  failpoints.reached?.("directory.created");
   // The parent may have existed already without ever having been synced.
   await trySyncDirectory(disk, parentOf(parent));
   await trySyncDirectory(disk, parent);

@@ -84,7 +84,7 @@ export class Durability {
     this.issuedIndex = lastIndex;
     this.writeIssued++;
     this.#writes.push({ number: this.writeIssued, coversIndex: lastIndex, commit });
-    failpoints.reached?.("raft.write.handedOut");
+    failpoints.reached?.("raft.write.issued");
     return this.writeIssued;
   }
 

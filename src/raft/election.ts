@@ -39,7 +39,7 @@ export function campaignWhenPossible(raft: RaftState): void {
 export function resumeDeferredCampaign(raft: RaftState): void {
   const waiting = raft.deferredCampaign;
   if (waiting === null || raft.confPending) return;
-  failpoints.reached?.("raft.election.waitIsOver");
+  failpoints.reached?.("raft.election.resumed");
   raft.deferredCampaign = null;
   if (waiting === "transfer") onTimeoutNow(raft);
   else if (raft.leader === 0 && raft.members.hasOneVoter) maybeCampaign(raft);
@@ -63,14 +63,14 @@ export function onTimeoutNow(raft: RaftState): void {
 function preCampaign(raft: RaftState): void {
   raft.isPreVoteRetry = raft.role === Role.preCandidate;
   becomePreCandidate(raft);
-  failpoints.reached?.("raft.preVote.begun");
+  failpoints.reached?.("raft.preVote.started");
   requestVotes(raft, MessageType.preVote, raft.term + 1, 0);
   countVote(raft, raft.id, raft.untrustedIncarnation === 0 ? "granted" : "doubtful");
 }
 
 function campaign(raft: RaftState, context: number): void {
   becomeCandidate(raft);
-  failpoints.reached?.("raft.election.begun");
+  failpoints.reached?.("raft.election.started");
   // Like any other vote, the candidate's own vote counts only once it is on disk.
   const own = raft.newMessage(MessageType.voteResponse, raft.id);
   own.context = raft.untrustedIncarnation;
@@ -134,7 +134,7 @@ export function onVoteRequest(raft: RaftState, message: Message): void {
 
 /** Rejects a vote or pre-vote request. The response carries this node's commit index. */
 export function rejectVote(raft: RaftState, message: Message): void {
-  failpoints.reached?.("raft.vote.refused");
+  failpoints.reached?.("raft.vote.rejected");
   const pre = message.type === MessageType.preVote;
   const type = pre ? MessageType.preVoteResponse : MessageType.voteResponse;
   const rejection = raft.newMessage(type, message.from);

@@ -80,7 +80,7 @@ function recordCaughtUp(raft: RaftState, message: Message, lastNew: Index): void
  * the term at that index, so that the leader can skip a whole conflicting term at a time.
  */
 function rejectAppend(raft: RaftState, message: Message): void {
-  failpoints.reached?.("raft.append.refused");
+  failpoints.reached?.("raft.append.rejected");
   const response = raft.newMessage(MessageType.appendResponse, message.from);
   const hint = raft.log.lastIndexWithTermUpTo(message.index, message.logTerm);
   response.reject = true;

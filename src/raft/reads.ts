@@ -73,7 +73,7 @@ function startRound(raft: RaftState): void {
   }
   raft.readsQueued = [];
   broadcastHeartbeat(raft);
-  failpoints.reached?.("raft.readRound.begun");
+  failpoints.reached?.("raft.readRound.started");
 }
 
 function releaseRead(raft: RaftState, read: PendingRead): void {

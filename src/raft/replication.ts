@@ -146,7 +146,7 @@ function requestEntries(raft: RaftState, progress: Progress): void {
     from,
     bytesMax: Math.min(bytesMax, progress.inflights.freeBytes),
   });
-  failpoints.reached?.("raft.entries.asked");
+  failpoints.reached?.("raft.entries.requested");
 }
 
 /** Sends the entries that were read from the WAL files. See `Raft.supplyEntries`. */

@@ -225,7 +225,7 @@ export class RaftState {
       }
     }
     this.commit = index;
-    failpoints.reached?.("raft.commit.moved");
+    failpoints.reached?.("raft.commit.advanced");
   }
 
   /**
@@ -249,7 +249,7 @@ export class RaftState {
   /** Trusts the log again once the entries that it may have lost are durable. */
   maybeTrust(): void {
     if (this.untrustedIncarnation === 0 || this.durable.persistedIndex < this.trustedFrom) return;
-    failpoints.reached?.("raft.doubt.ended");
+    failpoints.reached?.("raft.log.trusted");
     this.untrustedIncarnation = 0;
   }
 

@@ -16,7 +16,7 @@ export function startTransfer(raft: RaftState, to: NodeId): boolean {
   if (progress === undefined || progress.learner) return false;
   if (raft.transferee === to) return true;
   raft.transferee = to;
-  failpoints.reached?.("raft.transfer.begun");
+  failpoints.reached?.("raft.transfer.started");
   // Give the transfer a full election timeout.
   raft.electionElapsed = 0;
   if (progress.match === raft.log.lastIndex) {

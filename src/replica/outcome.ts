@@ -61,29 +61,29 @@ const NO_LEADER = "there is no leader: a quorum is unreachable, or an election i
 
 const WAIT_POLICIES: Readonly<Record<WaitReason, WaitPolicy>> = {
   leader: { limit: "leaderlessMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
-  alone: { limit: "aloneMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
+  alone: { limit: "noQuorumMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
   majority: {
     limit: "commitMsMax",
     code: "CLUSTERDOWN",
     why: "leadership was lost before a quorum confirmed the command",
   },
   answer: {
-    limit: "forwardAnswerMsMax",
+    limit: "forwardReplyMsMax",
     code: "CLUSTERDOWN",
     why: "the leader did not respond in time",
   },
   turn: {
-    limit: "turnMsMax",
+    limit: "earlierCommandWaitMsMax",
     code: "CLUSTERDOWN",
     why: "the shards running earlier commands on this connection did not respond",
   },
   shard: {
-    limit: "loanStepMsMax",
+    limit: "txnStepMsMax",
     code: "CLUSTERDOWN",
     why: "a shard that owns keys of this command did not respond",
   },
   route: {
-    limit: "forwardAnswerMsMax",
+    limit: "forwardReplyMsMax",
     code: "CLUSTERDOWN",
     why: "this node is lagging and does not know yet which shard owns the keys",
   },

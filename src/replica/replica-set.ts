@@ -281,7 +281,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#iterationTimer?.cancel();
     for (const { proposer } of this.#list) proposer.close();
     for (const { resolve } of this.#syncs.splice(0)) resolve(false);
-    failpoints.reached?.("close.turns.stopped");
+    failpoints.reached?.("close.iterations.stopped");
   }
 
   // ---- event loop iterations
@@ -350,10 +350,10 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     if (wal === null || !this.#started) return;
     invariant(!this.#inIteration, "iterations do not nest");
     this.#pass(wal);
-    failpoints.reached?.("turn.finished");
+    failpoints.reached?.("iteration.finished");
     this.#environment.flushMessages();
     if (this.#repliesWaiting) {
-      failpoints.reached?.("turn.repliesReady");
+      failpoints.reached?.("iteration.repliesReady");
       this.#repliesWaiting = false;
       this.#environment.wakeClients();
       // With relaxed sync, writes that the woken clients have just submitted can complete
@@ -385,13 +385,13 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     const appliesAll = this.#environment.beforeIteration(isClosing);
     const active = this.#active;
     for (let i = 0; i < active.length; i++) if (active[i]!.isActive) active[i]!.collect();
-    failpoints.reached?.("turn.collected");
+    failpoints.reached?.("iteration.collected");
     if (this.#shouldWriteNow(wal)) {
       // Send first, so that peers work during the blocking write. The entries that the write makes
       // durable are applied in this same iteration.
       this.#finish(appliesAll);
       this.#environment.flushMessages();
-      failpoints.reached?.("turn.sentBeforeWrite");
+      failpoints.reached?.("iteration.sentBeforeWrite");
       this.#writeNow(wal);
     } else {
       this.#flushLog(wal);

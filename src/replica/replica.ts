@@ -372,7 +372,7 @@ export class Replica {
   #shouldDropAppend({ type }: Message): boolean {
     const { raft } = this;
     if (this.#hasBackpressure !== true || type !== MessageType.append) return false;
-    const bytesMax = this.options.cachedLogBytes + limits.heldLogBytesMax;
+    const bytesMax = this.options.cachedLogBytes + limits.unappliedLogBytesMax;
     return raft.appliedIndex < raft.commitIndex && raft.logBytes > bytesMax;
   }
 

@@ -20,9 +20,9 @@ export interface RequestLimits {
 /** The limits for a client that has authenticated, or does not need to. */
 export const defaultLimits: RequestLimits = {
   argumentsMax: limits.argumentsMax,
-  argumentBytesMax: limits.usualValueBytesMax,
+  argumentBytesMax: limits.defaultValueBytesMax,
   inlineBytesMax: limits.inlineBytesMax,
-  requestBytesMax: limits.usualValueBytesMax + limits.requestExtraBytes,
+  requestBytesMax: limits.defaultValueBytesMax + limits.requestExtraBytes,
 };
 
 /**

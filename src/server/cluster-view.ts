@@ -129,7 +129,7 @@ export class ClusterView {
       ...this.#data.values(),
       limitBytes: cache.limitBytes,
       cacheWaits: cache.waits,
-      busy: { count: cache.busy.count, countMax: limits.busyValuesMax, bytes: cache.busy.bytes },
+      busy: { count: cache.busy.count, countMax: limits.hotValuesMax, bytes: cache.busy.bytes },
       scrub: {
         doneRatio,
         lateMs,

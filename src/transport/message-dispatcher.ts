@@ -91,8 +91,8 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "bootstrapReply":
     case "statusRequest":
     case "statusReply":
-    case "actRequest":
-    case "actReply":
+    case "adminRequest":
+    case "adminReply":
       return false;
     case "forward":
     case "forwardReply":
@@ -101,18 +101,18 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "snapshotStatus":
     case "channelMessage":
     case "channelInterest":
-    case "channelInterestTaken":
-    case "shardNews":
+    case "channelInterestAck":
+    case "shardUpdate":
     case "shardWatch":
-    case "keyNews":
+    case "keyUpdate":
     case "nodeLoad":
     case "forwardPart":
-    case "forwardsHeld":
-    case "forwardsLeft":
+    case "forwardsPending":
+    case "forwardsCanceled":
     case "feedRequest":
     case "feedReply":
-    case "mendRequest":
-    case "mendReply":
+    case "repairRequest":
+    case "repairReply":
     case "accessSync":
       return true;
     default:

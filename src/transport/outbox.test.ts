@@ -48,8 +48,8 @@ function receive(written: readonly Uint8Array[]): { type: number; body: Uint8Arr
   const pieces = new PieceAssembler(10_000_000);
   const reader = new PeerFrameReader(BULK_BODY_BYTES_MAX, {
     onFrame(type, bytes, view, from, to) {
-      if (type === FrameType.pieceFirst) expect(pieces.first(bytes, view, from, to)).toBeNull();
-      else if (type === FrameType.pieceNext) expect(pieces.next(bytes, from, to)).toBeNull();
+      if (type === FrameType.fragmentFirst) expect(pieces.first(bytes, view, from, to)).toBeNull();
+      else if (type === FrameType.fragmentNext) expect(pieces.next(bytes, from, to)).toBeNull();
       else received.push({ type, body: new Uint8Array(bytes.subarray(from, to)) });
       if (pieces.isComplete) {
         received.push({ type: pieces.type, body: pieces.body });

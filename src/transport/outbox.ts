@@ -123,7 +123,7 @@ export class Outbox {
     if (sent > 0) {
       const head = new Uint8Array(FRAME_HEADER_BYTES);
       const piece = bytes.subarray(HEAD_BYTES + sent, HEAD_BYTES + to);
-      writeSplitFrameHeader(head, FrameType.pieceNext, piece);
+      writeSplitFrameHeader(head, FrameType.fragmentNext, piece);
       this.#write(head);
       this.#write(piece);
     } else {
@@ -134,7 +134,7 @@ export class Outbox {
       } else {
         view.setUint32(FRAME_HEADER_BYTES, type, true);
         view.setUint32(FRAME_HEADER_BYTES + 4, bodyBytes, true);
-        writeFrameHeader(bytes, view, from, FrameType.pieceFirst, PIECE_PREFIX_BYTES + to);
+        writeFrameHeader(bytes, view, from, FrameType.fragmentFirst, PIECE_PREFIX_BYTES + to);
       }
       this.#write(bytes.subarray(from, HEAD_BYTES + to));
     }

@@ -58,7 +58,10 @@ describe("peer message codec", () => {
           };
           wire.writeForward(forward, generated.forward);
           wire.writeForwardReply(forwardReply, generated.reply);
-          wire.writeSnapshotChunk({ ...chunk, mark: chunk.mark ?? undefined }, generated.chunk);
+          wire.writeSnapshotChunk(
+            { ...chunk, metadata: chunk.metadata ?? undefined },
+            generated.chunk,
+          );
           expect(encode(forward)).toEqual(generated.forward.finish());
           expect(encode(forwardReply)).toEqual(generated.reply.finish());
           expect(encode(chunk)).toEqual(generated.chunk.finish());

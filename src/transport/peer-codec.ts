@@ -27,23 +27,23 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: MessageCodec<Messag
   bootstrapReply: [wire.readBootstrapReply, wire.writeBootstrapReply],
   statusRequest: [wire.readStatusRequest, wire.writeStatusRequest],
   statusReply: [wire.readStatusReply, wire.writeStatusReply],
-  actRequest: [wire.readActRequest, wire.writeActRequest],
-  actReply: [wire.readActReply, wire.writeActReply],
+  adminRequest: [wire.readAdminRequest, wire.writeAdminRequest],
+  adminReply: [wire.readAdminReply, wire.writeAdminReply],
   channelMessage: [wire.readChannelMessage, wire.writeChannelMessage],
   channelInterest: [wire.readChannelInterest, wire.writeChannelInterest],
-  channelInterestTaken: [wire.readChannelInterestTaken, wire.writeChannelInterestTaken],
-  shardNews: [wire.readShardNews, wire.writeShardNews],
+  channelInterestAck: [wire.readChannelInterestAck, wire.writeChannelInterestAck],
+  shardUpdate: [wire.readShardUpdate, wire.writeShardUpdate],
   shardWatch: [wire.readShardWatch, wire.writeShardWatch],
-  keyNews: [wire.readKeyNews, wire.writeKeyNews],
+  keyUpdate: [wire.readKeyUpdate, wire.writeKeyUpdate],
   nodeLoad: [wire.readNodeLoad, wire.writeNodeLoad],
   forwardPart: [wire.readForwardPart, wire.writeForwardPart],
-  forwardsHeld: [wire.readForwardsHeld, wire.writeForwardsHeld],
-  forwardsLeft: [wire.readForwardsLeft, wire.writeForwardsLeft],
+  forwardsPending: [wire.readForwardsPending, wire.writeForwardsPending],
+  forwardsCanceled: [wire.readForwardsCanceled, wire.writeForwardsCanceled],
   feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
   feedReply: [wire.readFeedReply, wire.writeFeedReply],
-  mendRequest: [wire.readMendRequest, wire.writeMendRequest],
+  repairRequest: [wire.readRepairRequest, wire.writeRepairRequest],
   accessSync: [wire.readAccessSync, wire.writeAccessSync],
-  mendReply: [wire.readMendReply, wire.writeMendReply],
+  repairReply: [wire.readRepairReply, wire.writeRepairReply],
 };
 
 /** Maps a frame type to its message kind. */
@@ -64,7 +64,7 @@ export const bulkKinds: ReadonlySet<PeerMessage["kind"]> = new Set([
   "snapshotChunk",
   "forwardPart",
   "channelMessage",
-  "keyNews",
+  "keyUpdate",
 ]);
 
 /** Returns the frame type for a message kind. The schema's `FrameType` uses the same names. */
@@ -82,10 +82,11 @@ export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): n
   if (message.kind === "forwardReply") return OVERHEAD_BYTES_MAX + message.reply.length;
   if (message.kind === "forwardPart") return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
   if (message.kind === "feedReply") {
-    return OVERHEAD_BYTES_MAX + message.stretches.length * 10 + (message.data?.length ?? 0);
+    return OVERHEAD_BYTES_MAX + message.ranges.length * 10 + (message.data?.length ?? 0);
   }
   if (message.kind === "snapshotChunk") {
-    const metadataBytes = message.mark === null ? 0 : snapshotMetadataBytesMax(message.mark);
+    const metadataBytes =
+      message.metadata === null ? 0 : snapshotMetadataBytesMax(message.metadata);
     return OVERHEAD_BYTES_MAX + metadataBytes + message.data.length;
   }
   if (message.kind === "channelMessage") {
@@ -138,10 +139,10 @@ function writeForward(message: Forward, writer: PbfWriter): void {
   if (message.acknowledged !== 0) writer.writeVarintField(5, message.acknowledged);
   if (message.protocol !== 0) writer.writeVarintField(6, message.protocol);
   if (message.database !== 0) writer.writeVarintField(7, message.database);
-  if (message.hops !== 0) writer.writeVarintField(8, message.hops);
+  if (message.flags !== 0) writer.writeVarintField(8, message.flags);
   if (message.epoch !== 0) writer.writeVarintField(9, message.epoch);
   if (message.term !== 0) writer.writeVarintField(10, message.term);
-  if (message.orderMs !== 0) writer.writeVarintField(11, message.orderMs);
+  if (message.hlcMs !== 0) writer.writeVarintField(11, message.hlcMs);
   writer.writeBytesField(15, message.operation);
 }
 
@@ -153,10 +154,10 @@ function readForward(reader: ProtoReader, end: number): Forward {
   let acknowledged = 0;
   let protocol = 0;
   let database = 0;
-  let hops = 0;
+  let flags = 0;
   let epoch = 0;
   let term = 0;
-  let orderMs = 0;
+  let hlcMs = 0;
   let operation = NO_BYTES;
   for (let field = reader.readFieldNumber(end); field !== 0; field = reader.readFieldNumber(end)) {
     if (field === 1) request = reader.readSafeInteger();
@@ -166,10 +167,10 @@ function readForward(reader: ProtoReader, end: number): Forward {
     else if (field === 5) acknowledged = reader.readSafeInteger();
     else if (field === 6) protocol = reader.readSafeInteger();
     else if (field === 7) database = reader.readSafeInteger();
-    else if (field === 8) hops = reader.readSafeInteger();
+    else if (field === 8) flags = reader.readSafeInteger();
     else if (field === 9) epoch = reader.readSafeInteger();
     else if (field === 10) term = reader.readSafeInteger();
-    else if (field === 11) orderMs = reader.readSafeInteger();
+    else if (field === 11) hlcMs = reader.readSafeInteger();
     else if (field === 15) operation = reader.view(end);
   }
   return {
@@ -181,10 +182,10 @@ function readForward(reader: ProtoReader, end: number): Forward {
     acknowledged,
     protocol,
     database,
-    hops,
+    flags,
     epoch,
     term,
-    orderMs,
+    hlcMs,
     operation,
   };
 }
@@ -193,7 +194,7 @@ function writeForwardReply(message: ForwardReply, writer: PbfWriter): void {
   if (message.request !== 0) writer.writeVarintField(1, message.request);
   if (message.outcome !== 0) writer.writeVarintField(2, message.outcome);
   if (message.leader !== 0) writer.writeVarintField(3, message.leader);
-  if (message.orderMs !== 0) writer.writeVarintField(4, message.orderMs);
+  if (message.hlcMs !== 0) writer.writeVarintField(4, message.hlcMs);
   writer.writeBytesField(15, message.reply);
 }
 
@@ -201,16 +202,16 @@ function readForwardReply(reader: ProtoReader, end: number): ForwardReply {
   let request = 0;
   let outcome = 0;
   let leader = 0;
-  let orderMs = 0;
+  let hlcMs = 0;
   let reply = NO_BYTES;
   for (let field = reader.readFieldNumber(end); field !== 0; field = reader.readFieldNumber(end)) {
     if (field === 1) request = reader.readSafeInteger();
     else if (field === 2) outcome = reader.readSafeInteger();
     else if (field === 3) leader = reader.readSafeInteger();
-    else if (field === 4) orderMs = reader.readSafeInteger();
+    else if (field === 4) hlcMs = reader.readSafeInteger();
     else if (field === 15) reply = reader.view(end);
   }
-  return { kind: "forwardReply", request, outcome, leader, orderMs, reply };
+  return { kind: "forwardReply", request, outcome, leader, hlcMs, reply };
 }
 
 function writeSnapshotChunk(message: SnapshotChunk, writer: PbfWriter): void {
@@ -219,7 +220,8 @@ function writeSnapshotChunk(message: SnapshotChunk, writer: PbfWriter): void {
   if (message.sequence !== 0) writer.writeVarintField(3, message.sequence);
   if (message.term !== 0) writer.writeVarintField(4, message.term);
   if (message.last) writer.writeVarintField(5, 1);
-  if (message.mark !== null) writer.writeMessage(6, wire.writeSnapshotMark, message.mark);
+  if (message.metadata !== null)
+    writer.writeMessage(6, wire.writeSnapshotMetadata, message.metadata);
   if (message.totalBytes !== 0) writer.writeVarintField(7, message.totalBytes);
   if (message.indexMin !== 0) writer.writeVarintField(8, message.indexMin);
   writer.writeBytesField(15, message.data);
@@ -231,7 +233,7 @@ function readSnapshotChunk(reader: ProtoReader, end: number): SnapshotChunk {
   let sequence = 0;
   let term = 0;
   let last = false;
-  let mark: SnapshotChunk["mark"] = null;
+  let metadata: SnapshotChunk["metadata"] = null;
   let totalBytes = 0;
   let indexMin = 0;
   let data = NO_BYTES;
@@ -241,12 +243,12 @@ function readSnapshotChunk(reader: ProtoReader, end: number): SnapshotChunk {
     else if (field === 3) sequence = reader.readSafeInteger();
     else if (field === 4) term = reader.readSafeInteger();
     else if (field === 5) last = reader.readFlag();
-    else if (field === 6) mark = readSnapshotMetadata(reader, reader.valueEnd(end));
+    else if (field === 6) metadata = readSnapshotMetadata(reader, reader.valueEnd(end));
     else if (field === 7) totalBytes = reader.readSafeInteger();
     else if (field === 8) indexMin = reader.readSafeInteger();
     else if (field === 15) data = reader.view(end);
   }
-  const first = { mark, totalBytes, indexMin };
+  const first = { metadata, totalBytes, indexMin };
   return { kind: "snapshotChunk", shard, stream, sequence, term, last, ...first, data };
 }
 

@@ -181,7 +181,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
     if (type === FrameType.ping && isAcceptor) {
       this.outbox.sendEmpty(FrameType.pong);
       this.#env.markDirty(this);
-    } else if (type >= FrameType.pieceFirst && this.#acceptsPieces()) {
+    } else if (type >= FrameType.fragmentFirst && this.#acceptsPieces()) {
       this.#onPiece(type, bytes, view, from, to);
     } else if (type !== FrameType.pong || isAcceptor) {
       const rejection = this.#owner.onFrame(this, type, bytes, view, from, to);
@@ -273,7 +273,7 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
   #onPiece(type: number, bytes: Uint8Array, view: DataView, from: number, to: number): void {
     const pieces = this.#pieces;
     const fault =
-      type === FrameType.pieceFirst
+      type === FrameType.fragmentFirst
         ? pieces.first(bytes, view, from, to)
         : pieces.next(bytes, from, to);
     if (fault !== null) {

@@ -1,8 +1,8 @@
 // The interface through which the transport delivers messages and connection events to the cluster
 // layer.
 import type {
-  ActReply,
-  ActRequest,
+  AdminReply,
+  AdminRequest,
   BootstrapReply,
   BootstrapRequest,
   JoinReply,
@@ -16,8 +16,8 @@ import type {
 } from "./peer-message.ts";
 
 /** A request that uses a dedicated connection (a call). Neither node has to be a member. */
-export type CallRequest = JoinRequest | BootstrapRequest | StatusRequest | ActRequest;
-export type CallReply = JoinReply | BootstrapReply | StatusReply | ActReply;
+export type CallRequest = JoinRequest | BootstrapRequest | StatusRequest | AdminRequest;
+export type CallReply = JoinReply | BootstrapReply | StatusReply | AdminReply;
 /** The messages that cluster members exchange over their control and bulk connections. */
 export type MemberMessage = Exclude<PeerMessage, CallRequest | CallReply>;
 

@@ -1,5 +1,5 @@
-// The types of the messages between nodes, as the codecs accept and return them. The names of the
-// message kinds and their fields are fixed by the schema, proto/kvorum.proto, which documents them.
+// The types of the messages between nodes, as the codecs accept and return them. The schema,
+// proto/kvorum.proto, documents the message kinds and their fields.
 import type * as wire from "./generated/messages.ts";
 
 /** The ID of a node, from 1 to 2^53 - 1. 0 means no node. */
@@ -55,7 +55,7 @@ export interface SnapshotChunk {
   readonly term: number;
   readonly last: boolean;
   /** The snapshot metadata in the first chunk. Null in all others. */
-  readonly mark: WireSnapshotMetadata | null;
+  readonly metadata: WireSnapshotMetadata | null;
   /** In the first chunk, the estimated size of the transfer. Used only to report progress. */
   readonly totalBytes: number;
   /**
@@ -80,8 +80,8 @@ export interface Forward {
   /** The RESP version in which to encode the reply: 2 or 3. */
   readonly protocol: number;
   readonly database: number;
-  /** Bit flags, despite the name, which is fixed by the schema. See proto/kvorum.proto. */
-  readonly hops: number;
+  /** Bit flags. See proto/kvorum.proto. */
+  readonly flags: number;
   /**
    * The shard's epoch, which increases when slots leave it, when the operation was routed. 0 in
    * clusters that were never sharded.
@@ -90,7 +90,7 @@ export interface Forward {
   /** The term in which the sender believes the receiver to be leader. 0 from older releases. */
   readonly term: number;
   /** The sender's latest hybrid logical timestamp. */
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly operation: Uint8Array;
 }
 
@@ -102,7 +102,7 @@ export interface ForwardReply {
   readonly outcome: number;
   readonly leader: NodeId;
   /** The sender's latest hybrid logical timestamp. */
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly reply: Uint8Array;
 }
 
@@ -118,24 +118,24 @@ export type BootstrapRequest = { readonly kind: "bootstrapRequest" } & wire.Boot
 export type BootstrapReply = { readonly kind: "bootstrapReply" } & wire.BootstrapReply;
 export type StatusRequest = { readonly kind: "statusRequest" } & wire.StatusRequest;
 export type StatusReply = { readonly kind: "statusReply" } & wire.StatusReply;
-export type ActRequest = { readonly kind: "actRequest" } & wire.ActRequest;
-export type ActReply = { readonly kind: "actReply" } & wire.ActReply;
+export type AdminRequest = { readonly kind: "adminRequest" } & wire.AdminRequest;
+export type AdminReply = { readonly kind: "adminReply" } & wire.AdminReply;
 export type ChannelMessage = { readonly kind: "channelMessage" } & wire.ChannelMessage;
 export type ChannelInterest = { readonly kind: "channelInterest" } & wire.ChannelInterest;
-export type ChannelInterestTaken = {
-  readonly kind: "channelInterestTaken";
-} & wire.ChannelInterestTaken;
+export type ChannelInterestAck = {
+  readonly kind: "channelInterestAck";
+} & wire.ChannelInterestAck;
 export type ShardWatch = { readonly kind: "shardWatch" } & wire.ShardWatch;
-export type KeyNews = { readonly kind: "keyNews" } & wire.KeyNews;
+export type KeyUpdate = { readonly kind: "keyUpdate" } & wire.KeyUpdate;
 export type AccessSync = { readonly kind: "accessSync" } & wire.AccessSync;
 export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
-export type ForwardsHeld = { readonly kind: "forwardsHeld" } & wire.ForwardsHeld;
-export type ForwardsLeft = { readonly kind: "forwardsLeft" } & wire.ForwardsLeft;
+export type ForwardsPending = { readonly kind: "forwardsPending" } & wire.ForwardsPending;
+export type ForwardsCanceled = { readonly kind: "forwardsCanceled" } & wire.ForwardsCanceled;
 export type FeedRequest = { readonly kind: "feedRequest" } & wire.FeedRequest;
 export type FeedReply = { readonly kind: "feedReply" } & wire.FeedReply;
-export type RepairRequest = { readonly kind: "mendRequest" } & wire.MendRequest;
-export type RepairReply = { readonly kind: "mendReply" } & wire.MendReply;
-export type ShardNews = { readonly kind: "shardNews" } & wire.ShardNews;
+export type RepairRequest = { readonly kind: "repairRequest" } & wire.RepairRequest;
+export type RepairReply = { readonly kind: "repairReply" } & wire.RepairReply;
+export type ShardUpdate = { readonly kind: "shardUpdate" } & wire.ShardUpdate;
 
 /** All messages except Raft messages, which have a separate code path. */
 export type PeerMessage =
@@ -144,8 +144,8 @@ export type PeerMessage =
   | Forward
   | ForwardReply
   | ForwardPart
-  | ForwardsHeld
-  | ForwardsLeft
+  | ForwardsPending
+  | ForwardsCanceled
   | NodeHeartbeat
   | JoinRequest
   | JoinReply
@@ -153,12 +153,12 @@ export type PeerMessage =
   | BootstrapReply
   | StatusRequest
   | StatusReply
-  | ActRequest
-  | ActReply
+  | AdminRequest
+  | AdminReply
   | ChannelMessage
   | ChannelInterest
-  | ChannelInterestTaken
-  | ShardNews
+  | ChannelInterestAck
+  | ShardUpdate
   | ShardWatch
   | NodeLoad
   | AccessSync
@@ -166,4 +166,4 @@ export type PeerMessage =
   | FeedReply
   | RepairRequest
   | RepairReply
-  | KeyNews;
+  | KeyUpdate;

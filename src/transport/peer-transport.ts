@@ -330,7 +330,7 @@ export class PeerTransport {
     const connection = useBulk ? peer.bulk.open : peer.control.open;
     if (connection === null) return null;
     const reserve = !useBulk && bytes <= SMALL_MESSAGE_BYTES_MAX ? CONTROL_RESERVE_BYTES : 0;
-    const bulkBytesMax = isPart ? limits.partsQueueBytesMax : bulkQueueBytesMax;
+    const bulkBytesMax = isPart ? limits.replyChunkQueueBytesMax : bulkQueueBytesMax;
     const queueBytesMax = useBulk ? bulkBytesMax : controlQueueBytesMax + reserve;
     if (connection.hasQueueSpace(bytes, queueBytesMax)) return connection;
     connection.needsWritableEvent = true;

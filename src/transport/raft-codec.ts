@@ -2,7 +2,7 @@
 // (a test compares them), but copies entry data only once. See docs/internals/peer-format.md.
 import type { PbfWriter } from "pbf";
 import { invariant } from "../base/invariant.ts";
-import { readSnapshotMark, writeSnapshotMark } from "./generated/messages.ts";
+import * as wire from "./generated/messages.ts";
 import type {
   NodeId,
   RaftEntry,
@@ -60,7 +60,8 @@ export function writeRaftMessage(shard: ShardId, message: RaftMessage, writer: P
   if (message.rejectHint !== 0) writer.writeVarintField(9, message.rejectHint);
   if (message.rejectHintTerm !== 0) writer.writeVarintField(10, message.rejectHintTerm);
   if (message.context !== 0) writer.writeVarintField(11, message.context);
-  if (message.snapshot !== null) writer.writeMessage(12, writeSnapshotMark, message.snapshot);
+  if (message.snapshot !== null)
+    writer.writeMessage(12, wire.writeSnapshotMetadata, message.snapshot);
   for (let at = 0; at < entries.length; at++) {
     const entry = entries[at]!;
     invariant(
@@ -150,7 +151,7 @@ export class RaftMessageReader {
 
 /** Decodes and validates snapshot metadata that ends at `end`. */
 export function readSnapshotMetadata(reader: ProtoReader, end: number): WireSnapshotMetadata {
-  const { index, term, conf } = readSnapshotMark(reader, end);
+  const { index, term, conf } = wire.readSnapshotMetadata(reader, end);
   if (reader.pos !== end || conf === undefined)
     throw new MalformedMessage("invalid snapshot metadata");
   const ids = [conf.voters, conf.votersOutgoing, conf.learners, conf.learnersNext].flat();

@@ -64,7 +64,7 @@ export class Compactor {
     const { oldest } = this.#segments;
     if (oldest === this.#copied || this.#requestSnapshots(oldest)) return;
     invariant(oldest !== this.#segments.active, "the active segment is never compacted");
-    failpoints.reached?.("wal.copy.begun");
+    failpoints.reached?.("wal.copy.started");
     this.#running = this.#copy(oldest);
   }
 
@@ -101,7 +101,7 @@ export class Compactor {
     const track = this.#host.tracks.get(shard);
     const active = this.#segments.active.number;
     if (track === undefined || track.snapshotRequestedAt === active) return;
-    failpoints.reached?.("wal.snapshot.asked");
+    failpoints.reached?.("wal.snapshot.requested");
     track.snapshotRequestedAt = active;
     this.#host.onSnapshotWanted(shard);
   }

@@ -76,7 +76,7 @@ export class FileSyncer {
   }
 
   #beginRound(): void {
-    failpoints.reached?.("wal.sync.begun");
+    failpoints.reached?.("wal.sync.started");
     this.#syncing = true;
     const callers = this.#waiting;
     const files = this.#dirty;

@@ -87,7 +87,7 @@ export class RetainedSegments {
   #release(): void {
     const segment = this.all.shift();
     invariant(segment?.isObsolete === true, "only a segment without live records is released");
-    failpoints.reached?.("wal.kept.released");
+    failpoints.reached?.("wal.retained.released");
     // Wait for a rename of the file that may still be in progress.
     void this.#pool.fileQueue.idle().then(() => this.#pool.recycle(segment.path));
   }
@@ -98,7 +98,7 @@ export class RetainedSegments {
     const rename = async (): Promise<void> => {
       await this.#disk.rename(segment.path, path);
       segment.path = path;
-      failpoints.reached?.("wal.kept.renamed");
+      failpoints.reached?.("wal.retained.renamed");
     };
     this.#pool.run("rename", segment.path, rename);
   }

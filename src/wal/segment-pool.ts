@@ -222,7 +222,7 @@ export class SegmentPool {
       );
       failpoints.reached?.("pool.file.created");
       await this.fileQueue.run(() => this.#disk.syncDirectory(this.#directory));
-      failpoints.reached?.("pool.file.named");
+      failpoints.reached?.("pool.directory.synced");
       const filledBytes = await this.#preallocate(file);
       this.#preparing = null;
       this.isDiskFull = false;
@@ -256,7 +256,7 @@ export class SegmentPool {
         this.#preparing = null;
       } else {
         await this.fileQueue.run(() => this.#writeZeros(opened, 0, Math.min(bytes, ERASED_BYTES)));
-        failpoints.reached?.("pool.file.unnamed");
+        failpoints.reached?.("pool.file.erased");
         path = await this.#restoreSegmentName(path);
         const filledBytes = await this.#preallocate(opened, bytes);
         this.#preparing = null;

@@ -185,7 +185,7 @@ export class SegmentList {
     };
     const segment = new Segment(spare.path, spare.file, header, SECTOR_BYTES);
     this.all.push(segment);
-    failpoints.reached?.("wal.segment.begun");
+    failpoints.reached?.("wal.segment.started");
     return segment;
   }
 

@@ -202,7 +202,7 @@ export class Wal {
     if (index !== track.last + 1) this.#truncateFrom(track, track.firstReplacedBy(index));
     track.append(index, term);
     if (!this.#queue.fits(bytes.length)) {
-      failpoints.reached?.("wal.entry.inPieces");
+      failpoints.reached?.("wal.entry.fragmented");
       this.#queue.addLong(track, term, index, type, bytes);
       return;
     }
@@ -245,7 +245,7 @@ export class Wal {
     track.snapshotReplacesLog = replaces;
     this.#writeSnapshotMetadata(track, false);
     invariant(track.last >= index, "a shard's log never ends before its snapshot");
-    failpoints.reached?.("wal.mark.appended");
+    failpoints.reached?.("wal.snapshotMetadata.appended");
   }
 
   /**
@@ -308,7 +308,7 @@ export class Wal {
   async #close(): Promise<number> {
     await this.#compactor.close();
     await this.history.close();
-    failpoints.reached?.("close.log.begun");
+    failpoints.reached?.("close.log.started");
     const writer = this.#writer;
     // Records can still be appended during a sync, such as the metadata of a finished snapshot.
     do {
@@ -388,7 +388,7 @@ export class Wal {
   #truncateFrom(track: ShardTrack, index: number): void {
     invariant(!track.dropped, "the log of a dropped shard is never truncated");
     if (index > track.last) return;
-    failpoints.reached?.("wal.entries.voided");
+    failpoints.reached?.("wal.entries.truncated");
     this.#segments.truncateEntries(track.shard, index);
     this.#queue.truncateRanges(track, index);
     invariant(
@@ -419,7 +419,7 @@ export class Wal {
   #onWritten(sequence: number): void {
     failpoints.reached?.("wal.durable.before");
     this.#listener.onDurable(sequence);
-    failpoints.reached?.("wal.durable.told");
+    failpoints.reached?.("wal.durable.notified");
     if (this.#segments.all.length > 1) this.#reclaim();
   }
 

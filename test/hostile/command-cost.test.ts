@@ -166,7 +166,7 @@ test("the prefix limit of a connection applies across calls", async () => {
   const track = (...prefixes: string[]): string =>
     client.call("CLIENT", "TRACKING", "ON", "BCAST", ...prefixes.flatMap((one) => ["PREFIX", one]));
   const refusal = "-ERR a connection can track at most 2 prefixes";
-  changeLimits({ prefixesOfClientMax: 2 });
+  changeLimits({ prefixesPerClientMax: 2 });
   try {
     const replies = [track("a", "b", "c"), track("a"), track("b", "c"), track("b")];
     expect(replies).toEqual([refusal, "+OK", refusal, "+OK"]);

@@ -82,7 +82,7 @@ function libraries(): string {
 
 const someKeys = one("MSET", many(pair, SAMPLE_SIZE));
 const somePlaces = one("GEOADD k", many(placed, SAMPLE_SIZE));
-const prefixes = many((place) => ["PREFIX", `${name(place)}:`], limits.prefixesOfClientMax);
+const prefixes = many((place) => ["PREFIX", `${name(place)}:`], limits.prefixesPerClientMax);
 
 /** Inputs that block no node for more than 100 ms. */
 export const briefInputs: readonly ExpensiveInput[] = [

@@ -119,7 +119,7 @@ test("the memory used for 1,000 stalled consumers stays bounded", async () => {
   const later = await heldBytes();
 
   await expect.poll(readers, POLL_OPTIONS).toBe(1_000);
-  expect(stalled - without).toBeLessThan(1_000 * 2 * limits.feedAnswerBytes);
+  expect(stalled - without).toBeLessThan(1_000 * 2 * limits.feedFetchBytes);
   expect(later - stalled).toBeLessThan(16 * MIB);
   for (const socket of sockets) socket.destroy();
   await expect.poll(readers, POLL_OPTIONS).toBe(0);

@@ -249,7 +249,7 @@ describe("embedded", () => {
   });
 
   test("a consumer stores its position periodically and after its last change", async () => {
-    changeLimits({ consumerStoreMs: 200 });
+    changeLimits({ consumerCheckpointMs: 200 });
     await using db = await open(":memory:", { clock: "virtual", logKeep });
     await using changes = db.changes({ prefix: "n", consumer: "n" });
     await changes.ready;
@@ -326,7 +326,7 @@ describe("over sockets", () => {
   });
 
   test("fails over from a silent node, and loses no change on an idle feed", async () => {
-    changeLimits({ feedSilenceMsMax: 30 });
+    changeLimits({ feedUnresponsiveMsMax: 30 });
     await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
     await using first = owner.changes();
     await first.ready;

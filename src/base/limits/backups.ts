@@ -3,14 +3,14 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link backupLimits}. */
 export type BackupLimit =
-  | "backupPieceBytes"
+  | "backupChunkBytes"
   | "backupLagMsMax"
-  | "backupAwayMsMax"
+  | "backupOfflineMsMax"
   | "backupLogBytesMin"
   | "backupBaseMsMax"
-  | "backupMomentMsMax"
+  | "backupRotationMsMax"
   | "backupVerifyBytesMax"
-  | "backupNotesMax"
+  | "backupRecordsMax"
   | "s3FollowMs"
   | "s3ExtendBytesMax"
   | "s3PartBytes"
@@ -25,20 +25,20 @@ export type BackupLimit =
   | "s3FirstRetryMsMax"
   | "s3LeaseMs"
   | "historyChangesMax"
-  | "exportNamedKeysMax"
+  | "exportListedKeysMax"
   | "temporaryCacheBytes"
   | "restorePartBytes"
   | "restoredTokenMs"
-  | "redisReplicaSilentMsMax"
+  | "redisReplicaUnresponsiveMsMax"
   | "redisReplicaPauseMsMax"
-  | "redisReplicasAwayMax"
-  | "redisReplicaMarksMax";
+  | "redisReplicasOfflineMax"
+  | "redisReplicaOffsetsMax";
 
 const HOUR_MS = 3_600_000;
 
 /** The value and documentation of each backup limit. */
 export const backupLimits: Record<BackupLimit, Limit> = {
-  backupPieceBytes: {
+  backupChunkBytes: {
     value: MIB,
     unit: "bytes",
     description:
@@ -53,13 +53,13 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     whenExceeded: "The backup reads from another replica.",
     simulatedRange: [200, 1_000],
   },
-  backupAwayMsMax: {
+  backupOfflineMsMax: {
     value: HOUR_MS,
     unit: "ms",
     description:
       "Time for which Raft log is kept on disk for a `kvorum backup --follow` that has stopped.",
     whenExceeded:
-      "The log is deleted, which leaves a gap in the backup. Exceeding `awayLogBytesMin` does " +
+      "The log is deleted, which leaves a gap in the backup. Exceeding `catchUpLogBytesMin` does " +
       "the same.",
     simulatedRange: [1_000, 10_000],
   },
@@ -81,7 +81,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     whenExceeded: "The backup takes a new base snapshot.",
     simulatedRange: [2_000, 20_000],
   },
-  backupMomentMsMax: {
+  backupRotationMsMax: {
     value: 60_000,
     unit: "ms",
     description:
@@ -98,7 +98,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     whenExceeded: "Only the length of the remaining files is checked. `--check` reads all of them.",
     simulatedRange: [KIB, 64 * KIB],
   },
-  backupNotesMax: {
+  backupRecordsMax: {
     value: 8,
     unit: "number",
     description: "Backup directories that the cluster keeps a record of in its system data.",
@@ -194,7 +194,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Changes per shard that `kvorum backup --history` keeps in memory.",
     whenExceeded: "It shows the first changes, and the `--since` value with which to continue.",
   },
-  exportNamedKeysMax: {
+  exportListedKeysMax: {
     value: 5,
     unit: "number",
     description: "Keys that `kvorum export` lists for each warning in its report.",
@@ -221,7 +221,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "Time for which the idempotency tokens (`KV.ONCE`) in a backup stay valid after a restore.",
     whenExceeded: "A write with such a token runs again.",
   },
-  redisReplicaSilentMsMax: {
+  redisReplicaUnresponsiveMsMax: {
     value: 60_000,
     unit: "ms",
     description:
@@ -235,13 +235,13 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Delay before each full resync of a Redis replica that needs them repeatedly.",
     whenExceeded: "The delay starts at 1 second and doubles each time, up to this limit.",
   },
-  redisReplicasAwayMax: {
+  redisReplicasOfflineMax: {
     value: 16,
     unit: "number",
     description: "Disconnected Redis replicas whose positions a node keeps in memory.",
     whenExceeded: "The replica that disconnected first needs a full resync.",
   },
-  redisReplicaMarksMax: {
+  redisReplicaOffsetsMax: {
     value: 1_024,
     unit: "number",
     description:

@@ -6,12 +6,12 @@ import { KIB, type Limit } from "./limit.ts";
 export type ChannelLimit =
   | "channelNameBytesMax"
   | "channelMessageBytesMax"
-  | "earlierChannelMessageBytesMax"
-  | "channelsOfClientMax"
-  | "channelsPerTurn"
-  | "prefixesOfClientMax"
-  | "channelNewsMessageBytesMax"
-  | "channelNewsBytesMax"
+  | "legacyChannelMessageBytesMax"
+  | "channelsPerClientMax"
+  | "channelsPerIteration"
+  | "prefixesPerClientMax"
+  | "subscriptionUpdateBytesMax"
+  | "subscriptionWindowBytes"
   | "channelWaitTicksMax"
   | "expiredFieldsBytesMax";
 
@@ -30,21 +30,21 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     description: "Size of a Pub/Sub message, which is sent between nodes whole.",
     whenExceeded: "`PUBLISH` is rejected with an error that states the limit.",
   },
-  earlierChannelMessageBytesMax: {
-    value: (of) => Math.min(of("channelMessageBytesMax"), of("earlierOperationBytesMax")),
+  legacyChannelMessageBytesMax: {
+    value: (of) => Math.min(of("channelMessageBytesMax"), of("legacyOperationBytesMax")),
     unit: "bytes",
     description: "Size of a Pub/Sub message while the cluster has nodes of an older release.",
     whenExceeded:
       "`PUBLISH` is rejected with an error that states the limit. A larger keyspace notification " +
       "does not reach those nodes.",
   },
-  channelsOfClientMax: {
+  channelsPerClientMax: {
     value: 1024 * KIB,
     unit: "number",
     description: "Subscriptions of one connection. Bounds the node's memory.",
     whenExceeded: "The command is rejected.",
   },
-  channelsPerTurn: {
+  channelsPerIteration: {
     value: 2 * KIB,
     unit: "number",
     description:
@@ -53,14 +53,14 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "The remaining channels are processed and confirmed in later event loop iterations.",
     simulatedRange: [50, 150],
   },
-  prefixesOfClientMax: {
+  prefixesPerClientMax: {
     value: 32 * KIB,
     unit: "number",
     description:
       "Client-side caching prefixes of one connection. Other clients wait while they are sorted.",
     whenExceeded: "`CLIENT TRACKING` is rejected.",
   },
-  channelNewsMessageBytesMax: {
+  subscriptionUpdateBytesMax: {
     value: 16 * KIB,
     unit: "bytes",
     description:
@@ -69,7 +69,7 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     whenExceeded: "The remaining names go into the next update.",
     simulatedRange: [64, 1 * KIB],
   },
-  channelNewsBytesMax: {
+  subscriptionWindowBytes: {
     value: 256 * KIB,
     unit: "bytes",
     description:

@@ -5,8 +5,8 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type DataLimit =
   | "stringBytesMax"
   | "loadedRecordBytesMax"
-  | "producerNamesMax"
-  | "producerNamesDroppedMax"
+  | "idempotentIdsMax"
+  | "idempotentIdsRemovedMax"
   | "jsonBytesMax"
   | "jsonPiecesMax"
   | "jsonPieceBytesMax"
@@ -15,33 +15,33 @@ export type DataLimit =
   | "jsonPathBytesMax"
   | "jsonPatternStepsMax"
   | "jsonPatternsCachedMax"
-  | "jsonMadeBytesMax"
+  | "jsonOutputBytesMax"
   | "valueEntryBytesMax"
   | "wholeValueEntryBytesMax"
   | "pagedValueBytesMin"
   | "pageBytesMax"
   | "pageWaitsMax"
-  | "changedPageBytesMax"
+  | "dirtyPageBytesMax"
   | "writeMemoryBytesMax"
-  | "formerPagesMax"
-  | "busyValuesMax"
-  | "busyValueIdleMs"
+  | "replacedPagesMax"
+  | "hotValuesMax"
+  | "hotValueIdleMs"
   | "valueFileBytesMax"
-  | "formerRecordBytesMax"
-  | "mendBytesMax"
+  | "replacedRecordBytesMax"
+  | "repairBytesMax"
   | "skipSaveWaitMsMax"
-  | "mendWaitMsMax"
-  | "givenUpEntriesMax"
-  | "scrubRoundMs"
+  | "repairWaitMsMax"
+  | "discardedEntriesMax"
+  | "scrubPeriodMs"
   | "cacheMarginBytesMin"
-  | "heldLogBytesMax"
+  | "unappliedLogBytesMax"
   | "changeValueBytesMax"
   | "entryChangeValueBytesMax"
-  | "memoryPiecesMax"
+  | "memoryBlocksMax"
   | "lockedKeysMax"
   | "releasedBytesMax"
   | "releasedStreamsMax"
-  | "checkedBytesMax"
+  | "checkMemoryBytesMax"
   | "frameBytesMax"
   | "stateBytesPerLogByte"
   | "fenceCounterMs"
@@ -69,14 +69,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Size of a key and its string in a snapshot. Bounds the memory needed to load it.",
     whenExceeded: "The snapshot is treated as corrupt.",
   },
-  producerNamesMax: {
+  idempotentIdsMax: {
     value: 250_000,
     unit: "number",
     description: "Idempotent IDs (`XADD IDMP`) that a stream keeps for all producers together.",
     whenExceeded: "The oldest ID is dropped early, so a retry of its entry would add a duplicate.",
     simulatedRange: [2_000, 10_000],
   },
-  producerNamesDroppedMax: {
+  idempotentIdsRemovedMax: {
     value: 32,
     unit: "number",
     description: "Expired idempotent IDs that one `XADD IDMP` removes. Bounds its execution time.",
@@ -143,7 +143,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Further expressions are compiled for each value, which counts toward `command-work-max`.",
     simulatedRange: [1, 4],
   },
-  jsonMadeBytesMax: {
+  jsonOutputBytesMax: {
     value: (of) => 4 * of("jsonBytesMax"),
     unit: "bytes",
     description:
@@ -185,7 +185,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded: "Its other pages are read while it runs, which blocks the node.",
     simulatedRange: [1, 4],
   },
-  changedPageBytesMax: {
+  dirtyPageBytesMax: {
     value: 4 * MIB,
     unit: "bytes",
     description: "Pages of one tree that a Raft log entry changes and keeps in a full cache.",
@@ -201,14 +201,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded: "The write is rejected with `TOO_LARGE` before it is logged.",
     simulatedRange: [2 * MIB, 16 * MIB],
   },
-  formerPagesMax: {
+  replacedPagesMax: {
     value: 16_384,
     unit: "number",
     description: "Recently replaced pages whose locations a shard keeps, to repair other replicas.",
     whenExceeded: "The oldest are dropped. A corrupt replica that needs one gets a full resync.",
     simulatedRange: [1, 64],
   },
-  busyValuesMax: {
+  hotValuesMax: {
     value: 4,
     unit: "number",
     description:
@@ -217,7 +217,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded:
       "Further values are read from disk for each command, and `kvorum status` reports it.",
   },
-  busyValueIdleMs: {
+  hotValueIdleMs: {
     value: 5_000,
     unit: "ms",
     description: "Time for which such a value stays in memory after its last use.",
@@ -230,7 +230,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Size of a value log file, whose offsets have 32 bits.",
     whenExceeded: "Further values go into a new file.",
   },
-  formerRecordBytesMax: {
+  replacedRecordBytesMax: {
     value: 8 * MIB,
     unit: "bytes",
     description:
@@ -238,7 +238,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded:
       "The oldest are dropped. A corrupt replica that lags further behind gets a full resync.",
   },
-  mendBytesMax: {
+  repairBytesMax: {
     value: 64 * MIB,
     unit: "bytes",
     description: "Data that a node reads without yielding in order to repair another replica.",
@@ -253,13 +253,13 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded: "Writes continue. A crash before the snapshot can change their results.",
     simulatedRange: [500, 2_000],
   },
-  mendWaitMsMax: {
+  repairWaitMsMax: {
     value: 1_000,
     unit: "ms",
     description: "Time that commands wait while a corrupt value is fetched from another replica.",
     whenExceeded: "The commands are rejected, and the repair is retried every 5 seconds.",
   },
-  givenUpEntriesMax: {
+  discardedEntriesMax: {
     value: 100,
     unit: "number",
     description:
@@ -267,7 +267,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded:
       "The new node gets no data until you restore the file or run `kvorum check --repair`.",
   },
-  scrubRoundMs: {
+  scrubPeriodMs: {
     value: 7 * 24 * 3_600_000,
     unit: "ms",
     description: "Time in which the scrub reads every value on disk once, to detect corruption.",
@@ -281,7 +281,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "that is more.",
     whenExceeded: "Writes, and reads of values on disk, wait until enough data has been offloaded.",
   },
-  heldLogBytesMax: {
+  unappliedLogBytesMax: {
     value: 32 * MIB,
     unit: "bytes",
     description: "Raft log entries that wait to be applied on a follower whose cache is full.",
@@ -301,7 +301,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Total size of the whole values that the change feed records for one Raft log entry.",
     whenExceeded: "The change contains no command, so the consumer must read the key.",
   },
-  memoryPiecesMax: {
+  memoryBlocksMax: {
     value: 65_536,
     unit: "number",
     description:
@@ -376,7 +376,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded: "The remaining streams are checked in the next event loop iteration.",
     simulatedRange: [1, 4],
   },
-  checkedBytesMax: {
+  checkMemoryBytesMax: {
     value: 256 * MIB,
     unit: "bytes",
     description:

@@ -3,32 +3,32 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link feedLimits}. */
 export type FeedLimit =
-  | "keptBlockBytes"
-  | "keptFileBytesMax"
-  | "keptUnwrittenBytesMax"
-  | "keptPauseMs"
-  | "feedAnswerBytes"
+  | "feedBlockBytes"
+  | "feedFileBytesMax"
+  | "feedUnwrittenBytesMax"
+  | "feedRetentionPauseMs"
+  | "feedFetchBytes"
   | "feedReplyBytes"
-  | "feedCopyKeysMax"
-  | "feedQuietMs"
-  | "feedCopyAgeMsMax"
+  | "feedSnapshotKeysMax"
+  | "feedIdleRefreshMs"
+  | "feedReplicaStalenessMsMax"
   | "feedStallMsMax"
-  | "feedAwayMsMax"
+  | "feedUnavailableMsMax"
   | "feedHoldIdleMsMax"
   | "feedHeldBytesFallback"
-  | "endedShardsMax"
+  | "removedShardsMax"
   | "firstLevelWaitMsMax";
 
 /** The value and documentation of each change feed limit. */
 export const feedLimits: Record<FeedLimit, Limit> = {
-  keptBlockBytes: {
+  feedBlockBytes: {
     value: 128 * KIB,
     unit: "bytes",
     description: "Changes that a shard buffers in memory before it writes them to disk.",
     whenExceeded: "The changes are written to a file, from which consumers read them.",
     simulatedRange: [256, 8 * KIB],
   },
-  keptFileBytesMax: {
+  feedFileBytesMax: {
     value: 16 * MIB,
     unit: "bytes",
     description: "Size of a change feed file. `changefeed-retention` deletes whole files.",
@@ -36,21 +36,21 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "A new file is started. With a small `changefeed-retention`, this happens earlier.",
     simulatedRange: [KIB, 64 * KIB],
   },
-  keptUnwrittenBytesMax: {
+  feedUnwrittenBytesMax: {
     value: (of) => 2 * of("messageBytesMax"),
     unit: "bytes",
     description: "Memory for changes that arrive faster than the disk can write them.",
     whenExceeded:
       "The node drops its retained changes for that shard, and consumers read from other nodes.",
   },
-  keptPauseMs: {
+  feedRetentionPauseMs: {
     value: 10_000,
     unit: "ms",
     description: "Time for which a node retains no changes after its disk was full or failed.",
     whenExceeded: "The node resumes retaining changes.",
     simulatedRange: [200, 2_000],
   },
-  feedAnswerBytes: {
+  feedFetchBytes: {
     value: 128 * KIB,
     unit: "bytes",
     description:
@@ -62,10 +62,10 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     value: 2 * MIB,
     unit: "bytes",
     description:
-      "Size of the reply to a `KV.CHANGES` that requests more than `feedCopyKeysMax` changes.",
+      "Size of the reply to a `KV.CHANGES` that requests more than `feedSnapshotKeysMax` changes.",
     whenExceeded: "The consumer sends another request.",
   },
-  feedCopyKeysMax: {
+  feedSnapshotKeysMax: {
     value: 1_000,
     unit: "number",
     description:
@@ -73,7 +73,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded: "The scan continues in a later event loop iteration.",
     simulatedRange: [1, 20],
   },
-  feedQuietMs: {
+  feedIdleRefreshMs: {
     value: 5_000,
     unit: "ms",
     description:
@@ -82,7 +82,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded: "The consumer receives a new position.",
     simulatedRange: [100, 1_000],
   },
-  feedCopyAgeMsMax: {
+  feedReplicaStalenessMsMax: {
     value: 3_000,
     unit: "ms",
     description: "Staleness of a replica that consumers read changes from.",
@@ -96,7 +96,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded: "The request fails with `TRYAGAIN`. The library continues on another node.",
     simulatedRange: [500, 3_000],
   },
-  feedAwayMsMax: {
+  feedUnavailableMsMax: {
     value: 60_000,
     unit: "ms",
     description:
@@ -121,7 +121,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded: "The oldest changes are deleted, and their consumer needs a new snapshot.",
     simulatedRange: [KIB, MIB],
   },
-  endedShardsMax: {
+  removedShardsMax: {
     value: 256,
     unit: "number",
     description: "Removed shards that the placement plan lists for change feed consumers.",

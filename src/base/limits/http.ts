@@ -6,15 +6,15 @@ export type HttpLimit =
   | "httpBodyBytesMax"
   | "httpSmallBodyBytesMax"
   | "httpUnsentBytesMax"
-  | "httpUnsentOfAllBytesMax"
+  | "httpUnsentHardBytesMax"
   | "httpBatchCommandsMax"
   | "httpBatchResultBytesMax"
   | "httpPipelineCommandsMax"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
-  | "httpNodeAnswerMs"
-  | "httpNodeAnswerBytesMax"
-  | "endedLoginsMax";
+  | "httpNodeReplyMs"
+  | "httpNodeReplyBytesMax"
+  | "revokedLoginsMax";
 
 /** The value and documentation of each HTTP limit. */
 export const httpLimits: Record<HttpLimit, Limit> = {
@@ -38,7 +38,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
       "Large reads are rejected with status 503 for clients that still have a large response " +
       "pending.",
   },
-  httpUnsentOfAllBytesMax: {
+  httpUnsentHardBytesMax: {
     value: (of) => 2 * of("httpUnsentBytesMax"),
     unit: "bytes",
     description: "Memory for large responses that clients receive slowly (hard limit).",
@@ -77,20 +77,20 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     description: "Time for which an unused session is kept in memory.",
     whenExceeded: "The session is closed.",
   },
-  httpNodeAnswerMs: {
+  httpNodeReplyMs: {
     value: 2_000,
     unit: "ms",
     description:
       "Time that a request for the statistics of all nodes waits for an unresponsive node.",
     whenExceeded: "The response lists that node as missing.",
   },
-  httpNodeAnswerBytesMax: {
+  httpNodeReplyBytesMax: {
     value: 64 * MIB,
     unit: "bytes",
     description: "Size of the statistics that are accepted from another node.",
     whenExceeded: "The response lists that node as missing.",
   },
-  endedLoginsMax: {
+  revokedLoginsMax: {
     value: 4_096,
     unit: "number",
     description:

@@ -4,16 +4,16 @@ import { type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link libraryLimits}. */
 export type LibraryLimit =
   | "connectMsMax"
-  | "silenceMsMin"
-  | "silenceMsMax"
+  | "probeIntervalMsMin"
+  | "probeIntervalMsMax"
   | "tokenRetryMsMax"
-  | "idleSessionsKept"
+  | "idleSessionPoolSize"
   | "idleSessionMsMax"
-  | "lockLookMs"
+  | "lockPollMs"
   | "queueBatchMax"
   | "queueBatchBytesMax"
   | "queuePendingScanMax"
-  | "queueNoteMs"
+  | "queueJobInfoMs"
   | "queueWaitMs"
   | "queueOutagePauseMs"
   | "queueKeyMs"
@@ -21,10 +21,10 @@ export type LibraryLimit =
   | "queueProgressMs"
   | "queueReasonLengthMax"
   | "queueWorkerIdleMs"
-  | "feedSilenceMsMax"
+  | "feedUnresponsiveMsMax"
   | "prefixStepKeys"
   | "prefixRequestMs"
-  | "consumerStoreMs"
+  | "consumerCheckpointMs"
   | "watchAgeMsMax";
 
 /** The value and documentation of each library limit. */
@@ -37,15 +37,15 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Time to connect and authenticate, in case a node accepts connections but does not respond.",
     whenExceeded: "The library tries the next address. `connectTimeoutMs` overrides this limit.",
   },
-  silenceMsMin: {
+  probeIntervalMsMin: {
     value: (of) => of("connectMsMax"),
     unit: "ms",
     description:
       "Time that a call waits for a reply before the library checks whether the node is alive.",
     whenExceeded: "The library probes the node over a separate connection.",
   },
-  silenceMsMax: {
-    value: (of) => 8 * of("silenceMsMin"),
+  probeIntervalMsMax: {
+    value: (of) => 8 * of("probeIntervalMsMin"),
     unit: "ms",
     description: "Interval between those probes, which doubles while a call keeps waiting.",
     whenExceeded: "The interval stops growing.",
@@ -58,7 +58,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "applied twice.",
     whenExceeded: "The call fails with `UNCERTAIN`, regardless of `retryMs`.",
   },
-  idleSessionsKept: {
+  idleSessionPoolSize: {
     value: 8,
     unit: "number",
     description: "Idle connections that are kept for reuse by transactions and blocking calls.",
@@ -67,10 +67,10 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
   idleSessionMsMax: {
     value: 5_000,
     unit: "ms",
-    description: "Idle time of a connection in excess of `idleSessionsKept`.",
+    description: "Idle time of a connection in excess of `idleSessionPoolSize`.",
     whenExceeded: "The connection is closed.",
   },
-  lockLookMs: {
+  lockPollMs: {
     value: 50,
     unit: "ms",
     description:
@@ -98,7 +98,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     whenExceeded:
       "Further jobs that were released before their first attempt are counted as retrying.",
   },
-  queueNoteMs: {
+  queueJobInfoMs: {
     value: 30 * 86_400_000,
     unit: "ms",
     description:
@@ -154,8 +154,8 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Time for which an idle worker, which may have crashed, stays in the queue's consumer group.",
     whenExceeded: "The next worker that starts or stops removes the idle worker if it has no jobs.",
   },
-  feedSilenceMsMax: {
-    value: (of) => of("feedStallMsMax") + of("feedQuietMs"),
+  feedUnresponsiveMsMax: {
+    value: (of) => of("feedStallMsMax") + of("feedIdleRefreshMs"),
     unit: "ms",
     description:
       "Time that `db.changes` waits for a node that sends neither changes nor positions.",
@@ -177,7 +177,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "cancel.",
     whenExceeded: "The response contains a cursor, with which the next request continues.",
   },
-  consumerStoreMs: {
+  consumerCheckpointMs: {
     value: 1_000,
     unit: "ms",
     description:

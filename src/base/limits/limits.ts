@@ -1,6 +1,4 @@
-// Collects all built-in limits and computes their values. No server setting changes them. Their
-// names are fixed, and docs/reference/glossary.md ("Terms in fixed names") explains the terms in
-// them.
+// Collects all built-in limits and computes their values. No server setting changes them.
 import { invariant } from "../invariant.ts";
 import { type BackupLimit, backupLimits } from "./backups.ts";
 import { peerLimits, type PeerLimit } from "./peers.ts";

@@ -11,23 +11,23 @@ afterEach(() => changeLimits({}));
 describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i bytes", (most) => {
   test("Raft log entries fit", () => {
     changeLimits({ messageBytesMax: most });
-    const { messageBytesMax, earlierMessageBytesMax } = limits;
-    const { operationBytesMax, earlierOperationBytesMax } = limits;
+    const { messageBytesMax, legacyMessageBytesMax } = limits;
+    const { operationBytesMax, legacyOperationBytesMax } = limits;
     // A batch that is not full accepts one more operation.
     expect(limits.batchBytesMax + operationBytesMax + HEADERS_BYTES).toBeLessThan(messageBytesMax);
-    expect(limits.batchBytesMax + earlierOperationBytesMax + HEADERS_BYTES).toBeLessThan(
-      earlierMessageBytesMax,
+    expect(limits.batchBytesMax + legacyOperationBytesMax + HEADERS_BYTES).toBeLessThan(
+      legacyMessageBytesMax,
     );
     // The effects of a script follow the other operations of the entry.
     const scripted = limits.scriptedEntryBytesMax + limits.scriptEffectsBytesMax;
-    expect(scripted + HEADERS_BYTES).toBeLessThan(earlierMessageBytesMax);
+    expect(scripted + HEADERS_BYTES).toBeLessThan(legacyMessageBytesMax);
     expect(limits.entryMessageBytesMax).toBeLessThan(messageBytesMax / 2);
   });
 
   test("a value fits into an operation together with the data of participant shards", () => {
     changeLimits({ messageBytesMax: most });
-    const { valueBytesMax, loanBytesMax, operationBytesMax } = limits;
-    expect(valueBytesMax + 64 * KIB + 2 * loanBytesMax + HEADERS_BYTES).toBeLessThan(
+    const { valueBytesMax, txnPrepareBytesMax, operationBytesMax } = limits;
+    expect(valueBytesMax + 64 * KIB + 2 * txnPrepareBytesMax + HEADERS_BYTES).toBeLessThan(
       operationBytesMax,
     );
     expect(valueBytesMax).toBeGreaterThan(most / 2);
@@ -35,12 +35,12 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
 
   test("reply parts, and whole replies to older releases, fit", () => {
     changeLimits({ messageBytesMax: most });
-    expect(limits.answerPartBytes).toBeLessThan(most / 2);
-    expect(limits.wholeAnswerBytesMax).toBeLessThan(limits.earlierMessageBytesMax);
+    expect(limits.replyChunkBytes).toBeLessThan(most / 2);
+    expect(limits.legacyReplyBytesMax).toBeLessThan(limits.legacyMessageBytesMax);
   });
 });
 
 test("values can be as large as in Redis, and transactions fit for older releases", () => {
   expect(limits.valueBytesMax).toBe(512 * MIB);
-  expect(limits.transactionBytesMax).toBeLessThan(limits.earlierOperationBytesMax);
+  expect(limits.transactionBytesMax).toBeLessThan(limits.legacyOperationBytesMax);
 });

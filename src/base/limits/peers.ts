@@ -4,20 +4,20 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link peerLimits}. */
 export type PeerLimit =
   | "messageBytesMax"
-  | "earlierMessageBytesMax"
+  | "legacyMessageBytesMax"
   | "membersMax"
   | "confContextBytesMax"
   | "entryMessageBytesMax"
   | "controlQueueBytesMax"
   | "bulkQueueBytesMax"
-  | "partsQueueBytesMax"
+  | "replyChunkQueueBytesMax"
   | "loggedReadsMax"
   | "loggedReplyBytesMax"
-  | "answerPartBytes"
-  | "waitingAnswerBytesMax"
-  | "wholeAnswerBytesMax"
-  | "forwardAnswerMsMax"
-  | "workerAnswerMsMax"
+  | "replyChunkBytes"
+  | "pendingReplyBytesMax"
+  | "legacyReplyBytesMax"
+  | "forwardReplyMsMax"
+  | "workerReplyMsMax"
   | "workerMonitorBytesMax"
   | "oldAddressMsMax"
   | "longWorkElements"
@@ -34,7 +34,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     whenExceeded: "The message is not sent. Other limits keep messages below this size.",
     simulatedRange: [1 * MIB, 2 * MIB],
   },
-  earlierMessageBytesMax: {
+  legacyMessageBytesMax: {
     value: (of) => Math.min(80 * MIB, of("messageBytesMax")),
     unit: "bytes",
     description:
@@ -78,7 +78,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     whenExceeded: "The message waits at the sender until the queue has space.",
     simulatedRange: [256 * KIB, 4 * MIB],
   },
-  partsQueueBytesMax: {
+  replyChunkQueueBytesMax: {
     value: 4 * MIB,
     unit: "bytes",
     description: "Queued chunks of large replies, so that they do not delay other messages.",
@@ -100,7 +100,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     whenExceeded: "No reads are logged, and a pipelined write waits for the reads before it.",
     simulatedRange: [4, 256],
   },
-  answerPartBytes: {
+  replyChunkBytes: {
     value: 256 * KIB,
     unit: "bytes",
     description:
@@ -109,7 +109,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     whenExceeded: "The reply is sent in chunks of this size.",
     simulatedRange: [1 * KIB, 64 * KIB],
   },
-  waitingAnswerBytesMax: {
+  pendingReplyBytesMax: {
     value: 1024 * MIB,
     unit: "bytes",
     description: "Memory on a leader for large replies that another node receives slowly.",
@@ -117,21 +117,21 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Further large reads through that node fail and can be retried. The first one never fails.",
     simulatedRange: [64 * KIB, 1 * MIB],
   },
-  wholeAnswerBytesMax: {
-    value: (of) => of("earlierMessageBytesMax") - KIB,
+  legacyReplyBytesMax: {
+    value: (of) => of("legacyMessageBytesMax") - KIB,
     unit: "bytes",
     description:
       "Size of a reply to a node of an older release, which needs it in a single message.",
     whenExceeded: "The read fails on that node. Read the data in parts, or connect to the leader.",
   },
-  forwardAnswerMsMax: {
+  forwardReplyMsMax: {
     value: 8_000,
     unit: "ms",
     description: "Time that a node waits for the leader to reply to a forwarded command.",
     whenExceeded: "A read fails with `CLUSTERDOWN`, and a write fails with `UNCERTAIN`.",
     simulatedRange: [3_000, 6_000],
   },
-  workerAnswerMsMax: {
+  workerReplyMsMax: {
     value: 3_000,
     unit: "ms",
     description: "Time that a command on all `--workers` waits for an unresponsive worker process.",

@@ -3,8 +3,8 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link replicationLimits}. */
 export type ReplicationLimit =
-  | "awayLogBytesMin"
-  | "dataBytesPerAwayLogByte"
+  | "catchUpLogBytesMin"
+  | "dataBytesPerCatchUpLogByte"
   | "catchUpPauseMsMax"
   | "transferStallMsMax"
   | "transferSlowBytes"
@@ -19,8 +19,8 @@ export type ReplicationLimit =
   | "slotBytesMax"
   | "slotGroupBytesMax"
   | "slotGroupSlotsMax"
-  | "slotGroupsOutMax"
-  | "movePauseMs"
+  | "outgoingSlotGroupsMax"
+  | "migrationPauseMs"
   | "shardBytesMax"
   | "joinCopyBytesMax"
   | "crossSlotPeriodMs"
@@ -29,11 +29,11 @@ export type ReplicationLimit =
   | "splitLockWaitMsMax"
   | "splitSourceStallMsMax"
   | "splitStepBytes"
-  | "deliveryBytesMax";
+  | "migrationEntryBytesMax";
 
 /** The value and documentation of each replication and migration limit. */
 export const replicationLimits: Record<ReplicationLimit, Limit> = {
-  awayLogBytesMin: {
+  catchUpLogBytesMin: {
     value: 64 * MIB,
     unit: "bytes",
     description:
@@ -41,13 +41,13 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded: "The oldest files are deleted, and a node that needs them gets a snapshot.",
     simulatedRange: [16 * KIB, 4 * MIB],
   },
-  dataBytesPerAwayLogByte: {
+  dataBytesPerCatchUpLogByte: {
     value: 2,
     unit: "number",
     description:
       "Ratio of data size to the Raft log kept for unavailable nodes. With more log, a snapshot " +
       "is faster.",
-    whenExceeded: "See `awayLogBytesMin`.",
+    whenExceeded: "See `catchUpLogBytesMin`.",
   },
   catchUpPauseMsMax: {
     value: 60_000,
@@ -146,7 +146,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     simulatedRange: [16 * KIB, 1 * MIB],
   },
   slotBytesMax: {
-    value: (of) => 0.8 * of("earlierMessageBytesMax"),
+    value: (of) => 0.8 * of("legacyMessageBytesMax"),
     unit: "bytes",
     description:
       "Size of a hash slot that can be migrated. Writes to the slot wait during its migration.",
@@ -167,7 +167,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Slots that migrate together, including empty ones. Bounds how long their writes wait.",
     whenExceeded: "The remaining slots migrate later.",
   },
-  slotGroupsOutMax: {
+  outgoingSlotGroupsMax: {
     value: 4,
     unit: "number",
     description:
@@ -176,7 +176,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded: "The next target shard retries later.",
     simulatedRange: [1, 2],
   },
-  movePauseMs: {
+  migrationPauseMs: {
     value: 200,
     unit: "ms",
     description:
@@ -244,9 +244,9 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded: "Other work runs before the next step. A single slot is always copied whole.",
     simulatedRange: [1_024, 65_536],
   },
-  deliveryBytesMax: {
+  migrationEntryBytesMax: {
     // The operation also has headers, and six bytes for each slot.
-    value: (of) => of("earlierOperationBytesMax") - 6 * of("slotGroupSlotsMax") - 256,
+    value: (of) => of("legacyOperationBytesMax") - 6 * of("slotGroupSlotsMax") - 256,
     unit: "bytes",
     description:
       "Size of the data of a migrating slot group, which is one Raft log entry and one message.",

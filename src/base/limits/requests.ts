@@ -4,31 +4,31 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link requestLimits}. */
 export type RequestLimit =
   | "valueBytesMax"
-  | "usualValueBytesMax"
+  | "defaultValueBytesMax"
   | "requestExtraBytes"
   | "argumentsMax"
   | "inlineBytesMax"
   | "replyBytesMax"
   | "operationBytesMax"
-  | "earlierOperationBytesMax"
+  | "legacyOperationBytesMax"
   | "batchBytesMax"
-  | "loanBytesMax"
+  | "txnPrepareBytesMax"
   | "pipelineValueBytesMax"
   | "pipelineBackoffMs"
-  | "joinedCommandsMax"
-  | "joinedBytesMax"
-  | "joinedWaitMsMax"
+  | "pipelineBatchCommandsMax"
+  | "pipelineBatchBytesMax"
+  | "pipelineBatchWaitMsMax"
   | "transactionBytesMax"
   | "transactionCommandsMax"
   | "watchedBytesMax"
-  | "silentReaderMsMax"
+  | "halfClosedReadMsMax"
   | "tracedRequestsMax"
   | "longReadsMax"
   | "earlyReplyBytesMax"
   | "skippedArgumentBytesMax"
   | "skippedArgumentsMax"
   | "commandNamesMax"
-  | "keptLogEntriesMax";
+  | "diagnosticLogEntriesMax";
 
 /** The allowance for the headers of a Raft log entry and of the message that carries it. */
 const HEADERS_BYTES = 64 * KIB;
@@ -39,14 +39,14 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     value: (of) =>
       Math.min(
         of("stringBytesMax"),
-        of("operationBytesMax") - 2 * of("loanBytesMax") - 2 * HEADERS_BYTES,
+        of("operationBytesMax") - 2 * of("txnPrepareBytesMax") - 2 * HEADERS_BYTES,
       ),
     unit: "bytes",
     description: "Size of one value. The Raft log and messages between nodes carry a value whole.",
     whenExceeded:
       "`proto-max-bulk-len` cannot be set higher. In an embedded database, the call is rejected.",
   },
-  usualValueBytesMax: {
+  defaultValueBytesMax: {
     value: 64 * MIB,
     unit: "bytes",
     description: "Default of `proto-max-bulk-len`, which bounds the memory for requests.",
@@ -84,8 +84,8 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Size of one replicated command. The Raft log and messages between nodes carry it whole.",
     whenExceeded: "The command is rejected with an error that states the limit.",
   },
-  earlierOperationBytesMax: {
-    value: (of) => of("earlierMessageBytesMax") - of("scriptedEntryBytesMax") - HEADERS_BYTES,
+  legacyOperationBytesMax: {
+    value: (of) => of("legacyMessageBytesMax") - of("scriptedEntryBytesMax") - HEADERS_BYTES,
     unit: "bytes",
     description: "Size of one replicated command while the cluster has nodes of an older release.",
     whenExceeded: "The command is rejected with an error that states the limit.",
@@ -98,7 +98,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "them.",
     whenExceeded: "Further commands go into the next entry.",
   },
-  loanBytesMax: {
+  txnPrepareBytesMax: {
     value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),
     unit: "bytes",
     description: "Data that a participant shard sends for one cross-shard transaction.",
@@ -120,21 +120,21 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     whenExceeded: "Its next pipeline may run as a cross-shard transaction again.",
     simulatedRange: [10, 1_000],
   },
-  joinedCommandsMax: {
+  pipelineBatchCommandsMax: {
     value: 1024,
     unit: "number",
     description:
       "Commands in a batch of cross-shard pipelines. Bounds event loop time and slot lock time.",
     whenExceeded: "Pipelines of further connections go into the next batch.",
   },
-  joinedBytesMax: {
+  pipelineBatchBytesMax: {
     value: 256 * KIB,
     unit: "bytes",
     description:
       "Size of a batch of cross-shard pipelines, so that it does not delay other messages.",
     whenExceeded: "Pipelines of further connections go into the next batch.",
   },
-  joinedWaitMsMax: {
+  pipelineBatchWaitMsMax: {
     value: 250,
     unit: "ms",
     description:
@@ -143,7 +143,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
   },
   transactionBytesMax: {
     // The largest request that a server accepts by default must fit.
-    value: (of) => of("usualValueBytesMax") + of("requestExtraBytes"),
+    value: (of) => of("defaultValueBytesMax") + of("requestExtraBytes"),
     unit: "bytes",
     description: "Size of a transaction, which is replicated whole. The first command is exempt.",
     whenExceeded: "The command is rejected, and so is `EXEC`.",
@@ -165,7 +165,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     whenExceeded: "`WATCH` is rejected, and so is `EXEC` unless `UNWATCH` is sent first.",
     simulatedRange: [64 * KIB, 1 * MIB],
   },
-  silentReaderMsMax: {
+  halfClosedReadMsMax: {
     value: 10_000,
     unit: "ms",
     description:
@@ -214,7 +214,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Names in one `COMMAND INFO` or `COMMAND DOCS` call, during which other clients wait.",
     whenExceeded: "The call is rejected. Omit the names to get all commands.",
   },
-  keptLogEntriesMax: {
+  diagnosticLogEntriesMax: {
     value: 100_000,
     unit: "number",
     description: "Entries that `SLOWLOG` and `ACL LOG` keep in memory.",

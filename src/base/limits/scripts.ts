@@ -9,7 +9,7 @@ export type ScriptLimit =
   | "scriptMessagesMax"
   | "scriptDiskWaitsMax"
   | "loadedScriptsBytesMax"
-  | "seenScriptsMax"
+  | "evalScriptsMax"
   | "compiledScriptsMax"
   | "compiledScriptsBytesMax"
   | "compiledLibrariesMax"
@@ -66,7 +66,7 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
     whenExceeded: "`SCRIPT LOAD` is rejected. Use `SCRIPT FLUSH` to free space.",
     simulatedRange: [64 * KIB, 1 * MIB],
   },
-  seenScriptsMax: {
+  evalScriptsMax: {
     value: 500,
     unit: "number",
     description: "Scripts from `EVAL` that a node caches for `EVALSHA`.",

@@ -3,17 +3,17 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link standbyLimits}. */
 export type StandbyLimit =
-  | "followBatchBytes"
-  | "followBeatMs"
-  | "followRetryMs"
-  | "followResyncPauseMsMax"
-  | "followNoticeMs"
+  | "standbyBatchBytes"
+  | "standbyHeartbeatMs"
+  | "standbyRetryMs"
+  | "standbyResyncPauseMsMax"
+  | "standbyResyncNoticeMs"
   | "valuePartArgumentsMax"
   | "valueTransfersMax"
   | "valueTransferIdleMsMax"
   | "catchUpMsMax"
   | "promoteMsMax"
-  | "followStartMsMax"
+  | "standbyStartMsMax"
   | "importRetryMs"
   | "importAttemptsMax"
   | "importStableMs"
@@ -21,7 +21,7 @@ export type StandbyLimit =
 
 /** The value and documentation of each standby and import limit. */
 export const standbyLimits: Record<StandbyLimit, Limit> = {
-  followBatchBytes: {
+  standbyBatchBytes: {
     value: 256 * KIB,
     unit: "bytes",
     description:
@@ -29,14 +29,14 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
   },
-  followBeatMs: {
+  standbyHeartbeatMs: {
     value: 500,
     unit: "ms",
     description:
       "Interval at which a standby cluster updates its replication lag while the primary is idle.",
     whenExceeded: "The standby checks whether it has all changes, and records the result.",
   },
-  followRetryMs: {
+  standbyRetryMs: {
     value: 250,
     unit: "ms",
     description:
@@ -44,7 +44,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "requests.",
     whenExceeded: "The standby tries the next node.",
   },
-  followResyncPauseMsMax: {
+  standbyResyncPauseMsMax: {
     value: 300_000,
     unit: "ms",
     description:
@@ -52,7 +52,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     whenExceeded: "The delay stops growing. It is reset after this long with consistent data.",
     simulatedRange: [500, 4_000],
   },
-  followNoticeMs: {
+  standbyResyncNoticeMs: {
     value: 500,
     unit: "ms",
     description:
@@ -97,7 +97,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     whenExceeded:
       "The command fails with `UNCERTAIN`. The promotion completes when the shards respond.",
   },
-  followStartMsMax: {
+  standbyStartMsMax: {
     value: 15_000,
     unit: "ms",
     description:

@@ -5,25 +5,25 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link waitLimits}. */
 export type WaitLimit =
   | "leaderlessMsMax"
-  | "aloneMsMax"
+  | "noQuorumMsMax"
   | "accessLeaseMs"
   | "accessRefreshMsMax"
   | "commitMsMax"
   | "lockedMsMax"
-  | "turnMsMax"
-  | "loanStepMsMax"
-  | "lenderAsksMs"
-  | "homeSendsMs"
-  | "stepsHoldMsMax"
-  | "brakeMsMax"
-  | "roomAwaitMsMax"
-  | "endedLoansMax"
-  | "keptChangesBytesMax"
+  | "earlierCommandWaitMsMax"
+  | "txnStepMsMax"
+  | "txnStatusQueryMs"
+  | "txnFinalizeRetryMs"
+  | "txnBatchDelayMsMax"
+  | "writeThrottleMsMax"
+  | "capacityWaitMsMax"
+  | "txnCleanupRecordsMax"
+  | "txnRetainedBytesMax"
   | "otherShardAheadMsMax"
   | "resendMsMax"
   | "sessionIdleMsMax"
   | "sessionSweepMs"
-  | "repliesOfSessionMax"
+  | "repliesPerSessionMax"
   | "longRepliesBytesMax";
 
 /** The value and documentation of each timeout and retry limit. */
@@ -36,7 +36,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "The command fails with `CLUSTERDOWN` and is not executed.",
     simulatedRange: [2_500, 4_000],
   },
-  aloneMsMax: {
+  noQuorumMsMax: {
     // Many clients time out after two seconds.
     value: 1_500,
     unit: "ms",
@@ -74,13 +74,13 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "The command fails with `TRYAGAIN` and is not executed.",
     simulatedRange: [1_500, 4_000],
   },
-  turnMsMax: {
+  earlierCommandWaitMsMax: {
     value: (of) => of("leaderlessMsMax") + 3_000,
     unit: "ms",
     description: "Time that a command waits for another shard to reply to an earlier command.",
     whenExceeded: "The command fails with `CLUSTERDOWN` and is not executed.",
   },
-  loanStepMsMax: {
+  txnStepMsMax: {
     // Longer than `leaderlessMsMax`, so that a step that waits for a leader is rejected first.
     value: (of) => of("leaderlessMsMax") + 3_000,
     unit: "ms",
@@ -88,7 +88,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded:
       "The step is not resent. The error states whether the command may have been applied.",
   },
-  lenderAsksMs: {
+  txnStatusQueryMs: {
     value: 1_000,
     unit: "ms",
     description:
@@ -97,7 +97,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "The participant queries the status of the transaction.",
     simulatedRange: [100, 600],
   },
-  homeSendsMs: {
+  txnFinalizeRetryMs: {
     value: 5_000,
     unit: "ms",
     description:
@@ -106,7 +106,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "The coordinator shard resends the results.",
     simulatedRange: [500, 3_000],
   },
-  stepsHoldMsMax: {
+  txnBatchDelayMsMax: {
     value: 10,
     unit: "ms",
     description:
@@ -115,14 +115,14 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "They are proposed in a separate entry.",
     simulatedRange: [1, 8],
   },
-  brakeMsMax: {
+  writeThrottleMsMax: {
     value: 500,
     unit: "ms",
     description: "Time that a write is throttled because value log garbage collection is too slow.",
     whenExceeded:
       "The write proceeds, and the value log grows to more than twice the size of the data.",
   },
-  roomAwaitMsMax: {
+  capacityWaitMsMax: {
     value: 60_000,
     unit: "ms",
     description:
@@ -130,7 +130,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "Writes resume at full speed and are rejected at `maxmemory`.",
     simulatedRange: [2_000, 10_000],
   },
-  endedLoansMax: {
+  txnCleanupRecordsMax: {
     value: 64,
     unit: "number",
     description:
@@ -138,7 +138,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded: "The records are deleted immediately instead of at the next periodic cleanup.",
     simulatedRange: [1, 8],
   },
-  keptChangesBytesMax: {
+  txnRetainedBytesMax: {
     value: 64 * KIB,
     unit: "bytes",
     description:
@@ -180,7 +180,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Interval between scans of the stored replies for idle clients. Bounds CPU time.",
     whenExceeded: "The next scan starts. Clients see no effect.",
   },
-  repliesOfSessionMax: {
+  repliesPerSessionMax: {
     value: 64 * KIB,
     unit: "number",
     description:

@@ -43,10 +43,10 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
       );
     };
     expect(bytesOf(limits.channelMessageBytesMax)).toBeLessThan(limits.messageBytesMax);
-    const { earlierChannelMessageBytesMax, earlierMessageBytesMax } = limits;
-    expect(bytesOf(earlierChannelMessageBytesMax)).toBeLessThan(earlierMessageBytesMax);
+    const { legacyChannelMessageBytesMax, legacyMessageBytesMax } = limits;
+    expect(bytesOf(legacyChannelMessageBytesMax)).toBeLessThan(legacyMessageBytesMax);
     // The messages that scripts publish are not checked individually.
-    expect(limits.scriptEffectsBytesMax).toBeLessThanOrEqual(earlierChannelMessageBytesMax);
+    expect(limits.scriptEffectsBytesMax).toBeLessThanOrEqual(legacyChannelMessageBytesMax);
   });
 
   test("the largest slot migration fits into an operation that all releases accept", () => {
@@ -56,11 +56,11 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
     }));
     const none = new Uint8Array(0);
     const empty = { version: 1, timeMs: 1, arrivals, keys: none, tokens: none, replies: none };
-    const bytes = operationBytes(importArguments(empty)) + limits.deliveryBytesMax;
-    expect(bytes).toBeLessThanOrEqual(limits.earlierOperationBytesMax);
+    const bytes = operationBytes(importArguments(empty)) + limits.migrationEntryBytesMax;
+    expect(bytes).toBeLessThanOrEqual(limits.legacyOperationBytesMax);
     // Slots that are selected for migration must not be aborted because of their size.
     expect(limits.slotGroupBytesMax).toBeLessThanOrEqual(limits.slotBytesMax);
-    expect(limits.slotBytesMax).toBeLessThan(limits.deliveryBytesMax);
+    expect(limits.slotBytesMax).toBeLessThan(limits.migrationEntryBytesMax);
   });
 
   test("no interface accepts an argument longer than the maximum string", () => {
@@ -80,7 +80,7 @@ test("the most members with the longest names fit into a configuration entry", (
   const book = encodeMemberList({ version: NUMBER_MAX, lastId: NUMBER_MAX, members });
   expect(book.length).toBeLessThan(limits.confContextBytesMax);
   const entry = encodeConf(conf, new Uint8Array(limits.confContextBytesMax));
-  expect(entry.length).toBeLessThan(limits.earlierOperationBytesMax);
+  expect(entry.length).toBeLessThan(limits.legacyOperationBytesMax);
 });
 
 const leastSectionBytes = limitDefinitions.snapshotSectionBytesMax.simulatedRange![0];

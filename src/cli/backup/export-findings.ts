@@ -73,7 +73,8 @@ export class ExportFindings {
       if (count === 0) return;
       const finding = (this.findings[kind] ??= { count: 0, keyCount: 0, keys: [] });
       finding.count += count;
-      if (finding.keyCount++ < limits.exportNamedKeysMax) finding.keys.push(keyText(database, key));
+      if (finding.keyCount++ < limits.exportListedKeysMax)
+        finding.keys.push(keyText(database, key));
     };
     record("heldExpiries", Number(isDeferred(keyspace.expireAtOf(ref))));
     const type = keyspace.typeOf(ref);

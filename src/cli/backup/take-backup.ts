@@ -181,7 +181,7 @@ async function removeOld({ directory }: Backup, { keep }: Partial<TakeBackupFlag
 
 function followIntervalOf({ directory: { store } }: Backup): number {
   // Without extensions, each interval adds a recovery point, and restores read all of them.
-  if (store.extendBytesMax === 0) return limits.backupMomentMsMax;
+  if (store.extendBytesMax === 0) return limits.backupRotationMsMax;
   return store.isRemote ? limits.s3FollowMs : FOLLOW_INTERVAL_MS;
 }
 

@@ -62,7 +62,7 @@ export class TrackingSockets {
           () => client.close(),
         );
       } else if (!(await this.#isAlive(address)) && !isAnswered) client.close();
-      nodeScheduler.after(limits.silenceMsMin, () => void beat());
+      nodeScheduler.after(limits.probeIntervalMsMin, () => void beat());
     };
     void beat();
   }

@@ -195,7 +195,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
   }
 
   get #isQuiet(): boolean {
-    return this.#link.clock.monotonicMs() - this.#lastIdAtMs >= limits.feedQuietMs;
+    return this.#link.clock.monotonicMs() - this.#lastIdAtMs >= limits.feedIdleRefreshMs;
   }
 
   #deliver(value: Change): IteratorResult<Change, undefined> {

@@ -68,14 +68,17 @@ export class FeedConsumer {
         return { from: this.#position, lost: this.#lock.lost };
       } catch (error) {
         if (!isTransientError(error)) throw error;
-        await this.#link.pause(limits.lockLookMs);
+        await this.#link.pause(limits.lockPollMs);
       }
     }
   }
 
   async #tryLock(signal: AbortSignal): Promise<Lock | null> {
     try {
-      return await acquireLock(this.#link, this.#key, { waitMs: limits.consumerStoreMs, signal });
+      return await acquireLock(this.#link, this.#key, {
+        waitMs: limits.consumerCheckpointMs,
+        signal,
+      });
     } catch (error) {
       if (error instanceof DbError && error.code === "LOCKED") return null;
       throw error;
@@ -95,7 +98,7 @@ export class FeedConsumer {
   async begin(position: string): Promise<void> {
     this.#position = position;
     for (await this.#store(); this.#needsStore; await this.#store()) {
-      await this.#link.pause(limits.lockLookMs);
+      await this.#link.pause(limits.lockPollMs);
     }
   }
 
@@ -118,7 +121,7 @@ export class FeedConsumer {
   #scheduleStore(): void {
     if (this.#storing !== null || this.#cooldown !== null || this.#hasLeft || !this.#needsStore)
       return;
-    this.#cooldown = this.#link.scheduler.after(limits.consumerStoreMs, () => {
+    this.#cooldown = this.#link.scheduler.after(limits.consumerCheckpointMs, () => {
       this.#cooldown = null;
       this.#scheduleStore();
     });

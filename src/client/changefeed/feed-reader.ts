@@ -63,7 +63,7 @@ export class FeedReader {
   async #attempt(blocks: boolean, pauses: boolean): Promise<Change[] | null> {
     if (pauses) await this.#link.pause(PAUSE_MS);
     const from = this.#from === null ? [] : ["FROM", this.#from];
-    const block = blocks ? ["BLOCK", limits.feedSilenceMsMax] : [];
+    const block = blocks ? ["BLOCK", limits.feedUnresponsiveMsMax] : [];
     try {
       const session = this.#session ?? (await this.#connect());
       const command = ["KV.CHANGES", ...from, ...this.#args, ...block];

@@ -79,7 +79,7 @@ export class BackupSource {
     const base = this.#bases.get(id);
     if (base === undefined) throw new DbError("REFUSED", `ERR no snapshot of shard ${id} is held`);
     this.#cluster.node.shardSet.walRetention.onBackupReads(this.#name);
-    return base.read(file, offset, Math.min(length, limits.backupPieceBytes));
+    return base.read(file, offset, Math.min(length, limits.backupChunkBytes));
   }
 
   async release(id: number): Promise<void> {
@@ -96,7 +96,7 @@ export class BackupSource {
   }
 
   /**
-   * Returns the frames of the entries from `from` on, up to `last` or about `backupPieceBytes`.
+   * Returns the frames of the entries from `from` on, up to `last` or about `backupChunkBytes`.
    * Returns null if the entries are no longer available.
    */
   async entries(id: number, from: number, last: number): Promise<Buffer | null> {
@@ -107,14 +107,14 @@ export class BackupSource {
     this.#cluster.node.shardSet.walRetention.onBackupReads(this.#name);
     if (from >= firstIndex) {
       const entries: Entry[] = [];
-      for (let at = from, bytes = 0; at <= last && bytes < limits.backupPieceBytes; at++) {
+      for (let at = from, bytes = 0; at <= last && bytes < limits.backupChunkBytes; at++) {
         entries.push(raft.entryAt(at)!);
         bytes += entries.at(-1)!.data.length + 1;
       }
       return framesOf(entries);
     }
     const { log } = this.#cluster.node.replicas;
-    const found = await log.readEntries(id, from, limits.backupPieceBytes);
+    const found = await log.readEntries(id, from, limits.backupChunkBytes);
     failpoints.reached?.("backup.entries.read");
     // The WAL files may still contain overwritten entries at the indexes that are in memory, so use
     // the WAL only for earlier indexes.

@@ -79,7 +79,7 @@ export class HeldBase {
         const [bytes, identity] = [await each.size(), (await each.identity()) ?? undefined];
         values.push({ number, bytes, settledBytes, neededBytes, identity });
       }
-      failpoints.reached?.("backup.base.held");
+      failpoints.reached?.("backup.base.pinned");
       const files = { snapshot, values: held === undefined ? null : values };
       return new HeldBase(disk, shard, file, files, () => held?.release());
     } catch (error) {

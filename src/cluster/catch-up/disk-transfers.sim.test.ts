@@ -46,7 +46,7 @@ async function statesAfterTransfer(cluster: SimCluster, number = 2): Promise<num
 test("a replica arrives as cold leaves, and survives a power cut", async () => {
   const cluster = await filledCluster();
   let offloaded = 0;
-  failpoints.reached = (name) => void (offloaded += name === "keys.left" ? 1 : 0);
+  failpoints.reached = (name) => void (offloaded += name === "keys.offloaded" ? 1 : 0);
   cluster.boot(2, { join: [1], node: DISK });
   await cluster.until(
     "it is adopted",
@@ -67,7 +67,7 @@ test("records from the memory engine use only a part of the receiver's cache", a
   const cluster = await filledCluster({});
   let mostBytes = 0;
   failpoints.reached = (name) => {
-    if (name !== "install.piece.written") return;
+    if (name !== "install.chunk.written") return;
     mostBytes = Math.max(mostBytes, shardOf(cluster, 2).transfers.receiver.memoryBytes);
   };
   cluster.boot(2, { join: [1], node: DISK });
@@ -83,13 +83,13 @@ test("a node with the memory engine gets records from the disk engine", async ()
 });
 
 test.each<[Failpoint, number]>([
-  ["install.piece.written", 8],
+  ["install.chunk.written", 8],
   ["install.values.written", 1],
   ["values.synced", 1],
   ["snapshot.file.renamed", 1],
-  ["snapshot.file.named", 1],
+  ["snapshot.directory.synced", 1],
   ["install.stateSwapped", 1],
-  ["snapshot.mark.durable", 1],
+  ["snapshot.metadata.durable", 1],
 ])("the receiver recovers from a power cut at %s", async (failpoint, times) => {
   const cluster = await filledCluster();
   let left = times;
@@ -111,9 +111,9 @@ test("the space of transfers that fail on a full disk is freed", async () => {
   const { storage } = cluster.world.host("n2");
   let [pieces, failures] = [0, 0];
   failpoints.reached = (name) => {
-    if (name === "install.begun") pieces = 0;
+    if (name === "install.started") pieces = 0;
     if (name === "install.failed") failures++;
-    if (name === "install.piece.written" && ++pieces === 10 && failures < 3)
+    if (name === "install.chunk.written" && ++pieces === 10 && failures < 3)
       storage.failNext("write", "ENOSPC", 1, ".values");
   };
   cluster.boot(2, { join: [1], node: DISK });
@@ -130,7 +130,7 @@ test("the receiver's own snapshots delete no file of a state that is arriving", 
   await cluster.until("the sender is done", () => shardOf(cluster, 1).transfers.isIdle);
   const saves: Promise<unknown>[] = [];
   failpoints.reached = (name) => {
-    if (name === "install.piece.written") saves.push(snapshots.save());
+    if (name === "install.chunk.written") saves.push(snapshots.save());
   };
   shardOf(cluster, 1).transfers.sender.start({ to: 2, indexMin: 0 });
   await cluster.until("it is sent", () => saves.length > 0 && transfers.isIdle);

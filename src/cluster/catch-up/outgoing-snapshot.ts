@@ -90,7 +90,7 @@ export class OutgoingSnapshot {
       sequence: this.#next,
       term,
       last: piece === null,
-      mark: isFirst ? { index: meta.index, term: meta.term, conf: meta.conf } : null,
+      metadata: isFirst ? { index: meta.index, term: meta.term, conf: meta.conf } : null,
       totalBytes: isFirst ? totalBytes : 0,
       indexMin: isFirst ? indexMin : 0,
       data: piece === null ? new Uint8Array(0) : piece.subarray(0, CHUNK_BYTES),

@@ -119,9 +119,9 @@ export class SnapshotReceiver {
   /** Handles the next chunk of a snapshot. Its bytes are valid only during the call. */
   onChunk(from: number, chunk: SnapshotChunk): void {
     const isKnown = this.#isCurrentTransfer(from, chunk);
-    if (!isKnown && chunk.sequence === 0 && chunk.mark !== null) {
+    if (!isKnown && chunk.sequence === 0 && chunk.metadata !== null) {
       if (this.#declines(from, chunk)) return;
-      this.#begin(from, chunk, chunk.mark);
+      this.#begin(from, chunk, chunk.metadata);
     }
     const receiving = this.#receiving;
     if (receiving === null || !this.#isCurrentTransfer(from, chunk)) {
@@ -215,7 +215,7 @@ export class SnapshotReceiver {
       failed: false,
     };
     this.#owner.report("info", "receiving a snapshot", { from, index: metadata.index });
-    failpoints.reached?.("install.begun");
+    failpoints.reached?.("install.started");
   }
 
   async #writeChunk(receiving: IncomingTransfer, data: Uint8Array, last: boolean): Promise<void> {
@@ -226,7 +226,7 @@ export class SnapshotReceiver {
       target.parser.add(data);
       await (await target.writer).write(data);
     }
-    failpoints.reached?.("install.piece.written");
+    failpoints.reached?.("install.chunk.written");
     receiving.writtenBytes += data.length;
     bufferPool.release(data);
     if (!last) {
@@ -300,7 +300,7 @@ export class SnapshotReceiver {
       this.#accepted = before;
       release(applier);
     } else if (before !== null) release(before.applier);
-    failpoints.reached?.("install.coreTold");
+    failpoints.reached?.("install.raftNotified");
     this.#sendStatus(receiving, SnapshotOutcome.installed, "");
     this.#notifyOffers(receiving, SnapshotOutcome.installed);
   }
@@ -381,7 +381,7 @@ export class SnapshotReceiver {
       ...emptyStatus,
       shard: this.#owner.replica.options.shard,
       stream: id,
-      chunksTaken: writtenChunks,
+      chunksAccepted: writtenChunks,
       outcome,
       detail,
       isWorking: writtenChunks < receivedChunks,

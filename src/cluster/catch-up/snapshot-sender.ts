@@ -163,7 +163,7 @@ export class SnapshotSender {
     follower.snapshot = new OutgoingSnapshot(stream, { ...fields, totalBytes: owner.stateBytes() });
     follower.snapshot.speed.record(nowMs, 0);
     raft.reportSnapshotIndex(to, index);
-    failpoints.reached?.("send.begun");
+    failpoints.reached?.("send.started");
     const history = this.#history.get(to) ?? {
       attempts: 0,
       why: FIRST_REASON,
@@ -193,7 +193,7 @@ export class SnapshotSender {
     }
     const { snapshot } = follower;
     if (snapshot === null) return;
-    const hasAdvanced = snapshot.acknowledge(status.chunksTaken);
+    const hasAdvanced = snapshot.acknowledge(status.chunksAccepted);
     if (hasAdvanced || status.isWorking) follower.progressMs = follower.retransmitMs = nowMs;
     if (status.loadedBytes > 0 && snapshot.loadedBytes === 0) snapshot.speed.reset();
     snapshot.loadedBytes = status.loadedBytes;
@@ -317,7 +317,7 @@ export class SnapshotSender {
       }
       if (chunk === null || !this.#owner.send(follower.to, chunk)) return;
       state.onSent();
-      failpoints.reached?.("send.piece.sent");
+      failpoints.reached?.("send.chunk.sent");
       // The whole state has been read, so the next transfer may start before this one is
       // acknowledged.
       if (state.isEnded) this.#owner.queue.remove(follower);
@@ -416,7 +416,7 @@ export const emptyStatus = {
   kind: "snapshotStatus",
   shard: 0,
   stream: 0,
-  chunksTaken: 0,
+  chunksAccepted: 0,
   outcome: 0,
   detail: "",
   isWorking: false,

@@ -65,9 +65,9 @@ class Sender {
   }
 
   /** Simulates an acknowledgment from the receiver. */
-  acknowledge(chunksTaken: number, more: Partial<SnapshotStatus> = {}): void {
+  acknowledge(chunksAccepted: number, more: Partial<SnapshotStatus> = {}): void {
     const { stream } = this.chunks[0]!;
-    this.transfers.onStatus(2, { ...emptyStatus, shard: 1, stream, chunksTaken, ...more });
+    this.transfers.onStatus(2, { ...emptyStatus, shard: 1, stream, chunksAccepted, ...more });
   }
 
   #stream(): ReplicaSnapshotStream {
@@ -194,14 +194,14 @@ class Receiver {
   }
 
   /** Delivers a complete snapshot in one chunk. */
-  async receive(mark: SnapshotMetadata): Promise<void> {
+  async receive(metadata: SnapshotMetadata): Promise<void> {
     const data = Buffer.concat([magicOf(1), encodeEnd(0)]);
     const stream = ++this.#stream;
     const chunk = { kind: "snapshotChunk", shard: 1, stream, sequence: 0, term: 3 } as const;
     this.transfers.receiver.onChunk(2, {
       ...chunk,
       last: true,
-      mark,
+      metadata,
       totalBytes: 0,
       indexMin: 0,
       data,

@@ -49,7 +49,7 @@ test("installs a snapshot that takes longer to load than the stall timeout", asy
 });
 
 test("retains all entries that are written during a transfer", async () => {
-  changeLimits({ awayLogBytesMin: 256 * 1024 });
+  changeLimits({ catchUpLogBytesMin: 256 * 1024 });
   const cluster = new SimCluster(7);
   cluster.boot(1, { node: { cachedLogBytes: 256 * 1024, snapshotLogBytes: 1024 * 1024 } });
   await cluster.untilLeader();

@@ -120,9 +120,9 @@ export class WalRetention {
     this.#checkedMs = nowMs;
     for (const [name, { from, inherited, seenMs }] of this.#backups) {
       for (const [shard, { sinceMs }] of inherited) {
-        if (nowMs - sinceMs > limits.backupAwayMsMax) inherited.delete(shard);
+        if (nowMs - sinceMs > limits.backupOfflineMsMax) inherited.delete(shard);
       }
-      if (from.size === 0 || nowMs - seenMs > limits.backupAwayMsMax) this.#backups.delete(name);
+      if (from.size === 0 || nowMs - seenMs > limits.backupOfflineMsMax) this.#backups.delete(name);
     }
     const reservedBytes = shardSet.dataBytesExcept(null);
     const isCatchingUp = nowMs - this.#servedMs <= limits.catchUpPauseMsMax;
@@ -130,8 +130,8 @@ export class WalRetention {
     let diskBytes = 0;
     for (const { values } of shards.values()) diskBytes += values?.usedBytes ?? 0;
     const bytesMax = Math.max(
-      limits.awayLogBytesMin,
-      Math.max(reservedBytes, diskBytes) / limits.dataBytesPerAwayLogByte,
+      limits.catchUpLogBytesMin,
+      Math.max(reservedBytes, diskBytes) / limits.dataBytesPerCatchUpLogByte,
     );
     wal.history.setRetention({ bytesMax: isCatchingUp ? Infinity : bytesMax, reservedBytes });
   }

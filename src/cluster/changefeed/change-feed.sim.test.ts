@@ -11,7 +11,7 @@ import { parseChangeId } from "./position.ts";
 import { overrideFeatures } from "../testing/features.ts";
 
 const MUCH = { bytesMax: 2 ** 30, ageMsMax: Infinity };
-const SMALL = { keptBlockBytes: 256, keptFileBytesMax: 1024, feedAnswerBytes: 200 };
+const SMALL = { feedBlockBytes: 256, feedFileBytesMax: 1024, feedFetchBytes: 200 };
 
 afterEach(() => {
   changeLimits({});
@@ -163,7 +163,7 @@ describe.each([1, 3])("with %i shards", (shards) => {
   });
 
   test("an initial snapshot that is resumed across nodes during writes is complete", async () => {
-    changeLimits({ ...SMALL, feedCopyKeysMax: 3 });
+    changeLimits({ ...SMALL, feedSnapshotKeysMax: 3 });
     const fixture = await FeedFixture.of(shards);
     await fixture.write(40);
     const data = new Map<string, string>();
@@ -311,7 +311,7 @@ test("deletes a corrupt file, and reads its changes from another node", async ()
 });
 
 describe("changes that exceed the write buffer", () => {
-  const FEW = { ...SMALL, keptUnwrittenBytesMax: 2_000, keptPauseMs: 1_000 };
+  const FEW = { ...SMALL, feedUnwrittenBytesMax: 2_000, feedRetentionPauseMs: 1_000 };
 
   test("are dropped by a node with a slow disk, but its readers miss none", async () => {
     changeLimits(FEW);
@@ -335,7 +335,7 @@ describe("changes that exceed the write buffer", () => {
     await fixture.write(100);
     await fixture.expectAll(1, from);
     expect(fixture.cluster.nodeOf(1).retainedChanges.bytes).toBeGreaterThan(
-      FEW.keptUnwrittenBytesMax,
+      FEW.feedUnwrittenBytesMax,
     );
   });
 
@@ -361,7 +361,7 @@ describe("changes that exceed the write buffer", () => {
 });
 
 test("waits a limited time for the only node that has the older changes", async () => {
-  changeLimits({ feedAwayMsMax: 10_000, feedStallMsMax: 2_000, keptPauseMs: 200 });
+  changeLimits({ feedUnavailableMsMax: 10_000, feedStallMsMax: 2_000, feedRetentionPauseMs: 200 });
   const fixture = await FeedFixture.of(1);
   const from = await fixture.now();
   await fixture.write(10);
@@ -407,7 +407,7 @@ test("closes full files even if only snapshots end their blocks", async () => {
 });
 
 test("deletes a file that grew under a higher limit, without further writes", async () => {
-  changeLimits({ keptBlockBytes: 256 });
+  changeLimits({ feedBlockBytes: 256 });
   const fixture = await FeedFixture.of(1);
   await fixture.write(100);
   fixture.turnOn(1, { bytesMax: 4_000, ageMsMax: Infinity });

@@ -179,9 +179,9 @@ export class ChangeFiles {
       this.#hasNewNames = true;
     }
     await writeAll(this.#handle, bytes, block.offset);
-    failpoints.reached?.("kept.block.written");
+    failpoints.reached?.("feed.block.written");
     this.#recent.push(block);
-    this.#keepRecent(block.length > 2 * limits.keptBlockBytes ? 0 : RECENT_BLOCKS);
+    this.#keepRecent(block.length > 2 * limits.feedBlockBytes ? 0 : RECENT_BLOCKS);
   }
 
   #keepRecent(count: number): void {
@@ -227,7 +227,7 @@ export class ChangeFiles {
       if (this.#handle !== null) await syncFile(this.#handle);
       if (this.#hasNewNames) await this.#disk.syncDirectory(this.#directory);
       this.#hasNewNames = false;
-      failpoints.reached?.("kept.synced");
+      failpoints.reached?.("feed.synced");
     });
   }
 

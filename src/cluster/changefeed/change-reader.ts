@@ -151,7 +151,7 @@ export class ChangeReader {
       const hadKeys = this.#keys !== null;
       this.#collectEvents(merged, countMax);
       const nowMs = environment.clock.monotonicMs();
-      if (this.#events.length === 0 && nowMs >= this.#lastEventMs + limits.feedQuietMs)
+      if (this.#events.length === 0 && nowMs >= this.#lastEventMs + limits.feedIdleRefreshMs)
         this.#onIdle();
       if (this.#events.length > 0) return;
       const hasCopied = hadKeys && this.#keys === null;
@@ -163,7 +163,7 @@ export class ChangeReader {
         present = await feed.currentPosition();
         continue;
       }
-      const quietMs = this.#lastEventMs + limits.feedQuietMs - nowMs;
+      const quietMs = this.#lastEventMs + limits.feedIdleRefreshMs - nowMs;
       // Round up, because the clock might not advance during a fraction of a millisecond.
       const leftMs = Math.ceil(Math.min(endMs > nowMs ? endMs - nowMs : Infinity, quietMs));
       if (!merged.isTooOld && !this.#isClosed) await merged.fill(this.#keys?.at ?? present, leftMs);
@@ -325,7 +325,7 @@ export class ChangeReader {
    */
   #emitPositionIfOld(): void {
     const lastIdMs = this.#lastId === null ? Infinity : Number.parseInt(this.#lastId);
-    if (this.#merged!.position.timeMs - lastIdMs > limits.feedQuietMs) this.#onIdle();
+    if (this.#merged!.position.timeMs - lastIdMs > limits.feedIdleRefreshMs) this.#onIdle();
   }
 
   #emitControl(event: "position" | "reset" | "copied"): void {

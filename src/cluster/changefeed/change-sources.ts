@@ -127,7 +127,7 @@ export class ChangeSources {
     const queryNode = async (id: number): Promise<NodeStretch[]> => {
       const isLocal = id === node.identity.nodeId;
       const found = isLocal ? this.#local.stretches(shard) : await this.remote.stretches(id, shard);
-      mayBeIncomplete ||= found === null && this.#downtimeMs(id) < limits.feedAwayMsMax;
+      mayBeIncomplete ||= found === null && this.#downtimeMs(id) < limits.feedUnavailableMsMax;
       return (found ?? []).map(({ after, until }) => ({ after, until, node: id }));
     };
     const all = (await Promise.all(node.members().map(queryNode))).flat();

@@ -121,7 +121,9 @@ export class LocalChangeSource {
   }
 
   #isFresh(shard: number): boolean {
-    return (this.#node.shards.get(shard)?.stalenessMs ?? Infinity) <= limits.feedCopyAgeMsMax;
+    return (
+      (this.#node.shards.get(shard)?.stalenessMs ?? Infinity) <= limits.feedReplicaStalenessMsMax
+    );
   }
 
   keys({ shard, after, filter, cursor }: KeysQuery): CopiedKeys | null {
@@ -137,7 +139,7 @@ export class LocalChangeSource {
       const found = findKeys(replica.applier.keyspace, filter, cursor);
       if (found.end === cursor) return null;
       for (const [at, { database, key, cursor: keyPosition }] of found.keys.entries()) {
-        const isFull = out.buffer.length >= limits.feedAnswerBytes;
+        const isFull = out.buffer.length >= limits.feedFetchBytes;
         const mayEnd = at > 0 && keyPosition !== found.keys[at - 1]!.cursor;
         if (mayEnd && (isFull || environment.clock.monotonicMs() > endMs)) {
           return { data: out.buffer.share(), until, cursor: keyPosition };
@@ -178,7 +180,7 @@ function findKeys(
   for (let database = 0; database < DATABASE_COUNT && end > cursor; database++) {
     if ((wanted ?? database) !== database || keyspace.size(database) === 0) continue;
     const from = slotAndHash(cursor);
-    let left = limits.feedCopyKeysMax;
+    let left = limits.feedSnapshotKeysMax;
     keyspace.walk(database, from, (ref) => {
       const [offset, length] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
       const bytes = keyspace.bytesOf(ref);

@@ -210,7 +210,7 @@ export class MergedChanges {
    */
   advanceIdleShards(): void {
     const { changeFeed: feed, replicas } = this.#node;
-    const timeMs = replicas.hlc.next() - limits.feedQuietMs;
+    const timeMs = replicas.hlc.next() - limits.feedIdleRefreshMs;
     for (const { shard, endedMs } of this.#inputs.values()) {
       if (endedMs === null) feed.advanceShard(shard, timeMs);
     }
@@ -226,7 +226,7 @@ export class MergedChanges {
     if (state !== "answers") this.#send(input, "isFetching", null, 0);
     else if (lacks) this.#send(input, "isFetching", until, URGENT_MS);
     else if (needed === null && !input.isPolling) {
-      this.#send(input, "isPolling", null, limits.feedQuietMs / 2);
+      this.#send(input, "isPolling", null, limits.feedIdleRefreshMs / 2);
     }
   }
 
@@ -239,7 +239,7 @@ export class MergedChanges {
     const { changeFeed: feed, environment } = this.#node;
     const { shard, until: after } = input;
     const bytesMax = Math.ceil(
-      limits.feedAnswerBytes / Math.max(1, this.#inputs.size / FULL_SIZE_REPLIES),
+      limits.feedFetchBytes / Math.max(1, this.#inputs.size / FULL_SIZE_REPLIES),
     );
     const query = { shard, after, filter: this.#filter, until, waitMs: Math.ceil(ms), bytesMax };
     const fetchChanges = async (): Promise<void> => {

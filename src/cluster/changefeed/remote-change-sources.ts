@@ -2,7 +2,7 @@
 // changes or keys to other nodes, and serves their requests.
 import { limits } from "../../base/limits/limits.ts";
 import { sleep } from "../../platform/clock.ts";
-import { FeedQuestion } from "../../transport/generated/messages.ts";
+import { FeedRequestType } from "../../transport/generated/messages.ts";
 import type { FeedReply, FeedRequest } from "../../transport/peer-message.ts";
 import type { ChangeHolds } from "./change-holds.ts";
 import type { Stretch } from "./change-files.ts";
@@ -25,7 +25,7 @@ const HOLD_VERSION = 13;
 /** The delay before a reply is sent again if the connection is full or not established yet. */
 const SEND_RETRY_MS = 10;
 const NOTHING = new Uint8Array(0);
-const EMPTY_REPLY = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, stretches: [] };
+const EMPTY_REPLY = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, ranges: [] };
 
 type FeedRequestFields = Omit<FeedRequest, "kind" | "request">;
 
@@ -38,11 +38,7 @@ export interface RemoteChangeSourcesOwner {
   versionOf(id: number): number;
 }
 
-/**
- * The request methods return null if the other node cannot serve the request or does not reply. The
- * schema fixes the field names `question` (the kind of request) and `orderMs` (a hybrid logical
- * timestamp).
- */
+/** The request methods return null if the other node cannot serve them or does not reply. */
 export class RemoteChangeSources {
   readonly #node: RemoteChangeSourcesOwner;
   readonly #source: LocalChangeSource;
@@ -67,8 +63,7 @@ export class RemoteChangeSources {
   async stretches(to: number, shard: number): Promise<Stretch[] | null> {
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard, after, filter: { database: null, prefix: NOTHING } });
-    const numbers = (await this.#request(to, { ...fields, question: FeedQuestion.stretches }))
-      ?.stretches;
+    const numbers = (await this.#request(to, { ...fields, type: FeedRequestType.ranges }))?.ranges;
     if (numbers === undefined) return null;
     const positionAt = (at: number) => ({ timeMs: numbers[at]!, count: numbers[at + 1]! });
     return Array.from({ length: numbers.length / 4 }, (_, at) => {
@@ -83,7 +78,7 @@ export class RemoteChangeSources {
   }
 
   async keys(to: number, query: KeysQuery): Promise<CopiedKeys | null> {
-    const fields = { ...requestOf(query), question: FeedQuestion.keys, cursor: query.cursor };
+    const fields = { ...requestOf(query), type: FeedRequestType.keys, cursor: query.cursor };
     return foundIn(await this.#request(to, fields));
   }
 
@@ -92,7 +87,7 @@ export class RemoteChangeSources {
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard, after, filter: { database, prefix } });
     // A timeout repeats the whole transfer, so allow for a node that is busy.
-    const wanted = { part: { transfer, part, index }, waitMs: limits.feedCopyAgeMsMax };
+    const wanted = { part: { transfer, part, index }, waitMs: limits.feedReplicaStalenessMsMax };
     return foundIn(await this.#request(to, { ...fields, ...wanted }))?.data ?? null;
   }
 
@@ -118,14 +113,14 @@ export class RemoteChangeSources {
         timer.cancel();
         resolve(reply);
       };
-      const timeoutMs = fields.waitMs + limits.feedCopyAgeMsMax;
+      const timeoutMs = fields.waitMs + limits.feedReplicaStalenessMsMax;
       const timer = node.environment.scheduler.after(timeoutMs, () => end(null));
       this.#pending.set(request, { to, end });
     });
   }
 
   onReply(from: number, reply: FeedReply): void {
-    this.#node.replicas.hlc.observe(reply.orderMs);
+    this.#node.replicas.hlc.observe(reply.hlcMs);
     const open = this.#pending.get(reply.request);
     if (open?.to === from) open.end({ ...reply, data: Buffer.from(reply.data ?? NOTHING) });
   }
@@ -145,9 +140,9 @@ export class RemoteChangeSources {
     const node = this.#node;
     const { clock, scheduler } = node.environment;
     const result = await this.#buildReply(to, fields);
-    const orderMs = node.replicas.hlc.latestMs;
-    const reply: FeedReply = { kind: "feedReply", request: fields.request, orderMs, ...result };
-    const endMs = clock.monotonicMs() + limits.feedCopyAgeMsMax;
+    const hlcMs = node.replicas.hlc.latestMs;
+    const reply: FeedReply = { kind: "feedReply", request: fields.request, hlcMs, ...result };
+    const endMs = clock.monotonicMs() + limits.feedReplicaStalenessMsMax;
     while (!node.send(to, reply) && clock.monotonicMs() < endMs) {
       await sleep(scheduler, SEND_RETRY_MS);
     }
@@ -156,25 +151,25 @@ export class RemoteChangeSources {
   async #buildReply(
     from: number,
     fields: FeedRequest & { readonly prefix: Uint8Array },
-  ): Promise<Omit<FeedReply, "kind" | "request" | "orderMs">> {
-    const { shard, prefix, waitMs, cursor, question, bytesMax } = fields;
+  ): Promise<Omit<FeedReply, "kind" | "request" | "hlcMs">> {
+    const { shard, prefix, waitMs, cursor, type, bytesMax } = fields;
     if (fields.part !== undefined) {
       const query = { ...fields.part, shard, database: fields.database, key: prefix };
       const data = await this.#parts.read(from, query);
       return { ...EMPTY_REPLY, isKnown: data !== null, data: data ?? NOTHING };
     }
-    if (question === FeedQuestion.stretches) {
-      const stretches = this.#source.stretches(shard).flatMap(({ after, until }) => {
+    if (type === FeedRequestType.ranges) {
+      const ranges = this.#source.stretches(shard).flatMap(({ after, until }) => {
         return [after.timeMs, after.count, until.timeMs, until.count];
       });
-      return { ...EMPTY_REPLY, data: NOTHING, stretches };
+      return { ...EMPTY_REPLY, data: NOTHING, ranges };
     }
     const after = { timeMs: fields.afterMs, count: fields.afterCount };
     const filter = { database: fields.allDatabases ? null : fields.database, prefix };
     const until =
       fields.untilMs === 0 ? null : { timeMs: fields.untilMs, count: fields.untilCount };
     const found =
-      question === FeedQuestion.keys
+      type === FeedRequestType.keys
         ? this.#source.keys({ shard, after, filter, cursor })
         : await this.#source.changes({ shard, after, filter, waitMs, until, bytesMax });
     if (found === null) return { ...EMPTY_REPLY, data: NOTHING };
@@ -187,7 +182,7 @@ export class RemoteChangeSources {
 function requestOf({ shard, after, filter }: Omit<KeysQuery, "cursor">): FeedRequestFields {
   const { database, prefix } = filter;
   const wanted = { database: database ?? 0, allDatabases: database === null, prefix };
-  const rest = { question: FeedQuestion.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
+  const rest = { type: FeedRequestType.changes, waitMs: 0, untilMs: 0, untilCount: 0, cursor: 0 };
   const position = { afterMs: after.timeMs, afterCount: after.count };
   return { shard, ...position, ...wanted, ...rest, bytesMax: 0, part: undefined, hold: undefined };
 }

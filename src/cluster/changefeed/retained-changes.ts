@@ -71,7 +71,7 @@ export class RetainedChanges {
     // Files grow with the held changes, so that a small retention does not produce countless files.
     const bytesMax = (this.setting?.bytesMax ?? Infinity) + this.#heldBytes;
     const shards = Math.max(1, this.#node.shards.size);
-    return Math.min(limits.keptFileBytesMax, bytesMax / PARTS / shards);
+    return Math.min(limits.feedFileBytesMax, bytesMax / PARTS / shards);
   }
 
   get #directory(): string {
@@ -225,7 +225,7 @@ export class RetainedChanges {
   #reportBrokenHold(): void {
     const { clock, report } = this.#node.environment;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#reportedMs < limits.keptPauseMs) return;
+    if (nowMs - this.#reportedMs < limits.feedRetentionPauseMs) return;
     this.#reportedMs = nowMs;
     report("warn", "no space to hold changes for a consumer", { heldBytes: this.#heldBytes });
   }

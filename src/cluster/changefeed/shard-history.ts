@@ -38,7 +38,7 @@ export class ShardHistory implements ChangeSink {
   readonly files: ChangeFiles;
   readonly waiters: ChangeWaiters = new ChangeWaiters();
   /** The size at which a file is closed. */
-  fileBytes: number = limits.keptFileBytesMax;
+  fileBytes: number = limits.feedFileBytesMax;
   /** Called when a file has been closed, so that old files can be deleted. */
   onFileEnded: () => void = () => {};
   /** Recording does not restart before this time on the monotonic clock. */
@@ -145,11 +145,11 @@ export class ShardHistory implements ChangeSink {
     return this.files.suspend();
   }
 
-  /** Deletes all changes of the shard, and pauses recording for `keptPauseMs`. */
+  /** Deletes all changes of the shard, and pauses recording for `feedRetentionPauseMs`. */
   discardAll(why: string): void {
     const { clock, report } = this.#environment;
     const wasPaused = clock.monotonicMs() < this.pausedUntilMs;
-    this.pausedUntilMs = clock.monotonicMs() + limits.keptPauseMs;
+    this.pausedUntilMs = clock.monotonicMs() + limits.feedRetentionPauseMs;
     if (wasPaused && !this.isRecording && this.files.files.length === 0) return;
     report("warn", "retained changes dropped", { shard: this.#shard, why });
     this.files.drop(this.files.files.length);
@@ -170,7 +170,7 @@ export class ShardHistory implements ChangeSink {
     if (hlcMs < open.until.timeMs) return null;
     const out = this.#out;
     out.count = 0;
-    out.bytesMax = limits.keptUnwrittenBytesMax - this.files.unwritten.bytes;
+    out.bytesMax = limits.feedUnwrittenBytesMax - this.files.unwritten.bytes;
     this.#entryAt = out.buffer.length;
     out.buffer.skip(BLOCK_ENTRY_HEADER_BYTES);
     return this.#recorder;
@@ -195,7 +195,7 @@ export class ShardHistory implements ChangeSink {
       this.waiters.onChanges(buffer.view, at + BLOCK_ENTRY_HEADER_BYTES, buffer.length, before);
       this.waiters.onReached(open.until);
     }
-    if (buffer.length < Math.min(limits.keptBlockBytes, this.fileBytes)) return;
+    if (buffer.length < Math.min(limits.feedBlockBytes, this.fileBytes)) return;
     this.#flushBlock(index);
   }
 

@@ -120,10 +120,10 @@ export class ValueParts {
 
 /** The encoding is the same in RESP2 and RESP3. The integer 0 stands for the key. */
 function encodePart({ value, version, expireAtMs }: OpenTransfer) {
-  const out = new RespWriter(2 * limits.followBatchBytes);
+  const out = new RespWriter(2 * limits.standbyBatchBytes);
   const wordsMax = value.isScattered ? limits.valuePartArgumentsMax : Infinity;
   let [count, words, isLast] = [0, 0, false];
-  for (; out.length < limits.followBatchBytes && words < wordsMax; count++) {
+  for (; out.length < limits.standbyBatchBytes && words < wordsMax; count++) {
     const next = value.commands.next();
     isLast = next.done === true;
     if (next.done === true) break;

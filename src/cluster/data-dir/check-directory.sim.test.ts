@@ -144,7 +144,7 @@ describe("large values", () => {
   test.each(["memory", "disk"] as const)(
     "pass the check for every type, even with a low memory limit: %s engine",
     async (engine) => {
-      changeLimits({ checkedBytesMax: 64 * 1024 });
+      changeLimits({ checkMemoryBytesMax: 64 * 1024 });
       const cluster = new SimCluster(7);
       cluster.boot(1, { node: { engine, cacheBytes: engine === "disk" ? 1024 * 1024 : 0 } });
       await cluster.untilLeader();

@@ -285,7 +285,7 @@ class DirectoryCheck {
     // cannot store them.
     keyspace.offloader!.keepsKeys = true;
     const applier = new Applier(keyspace, appliedCommands);
-    await store.read(file, new SnapshotInstaller(applier, limits.checkedBytesMax));
+    await store.read(file, new SnapshotInstaller(applier, limits.checkMemoryBytesMax));
     return keyspace;
   }
 

@@ -102,7 +102,7 @@ test("ignores the values of a snapshot that a crash left behind", async () => {
   await node.start();
   await node.run("set", "key:0", "another value");
   failpoints.reached = (name) => {
-    if (name !== "snapshot.file.named") return;
+    if (name !== "snapshot.directory.synced") return;
     failpoints.reached = null;
     node.cluster.powerCut(1);
   };

@@ -141,7 +141,7 @@ export class LogTrust {
     const { disk } = environment;
     const bootId = environment.bootId;
     const isComplete = mayTrust(last, bootId, report);
-    failpoints.reached?.("recovery.trust.judged");
+    failpoints.reached?.("recovery.trust.checked");
     const trusted = isComplete || acceptLoss;
     if (!isComplete) warnIncomplete(environment, acceptLoss);
     // If every frame is synced, the boot ID is irrelevant. Omitting it means that a restart does
@@ -179,7 +179,7 @@ export class LogTrust {
     await this.#saved;
     this.#run = { ...this.#run, lastFrame };
     await this.#save("if the write-ahead log is truncated now, the next start cannot detect it");
-    failpoints.reached?.("close.end.noted");
+    failpoints.reached?.("close.end.recorded");
   }
 
   /**
@@ -266,7 +266,7 @@ export async function markIncomplete(
       return;
     }
   }
-  failpoints.reached?.("run.doubted");
+  failpoints.reached?.("run.untrusted");
 }
 
 async function overwrite(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {

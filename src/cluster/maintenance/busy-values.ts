@@ -54,7 +54,7 @@ export class BusyValues {
       other.position.hash === position.hash;
     const value = { store, position, usedMs: this.#clock.monotonicMs() };
     const isBack = this.#loads.some(isSame) && !this.#busy.some(isSame);
-    if (isBack && this.#busy.length < limits.busyValuesMax) this.#busy.push(value);
+    if (isBack && this.#busy.length < limits.hotValuesMax) this.#busy.push(value);
     this.#loads = [value, ...this.#loads.filter((other) => !isSame(other))].slice(0, LOADS_MAX);
   }
 
@@ -75,7 +75,7 @@ export class BusyValues {
         words[base]! &= ~FLAG_USED;
       }
     }
-    const isRecent = ({ usedMs }: LargeValue): boolean => nowMs - usedMs < limits.busyValueIdleMs;
+    const isRecent = ({ usedMs }: LargeValue): boolean => nowMs - usedMs < limits.hotValueIdleMs;
     this.#busy = this.#busy.filter(isRecent);
     this.#loads = this.#loads.filter(isRecent);
   }

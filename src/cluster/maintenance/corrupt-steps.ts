@@ -206,7 +206,7 @@ export class CorruptSteps implements StepFilter {
     };
     const width = ARGUMENTS_PER_KEY.get(command.id);
     if (hasSteps(command.id)) {
-      const from = command.id === CommandId.borrow ? args.offset(args.count - 1) : at;
+      const from = command.id === CommandId.commitTxn ? args.offset(args.count - 1) : at;
       visitSteps(args.bytes, args.view, from, lose);
     } else if (width === undefined) lose(command, args, context.database);
     else {

@@ -168,7 +168,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
   });
 
   test("that no client reads is found by the scrub, which bypasses the cache", async () => {
-    changeLimits({ scrubRoundMs: 30_000 });
+    changeLimits({ scrubPeriodMs: 30_000 });
     const trio = await Trio.start();
     await trio.corrupt(2, keyOf(1), what);
     const { stats } = trio.node(3).system.replica.applier.keyspace.store.residency!;
@@ -226,7 +226,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
   );
 
   test("of which peers retain no former records causes a full resync", async () => {
-    changeLimits({ formerRecordBytesMax: 0 });
+    changeLimits({ replacedRecordBytesMax: 0 });
     const trio = await applyLate();
     await expectEqual(trio);
     expect(trio.nodesThatLogged(RESYNCING)).toEqual([1]);
@@ -313,7 +313,7 @@ test("thoroughly corrupt files are repaired entry by entry once one entry is nee
 });
 
 test("data that is too large for a repair causes a resync of one replica at a time", async () => {
-  changeLimits({ mendBytesMax: 100 });
+  changeLimits({ repairBytesMax: 100 });
   const trio = await Trio.start();
   const { cluster } = trio;
   await trio.corrupt(1, keyOf(1), "value");
@@ -329,7 +329,7 @@ test("data that is too large for a repair causes a resync of one replica at a ti
 });
 
 test("a replica keeps its state while another replica reports that it has none", async () => {
-  changeLimits({ mendBytesMax: 100 });
+  changeLimits({ repairBytesMax: 100 });
   const trio = await Trio.start();
   const { cluster } = trio;
   // The leader cannot send its corrupt state, so node 3 remains without one.
@@ -401,7 +401,7 @@ describe("the only replica, when a node joins,", () => {
   });
 
   test("discards nothing if corruption is extensive, and resumes once it is undone", async () => {
-    changeLimits({ givenUpEntriesMax: 1 });
+    changeLimits({ discardedEntriesMax: 1 });
     const trio = await Trio.alone();
     const { cluster } = trio;
     const flips = [

@@ -17,7 +17,7 @@ import {
 import { salvageKeys } from "../../storage/disk/discard-corrupt.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { membersOf } from "../../raft/conf-change.ts";
-import { MendOutcome } from "../../transport/generated/messages.ts";
+import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
 import { appliedVersionOf, REPAIR_VERSION } from "./repair-reply.ts";
 import {
@@ -55,10 +55,7 @@ interface PendingRepair {
   readonly sinceMs: number;
   /** Resumes the readers that are waiting for the entry. */
   readonly release: () => void;
-  /**
-   * The pending request to each node. `outcomes` has each node's last `MendOutcome`. The peer
-   * schema fixes the names with "mend", which means repair.
-   */
+  /** The pending request to each node. `outcomes` has each node's last `RepairOutcome`. */
   readonly requests: Map<number, PendingRequest>;
   readonly outcomes: Map<number, number>;
   dueMs: number;
@@ -204,7 +201,7 @@ export class EntryRepair {
       scheduler.soon(() => this.#step(repair));
     this.#node.scheduleIteration(this.#shard.replica);
     if (this.#others.length === 0) return null;
-    scheduler.after(limits.mendWaitMsMax, release);
+    scheduler.after(limits.repairWaitMsMax, release);
     return ended;
   }
 
@@ -276,18 +273,18 @@ export class EntryRepair {
     if (outcome === "mended") this.#onRepaired(repair, this.#node.identity.nodeId);
     if (outcome === "unused") this.#end(repair);
     if (outcome !== "needed") return;
-    const isLate = this.#nowMs - sinceMs >= limits.mendWaitMsMax || this.#others.length === 0;
+    const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax || this.#others.length === 0;
     if (isLate) repair.dueMs = this.#nowMs + RETRY_MS;
     this.#sendRequests(repair);
     if (!isLate) return;
     const helps = (id: number): boolean => {
       const [lastOutcome, version] = [outcomes.get(id), this.#node.versionOf(id)];
-      if (lastOutcome === MendOutcome.mendTooLong || (version > 0 && version < REPAIR_VERSION))
+      if (lastOutcome === RepairOutcome.repairTooLarge || (version > 0 && version < REPAIR_VERSION))
         return true;
       // A resync helps with changed data only if a Raft log entry is waiting for the repair.
       // Otherwise, the write that changed the data on that node will be applied here too, and may
       // not need the old data.
-      return lastOutcome === MendOutcome.mendChanged && repair === this.#awaited;
+      return lastOutcome === RepairOutcome.repairChanged && repair === this.#awaited;
     };
     if (this.#resync.tryResync(corruptEntry.error, helps) || repair.isReported) return;
     repair.isReported = true;
@@ -315,7 +312,7 @@ export class EntryRepair {
       if (before !== undefined && sentMs - before.sentMs < RETRY_MS) continue;
       if (node.versionOf(to) < REPAIR_VERSION) continue;
       const request = node.corruption.nextRequest();
-      if (!node.send(to, { kind: "mendRequest", request, shard, ...wanted })) continue;
+      if (!node.send(to, { kind: "repairRequest", request, shard, ...wanted })) continue;
       if (before !== undefined) this.#requests.delete(before.request);
       const pending = { request, repair, wanted, sentMs };
       repair.requests.set(to, pending);
@@ -330,10 +327,10 @@ export class EntryRepair {
     const { repair, wanted } = pending;
     this.#requests.delete(request);
     repair.requests.delete(from);
-    const isGiven = outcome === MendOutcome.mendGiven;
+    const isGiven = outcome === RepairOutcome.repairSupplied;
     if (isGiven && applyRepair(this.#store, repair.corruptEntry, wanted, records!)) {
       this.#onRepaired(repair, from);
-    } else repair.outcomes.set(from, isGiven ? MendOutcome.mendChanged : outcome);
+    } else repair.outcomes.set(from, isGiven ? RepairOutcome.repairChanged : outcome);
   }
 
   #onRepaired(repair: PendingRepair, from: number): void {

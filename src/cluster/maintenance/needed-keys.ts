@@ -63,9 +63,9 @@ export function loadEntryKeys(
     return true;
   };
   const visit = (command: DataCommand, args: Args, database: number): void => {
-    if (command.id === CommandId.returnKeys) loadFinalizedKeys(keyspace, args, onRecord);
+    if (command.id === CommandId.finalizeTxn) loadFinalizedKeys(keyspace, args, onRecord);
     // `corruptionOfStep` has read the values that a step of a transaction needs.
-    const isStep = command.id === CommandId.lendKeys || command.id === CommandId.borrow;
+    const isStep = command.id === CommandId.prepareTxn || command.id === CommandId.commitTxn;
     const withValue = !isStep && needsValues(context, command, args);
     visitKeys(command.keys, args, (at) =>
       load(database, args.offset(at), args.length(at), withValue),

@@ -112,7 +112,7 @@ export class NodeCorruption {
     const { request, shard } = message;
     const reply = repairReplyTo(message, this.#node.shards.get(shard), this.#replacedRecords);
     // The result can be ignored, because the requester retries.
-    this.#node.send(from, { kind: "mendReply", request, shard, ...reply });
+    this.#node.send(from, { kind: "repairReply", request, shard, ...reply });
   }
 
   onReply(from: number, reply: RepairReply): void {

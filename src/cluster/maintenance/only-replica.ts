@@ -68,7 +68,7 @@ export class OnlyReplica {
     const { replica, transfers } = this.#shard;
     const { conf, id } = replica.raft;
     if (!replica.isLeader || !isSoleVoter(conf, id) || conf.learners.length === 0) return false;
-    if (this.#discardedEntries + entries > limits.givenUpEntriesMax) return false;
+    if (this.#discardedEntries + entries > limits.discardedEntriesMax) return false;
     return conf.learners.every((learner) => transfers.sender.hasFailedOnCorruption(learner));
   }
 

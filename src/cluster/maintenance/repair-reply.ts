@@ -1,13 +1,12 @@
 // Builds the reply to a repair request from a replica that has a corrupt value log entry. A replica
-// with either storage engine can reply. The peer schema fixes the names with "mend", which means
-// repair.
+// with either storage engine can reply.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ReplacedRecords } from "../../storage/disk/replaced-records.ts";
 import { answerRepairRequest } from "../../storage/disk/entry-repair.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
-import { MendOutcome } from "../../transport/generated/messages.ts";
+import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
 import type { Replica } from "../../replica/replica.ts";
 
@@ -15,11 +14,11 @@ import type { Replica } from "../../replica/replica.ts";
 export const REPAIR_VERSION = 9;
 
 const OUTCOMES = {
-  behind: MendOutcome.mendUnable,
-  changed: MendOutcome.mendChanged,
-  tooLong: MendOutcome.mendTooLong,
+  behind: RepairOutcome.repairUnavailable,
+  changed: RepairOutcome.repairChanged,
+  tooLong: RepairOutcome.repairTooLarge,
 } as const;
-const UNABLE = { outcome: MendOutcome.mendUnable, records: undefined };
+const UNABLE = { outcome: RepairOutcome.repairUnavailable, records: undefined };
 
 /** What the reply to a repair request needs from a shard. */
 export interface RepairReplyShard {
@@ -53,7 +52,7 @@ export function repairReplyTo(
       appliedVersionOf(applier),
     );
     if (typeof records === "string") return { outcome: OUTCOMES[records], records: undefined };
-    return { outcome: MendOutcome.mendGiven, records };
+    return { outcome: RepairOutcome.repairSupplied, records };
   } catch (error) {
     if (isValueCorruption(error)) return UNABLE;
     throw error;

@@ -42,7 +42,7 @@ export class Scrub {
   /** The bytes read since the node started. */
   readBytes = 0;
   readonly #node: ScrubOwner;
-  readonly #roundMs = limits.scrubRoundMs;
+  readonly #roundMs = limits.scrubPeriodMs;
   readonly #startMs: number;
   /** The slot counter that was due at `#startMs`, including its fractional part. */
   readonly #startSlot: number;

@@ -189,7 +189,7 @@ export class ValueLogMaintenance {
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
-      const mayBeAcknowledged = index <= this.#startupIndex || id === CommandId.returnKeys;
+      const mayBeAcknowledged = index <= this.#startupIndex || id === CommandId.finalizeTxn;
       const isSalvaged = mayBeAcknowledged && this.#entries.salvageFor(error);
       from = isSalvaged ? at : at + 1;
       // Slots must still be locked and unlocked, because the transaction may have committed.

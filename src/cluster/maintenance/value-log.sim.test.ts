@@ -144,7 +144,7 @@ test("loses no value if the power fails while the same state is saved again", as
   const { offloader } = node.system.replica.applier.keyspace;
   for (let turn = 0; turn < 3; turn++) await cluster.world.settle(offloader!.offload(1e9));
   failpoints.reached = (name) => {
-    if (name === "snapshot.file.named") cluster.powerCut(1);
+    if (name === "snapshot.directory.synced") cluster.powerCut(1);
   };
   void node.saveSnapshot();
   await cluster.world.advance(1_000);

@@ -1,6 +1,6 @@
 // Tests admin operations that are sent to the leader and to followers.
 import { describe, expect, test } from "vitest";
-import { Act, ActOutcome } from "../../transport/generated/messages.ts";
+import { AdminAction, AdminOutcome } from "../../transport/generated/messages.ts";
 import type { AdminOperations } from "./admin-operations.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
@@ -65,9 +65,14 @@ describe("leadership transfer", () => {
 
   test("does nothing if the target has already become the leader", async () => {
     const { cluster, leader, acts, idOf } = await start(87);
-    const [act, nodeId] = [Act.moveLeadership, idOf(leader)];
-    const answer = acts(leader).handleRequest({ kind: "actRequest", act, nodeId, dryRun: false });
-    expect((await cluster.world.settle(answer)).outcome).toBe(ActOutcome.actDone);
+    const [action, nodeId] = [AdminAction.transferLeadership, idOf(leader)];
+    const answer = acts(leader).handleRequest({
+      kind: "adminRequest",
+      action,
+      nodeId,
+      dryRun: false,
+    });
+    expect((await cluster.world.settle(answer)).outcome).toBe(AdminOutcome.adminDone);
   });
 
   test("fails if the target is down or is not a voter", async () => {

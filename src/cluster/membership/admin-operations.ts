@@ -1,10 +1,9 @@
 // Runs admin operations that need a leader: removing a node, transferring leadership and killing a
-// script. Any node accepts them, and forwards them to the leader. The peer schema fixes the names
-// with "act", which means admin operation.
+// script. Any node accepts them, and forwards them to the leader.
 import { DbError } from "../../base/errors.ts";
 import { RUNBOOK } from "../../base/runbook.ts";
-import { Act, ActOutcome } from "../../transport/generated/messages.ts";
-import type { ActReply, ActRequest } from "../../transport/peer-message.ts";
+import { AdminAction, AdminOutcome } from "../../transport/generated/messages.ts";
+import type { AdminReply, AdminRequest } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { MembershipLeader } from "./membership-leader.ts";
 import { memberOf } from "./member-list.ts";
@@ -73,12 +72,22 @@ export class AdminOperations {
     if (this.#leader === id && this.#node.system.replica.raft.conf.voters.length > 1) {
       await this.transferLeadership(0);
     }
-    await this.#request({ kind: "actRequest", act: Act.removeNode, nodeId: id, dryRun: false });
+    await this.#request({
+      kind: "adminRequest",
+      action: AdminAction.removeNode,
+      nodeId: id,
+      dryRun: false,
+    });
   }
 
   /** Throws the error with which {@link remove} would be rejected, without changing anything. */
   async checkRemoval(id: number): Promise<void> {
-    await this.#request({ kind: "actRequest", act: Act.removeNode, nodeId: id, dryRun: true });
+    await this.#request({
+      kind: "adminRequest",
+      action: AdminAction.removeNode,
+      nodeId: id,
+      dryRun: true,
+    });
   }
 
   /**
@@ -91,8 +100,8 @@ export class AdminOperations {
     const before = this.#leader;
     if (to !== 0 && to === before) return to;
     await this.#request({
-      kind: "actRequest",
-      act: Act.moveLeadership,
+      kind: "adminRequest",
+      action: AdminAction.transferLeadership,
       nodeId: to,
       dryRun: false,
     });
@@ -103,8 +112,8 @@ export class AdminOperations {
 
   /** Kills the long-running script or function, on the leaders of all shards. */
   async killScript(isFunction: boolean): Promise<void> {
-    const act = isFunction ? Act.killFunction : Act.killScript;
-    const request: ActRequest = { kind: "actRequest", act, nodeId: 0, dryRun: false };
+    const action = isFunction ? AdminAction.killFunction : AdminAction.killScript;
+    const request: AdminRequest = { kind: "adminRequest", action, nodeId: 0, dryRun: false };
     const leaders = new Map(this.#leaders().map((leaderOf) => [leaderOf(), leaderOf]));
     const results = await Promise.allSettled(
       [...leaders.values()].map((leaderOf) => this.#request(request, leaderOf)),
@@ -132,41 +141,41 @@ export class AdminOperations {
    * Runs an operation on this node if it leads the system shard, or any shard for killing a script.
    * Otherwise, replies that it must be sent elsewhere.
    */
-  async handleRequest(request: ActRequest): Promise<ActReply> {
-    const { act, nodeId, dryRun } = request;
-    if (act === Act.killScript || act === Act.killFunction) {
-      return this.#killHere(act === Act.killFunction);
+  async handleRequest(request: AdminRequest): Promise<AdminReply> {
+    const { action, nodeId, dryRun } = request;
+    if (action === AdminAction.killScript || action === AdminAction.killFunction) {
+      return this.#killHere(action === AdminAction.killFunction);
     }
-    if (!this.#node.system.replica.serving) return reply(ActOutcome.actElsewhere);
-    if (act === Act.moveLeadership) return this.#transferFromHere(nodeId);
-    if (act !== Act.removeNode)
+    if (!this.#node.system.replica.serving) return reply(AdminOutcome.adminNotLeader);
+    if (action === AdminAction.transferLeadership) return this.#transferFromHere(nodeId);
+    if (action !== AdminAction.removeNode)
       return rejectedReply("ERR this node's release does not support that admin operation");
     return this.#removeHere(nodeId, dryRun);
   }
 
-  async #removeHere(nodeId: number, dryRun: boolean): Promise<ActReply> {
+  async #removeHere(nodeId: number, dryRun: boolean): Promise<AdminReply> {
     const { replica } = this.#node.system;
     const isDecided = (): boolean =>
       !replica.serving ||
       memberOf(this.#membership.appliedList, nodeId) === undefined ||
       this.#membershipLeader.remove(nodeId, true) === null;
     await this.#membership.waitUntil(isDecided, REMOVAL_RETRY_MS_MAX);
-    if (!replica.serving) return reply(ActOutcome.actElsewhere);
+    if (!replica.serving) return reply(AdminOutcome.adminNotLeader);
     const reason = this.#membershipLeader.remove(nodeId, dryRun);
     if (reason !== null) return rejectedReply(`ERR ${reason}`);
     const isRemoved = (): boolean => memberOf(this.#membership.appliedList, nodeId) === undefined;
     if (dryRun || (await this.#membership.waitUntil(isRemoved, OPERATION_MS_MAX)))
-      return reply(ActOutcome.actDone);
+      return reply(AdminOutcome.adminDone);
     return uncertain(
       `the removal of node ${nodeId} is not committed yet. It takes effect as soon as a quorum ` +
         "accepts it",
     );
   }
 
-  async #killHere(isFunction: boolean): Promise<ActReply> {
+  async #killHere(isFunction: boolean): Promise<AdminReply> {
     const led = [...this.#node.shards.values()].filter(({ replica }) => replica.serving);
-    if (led.length === 0) return reply(ActOutcome.actElsewhere);
-    const kills: Promise<ActReply>[] = [];
+    if (led.length === 0) return reply(AdminOutcome.adminNotLeader);
+    const kills: Promise<AdminReply>[] = [];
     let rejection: string | null = null;
     for (const { replica } of led) {
       const script = replica.proposer.longScript;
@@ -176,17 +185,19 @@ export class AdminOperations {
       else rejection ??= error;
     }
     if (kills.length === 0) {
-      return rejection === null ? reply(ActOutcome.actNotBusy, NOT_BUSY) : rejectedReply(rejection);
+      return rejection === null
+        ? reply(AdminOutcome.adminNotBusy, NOT_BUSY)
+        : rejectedReply(rejection);
     }
     const replies = await Promise.all(kills);
-    return replies.find(({ outcome }) => outcome !== ActOutcome.actDone) ?? replies[0]!;
+    return replies.find(({ outcome }) => outcome !== AdminOutcome.adminDone) ?? replies[0]!;
   }
 
   /**
    * Waits until the entry with the error of a killed script is committed. If the leader changes
    * before that, the script runs again on the new leader, and must be killed there.
    */
-  async #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<ActReply> {
+  async #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<AdminReply> {
     const { term } = raft;
     const isAbandoned = (): boolean =>
       raft.term !== term ||
@@ -196,7 +207,7 @@ export class AdminOperations {
       script.entryIndex !== 0 && raft.commitIndex >= script.entryIndex;
     const isDecided = (): boolean => isAbandoned() || isCommitted();
     if (await this.#membership.waitUntil(isDecided, OPERATION_MS_MAX)) {
-      return reply(isAbandoned() ? ActOutcome.actElsewhere : ActOutcome.actDone);
+      return reply(isAbandoned() ? AdminOutcome.adminNotLeader : AdminOutcome.adminDone);
     }
     return uncertain(
       "the script was stopped, but a quorum has not confirmed this yet. If the leader changes, " +
@@ -204,13 +215,13 @@ export class AdminOperations {
     );
   }
 
-  async #transferFromHere(to: number): Promise<ActReply> {
+  async #transferFromHere(to: number): Promise<AdminReply> {
     const { raft } = this.#node.system.replica;
-    if (to === raft.id) return reply(ActOutcome.actDone);
+    if (to === raft.id) return reply(AdminOutcome.adminDone);
     if (to !== 0 && !raft.conf.voters.includes(to))
       return rejectedReply(`ERR node ${to} is not a voter, so it cannot become the leader`);
     if (await this.#membership.transferLeadership(OPERATION_MS_MAX, to))
-      return reply(ActOutcome.actDone);
+      return reply(AdminOutcome.adminDone);
     const who = to === 0 ? "no voter" : `node ${to}`;
     const does = to === 0 ? "can" : "cannot";
     return rejectedReply(
@@ -229,7 +240,7 @@ export class AdminOperations {
    * @param leaderOf Returns the ID of the node that must run the operation, or 0 if there is no
    *   leader.
    */
-  async #request(request: ActRequest, leaderOf = (): number => this.#leader): Promise<void> {
+  async #request(request: AdminRequest, leaderOf = (): number => this.#leader): Promise<void> {
     const { clock } = this.#node.environment;
     const isLed = (): boolean => leaderOf() !== 0;
     let endMs = Infinity;
@@ -239,9 +250,9 @@ export class AdminOperations {
     ) {
       const leader = leaderOf();
       const { outcome, detail } = await this.#sendTo(leader, request);
-      if (outcome === ActOutcome.actDone) return;
-      if (outcome !== ActOutcome.actElsewhere) {
-        const code = outcome === ActOutcome.actUncertain ? "UNCERTAIN" : "REFUSED";
+      if (outcome === AdminOutcome.adminDone) return;
+      if (outcome !== AdminOutcome.adminNotLeader) {
+        const code = outcome === AdminOutcome.adminUncertain ? "UNCERTAIN" : "REFUSED";
         throw new DbError(code, detail, { outcome });
       }
       endMs = Math.min(endMs, clock.monotonicMs() + LEADER_MS_MAX);
@@ -251,14 +262,14 @@ export class AdminOperations {
     throw new DbError("REFUSED", `CLUSTERDOWN no leader was found: ${advice}`);
   }
 
-  async #sendTo(leader: number, request: ActRequest): Promise<ActReply> {
+  async #sendTo(leader: number, request: AdminRequest): Promise<AdminReply> {
     if (leader === this.#node.identity.nodeId) return this.handleRequest(request);
     const member = this.#membership.find(leader);
-    if (member === undefined) return reply(ActOutcome.actElsewhere);
+    if (member === undefined) return reply(AdminOutcome.adminNotLeader);
     try {
       const { host, peerPort } = member;
       const response = await this.#transport.call(host, peerPort, request, REPLY_MS_MAX);
-      if (response.kind === "actReply") return response;
+      if (response.kind === "adminReply") return response;
       return uncertain(`node ${leader} sent an unexpected reply`);
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
@@ -267,19 +278,19 @@ export class AdminOperations {
   }
 }
 
-function reply(outcome: ActReply["outcome"], detail = ""): ActReply {
-  return { kind: "actReply", outcome, detail };
+function reply(outcome: AdminReply["outcome"], detail = ""): AdminReply {
+  return { kind: "adminReply", outcome, detail };
 }
 
 /** Builds the reply to an admin operation that was rejected without any effect. */
-export function rejectedReply(detail: string): ActReply {
-  return reply(ActOutcome.actRefused, detail);
+export function rejectedReply(detail: string): AdminReply {
+  return reply(AdminOutcome.adminRefused, detail);
 }
 
-function uncertain(why: string): ActReply {
-  return reply(ActOutcome.actUncertain, `UNCERTAIN ${why}`);
+function uncertain(why: string): AdminReply {
+  return reply(AdminOutcome.adminUncertain, `UNCERTAIN ${why}`);
 }
 
 function isNotBusyError(error: unknown): boolean {
-  return error instanceof DbError && error.facts["outcome"] === ActOutcome.actNotBusy;
+  return error instanceof DbError && error.facts["outcome"] === AdminOutcome.adminNotBusy;
 }

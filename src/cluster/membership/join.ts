@@ -25,13 +25,13 @@ const HANDSHAKE_ERRORS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * The fields of a peer message that give a node's address, failure domain and role. The schema
- * fixes their names: `machine` is the host label, and `isReplica` marks a read replica.
+ * The fields of a peer message that give a node's address, failure domain and role. `isReplica`
+ * marks a read replica.
  */
 interface WireLocation {
   readonly address: NodeAddress | undefined;
   readonly zone: string;
-  readonly machine: string;
+  readonly hostLabel: string;
   readonly isReplica: boolean;
 }
 
@@ -53,14 +53,14 @@ export function toWire(address: MemberAddress): NodeAddress {
 export function fromWire({
   address,
   zone,
-  machine,
+  hostLabel,
   isReplica,
 }: WireLocation): MemberAddress | undefined {
   if (address === undefined) return undefined;
   const { host, peerPort, clientPort, clusterPort, httpPort } = address;
   const placement = {
     ...(zone && { zone }),
-    ...(machine && { hostLabel: machine }),
+    ...(hostLabel && { hostLabel }),
     ...(isReplica && { isReplica }),
   };
   return { host, peerPort, clientPort, clusterPort, httpPort, ...placement };
@@ -83,7 +83,7 @@ export function joinRequest(
     incarnation: 0,
     address: toWire(address),
     zone: address.zone ?? "",
-    machine: address.hostLabel ?? "",
+    hostLabel: address.hostLabel ?? "",
     isReplica: address.isReplica ?? false,
     release,
     token,

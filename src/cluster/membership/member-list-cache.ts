@@ -104,7 +104,7 @@ export class MemberListCache {
     const bytes = encodeCacheFile(list);
     this.#saving = this.#saving
       .then(() => replaceFile(this.#disk, this.#directory, MEMBER_CACHE_FILE, bytes))
-      .then(() => failpoints.reached?.("addresses.saved"))
+      .then(() => failpoints.reached?.("memberList.saved"))
       .catch(this.#onFailure);
   }
 }

@@ -183,7 +183,7 @@ export class MembershipLeader {
     const { request, sinceMs } = pending;
     const known = findRequester(list, request);
     if (known !== undefined && hasSameDetails(known, request)) {
-      failpoints.reached?.("join.answered");
+      failpoints.reached?.("join.replied");
       this.#respond(pending, acceptedReply(this.#node, this.#membership.self, list, known.id));
       return false;
     }

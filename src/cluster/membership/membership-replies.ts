@@ -113,7 +113,7 @@ export function wireMember(member: Member): WireMember {
     incarnation: 0,
     address: toWire(member),
     zone: member.zone ?? "",
-    machine: member.hostLabel ?? "",
+    hostLabel: member.hostLabel ?? "",
     isReplica: member.isReplica ?? false,
   };
 }

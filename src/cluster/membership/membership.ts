@@ -271,14 +271,14 @@ export class Membership implements MembershipHooks {
     while (clock.monotonicMs() < endMs) {
       const leads = this.#node.system.replica.isLeader;
       if (!leads && raft.leader !== 0 && raft.leader !== raft.id) {
-        failpoints.reached?.("close.handOver.done");
+        failpoints.reached?.("close.leaderTransfer.done");
         return true;
       }
       if (leads && raft.transferee === 0) {
         const transferTarget = to === 0 ? this.#membershipLeader.transferTarget() : to;
         if (transferTarget === 0) return false;
         raft.transferLeadership(transferTarget);
-        failpoints.reached?.("close.handOver.begun");
+        failpoints.reached?.("close.leaderTransfer.started");
         this.#node.scheduleIteration();
       }
       await this.#nextTick();
@@ -464,7 +464,7 @@ export class Membership implements MembershipHooks {
       case "statusRequest":
         reply(statusReply(this.#node, this.self, this.memberList, this.#options.release));
         break;
-      case "actRequest":
+      case "adminRequest":
         if (!this.acceptsFrom(origin.nodeId)) reply(rejectedReply(NOT_MEMBER_ERROR));
         else this.admin.handleRequest(request).then(reply, this.#node.environment.onFatal);
         break;

@@ -42,7 +42,7 @@ class Side {
   deliver(from: number, { relay }: Side): void {
     for (const message of this.sent.splice(0)) {
       if (message.kind === "channelInterest") relay.onInterest(from, message);
-      if (message.kind === "channelInterestTaken") relay.onInterestAck(from, message.version);
+      if (message.kind === "channelInterestAck") relay.onInterestAck(from, message.version);
       if (message.kind === "channelMessage") relay.onChannelMessage(message);
     }
   }
@@ -51,7 +51,9 @@ class Side {
 /** Returns the names in a node's queued announcements. */
 function namesIn({ sent }: Side): string[] {
   return sent.flatMap((message) =>
-    message.kind === "channelInterest" ? message.listeners.map(({ name }) => textOf(name!)) : [],
+    message.kind === "channelInterest"
+      ? message.subscriptions.map(({ name }) => textOf(name!))
+      : [],
   );
 }
 
@@ -124,7 +126,7 @@ describe("subscriptions that exceed the flow control window", () => {
   const names = Array.from({ length: 500 }, (_, number) => `user:${number}`);
 
   function listening(roomFor = Infinity): readonly [Side, Side] {
-    changeLimits({ channelNewsBytesMax: 1_000, channelNewsMessageBytesMax: 200 });
+    changeLimits({ subscriptionWindowBytes: 1_000, subscriptionUpdateBytesMax: 200 });
     const [here, there] = [new Side(0), new Side(0)];
     here.queueMax = roomFor;
     for (const name of names) here.relay.setSubscribers(ChannelScope.channel, name, 1);
@@ -217,12 +219,12 @@ test("waiters are called in order, at the latest when they time out", () => {
 });
 
 test("an announcement is small enough for the connection for short messages", () => {
-  const { channelNewsMessageBytesMax, channelNameBytesMax } = limits;
-  expect(channelNewsMessageBytesMax + channelNameBytesMax + 1024).toBeLessThan(BULK_BYTES_MIN);
+  const { subscriptionUpdateBytesMax, channelNameBytesMax } = limits;
+  expect(subscriptionUpdateBytesMax + channelNameBytesMax + 1024).toBeLessThan(BULK_BYTES_MIN);
 });
 
 test("a node of an earlier release is sent no message that would close its connection", () => {
-  changeLimits({ earlierChannelMessageBytesMax: 1_000, channelNameBytesMax: 100 });
+  changeLimits({ legacyChannelMessageBytesMax: 1_000, channelNameBytesMax: 100 });
   const side = new Side(0);
   side.relay.onPeerUp(THERE);
   const isSent = (protocol: number, bytes: number): boolean => {

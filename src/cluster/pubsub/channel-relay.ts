@@ -182,7 +182,7 @@ export class ChannelRelay {
   /** The maximum size of the channel name and the message together. */
   #bytesMaxOf(id: number): number {
     const isLegacy = this.#network.versionOf(id) < PARTIAL_LIST_VERSION_MIN;
-    const most = isLegacy ? limits.earlierChannelMessageBytesMax : limits.channelMessageBytesMax;
+    const most = isLegacy ? limits.legacyChannelMessageBytesMax : limits.channelMessageBytesMax;
     return most + limits.channelNameBytesMax;
   }
 
@@ -228,10 +228,10 @@ export class ChannelRelay {
     this.#endWaiting();
   }
 
-  onInterest(from: number, { version, isFirst, isPart, listeners }: ChannelInterest): void {
+  onInterest(from: number, { version, isFirst, isPart, subscriptions }: ChannelInterest): void {
     const link = this.#linkTo(from);
     if (isFirst) for (const names of link.theirs) names.clear();
-    for (const { scope, name = NO_BYTES, count } of listeners) {
+    for (const { scope, name = NO_BYTES, count } of subscriptions) {
       const names = link.theirs[scope as ChannelScope];
       // Ignore a scope that a newer release has added.
       if (names === undefined) continue;
@@ -275,7 +275,7 @@ export class ChannelRelay {
    */
   #acknowledge(id: number, link: PeerSubscriptions): void {
     if (!link.owesAck || !this.#isReachable(id) || !this.#network.carriesMessages(id)) return;
-    const kind = "channelInterestTaken";
+    const kind = "channelInterestAck";
     link.owesAck = !this.#network.send(id, { kind, version: link.receivedVersion });
   }
 

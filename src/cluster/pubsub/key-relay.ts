@@ -1,6 +1,6 @@
 // Relays key changes to nodes that have no replica of the keys' shard, for blocked clients,
 // client-side caching and keyspace notifications. `KeyRelay` subscribes at the shard's leader,
-// where `KeyPublisher` sends the updates (`KeyNews` in the peer schema).
+// where `KeyPublisher` sends the updates (`KeyUpdate` in the peer schema).
 import type { CommandObserver, WriteOrigin } from "../../commands/command.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import {
@@ -8,7 +8,7 @@ import {
   KeyChangeObserver,
 } from "../../replica/notifications/key-change-observer.ts";
 import type { KeyEvents } from "../../replica/notifications/key-events.ts";
-import type { KeyNews, ShardWatch } from "../../transport/peer-message.ts";
+import type { KeyUpdate, ShardWatch } from "../../transport/peer-message.ts";
 import { ShardEvents, type EventPosition } from "./shard-events.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
@@ -38,8 +38,8 @@ const QUIET_TICKS_MAX = 10;
 const UNREACHABLE_TICKS_MAX = 50;
 
 /**
- * This node's subscription to one shard. `stream` is its ID. `hearsEvents`, named as in the peer
- * schema, is true if it includes keyspace events.
+ * This node's subscription to one shard. `stream` is its ID. `needsEvents` is true if it includes
+ * keyspace events.
  */
 interface ShardSubscription {
   readonly leader: number;
@@ -49,7 +49,7 @@ interface ShardSubscription {
   number: number;
   /** A fingerprint of the last request, to detect whether it has changed. */
   fingerprint: string;
-  hearsEvents: boolean;
+  needsEvents: boolean;
   silentTicks: number;
   /** Whether a message may have been lost, so that the subscription must be renewed. */
   isBroken: boolean;
@@ -125,7 +125,7 @@ export class KeyRelay {
 
   // ---- Subscribing to shard leaders
 
-  onUpdate(from: number, { shard, stream, number, ...update }: KeyNews): void {
+  onUpdate(from: number, { shard, stream, number, ...update }: KeyUpdate): void {
     const subscription = this.#subscriptions.get(shard);
     if (
       subscription === undefined ||
@@ -220,11 +220,11 @@ export class KeyRelay {
   #subscribe(shard: number, leader: number, term: number, slots: readonly number[]): boolean {
     if (leader === 0 || leader === this.#node.identity.nodeId) return true;
     const events = this.#eventSink === null ? undefined : this.#eventsOf(shard, this.#eventSink);
-    const hearsEvents = this.#needsEvents(shard);
+    const needsEvents = this.#needsEvents(shard);
     const isTracked = this.#listener !== null;
-    const request = `${isTracked} ${hearsEvents} ${slots.join(" ")}`;
+    const request = `${isTracked} ${needsEvents} ${slots.join(" ")}`;
     let subscription = this.#subscriptions.get(shard);
-    if (!isTracked && !hearsEvents && slots.length === 0) {
+    if (!isTracked && !needsEvents && slots.length === 0) {
       if (subscription !== undefined) this.#unsubscribe(shard, subscription);
       return true;
     }
@@ -232,16 +232,16 @@ export class KeyRelay {
       subscription?.leader !== leader || subscription.term !== term || subscription.isBroken;
     // Start a new stream when events are added to a subscription, because events that are in flight
     // for an earlier request would be duplicated.
-    if (subscription === undefined || isOver || (hearsEvents && !subscription.hearsEvents)) {
+    if (subscription === undefined || isOver || (needsEvents && !subscription.needsEvents)) {
       const stream = this.#node.counterBase + ++this.#streams;
-      const begun = { number: 0, fingerprint: "", hearsEvents, silentTicks: 0, isBroken: false };
+      const begun = { number: 0, fingerprint: "", needsEvents, silentTicks: 0, isBroken: false };
       subscription = { leader, term, stream, ...begun };
     } else if (subscription.fingerprint === request) return true;
     const { stream } = subscription;
     const place = events?.position ?? { index: 0, count: 0 };
-    const message = { shard, slots, isTracked, stream, hearsEvents, ...place };
+    const message = { shard, slots, isTracked, stream, needsEvents, ...place };
     if (!this.#node.send(leader, { kind: "shardWatch", ...message })) return false;
-    this.#subscriptions.set(shard, { ...subscription, fingerprint: request, hearsEvents });
+    this.#subscriptions.set(shard, { ...subscription, fingerprint: request, needsEvents });
     return true;
   }
 
@@ -249,7 +249,7 @@ export class KeyRelay {
    * Unsubscribes, because the local replica is sufficient or no client needs the updates any more.
    */
   #unsubscribe(shard: number, { leader, stream }: ShardSubscription): void {
-    const nothing = { slots: [], isTracked: false, hearsEvents: false, index: 0, count: 0 };
+    const nothing = { slots: [], isTracked: false, needsEvents: false, index: 0, count: 0 };
     this.#node.send(leader, { kind: "shardWatch", shard, stream, ...nothing });
     this.#subscriptions.delete(shard);
   }
@@ -302,7 +302,7 @@ interface ShardSubscriber {
   number: number;
   slots: ReadonlySet<number>;
   isTracked: boolean;
-  hearsEvents: boolean;
+  needsEvents: boolean;
   readonly signalled: Set<number>;
   writes: { readonly key: Uint8Array; readonly session: number }[];
   writeBytes: number;
@@ -356,20 +356,20 @@ export class KeyPublisher {
   }
 
   onWatch(from: number, request: ShardWatch): void {
-    const { shard, slots, isTracked, hearsEvents, stream } = request;
+    const { shard, slots, isTracked, needsEvents, stream } = request;
     const isLed = this.#node.shards.get(shard)?.replica.isLeader === true;
     const watched = this.#watched.get(shard) ?? new WatchedShard();
     const known = watched.watchers.get(from);
     const watcher = known?.stream === stream ? known : this.#begin(request);
     this.#removeSubscriber(watched, from);
-    if (isLed && (slots.length > 0 || isTracked || hearsEvents)) {
+    if (isLed && (slots.length > 0 || isTracked || needsEvents)) {
       // Changes before the subscription are unknown, so assume that everything has changed.
       for (const slot of slots) if (!watcher.slots.has(slot)) watcher.signalled.add(slot);
       if (isTracked && !watcher.isTracked) markAllChanged(watcher);
-      if (hearsEvents && !watcher.hearsEvents) watcher.position = this.#startPositionOf(request);
+      if (needsEvents && !watcher.needsEvents) watcher.position = this.#startPositionOf(request);
       watcher.slots = new Set(slots);
       watcher.isTracked = isTracked;
-      watcher.hearsEvents = hearsEvents;
+      watcher.needsEvents = needsEvents;
       watched.watchers.set(from, watcher);
       for (const slot of slots) this.#node.signals.watch(slot);
     }
@@ -382,7 +382,7 @@ export class KeyPublisher {
       number: 0,
       slots: new Set(),
       isTracked: false,
-      hearsEvents: false,
+      needsEvents: false,
       signalled: new Set(),
       writes: [],
       writeBytes: 0,
@@ -436,8 +436,8 @@ export class KeyPublisher {
     watcher: ShardSubscriber,
     kept: ShardEvents | undefined,
   ): boolean {
-    const { stream, number, signalled, writes, isAll, hearsEvents, quietTicks } = watcher;
-    const update = hearsEvents ? kept?.eventsAfter(watcher.position, EVENT_BYTES_MAX) : undefined;
+    const { stream, number, signalled, writes, isAll, needsEvents, quietTicks } = watcher;
+    const update = needsEvents ? kept?.eventsAfter(watcher.position, EVENT_BYTES_MAX) : undefined;
     const { events = [], position = watcher.position } = update ?? {};
     const isNothing = signalled.size + writes.length + events.length === 0 && !isAll;
     if (isNothing && quietTicks < QUIET_TICKS_MAX) return false;
@@ -449,7 +449,7 @@ export class KeyPublisher {
     }));
     const slots = [...signalled];
     const message = { shard, slots, isAll, writes, stream, number, events: payload, ...position };
-    if (!this.#node.send(node, { kind: "keyNews", ...message })) return false;
+    if (!this.#node.send(node, { kind: "keyUpdate", ...message })) return false;
     signalled.clear();
     watcher.number++;
     watcher.writes = [];
@@ -481,8 +481,8 @@ export class KeyPublisher {
    */
   slowestPosition(shard: number): EventPosition | null {
     let least: EventPosition | null = null;
-    for (const { position, hearsEvents } of this.#watched.get(shard)?.watchers.values() ?? []) {
-      if (hearsEvents && (least === null || position.index < least.index)) least = position;
+    for (const { position, needsEvents } of this.#watched.get(shard)?.watchers.values() ?? []) {
+      if (needsEvents && (least === null || position.index < least.index)) least = position;
     }
     return least;
   }

@@ -12,7 +12,7 @@ afterEach(() => changeLimits({}));
 test.each([1, 2, 3])(
   "loses no message while a long subscription list is announced: seed %i",
   async (seed) => {
-    changeLimits({ channelNewsBytesMax: 2_000, channelNewsMessageBytesMax: 500 });
+    changeLimits({ subscriptionWindowBytes: 2_000, subscriptionUpdateBytesMax: 500 });
     const cluster = new SimCluster(seed);
     await cluster.form(3, 3);
     const relayOf = (number: number): ChannelRelay =>

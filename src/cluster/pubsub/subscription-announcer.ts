@@ -69,7 +69,7 @@ export class SubscriptionAnnouncer {
 
   /** Sends pending announcements, as far as flow control and the send queue allow. */
   announce(): void {
-    while (this.#hasMore && this.#unackedBytes < limits.channelNewsBytesMax) {
+    while (this.#hasMore && this.#unackedBytes < limits.subscriptionWindowBytes) {
       if (!this.#sendPart()) return;
     }
   }
@@ -93,7 +93,7 @@ export class SubscriptionAnnouncer {
    */
   #sendPart(): boolean {
     const { names, bytes } = this.#nextNames();
-    const listeners = names.map(([scope, name]) => {
+    const subscriptions = names.map(([scope, name]) => {
       return { scope, name: Buffer.from(name, "latin1"), count: this.#own[scope].get(name) ?? 0 };
     });
     const version = this.#link.nextVersion();
@@ -102,7 +102,7 @@ export class SubscriptionAnnouncer {
     const hasMore = this.#hasMore;
     const isPart = hasMore && this.#link.supportsPartialLists();
     const kind = "channelInterest";
-    if (!this.#link.send({ kind, version, isFirst, isPart, listeners })) {
+    if (!this.#link.send({ kind, version, isFirst, isPart, subscriptions })) {
       this.#isFirst = isFirst;
       for (const [scope, name] of names) this.change(scope, name);
       return false;
@@ -122,7 +122,7 @@ export class SubscriptionAnnouncer {
     let bytes = 0;
     const isFull = (name: string): boolean => {
       bytes += name.length + NAME_OVERHEAD_BYTES;
-      return bytes >= limits.channelNewsMessageBytesMax;
+      return bytes >= limits.subscriptionUpdateBytesMax;
     };
     for (const scope of SCOPES) {
       for (const name of this.#changed[scope]) {

@@ -158,7 +158,7 @@ export function withoutEndedShard(plan: ShardPlan, id: number, hlcMs: number): S
   const shards = plan.shards.filter((shard) => shard.id !== id);
   if (hlcMs === 0 || shards.length === plan.shards.length) return { ...plan, shards };
   const all = [...(plan.ended ?? []), [id, hlcMs] as const];
-  const ended = all.slice(-limits.endedShardsMax);
+  const ended = all.slice(-limits.removedShardsMax);
   const forgottenMs = Math.max(...all.slice(0, -ended.length).map(([, endedMs]) => endedMs));
   return { ...plan, shards, ended: forgottenMs > 0 ? [[0, forgottenMs], ...ended] : ended };
 }

@@ -15,7 +15,7 @@ export function isFlush(operation: Uint8Array): boolean {
   if (operation.length < OPERATION_HEADER_BYTES) return false;
   const view = viewOf(operation);
   const id = operationCommandId(view, 0);
-  if (id !== CommandId.transact && id !== CommandId.lendKeys) {
+  if (id !== CommandId.transact && id !== CommandId.prepareTxn) {
     return id === CommandId.flushall || id === CommandId.flushdb;
   }
   const args = new Args();

@@ -111,7 +111,7 @@ export async function runCrossShard(
     // An earlier attempt that only reported undeclared keys had no effect.
     if (earlier.kind === "known") undeclared = readUndeclared(earlier.reply);
     if (earlier.kind === "known" && undeclared === null) {
-      failpoints.reached?.("lanes.recalled");
+      failpoints.reached?.("sessionQueue.reply.found");
       if (earlier.reply.length > 0) target.rawReply(sequence, earlier.reply);
       else target.failReply(sequence, REPLY_DISCARDED);
       return operations.slice(1);

@@ -24,7 +24,7 @@ async function shardedCluster(): Promise<ShardedCluster> {
     await cluster.transferLeadership(number, number);
     overrideFeatures(cluster.nodeOf(number).level, { readPipelines: true });
   }
-  changeLimits({ loanBytesMax: TXN_BYTES });
+  changeLimits({ txnPrepareBytesMax: TXN_BYTES });
   failpoints.reached = (name) => reached.set(name, (reached.get(name) ?? 0) + 1);
   return cluster;
 }
@@ -54,7 +54,7 @@ test("batches the pipelines of many connections, and gives each its own replies"
   const all = Array.from({ length: 20 }, (_, number) => keysOf(cluster, number));
   const written = await send(cluster, ...all.map((keys) => keys.map((key) => ["set", key, key])));
   expect(new Set(written.flat())).toEqual(new Set([OK]));
-  expect(reached.get("loan.decided")).toBeLessThanOrEqual(2);
+  expect(reached.get("txn.committed")).toBeLessThanOrEqual(2);
   // Participants are finalized after the replies have been sent.
   const restMs = cluster.world.nowMs + 1_000;
   await cluster.until("all steps are over", () => cluster.world.nowMs > restMs);
@@ -62,7 +62,7 @@ test("batches the pipelines of many connections, and gives each its own replies"
   expect(read).toEqual(all.map((keys) => keys.map(bulk)));
   // Each of the two remote leaders gets two requests.
   expect(reached.get("forward.received")).toBe(4);
-  expect(reached.has("loan.lent")).toBe(false);
+  expect(reached.has("txn.prepared")).toBe(false);
 });
 
 test("below feature level 9, reads fetch records as earlier releases expect", async () => {
@@ -81,7 +81,7 @@ test("retries a read whose key changes or expires before it is validated", async
   // The local leader reads immediately, and validates after the other leaders have replied.
   await send(cluster, [["set", changing, "brief", "px", "60"]]);
   const [expired, untouched] = await send(cluster, gets(keys), gets(other));
-  expect([expired![3], reached.get("lanes.burst.changed")]).toEqual(["$-1\r\n", 1]);
+  expect([expired![3], reached.get("sessionQueue.pipeline.changed")]).toEqual(["$-1\r\n", 1]);
   expect(untouched).toHaveLength(9);
   await cluster.run(1, "set", changing, "old");
   const writing = cluster.client(1).run("set", changing, "new");
@@ -99,7 +99,10 @@ test("blind writes do not transfer the old values, however large they are", asyn
     keys.map((key, at) => (at === 4 ? ["del", key] : ["set", key, "short", "ex", "100"])),
   );
   expect(replies).toEqual(keys.map((_, at) => (at === 4 ? ":0\r\n" : OK)));
-  expect([reached.get("loan.lent"), reached.has("lanes.burst.apart")]).toEqual([1, false]);
+  expect([reached.get("txn.prepared"), reached.has("sessionQueue.pipeline.split")]).toEqual([
+    1,
+    false,
+  ]);
   expect(await cluster.run(1, "get", keys[1]!)).toBe(bulk("short"));
 });
 
@@ -119,7 +122,10 @@ test("one connection's oversized keys do not split up the pipelines of others", 
   const [first, second] = await send(cluster, ...raises);
   expect(first!.map((reply) => reply[0]).join("")).toBe(":-:::::::");
   expect(new Set(second)).toEqual(new Set([":1\r\n"]));
-  expect([reached.get("lanes.burst.joined"), reached.get("lanes.burst.apart")]).toEqual([1, 1]);
+  expect([
+    reached.get("sessionQueue.pipeline.batched"),
+    reached.get("sessionQueue.pipeline.split"),
+  ]).toEqual([1, 1]);
   const read = await send(cluster, gets(heavy), gets(light));
   expect(read[0]![1]!.length).toBeGreaterThan(TXN_BYTES);
   expect(new Set(read[1])).toEqual(new Set([bulk("1")]));
@@ -146,12 +152,15 @@ test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async 
   await cluster.world.advance(100);
   const before = logBytes();
   await increment(1);
-  expect(reached.get("lanes.burst.apart")).toBe(1);
+  expect(reached.get("sessionQueue.pipeline.split")).toBe(1);
   expect(logBytes() - before).toBeLessThan(5_000);
   await increment(2);
-  expect(reached.has("loan.decided")).toBe(false);
+  expect(reached.has("txn.committed")).toBe(false);
   await cluster.run(1, "hdel", large, "large");
   await cluster.world.advance(1_000);
   await increment(3);
-  expect([reached.get("loan.decided"), reached.has("lanes.burst.apart")]).toEqual([1, false]);
+  expect([reached.get("txn.committed"), reached.has("sessionQueue.pipeline.split")]).toEqual([
+    1,
+    false,
+  ]);
 });

@@ -75,7 +75,7 @@ export class PipelineBatcher {
    */
   tick(): void {
     for (const [name, { sinceMs }] of this.#collecting) {
-      if (this.#host.now() - sinceMs > limits.joinedWaitMsMax) this.#send(name);
+      if (this.#host.now() - sinceMs > limits.pipelineBatchWaitMsMax) this.#send(name);
     }
   }
 
@@ -83,8 +83,8 @@ export class PipelineBatcher {
     const known = this.#collecting.get(name);
     if (known !== undefined) {
       const fits =
-        known.count + operations.length <= limits.joinedCommandsMax &&
-        known.bytes + bytes <= limits.joinedBytesMax;
+        known.count + operations.length <= limits.pipelineBatchCommandsMax &&
+        known.bytes + bytes <= limits.pipelineBatchBytesMax;
       if (fits) return known;
       this.#send(name);
     }
@@ -102,7 +102,7 @@ export class PipelineBatcher {
     if (batch === undefined) return;
     this.#collecting.delete(name);
     const { pipelines, ends } = batch;
-    if (pipelines.length > 1) failpoints.reached?.("lanes.burst.joined");
+    if (pipelines.length > 1) failpoints.reached?.("sessionQueue.pipeline.batched");
     const ended = pipelines[0]!.kind === "reads" ? this.#read(batch) : this.#write(name, batch);
     for (const [index, end] of ends.entries()) end(ended.then((unexecuted) => unexecuted[index]!));
   }
@@ -112,7 +112,7 @@ export class PipelineBatcher {
     return pipelines.map(({ operations }, index) => {
       if (answered === null) return operations;
       if (answered[index] === operations.length) return [];
-      failpoints.reached?.("lanes.burst.changed");
+      failpoints.reached?.("sessionQueue.pipeline.changed");
       return this.#runSeparately(operations.slice(answered[index]));
     });
   }

@@ -5,7 +5,7 @@ import { SYSTEM_SHARD, type MigratedSlots } from "../../storage/ownership.ts";
 import { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { type ForwardResponse, RequestIds } from "../../replica/forwarding/leader-transport.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { ShardNews } from "../../transport/peer-message.ts";
+import type { ShardUpdate } from "../../transport/peer-message.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 import { RemoteShard, type RemoteShardHost } from "./remote-shard.ts";
 import { type ReceivedShardStatus, receivedStatusOf } from "./shard-status.ts";
@@ -122,7 +122,7 @@ export class RemoteShards {
   // ---- Messages from other nodes
 
   /** Handles a status update from a shard's leader. */
-  onStatus(from: number, message: ShardNews): void {
+  onStatus(from: number, message: ShardUpdate): void {
     const { shard: id, term, index } = message;
     if (id === SYSTEM_SHARD || isLater(this.#statuses.get(id), term, index)) return;
     const status = receivedStatusOf(from, message, this.#node.environment.clock.monotonicMs());

@@ -162,7 +162,7 @@ export class SessionQueues {
    * Requeues operations that a shard has returned without running them, because slots have left it.
    */
   reroute(batch: Batch): void {
-    failpoints.reached?.("lanes.takenBack");
+    failpoints.reached?.("sessionQueue.rerouted");
     batch.forEach((kind, buffer, at, length, target, sequence) => {
       if (target.moved !== undefined) {
         target.moved(sequence, kind === LOGGED && hasOrigin(buffer.bytes, at));
@@ -282,7 +282,7 @@ export class SessionQueues {
 
   async #runPipeline(pipeline: CrossShardPipeline): Promise<void> {
     const unexecuted = await this.#host.runPipeline(pipeline);
-    if (unexecuted.length > 0) failpoints.reached?.("lanes.burst.apart");
+    if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
     for (const operation of unexecuted) this.#requeue(operation).runsSingly = true;
     this.#host.onAnswered();
   }

@@ -1,4 +1,4 @@
-// Status updates (`ShardNews` in the peer schema), which a shard's leader sends to the nodes that
+// Status updates (`ShardUpdate` in the peer schema), which a shard's leader sends to the nodes that
 // do not vote in the shard or have no replica of it. They contain the leader, the slots, the
 // members, statistics and the epoch, which increases when slots leave the shard.
 import { invariant } from "../../base/invariant.ts";
@@ -8,7 +8,7 @@ import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { SYSTEM_SHARD, type MigratedSlots } from "../../storage/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { ConfState } from "../../raft/types.ts";
-import type { ShardNews } from "../../transport/peer-message.ts";
+import type { ShardUpdate } from "../../transport/peer-message.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
 
@@ -32,8 +32,8 @@ const NO_ACK_MS_MAX = 2_000;
 const STATS_PER_SECOND = 256;
 
 /**
- * A status update as its receiver stores it. The fields match the peer message: `takers` lists the
- * shards for which slots are locked, and `largeSlots` the slots too large to migrate.
+ * A status update as its receiver stores it. `targetShards` lists the shards for which slots are
+ * locked, and `largeSlots` the slots too large to migrate.
  */
 export interface ReceivedShardStatus {
   readonly leader: number;
@@ -43,7 +43,7 @@ export interface ReceivedShardStatus {
   readonly slots: MigratedSlots;
   readonly voters: readonly number[];
   readonly learners: readonly number[];
-  readonly takers: readonly number[];
+  readonly targetShards: readonly number[];
   readonly isEmpty: boolean;
   readonly keys: number;
   readonly bytes: number;
@@ -73,7 +73,7 @@ interface RoutingState {
 /** The latest status update of a shard that this node leads, and the state of its delivery. */
 interface SentStatus {
   readonly routingState: RoutingState;
-  readonly status: ShardNews;
+  readonly status: ShardUpdate;
   /** The nodes that should receive it. */
   readonly recipients: readonly number[];
   /**
@@ -112,7 +112,7 @@ export interface ShardStatusOwner {
   /** Returns the protocol version of a peer, or 0 if it is not connected. */
   versionOf(node: number): number;
   /** Returns false if the message could not be sent. */
-  send(to: number, message: ShardNews): boolean;
+  send(to: number, message: ShardUpdate): boolean;
 }
 
 /** Sends status updates for the shards that this node leads. */
@@ -265,7 +265,7 @@ function isSameRoutingState(left: RoutingState, right: RoutingState): boolean {
 export function shardStatusOf(
   { id, replica, memory }: ReportedShard,
   largeSlots: readonly number[] = [],
-): ShardNews {
+): ShardUpdate {
   const { raft, applier } = replica;
   const { keyspace } = applier;
   const { ownership } = keyspace;
@@ -277,7 +277,7 @@ export function shardStatusOf(
     if (size > 0) databases.push(database, size, keyspace.sizeWithExpiry(database));
   }
   return {
-    kind: "shardNews",
+    kind: "shardUpdate",
     shard: id,
     term: raft.term,
     index: applier.appliedIndex,
@@ -285,7 +285,7 @@ export function shardStatusOf(
     slots: [...ownership.migratedSlots],
     voters: [...new Set([...raft.conf.voters, ...raft.conf.votersOutgoing])],
     learners: [...membersOf(raft.conf)].filter((node) => !raft.conf.voters.includes(node)),
-    takers: [...ownership.locks].map(({ to }) => to),
+    targetShards: [...ownership.locks].map(({ to }) => to),
     isEmpty: isEmptyShard(keyspace),
     keys,
     bytes: Math.round(memory.storedBytes),
@@ -311,7 +311,7 @@ export function isSplitting({ applier }: Replica): boolean {
  */
 export function receivedStatusOf(
   leader: number,
-  status: ShardNews,
+  status: ShardUpdate,
   atMs: number,
 ): ReceivedShardStatus | null {
   const { slots } = status;

@@ -113,7 +113,7 @@ test.each([
     const { random } = cluster.world;
     const wrong: string[] = [];
     let apart = 0;
-    failpoints.reached = (name) => void (name === "lanes.joint.apart" && apart++);
+    failpoints.reached = (name) => void (name === "sessionQueue.shared.requeued" && apart++);
     for (let cut = 0; cut < CUTS; cut++) {
       const names = Array.from({ length: WRITERS }, (_, place) => `w${cut}.${place}`);
       const writers = names.map((name) => new Writer(name, cluster.client(1)));

@@ -89,7 +89,7 @@ export class SharedLogFrame {
   }
 
   #requeueShared(): void {
-    failpoints.reached?.("lanes.joint.apart");
+    failpoints.reached?.("sessionQueue.shared.requeued");
     for (const { replica } of this.#host.replicas.values()) {
       const { operations } = replica;
       if (!operations.open.sharesFrame) continue;

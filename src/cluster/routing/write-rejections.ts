@@ -213,8 +213,8 @@ export class OperationLimit {
   }
 
   get #bytesMax(): number {
-    const { operationBytesMax, earlierOperationBytesMax } = limits;
-    return this.#level.supports("longOperations") ? operationBytesMax : earlierOperationBytesMax;
+    const { operationBytesMax, legacyOperationBytesMax } = limits;
+    return this.#level.supports("longOperations") ? operationBytesMax : legacyOperationBytesMax;
   }
 
   /** Returns the error for an operation of this size, or null if it is within the limit. */
@@ -230,7 +230,7 @@ export class OperationLimit {
   /** Like `rejectionOf`, for an operation that is not encoded yet. */
   rejectionOfArgs(args: Args): string | null {
     // The size of the arguments' buffer usually shows that the operation is small enough.
-    if (args.bytes.length <= limits.earlierOperationBytesMax / 2) return null;
+    if (args.bytes.length <= limits.legacyOperationBytesMax / 2) return null;
     return this.rejectionOf(operationBytes(args));
   }
 }

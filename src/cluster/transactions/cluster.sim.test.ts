@@ -64,7 +64,7 @@ test("blind writes do not transfer the old values, however large they are", asyn
   const pairs = keys.flatMap((key) => [key, "new"]);
   for (const key of keys) await cluster.run(1, "rpush", key, "x".repeat(5000));
   await cluster.run(1, "expire", "key1", "1000");
-  changeLimits({ loanBytesMax: 4096 });
+  changeLimits({ txnPrepareBytesMax: 4096 });
   expect(await cluster.run(2, "sunionstore", ...keys)).toMatch(
     /^-ERR .* contain more than 4.* KiB/,
   );

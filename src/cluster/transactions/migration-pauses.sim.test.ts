@@ -88,7 +88,7 @@ test("the migration finishes although clients on all nodes run DBSIZE continuous
 test("pipelines of writes are rarely split up during a migration", async () => {
   const { cluster, isEven } = await migratingCluster();
   let apart = 0;
-  failpoints.reached = (name) => void (apart += Number(name === "lanes.burst.apart"));
+  failpoints.reached = (name) => void (apart += Number(name === "sessionQueue.pipeline.split"));
   const client = cluster.client(2);
   let rounds = 0;
   for (; !isEven(); rounds++) {

@@ -19,12 +19,12 @@ import type { LogPort } from "./log-port.ts";
 const NO_SLOTS: SlotRequest = { txn: coordinatorTxnId(0, 1, 0), version: 0, slots: [] };
 /**
  * After a pause, slots may migrate for twice its length before the next pause starts, but for at
- * most this multiple of `movePauseMs`.
+ * most this multiple of `migrationPauseMs`.
  */
 const MIGRATING_FACTOR_MAX = 5;
 /**
- * The longest pause, as a multiple of `movePauseMs`. On a busy host, a short pause would expire
- * before it is renewed.
+ * The longest pause, as a multiple of `migrationPauseMs`. On a busy host, a short pause would
+ * expire before it is renewed.
  */
 const PAUSE_FACTOR_MAX = 15;
 
@@ -107,9 +107,10 @@ export class MigrationPauses {
    */
   #grant(nowMs: number, wantedMs: number): void {
     const { sinceMs, untilMs } = this.#pause;
-    const { movePauseMs } = limits;
-    const migratingMs = Math.min(2 * (untilMs - sinceMs), MIGRATING_FACTOR_MAX * movePauseMs);
-    const endMs = nowMs + Math.max(movePauseMs, Math.min(wantedMs, PAUSE_FACTOR_MAX * movePauseMs));
+    const { migrationPauseMs } = limits;
+    const migratingMs = Math.min(2 * (untilMs - sinceMs), MIGRATING_FACTOR_MAX * migrationPauseMs);
+    const endMs =
+      nowMs + Math.max(migrationPauseMs, Math.min(wantedMs, PAUSE_FACTOR_MAX * migrationPauseMs));
     if (nowMs < untilMs) this.#pause.untilMs = Math.max(untilMs, endMs);
     else if (nowMs >= untilMs + migratingMs) this.#pause = { sinceMs: nowMs, untilMs: endMs };
   }

@@ -21,7 +21,7 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
     // The keys are in slots 15495 and 3300.
     await cluster.run(leader, "rpush", "a", "1", "2", "3");
     let recalled = 0;
-    failpoints.reached = (name) => void (name === "lanes.recalled" && recalled++);
+    failpoints.reached = (name) => void (name === "sessionQueue.reply.found" && recalled++);
     fabric.cutOneWay(`n${leader}`, `n${asking}`);
     const moved = cluster.client(asking).run("lmove", "a", "b", "left", "left");
     await cluster.until(

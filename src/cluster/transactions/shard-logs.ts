@@ -74,11 +74,13 @@ export interface ShardDirectory {
 type StepSessionKind = Extract<InternalWriter, "transactions" | "borrower" | "settler" | "allKeys">;
 
 function sessionKindOf({ id, flags }: DataCommand): StepSessionKind {
-  const mayWait = id === CommandId.lendKeys || id === CommandId.lockSlots;
-  const changesNothing = id === CommandId.tellOrder || !flags.includes("write");
-  if (mayWait || id === CommandId.giveSlots || changesNothing) return "borrower";
+  const mayWait = id === CommandId.prepareTxn || id === CommandId.lockSlots;
+  const changesNothing = id === CommandId.entryPosition || !flags.includes("write");
+  if (mayWait || id === CommandId.exportSlots || changesNothing) return "borrower";
   const endsShard = id === CommandId.endShard || id === CommandId.abandonShards;
-  return isSlotStep(id) || id === CommandId.askHome || endsShard ? "settler" : "transactions";
+  return isSlotStep(id) || id === CommandId.queryTxnStatus || endsShard
+    ? "settler"
+    : "transactions";
 }
 
 export class ShardLogs implements LogPort {

@@ -147,9 +147,9 @@ export class Transactions {
       replica.submitEncoded(replica.operations.epoch, true, bytes, view, target, sequence);
       return;
     }
-    if (id === CommandId.askHome) {
+    if (id === CommandId.queryTxnStatus) {
       sendReply(target, sequence, await this.#answerStatusQuery(replica, coordinator, args));
-    } else if (id === CommandId.giveSlots) {
+    } else if (id === CommandId.exportSlots) {
       const wanted = readSlotRequest(args);
       const allowed = this.migrationPauses.filterRequest(wanted);
       // Do not queue a pause request behind exports, or the pause would expire before it is

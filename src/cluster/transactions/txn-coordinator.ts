@@ -100,7 +100,7 @@ export class TxnCoordinator {
   end(id: TxnId, participants: readonly number[], end: TxnResult | null): Promise<unknown> {
     invariant(this.#running.has(id.number), "a transaction ends only once");
     if (end === null) {
-      failpoints.reached?.("loan.undecided");
+      failpoints.reached?.("txn.undecided");
       return Promise.all(
         participants.map((participant) =>
           this.#finalizer.resolveParticipant(id, this.shard, participant),
@@ -134,7 +134,7 @@ export class TxnCoordinator {
     const isRunning = term === this.term && this.#running.has(txn.number);
     if (isRunning && !injectedBugs.runningTxnReportedEnded) return null;
     if (term > this.term && !isLatest && !injectedBugs.deposedLeaderReportsStatus) return null;
-    failpoints.reached?.("loan.asked");
+    failpoints.reached?.("txn.status.queried");
     const { keyspace, timeMs } = this.#replica.applier;
     const due = storedOutcomes(keyspace, txn).find(({ shard }) => shard === participant);
     return packStatusReply(timeMs, due?.changes ?? NOTHING);
@@ -165,7 +165,7 @@ export class TxnCoordinator {
     const flags = noWait ? { ...transaction.flags, noWait } : transaction.flags;
     const { parts, participants } = await prepareAll(this.#port, txn, this.shard, toPrepare, flags);
     if (Array.isArray(parts)) {
-      failpoints.reached?.("loan.lent");
+      failpoints.reached?.("txn.prepared");
       return this.#commit(transaction, id, parts);
     }
     void this.end(id, participants, UNCHANGED);
@@ -212,7 +212,7 @@ export class TxnCoordinator {
       void this.end(id, participants, isAborted ? UNCHANGED : null);
       return outcome;
     }
-    failpoints.reached?.("loan.decided");
+    failpoints.reached?.("txn.committed");
     const bytes = bytesOf(outcome);
     invariant(bytes !== null, "a commit step that has run replies with a bulk string");
     const result = readCommitReply(bytes);
@@ -240,13 +240,13 @@ export interface PrepareResult {
 }
 
 /**
- * Returns the failure for an operation whose keys contain more than `loanBytesMax`, the size limit
- * of a cross-shard transaction.
+ * Returns the failure for an operation whose keys contain more than `txnPrepareBytesMax`, the size
+ * limit of a cross-shard transaction.
  */
 export function txnTooLarge(): Failure {
   const error =
     "ERR the keys of this command span multiple shards and contain more than " +
-    `${bytesText(limits.loanBytesMax)}. Use a hash tag to keep them in one shard`;
+    `${bytesText(limits.txnPrepareBytesMax)}. Use a hash tag to keep them in one shard`;
   return { ...notExecuted(error), isTooLarge: true };
 }
 

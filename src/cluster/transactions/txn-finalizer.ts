@@ -75,8 +75,8 @@ export class TxnFinalizer {
     const finalized = this.#finalized.get(coordinatorShard) ?? [];
     finalized.push(txn);
     this.#finalized.set(coordinatorShard, finalized);
-    const isLarge = outcomes.some(({ changes }) => changes.length > limits.keptChangesBytesMax);
-    if (isLarge || finalized.length >= limits.endedLoansMax)
+    const isLarge = outcomes.some(({ changes }) => changes.length > limits.txnRetainedBytesMax);
+    if (isLarge || finalized.length >= limits.txnCleanupRecordsMax)
       await this.#cleanUpAt(coordinatorShard);
     return true;
   }
@@ -176,14 +176,14 @@ export class TxnRecovery {
     };
     for (const { id, keyspace } of shards) {
       for (const prepared of keyspace.ownership.hasLocks ? preparedTxns(keyspace) : []) {
-        resumeIfOverdue(id, prepared, limits.lenderAsksMs, () =>
+        resumeIfOverdue(id, prepared, limits.txnStatusQueryMs, () =>
           this.#finalizer.resolveParticipant(prepared, prepared.coordinatorShard, id),
         );
       }
       for (const { owner, number, sinceMs: timeMs, outcomes } of committedTxns(keyspace)) {
         const txn = { owner, number, below: 0 };
         const participants = outcomes.map(({ shard }) => shard);
-        resumeIfOverdue(id, txn, limits.homeSendsMs, () =>
+        resumeIfOverdue(id, txn, limits.txnFinalizeRetryMs, () =>
           this.#finalizer.finalize(txn, id, participants, { timeMs, outcomes }),
         );
       }

@@ -86,7 +86,7 @@ test.each([false, true])(
     await cluster.until("the home has them", () => deciding.raft.lastIndex > last);
     for (const number of MACHINES)
       cluster.machine(number).node!.node.router.rejections.isLogFull = true;
-    await cluster.world.advance(3 * limits.lenderAsksMs);
+    await cluster.world.advance(3 * limits.txnStatusQueryMs);
     expect(participant.applier.keyspace.ownership.hasLocks).toBe(is);
   },
 );

@@ -28,7 +28,7 @@ import { leaderRequests } from "./leader-requests.ts";
 const SCRIPTED: ReadonlyMap<DataCommand, DataCommand> = new Map([
   [execCommand, scripted(execCommand, "kvorum.scripted-exec")],
   [stampedOnceCommand, scripted(stampedOnceCommand, "kvorum.scripted-once")],
-  [commitTxnCommand, scripted(commitTxnCommand, "kvorum.scripted-borrow")],
+  [commitTxnCommand, scripted(commitTxnCommand, "kvorum.scripted-commit-txn")],
 ]);
 
 /**

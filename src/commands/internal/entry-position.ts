@@ -11,7 +11,7 @@ export interface EntryPosition {
 
 /** Replies with the index and the hybrid logical timestamp of its entry, separated by a space. */
 export const entryPositionCommand: DataCommand = internalCommand("server", {
-  name: "kvorum.tell-order",
+  name: "kvorum.entry-position",
   since: "0.3.0",
   arity: 1,
   flags: ["write"],

@@ -49,7 +49,7 @@ export const requestTxnCommand: DataCommand = internalCommand("server", {
  */
 export const queryStatusCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.ask-home",
+  name: "kvorum.query-txn-status",
   arity: 2,
   summary: "Internal: queries the status of a cross-shard transaction or slot migration.",
 });
@@ -60,7 +60,7 @@ export const queryStatusCommand: DataCommand = internalCommand("server", {
  */
 export const exportSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.give-slots",
+  name: "kvorum.export-slots",
   arity: 3,
   summary:
     "Internal: requests the migration of slots that the placement plan assigns to another shard.",
@@ -75,7 +75,7 @@ export const leaderRequests: readonly DataCommand[] = [
 
 /** Whether an operation is a request to a leader. */
 export function isLeaderRequest(commandId: number): boolean {
-  return commandId >= CommandId.transact && commandId <= CommandId.giveSlots;
+  return commandId >= CommandId.transact && commandId <= CommandId.exportSlots;
 }
 
 /** The client keys, and the keys in the system database, that an operation needs from one shard. */

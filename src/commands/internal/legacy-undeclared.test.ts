@@ -30,7 +30,7 @@ test("decodes the undeclared keys that a legacy leader reports", () => {
   // The status, the time, the length of the participants' changes, and the reply.
   const borrowed = bulk(Buffer.concat([Buffer.of(1), Buffer.alloc(12), Buffer.from(TEXT)]));
   const packed = bulk(Buffer.from(packUndeclared(UNDECLARED)));
-  expect(convertLegacyUndeclared(operation(CommandId.scriptedBorrow), borrowed)).toEqual(packed);
+  expect(convertLegacyUndeclared(operation(CommandId.scriptedCommitTxn), borrowed)).toEqual(packed);
 });
 
 test.each(["-ASTRAY BgA=\r\n", "-ASTRAY BgAB\r\n", "-ASTRAY\r\n", "-ASTRAY x y\r\n", "$-1\r\n"])(

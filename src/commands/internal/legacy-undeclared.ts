@@ -17,7 +17,7 @@ const HEAD_BYTES = 2;
 export function convertLegacyUndeclared(operation: Uint8Array, reply: Uint8Array): Uint8Array {
   const commandId = operationCommandId(viewOf(operation), 0);
   if (!isScripted(commandId)) return reply;
-  if (commandId !== CommandId.scriptedBorrow) return undeclaredIn(reply) ?? reply;
+  if (commandId !== CommandId.scriptedCommitTxn) return undeclaredIn(reply) ?? reply;
   const content = reply.subarray(reply.indexOf(LF) + 1, -2);
   if (content[0] !== TxnStatus.done) return reply;
   const undeclared = undeclaredIn(readCommitReply(content).reply);

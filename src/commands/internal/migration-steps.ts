@@ -150,7 +150,7 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
  */
 export const importSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.take-slots",
+  name: "kvorum.import-slots",
   since: "0.2.0",
   arity: 6,
   summary: "Internal: accepts migrated slots on the target shard.",
@@ -260,7 +260,7 @@ export function importOffsets(args: Args): StepOffsets {
  */
 export const releaseSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.leave-slots",
+  name: "kvorum.release-slots",
   since: "0.2.0",
   arity: 2,
   summary: "Internal: removes migrated slots from the source shard.",
@@ -283,7 +283,7 @@ export const releaseSlotsCommand: DataCommand = internalCommand("server", {
  */
 export const abortMigrationCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.decline-slots",
+  name: "kvorum.abort-migration",
   since: "0.2.0",
   arity: 3,
   summary: "Internal: aborts a slot migration, so that the source shard keeps the slots.",

@@ -180,7 +180,7 @@ function firstKeyOf(keys: KeySpecification, args: Args): number {
 
 /** Whether a logged operation with this command ID runs nested operations. */
 export function hasSteps(commandId: number): boolean {
-  return FIRST_INNER.has(commandId) || commandId === CommandId.borrow;
+  return FIRST_INNER.has(commandId) || commandId === CommandId.commitTxn;
 }
 
 /** Whether a command scans or counts all keys of a shard. */
@@ -292,7 +292,7 @@ export function isForOtherShard(
   const { id } = command;
   // Steps of migrations and cross-shard transactions may arrive late, and check ownership
   // themselves. The keys of scripts are checked while they run.
-  if (isSlotStep(id) || id === CommandId.borrow) return false;
+  if (isSlotStep(id) || id === CommandId.commitTxn) return false;
   if (isScripted(id) || id === CommandId.effects) return false;
   return !visitSlots(command, args, (slot) => ownership.has(slot));
 }

@@ -27,8 +27,8 @@ export interface ProposingLeader {
  * Whether an operation carries data from another shard, and so needs {@link checkBeforePropose}.
  */
 export function comesFromOtherShard(commandId: number): boolean {
-  const isCommit = unscripted(commandId) === CommandId.borrow;
-  return isCommit || commandId === CommandId.returnKeys || commandId === CommandId.takeSlots;
+  const isCommit = unscripted(commandId) === CommandId.commitTxn;
+  return isCommit || commandId === CommandId.finalizeTxn || commandId === CommandId.importSlots;
 }
 
 /**
@@ -52,8 +52,8 @@ function isFromOtherTerm(txn: TxnId, { term }: ProposingLeader): boolean {
 }
 
 function offsetsOf(commandId: number, args: Args): StepOffsets {
-  if (commandId === CommandId.returnKeys) return { times: [afterTxnHeader(args)], decision: null };
-  return commandId === CommandId.takeSlots ? importOffsets(args) : commitOffsets(args);
+  if (commandId === CommandId.finalizeTxn) return { times: [afterTxnHeader(args)], decision: null };
+  return commandId === CommandId.importSlots ? importOffsets(args) : commitOffsets(args);
 }
 
 /**
@@ -61,19 +61,19 @@ function offsetsOf(commandId: number, args: Args): StepOffsets {
  * its commit. Of these steps, only those that acquire a lock wait for other locks.
  */
 export function isSlotStep(commandId: number): boolean {
-  return commandId >= CommandId.lockSlots && commandId <= CommandId.forgetLoans;
+  return commandId >= CommandId.lockSlots && commandId <= CommandId.cleanUpTxns;
 }
 
 /** Whether a step can change which slots a shard owns, or which of them are locked. */
 export function changesSlots(commandId: number): boolean {
   const isMigrationStep = commandId >= CommandId.lockSlots && commandId <= CommandId.unlockSlots;
-  const isTxnStep = commandId === CommandId.lendKeys || commandId === CommandId.returnKeys;
+  const isTxnStep = commandId === CommandId.prepareTxn || commandId === CommandId.finalizeTxn;
   return isMigrationStep || isTxnStep || commandId === CommandId.endShard;
 }
 
 /** Returns the slots that a step locks. */
 export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
-  if (commandId === CommandId.lendKeys) return slotsPreparedBy(args);
+  if (commandId === CommandId.prepareTxn) return slotsPreparedBy(args);
   return commandId === CommandId.lockSlots ? unpackSlots(args.bytesAt(2)) : [];
 }
 

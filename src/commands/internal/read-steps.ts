@@ -24,7 +24,7 @@ const POINT_BYTES = 10;
 const END_BYTES = 4;
 
 const stepArgs = new Args();
-const replies = new RespWriter(4096, limits.loanBytesMax);
+const replies = new RespWriter(4096, limits.txnPrepareBytesMax);
 
 /**
  * The arguments are the RESP version of the replies, or the read point to validate, and then
@@ -105,7 +105,7 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
 
 /** Whether the replies exceed the size limit. If so, no step gets a reply. */
 function areTooLong(): boolean {
-  return replies.overflowed || replies.length > limits.loanBytesMax;
+  return replies.overflowed || replies.length > limits.txnPrepareBytesMax;
 }
 
 function check(context: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -25,7 +25,7 @@ export type ReplyLookup =
  * (u16).
  */
 export const lookUpReplyCommand: DataCommand = internalCommand("transactions", {
-  name: "kvorum.recall",
+  name: "kvorum.look-up-reply",
   since: "0.2.0",
   arity: 2,
   flags: ["readonly"],

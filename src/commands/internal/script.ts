@@ -68,12 +68,12 @@ export function unscripted(commandId: number): number {
   if (commandId === CommandId.scriptedExec) return CommandId.exec;
   if (commandId === CommandId.atomicExec) return CommandId.exec;
   if (commandId === CommandId.scriptedOnce) return CommandId.stampedOnce;
-  return commandId === CommandId.scriptedBorrow ? CommandId.borrow : commandId;
+  return commandId === CommandId.scriptedCommitTxn ? CommandId.commitTxn : commandId;
 }
 
 /** Whether an operation commits a cross-shard transaction, with or without scripts. */
 export function isTxnCommit(commandId: number): boolean {
-  return unscripted(commandId) === CommandId.borrow;
+  return unscripted(commandId) === CommandId.commitTxn;
 }
 
 /** Defines the scripted variant of a command. */

@@ -91,7 +91,7 @@ const capture = new RespWriter(4096);
  * arguments per participant (its shard and names, and its prepare reply), and the operation.
  */
 export const commitTxnCommand: DataCommand = internalCommand("transactions", {
-  name: "kvorum.borrow",
+  name: "kvorum.commit-txn",
   since: "0.2.0",
   arity: -5,
   flags: ["write"],
@@ -384,7 +384,7 @@ function run(
       });
     }
     const packed = packOutcomes(outcomes);
-    if (packed.length > 2 * limits.loanBytesMax) return TxnStatus.tooLarge;
+    if (packed.length > 2 * limits.txnPrepareBytesMax) return TxnStatus.tooLarge;
     applyTxnChanges(context, scratch.changesOf(own), true);
     const isKept = packed.length > 0 && !injectedBugs.participantChangesNotStored;
     if (isKept) storeOutcomes(keyspace, commit.txnId ?? commit.requestId, timeMs, packed);

@@ -19,14 +19,14 @@ export function corruptionOfStep(
   at: number,
 ): DbError | null {
   const id = unscripted(operationCommandId(view, at));
-  if ((id !== CommandId.lendKeys && id !== CommandId.borrow) || !keyspace.hasColdValues)
+  if ((id !== CommandId.prepareTxn && id !== CommandId.commitTxn) || !keyspace.hasColdValues)
     return null;
   const args = new Args(8);
   decodeOperation(bytes, view, at, args);
-  const { flags, own } = id === CommandId.borrow ? readCommit(args) : readPrepare(args);
+  const { flags, own } = id === CommandId.commitTxn ? readCommit(args) : readPrepare(args);
   try {
     const names = flags.hasAllKeys ? withAllNames(keyspace, own) : own;
-    if (names !== null) keyspace.txnKeys.read(names, limits.loanBytesMax, flags.keysOnly);
+    if (names !== null) keyspace.txnKeys.read(names, limits.txnPrepareBytesMax, flags.keysOnly);
     return null;
   } catch (error) {
     if (isValueCorruption(error)) return error;

@@ -109,7 +109,7 @@ export const TxnStatus = {
   wrongShard: 3,
   /** A slot is locked by another transaction or migration. */
   locked: 4,
-  /** The keys exceed the size limit of the transaction: `loanBytesMax`, or its budget. */
+  /** The keys exceed the size limit of the transaction: `txnPrepareBytesMax`, or its budget. */
   tooLarge: 5,
   /** The operation uses keys that were not prepared. */
   undeclared: 6,
@@ -164,7 +164,7 @@ export function budgetCodeOf(bytes: number): number {
 /** Returns the maximum size of the records that a transaction with this budget may fetch. */
 export function recordBytesMax(budgetCode: number = 0): number {
   const budget = budgetCode === 0 ? Infinity : BUDGET_UNIT_BYTES * 4 ** budgetCode;
-  return Math.min(budget, limits.loanBytesMax);
+  return Math.min(budget, limits.txnPrepareBytesMax);
 }
 
 export const NO_FLAGS: TxnFlags = {
@@ -390,7 +390,7 @@ export function withAllNames(keyspace: Keyspace, names: TxnKeyNames): NameRanges
   const given = offsets.map((at, position) => bytes.subarray(at, at + lengths[position]!));
   const keys = new Map<string, Uint8Array>();
   for (const key of given.slice(0, names.keys)) addKey(keys, key);
-  let budget = limits.loanBytesMax;
+  let budget = limits.txnPrepareBytesMax;
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (budget <= 0 || keyspace.size(database) * RECORD_BYTES > budget) return null;
     keyspace.walk(database, { slot: 0, hash: 0 }, (ref) => {

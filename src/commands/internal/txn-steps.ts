@@ -75,7 +75,7 @@ const common = {
 /** The participant's first step. It locks the slots of the keys, and replies with their records. */
 export const prepareTxnCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.lend-keys",
+  name: "kvorum.prepare-txn",
   since: "0.2.0",
   arity: -3,
   keys: { first: FIRST_KEY, last: -1, step: 1 },
@@ -89,7 +89,7 @@ export const prepareTxnCommand: DataCommand = internalCommand("server", {
  */
 export const finalizeTxnCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.return-keys",
+  name: "kvorum.finalize-txn",
   since: "0.2.0",
   arity: 3,
   summary: "Internal: finalizes a cross-shard transaction on a participant shard.",
@@ -102,7 +102,7 @@ export const finalizeTxnCommand: DataCommand = internalCommand("server", {
  */
 export const abortTxnCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.decline-loan",
+  name: "kvorum.abort-txn",
   since: "0.2.0",
   arity: 2,
   summary: "Internal: aborts a cross-shard transaction unless it has committed.",
@@ -115,7 +115,7 @@ export const abortTxnCommand: DataCommand = internalCommand("server", {
  */
 export const cleanUpTxnsCommand: DataCommand = internalCommand("server", {
   ...common,
-  name: "kvorum.forget-loans",
+  name: "kvorum.clean-up-txns",
   since: "0.2.0",
   arity: 2,
   summary:
@@ -243,7 +243,7 @@ export function slotsPreparedBy(args: Args): readonly number[] {
  * wait.
  */
 export function isDuplicatePrepare(keyspace: Keyspace, commandId: number, args: Args): boolean {
-  if (commandId !== CommandId.lendKeys || !keyspace.ownership.hasLocks) return false;
+  if (commandId !== CommandId.prepareTxn || !keyspace.ownership.hasLocks) return false;
   return preparedTxn(keyspace, readTxnHeader(args, PREPARE_BYTES)) !== null;
 }
 
@@ -254,7 +254,7 @@ export function isDuplicatePrepare(keyspace: Keyspace, commandId: number, args: 
  * @param args They are modified in place, so they must point into the batch that becomes the entry.
  */
 export function rejectNoWait(commandId: number, args: Args): boolean {
-  if (commandId !== CommandId.lendKeys) return false;
+  if (commandId !== CommandId.prepareTxn) return false;
   const at = afterTxnHeader(args) + 4;
   if (!flagsFrom(args.bytes[at]!).noWait) return false;
   args.bytes[at]! |= REJECTED_BIT;

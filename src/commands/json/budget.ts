@@ -81,7 +81,7 @@ export class JsonBudget {
    */
   chargeOutput(bytes: number): void {
     this.#outputBytes += bytes;
-    if (this.#outputBytes > limits.jsonMadeBytesMax) throw new JsonCommandError(tooMuchJson());
+    if (this.#outputBytes > limits.jsonOutputBytesMax) throw new JsonCommandError(tooMuchJson());
     this.surcharge(Math.floor(this.#outputBytes / OUTPUT_BYTES_PER_ELEMENT) - this.#spent);
   }
 }

@@ -62,7 +62,7 @@ describe("XADD IDMP", () => {
   });
 
   test("limits the total number of IIDs of all producers", () => {
-    changeLimits({ producerNamesMax: 50 });
+    changeLimits({ idempotentIdsMax: 50 });
     const ids = Array.from({ length: 300 }, (_, at) => send(`producer ${at}`, "1"));
     expect(iidStats()).toEqual([50, 50, 300, 0]);
     expect(send("producer 250", "1")).toBe(ids[250]);
@@ -70,7 +70,7 @@ describe("XADD IDMP", () => {
   });
 
   test("frees a limited number of expired IIDs with each new one", () => {
-    const count = 2 * limits.producerNamesDroppedMax;
+    const count = 2 * limits.idempotentIdsRemovedMax;
     for (let at = 0; at < count; at++) send(`gone ${at}`, "1");
     tester.advance(100_000);
     const left = (): number => dumped("s").toString("latin1").split("gone ").length - 1;

@@ -261,11 +261,11 @@ export class Producers {
   #dropOldest(nowMs: number): void {
     const { value } = this.#stream;
     const id = this.#id;
-    for (let dropped = 0; dropped < limits.producerNamesDroppedMax; dropped++) {
+    for (let dropped = 0; dropped < limits.idempotentIdsRemovedMax; dropped++) {
       const count = this.iidCount(0);
       if (count === 0) return;
       idAt(value.bytes, value.entryKeyOffset + 2, id);
-      if (count < limits.producerNamesMax && this.isLive(id, nowMs)) return;
+      if (count < limits.idempotentIdsMax && this.isLive(id, nowMs)) return;
       this.#removeByAge();
     }
   }

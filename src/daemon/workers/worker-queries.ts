@@ -169,7 +169,7 @@ export class WorkerQueryRelay {
       const silent = [...awaited].map(({ number }) => number);
       sender.send({ kind: "answered", id: senderQueryId, answered: { answers, silent } });
     };
-    const timer = setTimeout(end, limits.workerAnswerMsMax);
+    const timer = setTimeout(end, limits.workerReplyMsMax);
     this.#pendingQueries.set(id, { awaited, answers, end });
     for (const link of awaited) link.send({ kind: "asked", id, question });
     if (awaited.size === 0) end();

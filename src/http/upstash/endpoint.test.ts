@@ -140,7 +140,7 @@ describe("invalid requests", () => {
   });
 
   test("the limit on unread responses rejects a read, but not a write", async () => {
-    changeLimits({ httpUnsentBytesMax: 1_000, httpUnsentOfAllBytesMax: 2_000 });
+    changeLimits({ httpUnsentBytesMax: 1_000, httpUnsentHardBytesMax: 2_000 });
     await start();
     const value = "x".repeat(100_000);
     await send("/set/k", value);

@@ -39,7 +39,7 @@ export function lastErrorIn(text: string | undefined): LastError {
 /** Returns the command that stores notes with a TTL. */
 export function storeNotes(keys: QueueKeys, notes: readonly JobNote[]): (string | number)[] {
   const fields = ["FIELDS", notes.length, ...notes.flat()];
-  return ["HSETEX", keys.progress, "PX", limits.queueNoteMs, ...fields];
+  return ["HSETEX", keys.progress, "PX", limits.queueJobInfoMs, ...fields];
 }
 
 /** Returns the hash fields that belong to one stream entry and are deleted with it. */

@@ -277,7 +277,7 @@ describe("after corrupt data has stopped a state machine", () => {
 
 test("a cross-shard commit that stops within a collection does not affect the next", () => {
   const own = new Shard();
-  const at = OF_ALICE.findIndex(({ title }) => title === "borrow of lpop l 9");
+  const at = OF_ALICE.findIndex(({ title }) => title === "commit-txn of lpop l 9");
   const { pager } = own.keyspace.store.residency!;
   const enter = pager.enter.bind(pager);
   const spy = vi.spyOn(pager, "enter").mockImplementation((leaf, tree) => {

@@ -70,15 +70,15 @@ describe("SessionTable", () => {
 
   test("its count of reply bytes returns to zero", () => {
     const table = new SessionTable();
-    for (let sequence = 0; sequence < limits.repliesOfSessionMax + 5; sequence++) {
+    for (let sequence = 0; sequence < limits.repliesPerSessionMax + 5; sequence++) {
       table.checkIn(9, sequence, 0, 0);
       table.store(9, sequence, REPLY);
     }
-    expect(table.replyBytes).toBe(limits.repliesOfSessionMax * REPLY.length);
+    expect(table.replyBytes).toBe(limits.repliesPerSessionMax * REPLY.length);
     const copy = new SessionTable();
     for (const part of table.encode()) copy.load(readSessions(part));
     expect(copy.replyBytes).toBe(table.replyBytes);
-    copy.checkIn(9, limits.repliesOfSessionMax + 5, limits.repliesOfSessionMax + 5, 0);
+    copy.checkIn(9, limits.repliesPerSessionMax + 5, limits.repliesPerSessionMax + 5, 0);
     expect(copy.replyBytes).toBe(0);
     table.sweep(limits.sessionIdleMsMax + 60_000);
     expect(table.replyBytes).toBe(0);

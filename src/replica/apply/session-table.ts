@@ -222,7 +222,7 @@ export class SessionTable {
     const kept = { bytes: isKept ? reply : REPLY_NOT_STORED, slot };
     record.replies.set(sequence, kept);
     this.#count(kept, 1);
-    if (record.replies.size > limits.repliesOfSessionMax) this.#discardOldest(record);
+    if (record.replies.size > limits.repliesPerSessionMax) this.#discardOldest(record);
   }
 
   #discardOldest(record: SessionRecord): void {

@@ -296,10 +296,10 @@ describe("commands without a rule", () => {
   // These run other commands, have their keys recorded on arrival, or change no client key.
   test("are only these internal commands, which record nothing themselves", () => {
     const known = `exec system-set once stamped-once effects script script-pipeline scripted-exec
-      scripted-once scripted-borrow atomic-exec lock-slots take-slots leave-slots decline-slots
-      unlock-slots lend-keys return-keys decline-loan forget-loans borrow
-      end-sessions split-shard end-shard abandon-shards tell-order follow transact ask-home
-      give-slots`;
+      scripted-once scripted-commit-txn atomic-exec lock-slots import-slots release-slots
+      abort-migration unlock-slots prepare-txn finalize-txn abort-txn clean-up-txns commit-txn
+      end-sessions split-shard end-shard abandon-shards entry-position follow transact
+      query-txn-status export-slots`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });
 

@@ -191,7 +191,7 @@ describe("a long reply", () => {
 
     constructor() {
       super((target, request) => this.reads.push({ target, request }) > 0);
-      changeLimits({ answerPartBytes: 4, wholeAnswerBytesMax: 10 });
+      changeLimits({ replyChunkBytes: 4, legacyReplyBytesMax: 10 });
     }
 
     answer(place: number, ...pieces: string[]): void {
@@ -267,7 +267,7 @@ describe("a long reply", () => {
 
   test("is rejected while too much is queued, unless it is the first", () => {
     const nodes = new LongReadFixture();
-    changeLimits({ answerPartBytes: 4, waitingAnswerBytesMax: 5 });
+    changeLimits({ replyChunkBytes: 4, pendingReplyBytesMax: 5 });
     for (const request of [1, 2]) nodes.forward(7, request, { isWrite: false, session: request });
     nodes.answer(0, "abcdefgh");
     nodes.answer(1, "abcdefgh");

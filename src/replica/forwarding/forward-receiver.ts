@@ -96,7 +96,7 @@ class PeerSession implements ReplyTarget {
   }
 
   rawReply(request: number, bytes: Uint8Array, isRead = false): void {
-    if (bytes.length > limits.answerPartBytes)
+    if (bytes.length > limits.replyChunkBytes)
       this.#owner.respondLong(this, request, [bytes], isRead);
     else this.#owner.respond(this, request, { kind: "done", reply: bytes });
   }
@@ -226,7 +226,7 @@ export class ForwardReceiver {
       this.#waiting.get(from)?.drop(request);
       const session = this.#longReads.get(keyOf(from, request));
       if (session === undefined) continue;
-      failpoints.reached?.("forward.left");
+      failpoints.reached?.("forward.canceled");
       (session.canceled ??= new Set()).add(request);
       this.#end(session, request);
     }
@@ -235,7 +235,7 @@ export class ForwardReceiver {
   /** Sends the response to an operation. */
   respond(session: PeerSession, request: number, response: ForwardResponse): void {
     if (session.canceled?.delete(request) === true) return;
-    failpoints.reached?.("forward.answered");
+    failpoints.reached?.("forward.replied");
     this.#send(session.from, request, response);
     this.#end(session, request);
   }
@@ -243,10 +243,10 @@ export class ForwardReceiver {
   /** Sends a reply that may be too large for one message. */
   respondLong(session: PeerSession, request: number, chunks: ReplyChunks, isRead: boolean): void {
     if (session.canceled?.delete(request) === true) return;
-    failpoints.reached?.("forward.answeredLong");
+    failpoints.reached?.("forward.repliedLong");
     const waiting = this.#waitingOf(session.from);
     const length = lengthOf(chunks);
-    if (isRead && waiting.bytes > 0 && waiting.bytes + length > limits.waitingAnswerBytesMax) {
+    if (isRead && waiting.bytes > 0 && waiting.bytes + length > limits.pendingReplyBytesMax) {
       this.respond(session, request, { kind: "done", reply: TOO_MANY_QUEUED });
       return;
     }

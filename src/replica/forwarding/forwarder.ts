@@ -211,7 +211,7 @@ export class Forwarder {
     const operation = this.#outstanding.get(request - this.#requestIds.first);
     if (operation === undefined) return false;
     if (response.kind === "moved") {
-      failpoints.reached?.("forward.answer.moved");
+      failpoints.reached?.("forward.reply.moved");
       this.#discardHeldAfter(operation);
       this.#remove(operation);
       this.#reroute(batchOf(operation));
@@ -231,7 +231,7 @@ export class Forwarder {
       return true;
     }
     if (response.kind !== "done") {
-      failpoints.reached?.("forward.answer.refused");
+      failpoints.reached?.("forward.reply.rejected");
       if (from === this.#leader) this.#confirmed = false;
       if (response.kind === "notLeader" && operation.attempts > 0) operation.attempts--;
       this.#discardHeldAfter(operation);
@@ -317,7 +317,7 @@ export class Forwarder {
   }
 
   #endAnswered(operation: OutstandingOperation, replyBytes: number): void {
-    failpoints.reached?.("forward.answer.taken");
+    failpoints.reached?.("forward.reply.accepted");
     if (operation.isWrite) operation.queue.noteReply(replyBytes);
     this.#remove(operation);
     this.#replyBytes += (replyBytes - this.#replyBytes) * REPLY_WEIGHT;
@@ -350,7 +350,7 @@ export class Forwarder {
     const parts = operation.gather(part);
     this.#gatheredBytes += operation.gatheredBytes - before;
     if (parts === null) return;
-    failpoints.reached?.("forward.answer.gathered");
+    failpoints.reached?.("forward.reply.assembled");
     if (this.#discardIfOutdated(from, operation)) return;
     operation.heldReply = parts;
     queue.lastHeld = Math.max(queue.lastHeld, operation.sequence);
@@ -400,7 +400,7 @@ export class Forwarder {
     // Ignore outdated leaders. Two callers report them, at different times: the local replica, and
     // the proxy that is used while this node has no replica of the shard.
     if (term < this.#term) return;
-    failpoints.reached?.("forward.sentAgain");
+    failpoints.reached?.("forward.resent");
     this.#leader = leader;
     this.#term = term;
     this.#confirmed = false;
@@ -422,7 +422,7 @@ export class Forwarder {
    * Called when this node starts to serve as leader. Returns all unanswered operations, in order.
    */
   takeUnanswered(): Batch[] {
-    failpoints.reached?.("serve.begins");
+    failpoints.reached?.("serve.starting");
     this.#leader = 0;
     const batches: Batch[] = [];
     for (const operation of this.#outstanding.values()) {
@@ -468,7 +468,7 @@ export class Forwarder {
       if (!isLate && operation.notBeforeMs !== NEVER) continue;
       this.#discardHeldAfter(operation);
       this.#remove(operation);
-      failpoints.reached?.("forward.givenUp");
+      failpoints.reached?.("forward.abandoned");
       const { target, sequence, attempts, isRead, wasRejected } = operation;
       const timeout = waitFailure("answer", !isRead && attempts > 0);
       target.failReply(sequence, wasRejected ? READ_OVERTAKEN : timeout);

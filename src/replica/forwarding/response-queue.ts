@@ -54,7 +54,7 @@ class LongResponse {
       return true;
     }
     const from = this.#atInChunk;
-    const data = this.chunks[this.#chunk]!.subarray(from, from + limits.answerPartBytes);
+    const data = this.chunks[this.#chunk]!.subarray(from, from + limits.replyChunkBytes);
     if (!send({ kind: "part", at: this.#at, length: this.length, data })) return false;
     this.#at += data.length;
     this.#atInChunk += data.length;
@@ -70,7 +70,7 @@ class LongResponse {
    */
   #whole(): Uint8Array {
     const { length, chunks, isRead } = this;
-    if (length <= limits.wholeAnswerBytesMax) return Buffer.concat(chunks);
+    if (length <= limits.legacyReplyBytesMax) return Buffer.concat(chunks);
     const what = `ERR the reply has ${length} bytes, which is too large for this node's release`;
     const advice = isRead
       ? "read it in parts, or send the command to the leader"

@@ -49,7 +49,7 @@ export class Persister {
     // restart.
     if (snapshot !== null) {
       log.appendSnapshotMetadata(shard, snapshot.index, snapshot.term);
-      failpoints.reached?.("persist.mark.appended");
+      failpoints.reached?.("persist.snapshotMetadata.appended");
     }
     if (hard !== null) this.#persistWithHardState(log, hard, entries);
     else {

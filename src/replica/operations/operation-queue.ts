@@ -402,7 +402,7 @@ export class OperationQueue {
   }
 
   #failAbandoned(): void {
-    failpoints.reached?.("batch.left");
+    failpoints.reached?.("batch.abandoned");
     const batch = this.takeOpen();
     const isAbandoned = (target: ReplyTarget, sequence: number): boolean =>
       target.isAbandoned?.(sequence) === true;

@@ -112,7 +112,7 @@ export class Proposer {
     if (this.isThrottled(operations)) return true;
     const delayMs = batchDelayMsOf(operations, this.#raft.conf, this.#host.clock.monotonicMs());
     if (delayMs === 0) return false;
-    failpoints.reached?.("batch.held");
+    failpoints.reached?.("batch.delayed");
     this.#host.scheduleIterationIn(delayMs);
     return true;
   }
@@ -400,6 +400,6 @@ export function batchDelayMsOf(
   if (!hasOnlySteps && open.count >= proposed.operations) return 0;
   return Math.max(
     0,
-    last.proposedMs + (hasOnlySteps ? limits.stepsHoldMsMax : DELAY_MS_MAX) - nowMs,
+    last.proposedMs + (hasOnlySteps ? limits.txnBatchDelayMsMax : DELAY_MS_MAX) - nowMs,
   );
 }

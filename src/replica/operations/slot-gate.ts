@@ -117,8 +117,9 @@ export class SlotGate {
       if (!comesFromOtherShard(id)) return;
       decodeOperation(bytes, view, at, this.#args);
       checkBeforePropose(id, this.#args, leader);
-      const endsWhole = id === CommandId.returnKeys && !!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK);
-      followsOthers ||= id === CommandId.takeSlots || endsWhole;
+      const endsWhole =
+        id === CommandId.finalizeTxn && !!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK);
+      followsOthers ||= id === CommandId.importSlots || endsWhole;
     });
     // The arriving keys have changes in another shard's change feed. Their later changes must get a
     // later timestamp, so that the feeds merge in the right order.
@@ -425,5 +426,5 @@ export class SlotGate {
  * slot migrations are not, because a node shares its sessions among all that it drives.
  */
 function isOrderedCommand(id: number): boolean {
-  return unscripted(id) !== CommandId.borrow && !isSlotStep(id);
+  return unscripted(id) !== CommandId.commitTxn && !isSlotStep(id);
 }

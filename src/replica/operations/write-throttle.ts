@@ -25,7 +25,7 @@ export class WriteThrottle {
   set(strength: number): void {
     const part = Math.min(1, strength);
     this.openMax = part > 0 ? Math.ceil(OPEN_MAX ** (1 - part)) : Infinity;
-    this.#delayMs = part > 0 ? (limits.brakeMsMax + 1) ** part - 1 : 0;
+    this.#delayMs = part > 0 ? (limits.writeThrottleMsMax + 1) ** part - 1 : 0;
   }
 
   /** Returns how many more milliseconds a batch has to wait. */

@@ -127,7 +127,7 @@ export class LeaseGuard {
     const isVote = type === MessageType.vote || type === MessageType.preVote;
     if (!isVote || context === VOTE_BY_TRANSFER) return false;
     const isEarly = this.#clock.monotonicMs() - this.#leaderContactMs < this.#timeoutMs;
-    if (isEarly) failpoints.reached?.("lease.vote.refused");
+    if (isEarly) failpoints.reached?.("lease.vote.rejected");
     return isEarly;
   }
 

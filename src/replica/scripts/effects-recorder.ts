@@ -184,7 +184,7 @@ export class EffectsRecorder implements ScriptRecorder {
       this.#isAtomic = true;
       this.#isDryRun = !hasScriptStep(args);
     }
-    if (id === CommandId.borrow) this.#runCommit(context, args, reply);
+    if (id === CommandId.commitTxn) this.#runCommit(context, args, reply);
     else if (id === CommandId.stampedOnce) this.#runOnce(context, args, reply);
     else if (context === this.#contexts.writing) this.#record(id, args, reply);
     else this.#recordInScratch(id, context, args, reply);

@@ -164,7 +164,7 @@ export class SpeculativeState extends OperationRunner {
   }
 
   #runUnapplied(unapplied: readonly Entry[]): boolean {
-    failpoints.reached?.("scripts.ahead");
+    failpoints.reached?.("scripts.speculated");
     const { access } = this.applier.keyspace;
     const untilMs = this.#clock.monotonicMs() + SPECULATION_MS_MAX;
     const header = emptyHeader();

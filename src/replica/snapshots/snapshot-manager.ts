@@ -390,7 +390,7 @@ export class SnapshotManager {
     if (file.index < this.#appendedIndex || this.#isClosed) return this.#activated;
     this.#appendedIndex = file.index;
     this.#log.appendSnapshotMetadata(this.#replica.options.shard, file.index, file.term);
-    failpoints.reached?.("snapshot.mark.appended");
+    failpoints.reached?.("snapshot.metadata.appended");
     const activating = this.#activate(file, this.#activated);
     const ignore = (): void => {};
     this.#activated = activating.then(ignore, ignore);
@@ -403,7 +403,7 @@ export class SnapshotManager {
       this.#isClosed = true;
       return;
     }
-    failpoints.reached?.("snapshot.mark.durable");
+    failpoints.reached?.("snapshot.metadata.durable");
     await before;
     invariant(file.index >= this.index, "the index of the newest snapshot never decreases");
     this.#newest = file;

@@ -106,7 +106,7 @@ export class SnapshotStore {
     const buffer = newChunkBuffer();
     try {
       writer = await this.createWriter(stream.meta.index, stream.meta.term);
-      failpoints.reached?.("snapshot.save.begun");
+      failpoints.reached?.("snapshot.save.started");
       for (;;) {
         await this.yieldToLoop();
         while (pace?.isAhead(writer.bytesWritten) === true) await this.#pause();
@@ -114,7 +114,7 @@ export class SnapshotStore {
         const chunk = stream.next(buffer);
         if (chunk === null) break;
         await writer.write(chunk);
-        failpoints.reached?.("snapshot.piece.written");
+        failpoints.reached?.("snapshot.chunk.written");
       }
       await makeDurable();
       return await writer.finish();
@@ -262,7 +262,7 @@ export class SnapshotWriter {
     await this.#disk.rename(this.#file.path, path);
     failpoints.reached?.("snapshot.file.renamed");
     await this.#disk.syncDirectory(this.#directory);
-    failpoints.reached?.("snapshot.file.named");
+    failpoints.reached?.("snapshot.directory.synced");
     const { index, term } = this.#metadata;
     return { path, index, term, bytes: this.#position };
   }

@@ -94,13 +94,13 @@ export class SampleClient {
       ["stamped-once", [token, stamp, exec]],
       ["effects", ["+OK\r\n", "12345678", first, inner]],
       ["follow", replicateArguments([{ number: 1, slot: 0, operation: inner }])],
-      ["borrow", commitArguments(commit, once)],
+      ["commit-txn", commitArguments(commit, once)],
       ["script", ["", ":", SCRIPT, 0, ...line.split(" ")]],
       ["script-pipeline", [script, script]],
       ["scripted-exec", ["", inner, script]],
       ["atomic-exec", ["", first, inner]],
       ["scripted-once", [token, stamp, script]],
-      ["scripted-borrow", commitArguments(commit, script)],
+      ["scripted-commit-txn", commitArguments(commit, script)],
     ];
     const origin = { session: database + 1, sequence: 1, acknowledged: 0, protocol };
     return wrappers.flatMap(([name, args]) => {
@@ -126,12 +126,15 @@ export class SampleClient {
       "read-keys": readArguments(NAMES.keys, ReadPurpose.values),
       "read-steps": readStepsArguments([this.call("get a"), this.call("hgetall h")], protocol),
       "count-keys": [],
-      recall: replyLookupArguments({ session: 1, sequence: 1, acknowledged: 0, protocol }, 0),
+      "look-up-reply": replyLookupArguments(
+        { session: 1, sequence: 1, acknowledged: 0, protocol },
+        0,
+      ),
       "ready-in": readyInArguments(appliedCommands.byName("xreadgroup")!, blocked),
       "end-sessions": endSessionsArguments([[1, 2]], []),
-      "decline-loan": txn.abortTxnArguments(TXN, 2),
-      "forget-loans": txn.cleanUpArguments([TXN]),
-      "tell-order": [],
+      "abort-txn": txn.abortTxnArguments(TXN, 2),
+      "clean-up-txns": txn.cleanUpArguments([TXN]),
+      "entry-position": [],
     }).map(([title, args]) => ({ title, bytes: this.#internal(title, args) }));
   }
 
@@ -151,16 +154,21 @@ export class SampleClient {
       after: after.map(({ bytes }) => bytes),
     });
     const locks = step("lock-slots", migration.lockArguments(1, 2, slots));
-    const leaves = step("leave-slots", migration.migrationArguments(1), locks);
-    const prepares = step("lend-keys", txn.prepareArguments(TXN, 2, NAMES));
+    const leaves = step("release-slots", migration.migrationArguments(1), locks);
+    const prepares = step("prepare-txn", txn.prepareArguments(TXN, 2, NAMES));
     return [
       locks,
       leaves,
       step("unlock-slots", migration.migrationArguments(1), locks),
-      step("take-slots", migration.importArguments(delivery), locks, leaves),
-      step("decline-slots", migration.abortMigrationArguments(2, delivery.arrivals), locks, leaves),
+      step("import-slots", migration.importArguments(delivery), locks, leaves),
+      step(
+        "abort-migration",
+        migration.abortMigrationArguments(2, delivery.arrivals),
+        locks,
+        leaves,
+      ),
       prepares,
-      step("return-keys", txn.finalizeArguments(TXN, 0, Buffer.alloc(0)), prepares),
+      step("finalize-txn", txn.finalizeArguments(TXN, 0, Buffer.alloc(0)), prepares),
       step(
         "split-shard",
         splitArguments({ version: 9, voters: [1], targets: [{ shard: 2, slots }] }),

@@ -19,7 +19,7 @@ test.each([
   const requestId = { owner: 1, number: 1, below: 0 };
   const own = { keys: [], system: [] };
   const commit = { requestId, txnId: null, flags: NO_FLAGS, protocol: 2, own, parts: [] };
-  const step = encodedOperation(CommandId.borrow, 0, commitArguments(commit, operation));
+  const step = encodedOperation(CommandId.commitTxn, 0, commitArguments(commit, operation));
   const estimate = new MemoryEstimate(new MemoryKeyspace({ seed0: 1, seed1: 2 }).store, false, 0);
   estimate.add(step, viewOf(step), 0);
   expect(estimate.cost.bytes).toBe(bytes);

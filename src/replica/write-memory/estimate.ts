@@ -31,7 +31,7 @@ export class MemoryEstimate {
 
   add(bytes: Uint8Array, view: DataView, at: number): void {
     visitSteps(bytes, view, at, (command, args, database) => {
-      if (command.id === CommandId.borrow) this.#addCommit(args);
+      if (command.id === CommandId.commitTxn) this.#addCommit(args);
       else if (!isSlotStep(command.id)) this.#addCommand(command, args, database);
     });
   }

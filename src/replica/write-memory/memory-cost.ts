@@ -110,10 +110,7 @@ export class MemoryCost {
   /** Counts changed leaves of a tree. The disk engine spills those beyond a limit to disk. */
   addChanged(tree: number, bytes: number): void {
     const before = this.#changedBytes.get(tree) ?? 0;
-    const after = Math.min(
-      before + Math.max(bytes, limits.pageBytesMax),
-      limits.changedPageBytesMax,
-    );
+    const after = Math.min(before + Math.max(bytes, limits.pageBytesMax), limits.dirtyPageBytesMax);
     this.#changedBytes.set(tree, after);
     this.add(after - before + bytes * SPILLED_FRACTION);
   }

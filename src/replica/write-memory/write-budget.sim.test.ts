@@ -23,7 +23,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
       pagedValueBytesMin: 4_096,
       pageBytesMax: 1_024,
       pageWaitsMax: 4,
-      changedPageBytesMax: 8_192,
+      dirtyPageBytesMax: 8_192,
       cacheMarginBytesMin: 4_096,
       writeMemoryBytesMax: BUDGET_BYTES,
     });

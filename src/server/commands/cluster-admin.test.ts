@@ -27,12 +27,12 @@ async function start(): Promise<Fixture> {
 
 describe("cluster admin operations", () => {
   test.each([
-    { line: "FAILOVER", call: "moveLeadership 0" },
-    { line: "FAILOVER TIMEOUT 500", call: "moveLeadership 0" },
-    { line: "FAILOVER TO 10.0.0.3 6379", call: "moveLeadership 3" },
-    { line: "FAILOVER TO 10.0.0.3 6379 FORCE TIMEOUT 9", call: "moveLeadership 3" },
-    { line: "CLUSTER FAILOVER", call: "moveLeadership 1" },
-    { line: "CLUSTER FAILOVER TAKEOVER", call: "moveLeadership 1" },
+    { line: "FAILOVER", call: "transferLeadership 0" },
+    { line: "FAILOVER TIMEOUT 500", call: "transferLeadership 0" },
+    { line: "FAILOVER TO 10.0.0.3 6379", call: "transferLeadership 3" },
+    { line: "FAILOVER TO 10.0.0.3 6379 FORCE TIMEOUT 9", call: "transferLeadership 3" },
+    { line: "CLUSTER FAILOVER", call: "transferLeadership 1" },
+    { line: "CLUSTER FAILOVER TAKEOVER", call: "transferLeadership 1" },
     { line: "CLUSTER FORGET 2", call: "removeNode 2" },
     { line: `CLUSTER FORGET ${fakeName(3)}`, call: "removeNode 3" },
   ])("$line", async ({ line, call }) => {

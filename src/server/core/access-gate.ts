@@ -70,7 +70,7 @@ export class AccessGate {
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
     if (!this.#isOutdated(usesScripts) || PROBES.has(entry.name)) return true;
     if (!needsQuorum && this.#hasGivenUp) return true;
-    failpoints.reached?.("access.held");
+    failpoints.reached?.("access.blocked");
     this.#held.set(session, { usesScripts, needsQuorum, waitedMs: 0 });
     holds.awaitsAccess = true;
     holds.pause();

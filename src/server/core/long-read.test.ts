@@ -121,9 +121,9 @@ test("only a half-closed client counts as gone after a timeout", async () => {
   client.send("muse a\r\n");
   tester.connect().send("muse b\r\n");
   const gone = (): unknown[] => tester.backend.open.map(({ target }) => target.isGone?.(1));
-  tester.advance(limits.silentReaderMsMax);
+  tester.advance(limits.halfClosedReadMsMax);
   client.finish();
-  tester.advance(limits.silentReaderMsMax - 1);
+  tester.advance(limits.halfClosedReadMsMax - 1);
   expect(gone()).toEqual([false, false]);
   tester.advance(2);
   expect(gone()).toEqual([true, false]);

@@ -17,7 +17,7 @@ export function messageErrorOf(
   if (channel.length > limits.channelNameBytesMax) return nameTooLong();
   const bytesMax = level.has(LEVEL_LONG_MESSAGES)
     ? limits.channelMessageBytesMax
-    : limits.earlierChannelMessageBytesMax;
+    : limits.legacyChannelMessageBytesMax;
   if (data.length <= bytesMax) return null;
   return `ERR the message is ${data.length} bytes, which exceeds the limit of ${bytesMax} bytes`;
 }

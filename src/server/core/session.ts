@@ -123,7 +123,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   isGone(): boolean {
     if (!this.#inputEnded || this.#closed) return this.#closed;
-    return this.server.clock.monotonicMs() - this.#inputEndedMs > limits.silentReaderMsMax;
+    return this.server.clock.monotonicMs() - this.#inputEndedMs > limits.halfClosedReadMsMax;
   }
 
   onClose(): void {

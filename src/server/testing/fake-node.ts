@@ -376,7 +376,7 @@ export class FakeNode implements NodeView, ClusterReports {
   }
 
   async transferLeadership(to: number): Promise<number> {
-    this.calls.push(`moveLeadership ${to}`);
+    this.calls.push(`transferLeadership ${to}`);
     if (this.adminRejection !== null) throw new DbError("REFUSED", this.adminRejection);
     return to === 0 ? 2 : to;
   }

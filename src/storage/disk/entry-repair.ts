@@ -204,7 +204,7 @@ function answerPageRequest(
   page: PageRequest,
   applied: number,
 ): Uint8Array | RepairRejection {
-  if (page.bytes > limits.mendBytesMax) return "tooLong";
+  if (page.bytes > limits.repairBytesMax) return "tooLong";
   const db = store.databases[request.database]!;
   const refs = unchangedRecords(store, { ...request, version: Infinity }).map((ref) => {
     if (!store.arena.isCold(ref)) return ref;
@@ -223,7 +223,7 @@ function chunkOf(
 ): Uint8Array | "tooLong" {
   const writer = new RecordWriter(store);
   const bytes = refs.reduce((sum, ref) => sum + writer.bytesOf(ref), CHUNK_HEADER_BYTES);
-  if (bytes > limits.mendBytesMax) return "tooLong";
+  if (bytes > limits.repairBytesMax) return "tooLong";
   const chunk = Buffer.allocUnsafeSlow(bytes);
   writer.begin(chunk);
   for (const ref of refs) {

@@ -216,7 +216,7 @@ export class LeafResidency {
     const leaf = tableGrowth.replaceCold(db, cold, this.#entries, count);
     this.loadCount++;
     this.#reader.cache.onLoad(image.length);
-    failpoints.reached?.("keys.returned");
+    failpoints.reached?.("keys.loaded");
     return leaf;
   }
 
@@ -236,7 +236,7 @@ export class LeafResidency {
       arena.retire(ref);
     }
     tableGrowth.makeCold(db, leaf, info);
-    failpoints.reached?.("keys.left");
+    failpoints.reached?.("keys.offloaded");
   }
 
   /** Returns the metadata that a leaf's cold page has, or would have if the leaf were offloaded. */

@@ -156,10 +156,10 @@ function searchEntries(
   do {
     parts.push(entries.bytes.subarray(entries.at, entries.next));
     offsets.push(offsets.at(-1)! + entries.next - entries.at);
-  } while (parts.length < to - from && offsets.at(-1)! < limits.mendBytesMax && tree.next());
+  } while (parts.length < to - from && offsets.at(-1)! < limits.repairBytesMax && tree.next());
   const all = Buffer.concat(parts);
   // Elements that all start alike would otherwise cost a checksum at every index.
-  let bytesLeft = limits.mendBytesMax;
+  let bytesLeft = limits.repairBytesMax;
   for (let at = 0; at + request.count <= parts.length && bytesLeft > 0; at++) {
     const contents = all.subarray(offsets[at], offsets[at + request.count]);
     if (!isRequested(contents, request)) continue;

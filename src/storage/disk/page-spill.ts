@@ -28,7 +28,7 @@ export class PageSpill {
     if (writeIndex !== this.#writeIndex) this.#changedBytes.clear();
     this.#writeIndex = writeIndex;
     const bytes = (this.#changedBytes.get(tree.root) ?? 0) + nodes.pageBytes(tree.leaf);
-    const isDue = bytes > limits.changedPageBytesMax && tree.height > 0;
+    const isDue = bytes > limits.dirtyPageBytesMax && tree.height > 0;
     this.#changedBytes.set(tree.root, isDue ? 0 : bytes);
     // The leaves may have grown and split since they were counted.
     if (isDue && this.#isCacheFull(bytes))

@@ -117,7 +117,7 @@ test.each([
   [2, 300, "lz4"],
   [3, 2_000, "no"],
 ] as const)("seed %i with pages of %i bytes", async (seed, pageBytesMax, compression) => {
-  changeLimits({ pagedValueBytesMin: 1_500, pageBytesMax, changedPageBytesMax: 256 });
+  changeLimits({ pagedValueBytesMin: 1_500, pageBytesMax, dirtyPageBytesMax: 256 });
   const pair = new Pair(new SimRandom(seed));
   const { disk } = pair;
   const { arena, nodes } = disk.store;

@@ -12,7 +12,7 @@ export class RemovedPages {
   #next = 0;
 
   add({ checksum, file, offset, length }: StoredPage): void {
-    if (this.#words.length === 0) this.#words = new Uint32Array(limits.formerPagesMax * WORDS);
+    if (this.#words.length === 0) this.#words = new Uint32Array(limits.replacedPagesMax * WORDS);
     const [words, at] = [this.#words, this.#next];
     words[at] = checksum;
     words[at + 1] = file;

@@ -123,7 +123,7 @@ export class ReplacedRecords {
     const last = blocks.at(-1);
     // Leave a spare byte, because a tree item is started only if part of its data fits.
     if (last !== undefined && last.length + length < BLOCK_BYTES) return last;
-    const isFull = (blocks.length + 1) * BLOCK_BYTES > limits.formerRecordBytesMax;
+    const isFull = (blocks.length + 1) * BLOCK_BYTES > limits.replacedRecordBytesMax;
     const bytes = isFull ? blocks.shift()?.bytes : Buffer.allocUnsafeSlow(BLOCK_BYTES);
     if (bytes === undefined) return null;
     blocks.push({ bytes, view: viewOf(bytes), length: 0 });

@@ -12,7 +12,7 @@ const LARGE_BYTES = 270_000;
 afterEach(() => changeLimits({}));
 
 test("stripe numbers freed by shared segments serve large buffers, and vice versa", () => {
-  changeLimits({ memoryPiecesMax: NUMBERS });
+  changeLimits({ memoryBlocksMax: NUMBERS });
   const segments = new Segments();
   for (let round = 0; round < 3; round++) {
     const shared: number[] = [];
@@ -35,7 +35,7 @@ test("stripe numbers freed by shared segments serve large buffers, and vice vers
 });
 
 test("large values share segments when stripe numbers are scarce", () => {
-  changeLimits({ memoryPiecesMax: NUMBERS });
+  changeLimits({ memoryBlocksMax: NUMBERS });
   const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
   const tester = new KeyspaceTester(keyspace);
   keyspace.writeIndex = 1;

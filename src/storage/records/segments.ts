@@ -127,7 +127,7 @@ export class Segments {
    * The numbers in use as a fraction of the allowed count. Above 1, no more data should be added.
    */
   get filledFraction(): number {
-    return this.usedStripes / (limits.memoryPiecesMax * FULL_FRACTION);
+    return this.usedStripes / (limits.memoryBlocksMax * FULL_FRACTION);
   }
 
   /** Frees a shared segment, which is later reused or returned to the system. */
@@ -285,7 +285,7 @@ export class Segments {
     const empty = this.#unusedRanges.get(count)?.pop();
     if (empty !== undefined) return empty;
     const first = this.bytes.length;
-    if (first + count > limits.memoryPiecesMax) return this.#splitRange(count);
+    if (first + count > limits.memoryBlocksMax) return this.#splitRange(count);
     for (let stripe = 0; stripe < count; stripe++) {
       this.bytes.push(NO_BYTES);
       this.views.push(NO_VIEW);

@@ -355,7 +355,7 @@ export class KeyspaceSnapshot {
     putLeaf(this.#out.view, this.#out.at, range, info);
     this.#out.at += leafItemBytes(info.fileUsage.length / 2);
     this.#records += info.count;
-    failpoints.reached?.("snapshot.leaf.named");
+    failpoints.reached?.("snapshot.leaf.referenced");
     return WROTE;
   }
 

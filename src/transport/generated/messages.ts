@@ -21,27 +21,27 @@ export const FrameType = {
   bootstrapReply: 10,
   statusRequest: 11,
   statusReply: 12,
-  actRequest: 13,
-  actReply: 14,
+  adminRequest: 13,
+  adminReply: 14,
   channelMessage: 15,
   channelInterest: 16,
-  channelInterestTaken: 17,
-  shardNews: 18,
+  channelInterestAck: 17,
+  shardUpdate: 18,
   shardWatch: 19,
-  keyNews: 20,
+  keyUpdate: 20,
   nodeLoad: 21,
   forwardPart: 22,
-  forwardsHeld: 23,
-  forwardsLeft: 24,
+  forwardsPending: 23,
+  forwardsCanceled: 24,
   feedRequest: 25,
   feedReply: 26,
-  mendRequest: 27,
-  mendReply: 28,
+  repairRequest: 27,
+  repairReply: 28,
   accessSync: 29,
   ping: 240,
   pong: 241,
-  pieceFirst: 242,
-  pieceNext: 243,
+  fragmentFirst: 242,
+  fragmentNext: 243,
 } as const;
 
 /** `SnapshotOutcome` in proto/kvorum.proto. */
@@ -80,36 +80,36 @@ export const BootstrapOutcome = {
   introduced: 4,
 } as const;
 
-/** `Act` in proto/kvorum.proto. */
-export const Act = {
+/** `AdminAction` in proto/kvorum.proto. */
+export const AdminAction = {
   removeNode: 0,
-  moveLeadership: 1,
+  transferLeadership: 1,
   killScript: 2,
   killFunction: 3,
 } as const;
 
-/** `ActOutcome` in proto/kvorum.proto. */
-export const ActOutcome = {
-  actDone: 0,
-  actRefused: 1,
-  actElsewhere: 2,
-  actUncertain: 3,
-  actNotBusy: 4,
+/** `AdminOutcome` in proto/kvorum.proto. */
+export const AdminOutcome = {
+  adminDone: 0,
+  adminRefused: 1,
+  adminNotLeader: 2,
+  adminUncertain: 3,
+  adminNotBusy: 4,
 } as const;
 
-/** `FeedQuestion` in proto/kvorum.proto. */
-export const FeedQuestion = {
+/** `FeedRequestType` in proto/kvorum.proto. */
+export const FeedRequestType = {
   changes: 0,
   keys: 1,
-  stretches: 2,
+  ranges: 2,
 } as const;
 
-/** `MendOutcome` in proto/kvorum.proto. */
-export const MendOutcome = {
-  mendUnable: 0,
-  mendGiven: 1,
-  mendChanged: 2,
-  mendTooLong: 3,
+/** `RepairOutcome` in proto/kvorum.proto. */
+export const RepairOutcome = {
+  repairUnavailable: 0,
+  repairSupplied: 1,
+  repairChanged: 2,
+  repairTooLarge: 3,
 } as const;
 
 /** `RaftMessage` in proto/kvorum.proto. */
@@ -125,7 +125,7 @@ export interface RaftMessage {
   readonly rejectHint: number;
   readonly rejectHintTerm: number;
   readonly context: number;
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
   readonly entries: readonly Entry[];
 }
 
@@ -159,7 +159,7 @@ export function readRaftMessage(pbf: PbfReader, end?: number): RaftMessage {
     else if (field === 9) obj.rejectHint = pbf.readVarint();
     else if (field === 10) obj.rejectHintTerm = pbf.readVarint();
     else if (field === 11) obj.context = pbf.readVarint();
-    else if (field === 12) obj.snapshot = readSnapshotMark(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 12) obj.snapshot = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 15) obj.entries.push(readEntry(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
@@ -178,7 +178,7 @@ export function writeRaftMessage(obj: RaftMessage, pbf: PbfWriter): void {
   if (obj.rejectHint) pbf.writeVarintField(9, obj.rejectHint);
   if (obj.rejectHintTerm) pbf.writeVarintField(10, obj.rejectHintTerm);
   if (obj.context) pbf.writeVarintField(11, obj.context);
-  if (obj.snapshot) pbf.writeMessage(12, writeSnapshotMark, obj.snapshot);
+  if (obj.snapshot) pbf.writeMessage(12, writeSnapshotMetadata, obj.snapshot);
   if (obj.entries) for (const item of obj.entries) pbf.writeMessage(15, writeEntry, item);
 }
 
@@ -212,16 +212,16 @@ export function writeEntry(obj: Entry, pbf: PbfWriter): void {
   if (obj.data != null) pbf.writeBytesField(3, obj.data);
 }
 
-/** `SnapshotMark` in proto/kvorum.proto. */
-export interface SnapshotMark {
+/** `SnapshotMetadata` in proto/kvorum.proto. */
+export interface SnapshotMetadata {
   readonly index: number;
   readonly term: number;
   readonly conf: ConfState | undefined;
 }
 
-/** Decodes `SnapshotMark`. Missing fields are zero, empty or undefined. */
-export function readSnapshotMark(pbf: PbfReader, end?: number): SnapshotMark {
-  const obj: Filling<SnapshotMark> = {
+/** Decodes `SnapshotMetadata`. Missing fields are zero, empty or undefined. */
+export function readSnapshotMetadata(pbf: PbfReader, end?: number): SnapshotMetadata {
+  const obj: Filling<SnapshotMetadata> = {
     index: 0,
     term: 0,
     conf: undefined,
@@ -235,8 +235,8 @@ export function readSnapshotMark(pbf: PbfReader, end?: number): SnapshotMark {
   return obj;
 }
 
-/** Encodes `SnapshotMark`, omitting zero and empty fields. */
-export function writeSnapshotMark(obj: SnapshotMark, pbf: PbfWriter): void {
+/** Encodes `SnapshotMetadata`, omitting zero and empty fields. */
+export function writeSnapshotMetadata(obj: SnapshotMetadata, pbf: PbfWriter): void {
   if (obj.index) pbf.writeVarintField(1, obj.index);
   if (obj.term) pbf.writeVarintField(2, obj.term);
   if (obj.conf) pbf.writeMessage(3, writeConfState, obj.conf);
@@ -287,7 +287,7 @@ export interface SnapshotChunk {
   readonly sequence: number;
   readonly term: number;
   readonly last: boolean;
-  readonly mark: SnapshotMark | undefined;
+  readonly metadata: SnapshotMetadata | undefined;
   readonly totalBytes: number;
   readonly indexMin: number;
   readonly data: Uint8Array | undefined;
@@ -301,7 +301,7 @@ export function readSnapshotChunk(pbf: PbfReader, end?: number): SnapshotChunk {
     sequence: 0,
     term: 0,
     last: false,
-    mark: undefined,
+    metadata: undefined,
     totalBytes: 0,
     indexMin: 0,
     data: undefined,
@@ -313,7 +313,7 @@ export function readSnapshotChunk(pbf: PbfReader, end?: number): SnapshotChunk {
     else if (field === 3) obj.sequence = pbf.readVarint();
     else if (field === 4) obj.term = pbf.readVarint();
     else if (field === 5) obj.last = pbf.readBoolean();
-    else if (field === 6) obj.mark = readSnapshotMark(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 6) obj.metadata = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 7) obj.totalBytes = pbf.readVarint();
     else if (field === 8) obj.indexMin = pbf.readVarint();
     else if (field === 15) obj.data = pbf.readBytes();
@@ -328,7 +328,7 @@ export function writeSnapshotChunk(obj: SnapshotChunk, pbf: PbfWriter): void {
   if (obj.sequence) pbf.writeVarintField(3, obj.sequence);
   if (obj.term) pbf.writeVarintField(4, obj.term);
   if (obj.last) pbf.writeBooleanField(5, obj.last);
-  if (obj.mark) pbf.writeMessage(6, writeSnapshotMark, obj.mark);
+  if (obj.metadata) pbf.writeMessage(6, writeSnapshotMetadata, obj.metadata);
   if (obj.totalBytes) pbf.writeVarintField(7, obj.totalBytes);
   if (obj.indexMin) pbf.writeVarintField(8, obj.indexMin);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
@@ -338,7 +338,7 @@ export function writeSnapshotChunk(obj: SnapshotChunk, pbf: PbfWriter): void {
 export interface SnapshotStatus {
   readonly shard: number;
   readonly stream: number;
-  readonly chunksTaken: number;
+  readonly chunksAccepted: number;
   readonly outcome: number;
   readonly detail: string;
   readonly isWorking: boolean;
@@ -351,7 +351,7 @@ export function readSnapshotStatus(pbf: PbfReader, end?: number): SnapshotStatus
   const obj: Filling<SnapshotStatus> = {
     shard: 0,
     stream: 0,
-    chunksTaken: 0,
+    chunksAccepted: 0,
     outcome: 0,
     detail: "",
     isWorking: false,
@@ -362,7 +362,7 @@ export function readSnapshotStatus(pbf: PbfReader, end?: number): SnapshotStatus
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.shard = pbf.readVarint();
     else if (field === 2) obj.stream = pbf.readVarint();
-    else if (field === 3) obj.chunksTaken = pbf.readVarint();
+    else if (field === 3) obj.chunksAccepted = pbf.readVarint();
     else if (field === 4) obj.outcome = pbf.readVarint();
     else if (field === 5) obj.detail = pbf.readString();
     else if (field === 6) obj.isWorking = pbf.readBoolean();
@@ -376,7 +376,7 @@ export function readSnapshotStatus(pbf: PbfReader, end?: number): SnapshotStatus
 export function writeSnapshotStatus(obj: SnapshotStatus, pbf: PbfWriter): void {
   if (obj.shard) pbf.writeVarintField(1, obj.shard);
   if (obj.stream) pbf.writeVarintField(2, obj.stream);
-  if (obj.chunksTaken) pbf.writeVarintField(3, obj.chunksTaken);
+  if (obj.chunksAccepted) pbf.writeVarintField(3, obj.chunksAccepted);
   if (obj.outcome) pbf.writeVarintField(4, obj.outcome);
   if (obj.detail) pbf.writeStringField(5, obj.detail);
   if (obj.isWorking) pbf.writeBooleanField(6, obj.isWorking);
@@ -393,10 +393,10 @@ export interface Forward {
   readonly acknowledged: number;
   readonly protocol: number;
   readonly database: number;
-  readonly hops: number;
+  readonly flags: number;
   readonly epoch: number;
   readonly term: number;
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly operation: Uint8Array | undefined;
 }
 
@@ -410,10 +410,10 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     acknowledged: 0,
     protocol: 0,
     database: 0,
-    hops: 0,
+    flags: 0,
     epoch: 0,
     term: 0,
-    orderMs: 0,
+    hlcMs: 0,
     operation: undefined,
   };
   let field: number;
@@ -425,10 +425,10 @@ export function readForward(pbf: PbfReader, end?: number): Forward {
     else if (field === 5) obj.acknowledged = pbf.readVarint();
     else if (field === 6) obj.protocol = pbf.readVarint();
     else if (field === 7) obj.database = pbf.readVarint();
-    else if (field === 8) obj.hops = pbf.readVarint();
+    else if (field === 8) obj.flags = pbf.readVarint();
     else if (field === 9) obj.epoch = pbf.readVarint();
     else if (field === 10) obj.term = pbf.readVarint();
-    else if (field === 11) obj.orderMs = pbf.readVarint();
+    else if (field === 11) obj.hlcMs = pbf.readVarint();
     else if (field === 15) obj.operation = pbf.readBytes();
   }
   return obj;
@@ -443,10 +443,10 @@ export function writeForward(obj: Forward, pbf: PbfWriter): void {
   if (obj.acknowledged) pbf.writeVarintField(5, obj.acknowledged);
   if (obj.protocol) pbf.writeVarintField(6, obj.protocol);
   if (obj.database) pbf.writeVarintField(7, obj.database);
-  if (obj.hops) pbf.writeVarintField(8, obj.hops);
+  if (obj.flags) pbf.writeVarintField(8, obj.flags);
   if (obj.epoch) pbf.writeVarintField(9, obj.epoch);
   if (obj.term) pbf.writeVarintField(10, obj.term);
-  if (obj.orderMs) pbf.writeVarintField(11, obj.orderMs);
+  if (obj.hlcMs) pbf.writeVarintField(11, obj.hlcMs);
   if (obj.operation != null) pbf.writeBytesField(15, obj.operation);
 }
 
@@ -455,7 +455,7 @@ export interface ForwardReply {
   readonly request: number;
   readonly outcome: number;
   readonly leader: number;
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly reply: Uint8Array | undefined;
 }
 
@@ -465,7 +465,7 @@ export function readForwardReply(pbf: PbfReader, end?: number): ForwardReply {
     request: 0,
     outcome: 0,
     leader: 0,
-    orderMs: 0,
+    hlcMs: 0,
     reply: undefined,
   };
   let field: number;
@@ -473,7 +473,7 @@ export function readForwardReply(pbf: PbfReader, end?: number): ForwardReply {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.outcome = pbf.readVarint();
     else if (field === 3) obj.leader = pbf.readVarint();
-    else if (field === 4) obj.orderMs = pbf.readVarint();
+    else if (field === 4) obj.hlcMs = pbf.readVarint();
     else if (field === 15) obj.reply = pbf.readBytes();
   }
   return obj;
@@ -484,7 +484,7 @@ export function writeForwardReply(obj: ForwardReply, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.outcome) pbf.writeVarintField(2, obj.outcome);
   if (obj.leader) pbf.writeVarintField(3, obj.leader);
-  if (obj.orderMs) pbf.writeVarintField(4, obj.orderMs);
+  if (obj.hlcMs) pbf.writeVarintField(4, obj.hlcMs);
   if (obj.reply != null) pbf.writeBytesField(15, obj.reply);
 }
 
@@ -493,7 +493,7 @@ export interface ForwardPart {
   readonly request: number;
   readonly at: number;
   readonly length: number;
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly data: Uint8Array | undefined;
 }
 
@@ -503,7 +503,7 @@ export function readForwardPart(pbf: PbfReader, end?: number): ForwardPart {
     request: 0,
     at: 0,
     length: 0,
-    orderMs: 0,
+    hlcMs: 0,
     data: undefined,
   };
   let field: number;
@@ -511,7 +511,7 @@ export function readForwardPart(pbf: PbfReader, end?: number): ForwardPart {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.at = pbf.readVarint();
     else if (field === 3) obj.length = pbf.readVarint();
-    else if (field === 4) obj.orderMs = pbf.readVarint();
+    else if (field === 4) obj.hlcMs = pbf.readVarint();
     else if (field === 15) obj.data = pbf.readBytes();
   }
   return obj;
@@ -522,19 +522,19 @@ export function writeForwardPart(obj: ForwardPart, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.at) pbf.writeVarintField(2, obj.at);
   if (obj.length) pbf.writeVarintField(3, obj.length);
-  if (obj.orderMs) pbf.writeVarintField(4, obj.orderMs);
+  if (obj.hlcMs) pbf.writeVarintField(4, obj.hlcMs);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
 }
 
-/** `ForwardsHeld` in proto/kvorum.proto. */
-export interface ForwardsHeld {
+/** `ForwardsPending` in proto/kvorum.proto. */
+export interface ForwardsPending {
   readonly shard: number;
   readonly sessions: readonly number[];
 }
 
-/** Decodes `ForwardsHeld`. Missing fields are zero, empty or undefined. */
-export function readForwardsHeld(pbf: PbfReader, end?: number): ForwardsHeld {
-  const obj: Filling<ForwardsHeld> = {
+/** Decodes `ForwardsPending`. Missing fields are zero, empty or undefined. */
+export function readForwardsPending(pbf: PbfReader, end?: number): ForwardsPending {
+  const obj: Filling<ForwardsPending> = {
     shard: 0,
     sessions: [],
   };
@@ -546,21 +546,21 @@ export function readForwardsHeld(pbf: PbfReader, end?: number): ForwardsHeld {
   return obj;
 }
 
-/** Encodes `ForwardsHeld`, omitting zero and empty fields. */
-export function writeForwardsHeld(obj: ForwardsHeld, pbf: PbfWriter): void {
+/** Encodes `ForwardsPending`, omitting zero and empty fields. */
+export function writeForwardsPending(obj: ForwardsPending, pbf: PbfWriter): void {
   if (obj.shard) pbf.writeVarintField(1, obj.shard);
   if (obj.sessions) pbf.writePackedVarint(2, obj.sessions as number[]);
 }
 
-/** `ForwardsLeft` in proto/kvorum.proto. */
-export interface ForwardsLeft {
+/** `ForwardsCanceled` in proto/kvorum.proto. */
+export interface ForwardsCanceled {
   readonly shard: number;
   readonly requests: readonly number[];
 }
 
-/** Decodes `ForwardsLeft`. Missing fields are zero, empty or undefined. */
-export function readForwardsLeft(pbf: PbfReader, end?: number): ForwardsLeft {
-  const obj: Filling<ForwardsLeft> = {
+/** Decodes `ForwardsCanceled`. Missing fields are zero, empty or undefined. */
+export function readForwardsCanceled(pbf: PbfReader, end?: number): ForwardsCanceled {
+  const obj: Filling<ForwardsCanceled> = {
     shard: 0,
     requests: [],
   };
@@ -572,14 +572,14 @@ export function readForwardsLeft(pbf: PbfReader, end?: number): ForwardsLeft {
   return obj;
 }
 
-/** Encodes `ForwardsLeft`, omitting zero and empty fields. */
-export function writeForwardsLeft(obj: ForwardsLeft, pbf: PbfWriter): void {
+/** Encodes `ForwardsCanceled`, omitting zero and empty fields. */
+export function writeForwardsCanceled(obj: ForwardsCanceled, pbf: PbfWriter): void {
   if (obj.shard) pbf.writeVarintField(1, obj.shard);
   if (obj.requests) pbf.writePackedVarint(2, obj.requests as number[]);
 }
 
-/** `ShardNews` in proto/kvorum.proto. */
-export interface ShardNews {
+/** `ShardUpdate` in proto/kvorum.proto. */
+export interface ShardUpdate {
   readonly shard: number;
   readonly term: number;
   readonly index: number;
@@ -587,7 +587,7 @@ export interface ShardNews {
   readonly slots: readonly number[];
   readonly voters: readonly number[];
   readonly learners: readonly number[];
-  readonly takers: readonly number[];
+  readonly targetShards: readonly number[];
   readonly isEmpty: boolean;
   readonly keys: number;
   readonly bytes: number;
@@ -597,9 +597,9 @@ export interface ShardNews {
   readonly isSplitting: boolean;
 }
 
-/** Decodes `ShardNews`. Missing fields are zero, empty or undefined. */
-export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
-  const obj: Filling<ShardNews> = {
+/** Decodes `ShardUpdate`. Missing fields are zero, empty or undefined. */
+export function readShardUpdate(pbf: PbfReader, end?: number): ShardUpdate {
+  const obj: Filling<ShardUpdate> = {
     shard: 0,
     term: 0,
     index: 0,
@@ -607,7 +607,7 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     slots: [],
     voters: [],
     learners: [],
-    takers: [],
+    targetShards: [],
     isEmpty: false,
     keys: 0,
     bytes: 0,
@@ -625,7 +625,7 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
     else if (field === 5) pbf.readPackedVarint(obj.slots);
     else if (field === 6) pbf.readPackedVarint(obj.voters);
     else if (field === 7) pbf.readPackedVarint(obj.learners);
-    else if (field === 8) pbf.readPackedVarint(obj.takers);
+    else if (field === 8) pbf.readPackedVarint(obj.targetShards);
     else if (field === 9) obj.isEmpty = pbf.readBoolean();
     else if (field === 10) obj.keys = pbf.readVarint();
     else if (field === 11) obj.bytes = pbf.readVarint();
@@ -637,8 +637,8 @@ export function readShardNews(pbf: PbfReader, end?: number): ShardNews {
   return obj;
 }
 
-/** Encodes `ShardNews`, omitting zero and empty fields. */
-export function writeShardNews(obj: ShardNews, pbf: PbfWriter): void {
+/** Encodes `ShardUpdate`, omitting zero and empty fields. */
+export function writeShardUpdate(obj: ShardUpdate, pbf: PbfWriter): void {
   if (obj.shard) pbf.writeVarintField(1, obj.shard);
   if (obj.term) pbf.writeVarintField(2, obj.term);
   if (obj.index) pbf.writeVarintField(3, obj.index);
@@ -646,7 +646,7 @@ export function writeShardNews(obj: ShardNews, pbf: PbfWriter): void {
   if (obj.slots) pbf.writePackedVarint(5, obj.slots as number[]);
   if (obj.voters) pbf.writePackedVarint(6, obj.voters as number[]);
   if (obj.learners) pbf.writePackedVarint(7, obj.learners as number[]);
-  if (obj.takers) pbf.writePackedVarint(8, obj.takers as number[]);
+  if (obj.targetShards) pbf.writePackedVarint(8, obj.targetShards as number[]);
   if (obj.isEmpty) pbf.writeBooleanField(9, obj.isEmpty);
   if (obj.keys) pbf.writeVarintField(10, obj.keys);
   if (obj.bytes) pbf.writeVarintField(11, obj.bytes);
@@ -662,7 +662,7 @@ export interface ShardWatch {
   readonly slots: readonly number[];
   readonly isTracked: boolean;
   readonly stream: number;
-  readonly hearsEvents: boolean;
+  readonly needsEvents: boolean;
   readonly index: number;
   readonly count: number;
 }
@@ -674,7 +674,7 @@ export function readShardWatch(pbf: PbfReader, end?: number): ShardWatch {
     slots: [],
     isTracked: false,
     stream: 0,
-    hearsEvents: false,
+    needsEvents: false,
     index: 0,
     count: 0,
   };
@@ -684,7 +684,7 @@ export function readShardWatch(pbf: PbfReader, end?: number): ShardWatch {
     else if (field === 2) pbf.readPackedVarint(obj.slots);
     else if (field === 3) obj.isTracked = pbf.readBoolean();
     else if (field === 4) obj.stream = pbf.readVarint();
-    else if (field === 5) obj.hearsEvents = pbf.readBoolean();
+    else if (field === 5) obj.needsEvents = pbf.readBoolean();
     else if (field === 6) obj.index = pbf.readVarint();
     else if (field === 7) obj.count = pbf.readVarint();
   }
@@ -697,27 +697,27 @@ export function writeShardWatch(obj: ShardWatch, pbf: PbfWriter): void {
   if (obj.slots) pbf.writePackedVarint(2, obj.slots as number[]);
   if (obj.isTracked) pbf.writeBooleanField(3, obj.isTracked);
   if (obj.stream) pbf.writeVarintField(4, obj.stream);
-  if (obj.hearsEvents) pbf.writeBooleanField(5, obj.hearsEvents);
+  if (obj.needsEvents) pbf.writeBooleanField(5, obj.needsEvents);
   if (obj.index) pbf.writeVarintField(6, obj.index);
   if (obj.count) pbf.writeVarintField(7, obj.count);
 }
 
-/** `KeyNews` in proto/kvorum.proto. */
-export interface KeyNews {
+/** `KeyUpdate` in proto/kvorum.proto. */
+export interface KeyUpdate {
   readonly shard: number;
   readonly slots: readonly number[];
   readonly isAll: boolean;
   readonly writes: readonly KeyWrite[];
   readonly stream: number;
   readonly number: number;
-  readonly events: readonly KeyHappening[];
+  readonly events: readonly KeyNotification[];
   readonly index: number;
   readonly count: number;
 }
 
-/** Decodes `KeyNews`. Missing fields are zero, empty or undefined. */
-export function readKeyNews(pbf: PbfReader, end?: number): KeyNews {
-  const obj: Filling<KeyNews> = {
+/** Decodes `KeyUpdate`. Missing fields are zero, empty or undefined. */
+export function readKeyUpdate(pbf: PbfReader, end?: number): KeyUpdate {
+  const obj: Filling<KeyUpdate> = {
     shard: 0,
     slots: [],
     isAll: false,
@@ -736,37 +736,37 @@ export function readKeyNews(pbf: PbfReader, end?: number): KeyNews {
     else if (field === 4) obj.writes.push(readKeyWrite(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 5) obj.stream = pbf.readVarint();
     else if (field === 6) obj.number = pbf.readVarint();
-    else if (field === 7) obj.events.push(readKeyHappening(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 7) obj.events.push(readKeyNotification(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 8) obj.index = pbf.readVarint();
     else if (field === 9) obj.count = pbf.readVarint();
   }
   return obj;
 }
 
-/** Encodes `KeyNews`, omitting zero and empty fields. */
-export function writeKeyNews(obj: KeyNews, pbf: PbfWriter): void {
+/** Encodes `KeyUpdate`, omitting zero and empty fields. */
+export function writeKeyUpdate(obj: KeyUpdate, pbf: PbfWriter): void {
   if (obj.shard) pbf.writeVarintField(1, obj.shard);
   if (obj.slots) pbf.writePackedVarint(2, obj.slots as number[]);
   if (obj.isAll) pbf.writeBooleanField(3, obj.isAll);
   if (obj.writes) for (const item of obj.writes) pbf.writeMessage(4, writeKeyWrite, item);
   if (obj.stream) pbf.writeVarintField(5, obj.stream);
   if (obj.number) pbf.writeVarintField(6, obj.number);
-  if (obj.events) for (const item of obj.events) pbf.writeMessage(7, writeKeyHappening, item);
+  if (obj.events) for (const item of obj.events) pbf.writeMessage(7, writeKeyNotification, item);
   if (obj.index) pbf.writeVarintField(8, obj.index);
   if (obj.count) pbf.writeVarintField(9, obj.count);
 }
 
-/** `KeyHappening` in proto/kvorum.proto. */
-export interface KeyHappening {
+/** `KeyNotification` in proto/kvorum.proto. */
+export interface KeyNotification {
   readonly name: string;
   readonly database: number;
   readonly key: Uint8Array | undefined;
   readonly fields: readonly Uint8Array[];
 }
 
-/** Decodes `KeyHappening`. Missing fields are zero, empty or undefined. */
-export function readKeyHappening(pbf: PbfReader, end?: number): KeyHappening {
-  const obj: Filling<KeyHappening> = {
+/** Decodes `KeyNotification`. Missing fields are zero, empty or undefined. */
+export function readKeyNotification(pbf: PbfReader, end?: number): KeyNotification {
+  const obj: Filling<KeyNotification> = {
     name: "",
     database: 0,
     key: undefined,
@@ -782,8 +782,8 @@ export function readKeyHappening(pbf: PbfReader, end?: number): KeyHappening {
   return obj;
 }
 
-/** Encodes `KeyHappening`, omitting zero and empty fields. */
-export function writeKeyHappening(obj: KeyHappening, pbf: PbfWriter): void {
+/** Encodes `KeyNotification`, omitting zero and empty fields. */
+export function writeKeyNotification(obj: KeyNotification, pbf: PbfWriter): void {
   if (obj.name) pbf.writeStringField(1, obj.name);
   if (obj.database) pbf.writeVarintField(2, obj.database);
   if (obj.key != null) pbf.writeBytesField(3, obj.key);
@@ -870,7 +870,7 @@ export function writeAccessSync(obj: AccessSync, pbf: PbfWriter): void {
 export interface NodeLoad {
   readonly busyPermille: number;
   readonly commands: number;
-  readonly parted: number;
+  readonly crossSlotCommands: number;
   readonly slots: readonly number[];
   readonly isMapped: boolean;
 }
@@ -880,7 +880,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
   const obj: Filling<NodeLoad> = {
     busyPermille: 0,
     commands: 0,
-    parted: 0,
+    crossSlotCommands: 0,
     slots: [],
     isMapped: false,
   };
@@ -888,7 +888,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.busyPermille = pbf.readVarint();
     else if (field === 2) obj.commands = pbf.readVarint();
-    else if (field === 3) obj.parted = pbf.readVarint();
+    else if (field === 3) obj.crossSlotCommands = pbf.readVarint();
     else if (field === 4) pbf.readPackedVarint(obj.slots);
     else if (field === 5) obj.isMapped = pbf.readBoolean();
   }
@@ -899,7 +899,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
 export function writeNodeLoad(obj: NodeLoad, pbf: PbfWriter): void {
   if (obj.busyPermille) pbf.writeVarintField(1, obj.busyPermille);
   if (obj.commands) pbf.writeVarintField(2, obj.commands);
-  if (obj.parted) pbf.writeVarintField(3, obj.parted);
+  if (obj.crossSlotCommands) pbf.writeVarintField(3, obj.crossSlotCommands);
   if (obj.slots) pbf.writePackedVarint(4, obj.slots as number[]);
   if (obj.isMapped) pbf.writeBooleanField(5, obj.isMapped);
 }
@@ -938,7 +938,7 @@ export function writeChannelMessage(obj: ChannelMessage, pbf: PbfWriter): void {
 export interface ChannelInterest {
   readonly version: number;
   readonly isFirst: boolean;
-  readonly listeners: readonly ChannelListeners[];
+  readonly subscriptions: readonly ChannelSubscription[];
   readonly isPart: boolean;
 }
 
@@ -947,14 +947,14 @@ export function readChannelInterest(pbf: PbfReader, end?: number): ChannelIntere
   const obj: Filling<ChannelInterest> = {
     version: 0,
     isFirst: false,
-    listeners: [],
+    subscriptions: [],
     isPart: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.version = pbf.readVarint();
     else if (field === 2) obj.isFirst = pbf.readBoolean();
-    else if (field === 3) obj.listeners.push(readChannelListeners(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 3) obj.subscriptions.push(readChannelSubscription(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 4) obj.isPart = pbf.readBoolean();
   }
   return obj;
@@ -964,20 +964,20 @@ export function readChannelInterest(pbf: PbfReader, end?: number): ChannelIntere
 export function writeChannelInterest(obj: ChannelInterest, pbf: PbfWriter): void {
   if (obj.version) pbf.writeVarintField(1, obj.version);
   if (obj.isFirst) pbf.writeBooleanField(2, obj.isFirst);
-  if (obj.listeners) for (const item of obj.listeners) pbf.writeMessage(3, writeChannelListeners, item);
+  if (obj.subscriptions) for (const item of obj.subscriptions) pbf.writeMessage(3, writeChannelSubscription, item);
   if (obj.isPart) pbf.writeBooleanField(4, obj.isPart);
 }
 
-/** `ChannelListeners` in proto/kvorum.proto. */
-export interface ChannelListeners {
+/** `ChannelSubscription` in proto/kvorum.proto. */
+export interface ChannelSubscription {
   readonly scope: number;
   readonly name: Uint8Array | undefined;
   readonly count: number;
 }
 
-/** Decodes `ChannelListeners`. Missing fields are zero, empty or undefined. */
-export function readChannelListeners(pbf: PbfReader, end?: number): ChannelListeners {
-  const obj: Filling<ChannelListeners> = {
+/** Decodes `ChannelSubscription`. Missing fields are zero, empty or undefined. */
+export function readChannelSubscription(pbf: PbfReader, end?: number): ChannelSubscription {
+  const obj: Filling<ChannelSubscription> = {
     scope: 0,
     name: undefined,
     count: 0,
@@ -991,21 +991,21 @@ export function readChannelListeners(pbf: PbfReader, end?: number): ChannelListe
   return obj;
 }
 
-/** Encodes `ChannelListeners`, omitting zero and empty fields. */
-export function writeChannelListeners(obj: ChannelListeners, pbf: PbfWriter): void {
+/** Encodes `ChannelSubscription`, omitting zero and empty fields. */
+export function writeChannelSubscription(obj: ChannelSubscription, pbf: PbfWriter): void {
   if (obj.scope) pbf.writeVarintField(1, obj.scope);
   if (obj.name != null) pbf.writeBytesField(2, obj.name);
   if (obj.count) pbf.writeVarintField(3, obj.count);
 }
 
-/** `ChannelInterestTaken` in proto/kvorum.proto. */
-export interface ChannelInterestTaken {
+/** `ChannelInterestAck` in proto/kvorum.proto. */
+export interface ChannelInterestAck {
   readonly version: number;
 }
 
-/** Decodes `ChannelInterestTaken`. Missing fields are zero, empty or undefined. */
-export function readChannelInterestTaken(pbf: PbfReader, end?: number): ChannelInterestTaken {
-  const obj: Filling<ChannelInterestTaken> = {
+/** Decodes `ChannelInterestAck`. Missing fields are zero, empty or undefined. */
+export function readChannelInterestAck(pbf: PbfReader, end?: number): ChannelInterestAck {
+  const obj: Filling<ChannelInterestAck> = {
     version: 0,
   };
   let field: number;
@@ -1015,8 +1015,8 @@ export function readChannelInterestTaken(pbf: PbfReader, end?: number): ChannelI
   return obj;
 }
 
-/** Encodes `ChannelInterestTaken`, omitting zero and empty fields. */
-export function writeChannelInterestTaken(obj: ChannelInterestTaken, pbf: PbfWriter): void {
+/** Encodes `ChannelInterestAck`, omitting zero and empty fields. */
+export function writeChannelInterestAck(obj: ChannelInterestAck, pbf: PbfWriter): void {
   if (obj.version) pbf.writeVarintField(1, obj.version);
 }
 
@@ -1067,7 +1067,7 @@ export interface NodeHeartbeat {
   readonly address: NodeAddress | undefined;
   readonly release: string;
   readonly lags: readonly MemberLag[];
-  readonly isEnding: boolean;
+  readonly isShuttingDown: boolean;
   readonly maxMemoryBytes: number;
   readonly isLogFull: boolean;
   readonly usage: NodeUsage | undefined;
@@ -1076,8 +1076,8 @@ export interface NodeHeartbeat {
   readonly statelessShards: readonly number[];
   readonly isOnDisk: boolean;
   readonly capacity: NodeCapacity | undefined;
-  readonly newsAsTold: readonly number[];
-  readonly lacksNews: boolean;
+  readonly validUpdates: readonly number[];
+  readonly isUpdateMissing: boolean;
   readonly sentinelPort: number;
 }
 
@@ -1091,7 +1091,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     address: undefined,
     release: "",
     lags: [],
-    isEnding: false,
+    isShuttingDown: false,
     maxMemoryBytes: 0,
     isLogFull: false,
     usage: undefined,
@@ -1100,8 +1100,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     statelessShards: [],
     isOnDisk: false,
     capacity: undefined,
-    newsAsTold: [],
-    lacksNews: false,
+    validUpdates: [],
+    isUpdateMissing: false,
     sentinelPort: 0,
   };
   let field: number;
@@ -1113,7 +1113,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 6) obj.release = pbf.readString();
     else if (field === 7) obj.lags.push(readMemberLag(pbf, pbf.readVarint() + pbf.pos));
-    else if (field === 8) obj.isEnding = pbf.readBoolean();
+    else if (field === 8) obj.isShuttingDown = pbf.readBoolean();
     else if (field === 9) obj.maxMemoryBytes = pbf.readVarint();
     else if (field === 10) obj.isLogFull = pbf.readBoolean();
     else if (field === 11) obj.usage = readNodeUsage(pbf, pbf.readVarint() + pbf.pos);
@@ -1122,8 +1122,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 13) pbf.readPackedVarint(obj.statelessShards);
     else if (field === 15) obj.isOnDisk = pbf.readBoolean();
     else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos);
-    else if (field === 20) pbf.readPackedVarint(obj.newsAsTold);
-    else if (field === 21) obj.lacksNews = pbf.readBoolean();
+    else if (field === 20) pbf.readPackedVarint(obj.validUpdates);
+    else if (field === 21) obj.isUpdateMissing = pbf.readBoolean();
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
   }
   return obj;
@@ -1138,7 +1138,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.address) pbf.writeMessage(5, writeNodeAddress, obj.address);
   if (obj.release) pbf.writeStringField(6, obj.release);
   if (obj.lags) for (const item of obj.lags) pbf.writeMessage(7, writeMemberLag, item);
-  if (obj.isEnding) pbf.writeBooleanField(8, obj.isEnding);
+  if (obj.isShuttingDown) pbf.writeBooleanField(8, obj.isShuttingDown);
   if (obj.maxMemoryBytes) pbf.writeVarintField(9, obj.maxMemoryBytes);
   if (obj.isLogFull) pbf.writeBooleanField(10, obj.isLogFull);
   if (obj.usage) pbf.writeMessage(11, writeNodeUsage, obj.usage);
@@ -1147,8 +1147,8 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.statelessShards) pbf.writePackedVarint(13, obj.statelessShards as number[]);
   if (obj.isOnDisk) pbf.writeBooleanField(15, obj.isOnDisk);
   if (obj.capacity) pbf.writeMessage(16, writeNodeCapacity, obj.capacity);
-  if (obj.newsAsTold) pbf.writePackedVarint(20, obj.newsAsTold as number[]);
-  if (obj.lacksNews) pbf.writeBooleanField(21, obj.lacksNews);
+  if (obj.validUpdates) pbf.writePackedVarint(20, obj.validUpdates as number[]);
+  if (obj.isUpdateMissing) pbf.writeBooleanField(21, obj.isUpdateMissing);
   if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
 }
 
@@ -1288,7 +1288,7 @@ export interface Member {
   readonly incarnation: number;
   readonly address: NodeAddress | undefined;
   readonly zone: string;
-  readonly machine: string;
+  readonly hostLabel: string;
   readonly isReplica: boolean;
 }
 
@@ -1299,7 +1299,7 @@ export function readMember(pbf: PbfReader, end?: number): Member {
     incarnation: 0,
     address: undefined,
     zone: "",
-    machine: "",
+    hostLabel: "",
     isReplica: false,
   };
   let field: number;
@@ -1308,7 +1308,7 @@ export function readMember(pbf: PbfReader, end?: number): Member {
     else if (field === 2) obj.incarnation = pbf.readVarint();
     else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 4) obj.zone = pbf.readString();
-    else if (field === 5) obj.machine = pbf.readString();
+    else if (field === 5) obj.hostLabel = pbf.readString();
     else if (field === 6) obj.isReplica = pbf.readBoolean();
   }
   return obj;
@@ -1320,7 +1320,7 @@ export function writeMember(obj: Member, pbf: PbfWriter): void {
   if (obj.incarnation) pbf.writeVarintField(2, obj.incarnation);
   if (obj.address) pbf.writeMessage(3, writeNodeAddress, obj.address);
   if (obj.zone) pbf.writeStringField(4, obj.zone);
-  if (obj.machine) pbf.writeStringField(5, obj.machine);
+  if (obj.hostLabel) pbf.writeStringField(5, obj.hostLabel);
   if (obj.isReplica) pbf.writeBooleanField(6, obj.isReplica);
 }
 
@@ -1330,7 +1330,7 @@ export interface JoinRequest {
   readonly incarnation: number;
   readonly address: NodeAddress | undefined;
   readonly zone: string;
-  readonly machine: string;
+  readonly hostLabel: string;
   readonly release: string;
   readonly token: string;
   readonly isReplica: boolean;
@@ -1343,7 +1343,7 @@ export function readJoinRequest(pbf: PbfReader, end?: number): JoinRequest {
     incarnation: 0,
     address: undefined,
     zone: "",
-    machine: "",
+    hostLabel: "",
     release: "",
     token: "",
     isReplica: false,
@@ -1354,7 +1354,7 @@ export function readJoinRequest(pbf: PbfReader, end?: number): JoinRequest {
     else if (field === 2) obj.incarnation = pbf.readVarint();
     else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 4) obj.zone = pbf.readString();
-    else if (field === 5) obj.machine = pbf.readString();
+    else if (field === 5) obj.hostLabel = pbf.readString();
     else if (field === 6) obj.release = pbf.readString();
     else if (field === 7) obj.token = pbf.readString();
     else if (field === 8) obj.isReplica = pbf.readBoolean();
@@ -1368,7 +1368,7 @@ export function writeJoinRequest(obj: JoinRequest, pbf: PbfWriter): void {
   if (obj.incarnation) pbf.writeVarintField(2, obj.incarnation);
   if (obj.address) pbf.writeMessage(3, writeNodeAddress, obj.address);
   if (obj.zone) pbf.writeStringField(4, obj.zone);
-  if (obj.machine) pbf.writeStringField(5, obj.machine);
+  if (obj.hostLabel) pbf.writeStringField(5, obj.hostLabel);
   if (obj.release) pbf.writeStringField(6, obj.release);
   if (obj.token) pbf.writeStringField(7, obj.token);
   if (obj.isReplica) pbf.writeBooleanField(8, obj.isReplica);
@@ -1634,45 +1634,45 @@ export function writeShardStatus(obj: ShardStatus, pbf: PbfWriter): void {
   if (obj.learners) pbf.writePackedVarint(9, obj.learners as number[]);
 }
 
-/** `ActRequest` in proto/kvorum.proto. */
-export interface ActRequest {
-  readonly act: number;
+/** `AdminRequest` in proto/kvorum.proto. */
+export interface AdminRequest {
+  readonly action: number;
   readonly nodeId: number;
   readonly dryRun: boolean;
 }
 
-/** Decodes `ActRequest`. Missing fields are zero, empty or undefined. */
-export function readActRequest(pbf: PbfReader, end?: number): ActRequest {
-  const obj: Filling<ActRequest> = {
-    act: 0,
+/** Decodes `AdminRequest`. Missing fields are zero, empty or undefined. */
+export function readAdminRequest(pbf: PbfReader, end?: number): AdminRequest {
+  const obj: Filling<AdminRequest> = {
+    action: 0,
     nodeId: 0,
     dryRun: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
-    if (field === 1) obj.act = pbf.readVarint();
+    if (field === 1) obj.action = pbf.readVarint();
     else if (field === 2) obj.nodeId = pbf.readVarint();
     else if (field === 3) obj.dryRun = pbf.readBoolean();
   }
   return obj;
 }
 
-/** Encodes `ActRequest`, omitting zero and empty fields. */
-export function writeActRequest(obj: ActRequest, pbf: PbfWriter): void {
-  if (obj.act) pbf.writeVarintField(1, obj.act);
+/** Encodes `AdminRequest`, omitting zero and empty fields. */
+export function writeAdminRequest(obj: AdminRequest, pbf: PbfWriter): void {
+  if (obj.action) pbf.writeVarintField(1, obj.action);
   if (obj.nodeId) pbf.writeVarintField(2, obj.nodeId);
   if (obj.dryRun) pbf.writeBooleanField(3, obj.dryRun);
 }
 
-/** `ActReply` in proto/kvorum.proto. */
-export interface ActReply {
+/** `AdminReply` in proto/kvorum.proto. */
+export interface AdminReply {
   readonly outcome: number;
   readonly detail: string;
 }
 
-/** Decodes `ActReply`. Missing fields are zero, empty or undefined. */
-export function readActReply(pbf: PbfReader, end?: number): ActReply {
-  const obj: Filling<ActReply> = {
+/** Decodes `AdminReply`. Missing fields are zero, empty or undefined. */
+export function readAdminReply(pbf: PbfReader, end?: number): AdminReply {
+  const obj: Filling<AdminReply> = {
     outcome: 0,
     detail: "",
   };
@@ -1684,8 +1684,8 @@ export function readActReply(pbf: PbfReader, end?: number): ActReply {
   return obj;
 }
 
-/** Encodes `ActReply`, omitting zero and empty fields. */
-export function writeActReply(obj: ActReply, pbf: PbfWriter): void {
+/** Encodes `AdminReply`, omitting zero and empty fields. */
+export function writeAdminReply(obj: AdminReply, pbf: PbfWriter): void {
   if (obj.outcome) pbf.writeVarintField(1, obj.outcome);
   if (obj.detail) pbf.writeStringField(2, obj.detail);
 }
@@ -1693,7 +1693,7 @@ export function writeActReply(obj: ActReply, pbf: PbfWriter): void {
 /** `FeedRequest` in proto/kvorum.proto. */
 export interface FeedRequest {
   readonly request: number;
-  readonly question: number;
+  readonly type: number;
   readonly shard: number;
   readonly afterMs: number;
   readonly afterCount: number;
@@ -1713,7 +1713,7 @@ export interface FeedRequest {
 export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
   const obj: Filling<FeedRequest> = {
     request: 0,
-    question: 0,
+    type: 0,
     shard: 0,
     afterMs: 0,
     afterCount: 0,
@@ -1731,7 +1731,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.request = pbf.readVarint();
-    else if (field === 2) obj.question = pbf.readVarint();
+    else if (field === 2) obj.type = pbf.readVarint();
     else if (field === 3) obj.shard = pbf.readVarint();
     else if (field === 4) obj.afterMs = pbf.readVarint();
     else if (field === 5) obj.afterCount = pbf.readVarint();
@@ -1752,7 +1752,7 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
 /** Encodes `FeedRequest`, omitting zero and empty fields. */
 export function writeFeedRequest(obj: FeedRequest, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
-  if (obj.question) pbf.writeVarintField(2, obj.question);
+  if (obj.type) pbf.writeVarintField(2, obj.type);
   if (obj.shard) pbf.writeVarintField(3, obj.shard);
   if (obj.afterMs) pbf.writeVarintField(4, obj.afterMs);
   if (obj.afterCount) pbf.writeVarintField(5, obj.afterCount);
@@ -1824,11 +1824,11 @@ export function writeFeedPart(obj: FeedPart, pbf: PbfWriter): void {
 export interface FeedReply {
   readonly request: number;
   readonly isKnown: boolean;
-  readonly orderMs: number;
+  readonly hlcMs: number;
   readonly untilMs: number;
   readonly untilCount: number;
   readonly cursor: number;
-  readonly stretches: readonly number[];
+  readonly ranges: readonly number[];
   readonly data: Uint8Array | undefined;
 }
 
@@ -1837,22 +1837,22 @@ export function readFeedReply(pbf: PbfReader, end?: number): FeedReply {
   const obj: Filling<FeedReply> = {
     request: 0,
     isKnown: false,
-    orderMs: 0,
+    hlcMs: 0,
     untilMs: 0,
     untilCount: 0,
     cursor: 0,
-    stretches: [],
+    ranges: [],
     data: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.isKnown = pbf.readBoolean();
-    else if (field === 3) obj.orderMs = pbf.readVarint();
+    else if (field === 3) obj.hlcMs = pbf.readVarint();
     else if (field === 4) obj.untilMs = pbf.readVarint();
     else if (field === 5) obj.untilCount = pbf.readVarint();
     else if (field === 6) obj.cursor = pbf.readVarint();
-    else if (field === 7) pbf.readPackedVarint(obj.stretches);
+    else if (field === 7) pbf.readPackedVarint(obj.ranges);
     else if (field === 15) obj.data = pbf.readBytes();
   }
   return obj;
@@ -1862,16 +1862,16 @@ export function readFeedReply(pbf: PbfReader, end?: number): FeedReply {
 export function writeFeedReply(obj: FeedReply, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.isKnown) pbf.writeBooleanField(2, obj.isKnown);
-  if (obj.orderMs) pbf.writeVarintField(3, obj.orderMs);
+  if (obj.hlcMs) pbf.writeVarintField(3, obj.hlcMs);
   if (obj.untilMs) pbf.writeVarintField(4, obj.untilMs);
   if (obj.untilCount) pbf.writeVarintField(5, obj.untilCount);
   if (obj.cursor) pbf.writeVarintField(6, obj.cursor);
-  if (obj.stretches) pbf.writePackedVarint(7, obj.stretches as number[]);
+  if (obj.ranges) pbf.writePackedVarint(7, obj.ranges as number[]);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
 }
 
-/** `MendRequest` in proto/kvorum.proto. */
-export interface MendRequest {
+/** `RepairRequest` in proto/kvorum.proto. */
+export interface RepairRequest {
   readonly request: number;
   readonly shard: number;
   readonly database: number;
@@ -1882,12 +1882,12 @@ export interface MendRequest {
   readonly count: number;
   readonly requesterVersion: number;
   readonly flushVersion: number;
-  readonly page: MendPage | undefined;
+  readonly page: RepairPage | undefined;
 }
 
-/** Decodes `MendRequest`. Missing fields are zero, empty or undefined. */
-export function readMendRequest(pbf: PbfReader, end?: number): MendRequest {
-  const obj: Filling<MendRequest> = {
+/** Decodes `RepairRequest`. Missing fields are zero, empty or undefined. */
+export function readRepairRequest(pbf: PbfReader, end?: number): RepairRequest {
+  const obj: Filling<RepairRequest> = {
     request: 0,
     shard: 0,
     database: 0,
@@ -1912,13 +1912,13 @@ export function readMendRequest(pbf: PbfReader, end?: number): MendRequest {
     else if (field === 8) obj.count = pbf.readVarint();
     else if (field === 9) obj.requesterVersion = pbf.readVarint();
     else if (field === 10) obj.flushVersion = pbf.readVarint();
-    else if (field === 11) obj.page = readMendPage(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 11) obj.page = readRepairPage(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
 
-/** Encodes `MendRequest`, omitting zero and empty fields. */
-export function writeMendRequest(obj: MendRequest, pbf: PbfWriter): void {
+/** Encodes `RepairRequest`, omitting zero and empty fields. */
+export function writeRepairRequest(obj: RepairRequest, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.shard) pbf.writeVarintField(2, obj.shard);
   if (obj.database) pbf.writeVarintField(3, obj.database);
@@ -1929,11 +1929,11 @@ export function writeMendRequest(obj: MendRequest, pbf: PbfWriter): void {
   if (obj.count) pbf.writeVarintField(8, obj.count);
   if (obj.requesterVersion) pbf.writeVarintField(9, obj.requesterVersion);
   if (obj.flushVersion) pbf.writeVarintField(10, obj.flushVersion);
-  if (obj.page) pbf.writeMessage(11, writeMendPage, obj.page);
+  if (obj.page) pbf.writeMessage(11, writeRepairPage, obj.page);
 }
 
-/** `MendPage` in proto/kvorum.proto. */
-export interface MendPage {
+/** `RepairPage` in proto/kvorum.proto. */
+export interface RepairPage {
   readonly tree: number;
   readonly treeCount: number;
   readonly index: number;
@@ -1943,9 +1943,9 @@ export interface MendPage {
   readonly start: Uint8Array | undefined;
 }
 
-/** Decodes `MendPage`. Missing fields are zero, empty or undefined. */
-export function readMendPage(pbf: PbfReader, end?: number): MendPage {
-  const obj: Filling<MendPage> = {
+/** Decodes `RepairPage`. Missing fields are zero, empty or undefined. */
+export function readRepairPage(pbf: PbfReader, end?: number): RepairPage {
+  const obj: Filling<RepairPage> = {
     tree: 0,
     treeCount: 0,
     index: 0,
@@ -1967,8 +1967,8 @@ export function readMendPage(pbf: PbfReader, end?: number): MendPage {
   return obj;
 }
 
-/** Encodes `MendPage`, omitting zero and empty fields. */
-export function writeMendPage(obj: MendPage, pbf: PbfWriter): void {
+/** Encodes `RepairPage`, omitting zero and empty fields. */
+export function writeRepairPage(obj: RepairPage, pbf: PbfWriter): void {
   if (obj.tree) pbf.writeVarintField(1, obj.tree);
   if (obj.treeCount) pbf.writeVarintField(2, obj.treeCount);
   if (obj.index) pbf.writeVarintField(3, obj.index);
@@ -1978,17 +1978,17 @@ export function writeMendPage(obj: MendPage, pbf: PbfWriter): void {
   if (obj.start != null) pbf.writeBytesField(7, obj.start);
 }
 
-/** `MendReply` in proto/kvorum.proto. */
-export interface MendReply {
+/** `RepairReply` in proto/kvorum.proto. */
+export interface RepairReply {
   readonly request: number;
   readonly shard: number;
   readonly outcome: number;
   readonly records: Uint8Array | undefined;
 }
 
-/** Decodes `MendReply`. Missing fields are zero, empty or undefined. */
-export function readMendReply(pbf: PbfReader, end?: number): MendReply {
-  const obj: Filling<MendReply> = {
+/** Decodes `RepairReply`. Missing fields are zero, empty or undefined. */
+export function readRepairReply(pbf: PbfReader, end?: number): RepairReply {
+  const obj: Filling<RepairReply> = {
     request: 0,
     shard: 0,
     outcome: 0,
@@ -2004,8 +2004,8 @@ export function readMendReply(pbf: PbfReader, end?: number): MendReply {
   return obj;
 }
 
-/** Encodes `MendReply`, omitting zero and empty fields. */
-export function writeMendReply(obj: MendReply, pbf: PbfWriter): void {
+/** Encodes `RepairReply`, omitting zero and empty fields. */
+export function writeRepairReply(obj: RepairReply, pbf: PbfWriter): void {
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.shard) pbf.writeVarintField(2, obj.shard);
   if (obj.outcome) pbf.writeVarintField(3, obj.outcome);

@@ -25,7 +25,7 @@ export const uint53: fc.Arbitrary<number> = fc.oneof(
 const bytes = fc.uint8Array({ maxLength: 400 });
 const ids = fc.array(uint53, { maxLength: 4 });
 
-const mark: fc.Arbitrary<WireSnapshotMetadata> = fc.record({
+const metadata: fc.Arbitrary<WireSnapshotMetadata> = fc.record({
   index: uint53,
   term: uint53,
   conf: fc.record({
@@ -59,7 +59,7 @@ export function raftMessage(from: number, to: number): fc.Arbitrary<RaftMessage>
       rejectHintTerm: uint53,
       context: uint53,
       round: uint53,
-      snapshot: fc.option(mark),
+      snapshot: fc.option(metadata),
     })
     .map((drawn) => {
       const entries = drawn.entries.map(({ term, type, data }, at) => {
@@ -103,7 +103,7 @@ const member = fc.record({
   incarnation: uint53,
   address: optionalAddress,
   zone: text,
-  machine: text,
+  hostLabel: text,
   isReplica: fc.boolean(),
 });
 
@@ -118,7 +118,7 @@ export const messagesByKind: {
     sequence: uint53,
     term: uint53,
     last: fc.boolean(),
-    mark: fc.option(mark),
+    metadata: fc.option(metadata),
     totalBytes: uint53,
     indexMin: uint53,
     data: bytes,
@@ -127,7 +127,7 @@ export const messagesByKind: {
     kind: fc.constant("snapshotStatus"),
     shard: uint53,
     stream: uint53,
-    chunksTaken: uint53,
+    chunksAccepted: uint53,
     outcome: fc.nat(5),
     detail: text,
     isWorking: fc.boolean(),
@@ -143,10 +143,10 @@ export const messagesByKind: {
     acknowledged: uint53,
     protocol: fc.nat(3),
     database: fc.nat(15),
-    hops: fc.nat(9),
+    flags: fc.nat(9),
     epoch: fc.maxSafeNat(),
     term: fc.maxSafeNat(),
-    orderMs: uint53,
+    hlcMs: uint53,
     operation: bytes,
   }),
   forwardReply: fc.record({
@@ -154,7 +154,7 @@ export const messagesByKind: {
     request: uint53,
     outcome: fc.nat(3),
     leader: uint53,
-    orderMs: uint53,
+    hlcMs: uint53,
     reply: bytes,
   }),
   forwardPart: fc.record({
@@ -162,11 +162,19 @@ export const messagesByKind: {
     request: uint53,
     at: uint53,
     length: uint53,
-    orderMs: uint53,
+    hlcMs: uint53,
     data: bytes,
   }),
-  forwardsHeld: fc.record({ kind: fc.constant("forwardsHeld"), shard: uint53, sessions: ids }),
-  forwardsLeft: fc.record({ kind: fc.constant("forwardsLeft"), shard: uint53, requests: ids }),
+  forwardsPending: fc.record({
+    kind: fc.constant("forwardsPending"),
+    shard: uint53,
+    sessions: ids,
+  }),
+  forwardsCanceled: fc.record({
+    kind: fc.constant("forwardsCanceled"),
+    shard: uint53,
+    requests: ids,
+  }),
   nodeHeartbeat: fc.record({
     kind: fc.constant("nodeHeartbeat"),
     nodeId: uint53,
@@ -181,12 +189,12 @@ export const messagesByKind: {
     address: optionalAddress,
     release: text,
     lags: fc.array(fc.record({ nodeId: uint53, bytes: uint53, ms: uint53 })),
-    isEnding: fc.boolean(),
+    isShuttingDown: fc.boolean(),
     isBusy: fc.boolean(),
     isOnDisk: fc.boolean(),
     statelessShards: fc.array(uint53),
-    newsAsTold: fc.array(uint53),
-    lacksNews: fc.boolean(),
+    validUpdates: fc.array(uint53),
+    isUpdateMissing: fc.boolean(),
     sentinelPort: fc.nat(65_535),
   }),
   joinRequest: fc.record({
@@ -195,7 +203,7 @@ export const messagesByKind: {
     incarnation: uint53,
     address: optionalAddress,
     zone: text,
-    machine: text,
+    hostLabel: text,
     isReplica: fc.boolean(),
     release: text,
     token: text,
@@ -237,15 +245,15 @@ export const messagesByKind: {
     kind: fc.constant("channelInterest"),
     version: uint53,
     isFirst: fc.boolean(),
-    listeners: fc.array(fc.record({ scope: fc.nat(2), name: bytes, count: uint53 })),
+    subscriptions: fc.array(fc.record({ scope: fc.nat(2), name: bytes, count: uint53 })),
     isPart: fc.boolean(),
   }),
-  channelInterestTaken: fc.record({
-    kind: fc.constant("channelInterestTaken"),
+  channelInterestAck: fc.record({
+    kind: fc.constant("channelInterestAck"),
     version: uint53,
   }),
-  shardNews: fc.record({
-    kind: fc.constant("shardNews"),
+  shardUpdate: fc.record({
+    kind: fc.constant("shardUpdate"),
     shard: uint53,
     term: uint53,
     index: uint53,
@@ -253,7 +261,7 @@ export const messagesByKind: {
     slots: fc.array(uint53),
     voters: fc.array(uint53),
     learners: fc.array(uint53),
-    takers: fc.array(uint53),
+    targetShards: fc.array(uint53),
     isEmpty: fc.boolean(),
     keys: uint53,
     bytes: uint53,
@@ -268,7 +276,7 @@ export const messagesByKind: {
     slots: fc.array(uint53),
     isTracked: fc.boolean(),
     stream: uint53,
-    hearsEvents: fc.boolean(),
+    needsEvents: fc.boolean(),
     index: uint53,
     count: uint53,
   }),
@@ -287,14 +295,14 @@ export const messagesByKind: {
     kind: fc.constant("nodeLoad"),
     busyPermille: fc.nat(1000),
     commands: uint53,
-    parted: uint53,
+    crossSlotCommands: uint53,
     slots: fc.array(uint53),
     isMapped: fc.boolean(),
   }),
   feedRequest: fc.record({
     kind: fc.constant("feedRequest"),
     request: uint53,
-    question: fc.nat(2),
+    type: fc.nat(2),
     shard: uint53,
     afterMs: uint53,
     afterCount: uint53,
@@ -311,15 +319,15 @@ export const messagesByKind: {
     kind: fc.constant("feedReply"),
     request: uint53,
     isKnown: fc.boolean(),
-    orderMs: uint53,
+    hlcMs: uint53,
     untilMs: uint53,
     untilCount: uint53,
     cursor: uint53,
-    stretches: fc.array(uint53),
+    ranges: fc.array(uint53),
     data: bytes,
   }),
-  mendRequest: fc.record({
-    kind: fc.constant("mendRequest"),
+  repairRequest: fc.record({
+    kind: fc.constant("repairRequest"),
     request: uint53,
     shard: uint53,
     database: fc.nat(15),
@@ -331,15 +339,15 @@ export const messagesByKind: {
     requesterVersion: uint53,
     flushVersion: uint53,
   }),
-  mendReply: fc.record({
-    kind: fc.constant("mendReply"),
+  repairReply: fc.record({
+    kind: fc.constant("repairReply"),
     request: uint53,
     shard: uint53,
     outcome: fc.nat(3),
     records: bytes,
   }),
-  keyNews: fc.record({
-    kind: fc.constant("keyNews"),
+  keyUpdate: fc.record({
+    kind: fc.constant("keyUpdate"),
     shard: uint53,
     slots: fc.array(uint53),
     isAll: fc.boolean(),
@@ -353,14 +361,14 @@ export const messagesByKind: {
     count: uint53,
   }),
   statusRequest: fc.record({ kind: fc.constant("statusRequest"), withShards: fc.boolean() }),
-  actRequest: fc.record({
-    kind: fc.constant("actRequest"),
-    act: fc.nat(1),
+  adminRequest: fc.record({
+    kind: fc.constant("adminRequest"),
+    action: fc.nat(1),
     nodeId: uint53,
     dryRun: fc.boolean(),
   }),
-  actReply: fc.record({
-    kind: fc.constant("actReply"),
+  adminReply: fc.record({
+    kind: fc.constant("adminReply"),
     outcome: fc.nat(2),
     detail: text,
   }),

@@ -52,7 +52,7 @@ export async function finishLegacyMigration(
   // A later call continues when the data has been repaired.
   if (delivery === null) return;
   const { keys, tokens, replies, arrivals } = delivery;
-  const isTooLong = keys.length + tokens.length + replies.length > limits.deliveryBytesMax;
+  const isTooLong = keys.length + tokens.length + replies.length > limits.migrationEntryBytesMax;
   const imported = isTooLong
     ? null
     : await logs.run(lock.to, importSlotsCommand, importArguments(delivery));

@@ -183,7 +183,7 @@ test("a slot whose stored replies are too large stays, and is listed as oversize
 
 test("aborts a migration that is too large to send, and unlocks the slot", async () => {
   shards[0]!.run(0, "set", "a", "x".repeat(5_000));
-  changeLimits({ deliveryBytesMax: 4_000 });
+  changeLimits({ migrationEntryBytesMax: 4_000 });
   expect(await migrate(2, VERSION)).toEqual([1]);
   expect(sources[0]!.oversizedSlots).toEqual([slot("a")]);
   expect(shards[0]!.run(0, "set", "a", "1")).toBe("+OK\r\n");

@@ -166,9 +166,9 @@ export class MigrationSource {
     // The corruption is now known, so the next group will not contain its slot.
     if (delivery === null) return null;
     const bytes = packExport(lock.move, delivery);
-    if (bytes.length <= limits.deliveryBytesMax) return bytes;
+    if (bytes.length <= limits.migrationEntryBytesMax) return bytes;
     // The slots have grown since they were measured, and no longer fit in one Raft log entry.
-    failpoints.reached?.("slots.tooLong");
+    failpoints.reached?.("slots.tooLarge");
     for (const slot of lock.slots) this.#oversized.set(slot, this.#ticks + REMEASURE_TICKS);
     return null;
   }
@@ -180,7 +180,7 @@ export class MigrationSource {
     const { applier } = this.#replica;
     const { ownership, store } = applier.keyspace;
     const out = [...ownership.locks].filter(({ move }) => !isTxnLock(move));
-    if (out.length >= limits.slotGroupsOutMax) return [];
+    if (out.length >= limits.outgoingSlotGroupsMax) return [];
     // Never wait for another migration: its target may have a request queued behind this one.
     const leaving = new Set(out.flatMap((lock) => lock.slots));
     const here = slots.filter((slot) => ownership.has(slot) && !leaving.has(slot));

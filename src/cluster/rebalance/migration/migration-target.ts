@@ -165,9 +165,9 @@ export class MigrationTarget {
       await coordinator.end(txn, [source], imported.outcome === "unknown" ? null : UNCHANGED);
       return false;
     }
-    failpoints.reached?.("slots.taken");
+    failpoints.reached?.("slots.imported");
     await coordinator.end(txn, [source], { timeMs: 0, outcomes: [{ shard: source, changes }] });
-    failpoints.reached?.("slots.left");
+    failpoints.reached?.("slots.released");
     return true;
   }
 }

@@ -340,7 +340,7 @@ export class Sharding {
       return silentMs > (isNoted ? backMs : this.downAfterMs);
     });
     if (lost.join() === noted.join()) return;
-    failpoints.reached?.("shard.copies.lost");
+    failpoints.reached?.("shard.replicas.lost");
     this.#change((plan) => ({ ...plan, lost }));
   }
 
@@ -390,7 +390,7 @@ export class Sharding {
     const unelectable = shardSet.plan.shards.filter(isUnelectable).map(({ id }) => id);
     if (unelectable.length === 0) this.#unelectableSinceMs = nowMs;
     if (nowMs - this.#unelectableSinceMs < UNELECTABLE_MS) return;
-    failpoints.reached?.("shard.stillborn");
+    failpoints.reached?.("shard.unelectable");
     this.#unelectableSinceMs = nowMs;
     this.#change((plan) => {
       let { lastId } = plan;
@@ -427,7 +427,7 @@ export class Sharding {
     );
     return (
       !isTarget &&
-      [...remoteShards.byId.values()].every(({ status }) => !status?.takers.includes(id))
+      [...remoteShards.byId.values()].every(({ status }) => !status?.targetShards.includes(id))
     );
   }
 

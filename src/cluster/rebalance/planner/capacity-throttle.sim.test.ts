@@ -13,7 +13,7 @@ afterEach(() => changeLimits({}));
  * Returns three nodes that use the fraction `part` of their memory limit. No slots ever migrate.
  */
 async function filled(part: number, maxMemoryPolicy: EvictionPolicy): Promise<SimCluster> {
-  changeLimits({ roomAwaitMsMax: AWAIT_MS });
+  changeLimits({ capacityWaitMsMax: AWAIT_MS });
   const cluster = new SimCluster(1);
   await cluster.form(3, 3);
   for (let key = 0; key < 20; key++) await cluster.run(1, "set", `${key}`, "x".repeat(20_000));

@@ -57,7 +57,7 @@ export class CapacityThrottle {
     // The disk engine has its own throttle, and applies backpressure when its cache is full.
     if (shardSet.cache !== null) return;
     const nowMs = environment.clock.monotonicMs();
-    const isWaiting = nowMs - this.#progressMs < limits.roomAwaitMsMax;
+    const isWaiting = nowMs - this.#progressMs < limits.capacityWaitMsMax;
     if (this.#hasGrown() || (isWaiting && movesLeft < this.#movesLeft)) this.#progressMs = nowMs;
     this.#movesLeft = movesLeft;
     const isOn = isRebalancing && isWaiting;

@@ -38,7 +38,7 @@ export function crossSlotReason(command: string): string {
   return (
     `clients use keys of several hash slots together (for example in ${command}). Unless ` +
     "those keys share a hash tag, sharding slows such commands down and rejects them above " +
-    `${bytesText(limits.loanBytesMax)}, which stops a job queue with a larger backlog`
+    `${bytesText(limits.txnPrepareBytesMax)}, which stops a job queue with a larger backlog`
   );
 }
 

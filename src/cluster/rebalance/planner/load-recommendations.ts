@@ -62,10 +62,7 @@ export interface NodeLoadStats {
   readonly cores: number;
   /** The commands per second from its clients. */
   readonly commands: number;
-  /**
-   * True if its clients have requested the slot map, so they can connect to other nodes. The name
-   * matches the peer schema.
-   */
+  /** True if its clients have requested the slot map, so they can connect to other nodes. */
   readonly isMapped: boolean;
 }
 
@@ -86,7 +83,7 @@ export interface BalanceView {
 export interface SlotDemand {
   /** The commands per second for each slot. */
   readonly loads: Float64Array;
-  /** The share of commands that span slots, in thousandths. See `SlotRates.parted`. */
+  /** The share of commands that span slots, in thousandths. See `SlotRates.crossSlotCommands`. */
   readonly crossSlotPermille: number;
 }
 

@@ -110,19 +110,22 @@ export class LoadStats {
       .members()
       .filter((id) => id !== identity.nodeId && this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
     if (others.length === 0) return;
-    const { commands, parted, slots } = this.loads.rates();
+    const { commands, crossSlotCommands, slots } = this.loads.rates();
     const message: NodeLoad = {
       kind: "nodeLoad",
       busyPermille: this.busyPermille,
       commands: Math.round(commands),
-      parted: Math.round(parted),
+      crossSlotCommands: Math.round(crossSlotCommands),
       slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
       isMapped: this.loads.isMapped,
     };
     for (const id of others) this.#node.send(id, message);
   }
 
-  onLoad(from: number, { busyPermille, commands, parted, slots, isMapped }: NodeLoad): void {
+  onLoad(
+    from: number,
+    { busyPermille, commands, crossSlotCommands, slots, isMapped }: NodeLoad,
+  ): void {
     const rates = new Map<number, number>();
     for (let at = 0; at + 1 < slots.length; at += 2) {
       if (slots[at]! < SLOT_COUNT) rates.set(slots[at]!, slots[at + 1]!);
@@ -132,7 +135,7 @@ export class LoadStats {
       atMs,
       busyPermille,
       isMapped,
-      rates: { commands, parted, slots: rates },
+      rates: { commands, crossSlotCommands, slots: rates },
     });
   }
 
@@ -190,14 +193,15 @@ export class LoadStats {
   /** Returns the combined load from the clients of all nodes. */
   demand(): SlotDemand {
     const loads = new Float64Array(SLOT_COUNT);
-    let [commands, parted] = [0, 0];
+    let [commands, crossSlotCommands] = [0, 0];
     const received = this.#node.members().flatMap((id) => this.#recentLoadOf(id)?.rates ?? []);
     for (const rates of [this.loads.rates(), ...received]) {
       addRates(loads, rates);
       commands += rates.commands;
-      parted += rates.parted;
+      crossSlotCommands += rates.crossSlotCommands;
     }
-    const crossSlotPermille = commands === 0 ? 0 : Math.round((parted / commands) * 1000);
+    const crossSlotPermille =
+      commands === 0 ? 0 : Math.round((crossSlotCommands / commands) * 1000);
     return { loads, crossSlotPermille };
   }
 

@@ -14,9 +14,9 @@ export interface SlotRates {
   readonly commands: number;
   /**
    * The commands that span slots: they have keys in several slots, or directly follow a pipelined
-   * command for another slot. The name matches the peer schema.
+   * command for another slot.
    */
-  readonly parted: number;
+  readonly crossSlotCommands: number;
   /** The rates of the busiest slots. */
   readonly slots: ReadonlyMap<number, number>;
 }
@@ -61,7 +61,7 @@ export class SlotLoads {
     hot.sort((left, right) => this.#counts[right]! - this.#counts[left]!).splice(HOT_SLOTS_MAX);
     return {
       commands: this.commands,
-      parted: this.#crossSlot / seconds,
+      crossSlotCommands: this.#crossSlot / seconds,
       slots: new Map(hot.map((slot) => [slot, this.#counts[slot]! / seconds])),
     };
   }

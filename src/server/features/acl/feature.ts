@@ -383,7 +383,7 @@ const logLength = tunable({
   summary:
     "Maximum number of entries in the ACL log of denied commands and authentication attempts.",
   get: (server) => String(server.get(AccessControl).log.lengthMax),
-  read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
+  read: (text) => readInteger(text, 0, limits.diagnosticLogEntriesMax),
   set: (server, value) => server.get(AccessControl).log.resize(value),
 });
 

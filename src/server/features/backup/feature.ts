@@ -155,7 +155,7 @@ function note(session: Session, args: Args, reply: ReplyWriter): void {
     notes.sort(
       ([, left], [, right]) => decodeBackupStatus(right).timeMs - decodeBackupStatus(left).timeMs,
     );
-    for (const [old] of notes.slice(limits.backupNotesMax)) await systemData.set(old, null);
+    for (const [old] of notes.slice(limits.backupRecordsMax)) await systemData.set(old, null);
   });
 }
 

@@ -52,8 +52,9 @@ async function gather(reader: ChangeReader, countMax: number, waitMs: number) {
     let lastBytes = 0;
     for (const { command } of last) for (const { length } of command ?? []) lastBytes += length;
     bytes += lastBytes;
-    const isLagging = reader.isInInitialSnapshot || lastBytes >= limits.feedAnswerBytes / 8;
-    if (!isLagging || countMax <= limits.feedCopyKeysMax || bytes >= limits.feedReplyBytes) break;
+    const isLagging = reader.isInInitialSnapshot || lastBytes >= limits.feedFetchBytes / 8;
+    if (!isLagging || countMax <= limits.feedSnapshotKeysMax || bytes >= limits.feedReplyBytes)
+      break;
     last = await reader.next(countMax - events.length, 1);
     events = events.concat(last);
   }

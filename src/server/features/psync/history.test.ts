@@ -56,7 +56,7 @@ test("an undetected broken connection does not corrupt the history for the next 
 });
 
 test("old checkpoints are dropped, and their offsets cannot be resumed", () => {
-  changeLimits({ redisReplicaMarksMax: 2 });
+  changeLimits({ redisReplicaOffsetsMax: 2 });
   const history = historyOf();
   const all = finish(history.writerAt(0)!);
   const offset = all.indexOf("EXEC\r\n") + 6;

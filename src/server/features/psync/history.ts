@@ -61,7 +61,7 @@ export class ReplicationHistory {
     const isLong = ({ command }: HistoryCheckpoint): boolean => command.length > 1;
     if (isLong(checkpoint)) checkpoints.splice(0, Math.max(0, checkpoints.findLastIndex(isLong)));
     checkpoints.at(-1)!.next = checkpoint;
-    if (checkpoints.push(checkpoint) > limits.redisReplicaMarksMax) checkpoints.shift();
+    if (checkpoints.push(checkpoint) > limits.redisReplicaOffsetsMax) checkpoints.shift();
   }
 }
 

@@ -181,7 +181,8 @@ export class RedisReplicas implements FeaturePart {
     histories.set(link.history.id, link.history);
     const used = new Set([...this.links.values()].map(({ history }) => history));
     const disconnected = [...histories.values()].filter((history) => !used.has(history));
-    for (const { id } of disconnected.slice(0, -limits.redisReplicasAwayMax)) histories.delete(id);
+    for (const { id } of disconnected.slice(0, -limits.redisReplicasOfflineMax))
+      histories.delete(id);
   }
 
   describe({ state }: Session): ClientListFields {

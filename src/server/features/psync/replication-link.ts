@@ -157,7 +157,7 @@ export class ReplicationLink {
       // As in Redis, a newline serves as a keepalive until the data starts.
       session.server.replies.push(session, NEWLINE);
       session.server.replies.scheduleFlush();
-    } else if (this.silentMs > limits.redisReplicaSilentMsMax) {
+    } else if (this.silentMs > limits.redisReplicaUnresponsiveMsMax) {
       session.closeFor("the Redis replica stopped reading or responding");
     }
   }

@@ -12,7 +12,7 @@ describe("very many channels", () => {
     names.map((name, at) => `*3 $${word.length} ${word} $1 ${name} :${counts[at]}`).join(" ");
 
   async function start(): Promise<ServerTester> {
-    changeLimits({ channelsPerTurn: 2 });
+    changeLimits({ channelsPerIteration: 2 });
     onTestFinished(() => changeLimits({}));
     return ServerTester.start();
   }
@@ -119,7 +119,7 @@ describe("a channel", () => {
   });
 
   test("is rejected beyond the subscription limit, without affecting others", async () => {
-    changeLimits({ channelsOfClientMax: 3 });
+    changeLimits({ channelsPerClientMax: 3 });
     onTestFinished(() => changeLimits({}));
     const tester = await ServerTester.start();
     const [listener, sender] = [tester.connect(), tester.connect()];
@@ -302,7 +302,7 @@ describe("a transaction", () => {
 });
 
 test("below level 7, rejects a message that is too large for earlier releases", async () => {
-  changeLimits({ earlierChannelMessageBytesMax: 100 });
+  changeLimits({ legacyChannelMessageBytesMax: 100 });
   onTestFinished(() => changeLimits({}));
   const tester = await ServerTester.start();
   const [listener, sender] = [tester.connect(), tester.connect()];

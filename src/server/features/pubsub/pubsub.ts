@@ -207,7 +207,7 @@ export class PubSub implements FeaturePart, Publisher {
     const next = (): void => {
       const chunk = takeChunk(names);
       for (const name of chunk) this.detach(session, scope, name);
-      if (chunk.length === limits.channelsPerTurn) later(next);
+      if (chunk.length === limits.channelsPerIteration) later(next);
     };
     next();
   }
@@ -301,7 +301,7 @@ class PubSubMessage {
 /** Takes the next chunk of names to process in one event loop iteration. */
 export function takeChunk(names: Iterator<string>): string[] {
   const chunk: string[] = [];
-  while (chunk.length < limits.channelsPerTurn) {
+  while (chunk.length < limits.channelsPerIteration) {
     const next = names.next();
     if (next.done === true) break;
     chunk.push(next.value);

@@ -32,11 +32,11 @@ export function subscribe(scope: ChannelScope): SessionCommand["run"] {
     const known = session.server.get(PubSub).of(session)?.names[scope].size ?? 0;
     if (args.lengths.subarray(1, args.count).some((bytes) => bytes > limits.channelNameBytesMax)) {
       reply.error(nameTooLong());
-    } else if (known + count > limits.channelsOfClientMax) {
+    } else if (known + count > limits.channelsPerClientMax) {
       reply.error(
-        `ERR a connection can subscribe to at most ${limits.channelsOfClientMax} channels`,
+        `ERR a connection can subscribe to at most ${limits.channelsPerClientMax} channels`,
       );
-    } else if (count > limits.channelsPerTurn) {
+    } else if (count > limits.channelsPerIteration) {
       runInChunks(session, namesIn(args.copy()), count, (names) =>
         beginSubscribe(session, scope, names),
       );
@@ -60,7 +60,7 @@ export function unsubscribe(scope: ChannelScope): SessionCommand["run"] {
   return (session, args, reply) => {
     const all = session.server.get(PubSub).of(session)?.names[scope] ?? new Set<string>();
     const count = args.count > 1 ? args.count - 1 : all.size;
-    if (count > limits.channelsPerTurn) {
+    if (count > limits.channelsPerIteration) {
       const names = args.count > 1 ? namesIn(args.copy()) : all.values();
       runInChunks(session, names, count, (chunk) => beginUnsubscribe(session, scope, chunk));
     } else {

@@ -76,7 +76,7 @@ export class ScriptStore implements FeaturePart {
     this.#evalCache.set(sha, digests.set(source, sha));
     this.#newest = sha;
     for (const [oldest, oldestSource] of this.#evalCache) {
-      const isFew = this.#evalCache.size <= limits.seenScriptsMax;
+      const isFew = this.#evalCache.size <= limits.evalScriptsMax;
       if (isFew && digests.bytes <= limits.loadedScriptsBytesMax) break;
       this.#evalCache.delete(oldest);
       digests.delete(oldestSource);

@@ -234,7 +234,7 @@ const length = tunable({
   defaultValue: "128",
   summary: "Maximum number of entries in the slow log.",
   get: (server) => String(server.get(SlowLog).lengthMax),
-  read: (text) => readInteger(text, 0, limits.keptLogEntriesMax),
+  read: (text) => readInteger(text, 0, limits.diagnosticLogEntriesMax),
   set: (server, value) => server.get(SlowLog).resize(value),
 });
 

@@ -90,8 +90,8 @@ export async function startStandby(server: RespServer, source: PrimaryConfig): P
  * Validates the primary and returns its cluster ID. Retries for a limited time while it is busy.
  */
 async function primaryIdOf(server: RespServer, source: PrimaryConfig): Promise<string> {
-  const endMs = server.clock.monotonicMs() + limits.followStartMsMax;
-  for (let delayMs = limits.followRetryMs; ; delayMs *= 2) {
+  const endMs = server.clock.monotonicMs() + limits.standbyStartMsMax;
+  for (let delayMs = limits.standbyRetryMs; ; delayMs *= 2) {
     let link: PrimaryLink | null = null;
     try {
       link = await PrimaryLink.open(server, source);

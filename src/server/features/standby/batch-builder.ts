@@ -68,7 +68,7 @@ export class BatchBuilder {
       this.#id = event.id;
       // Reads are rejected during an initial snapshot, so transactions need not be kept together.
       this.#isInTransaction = event.more && this.#copiedKeys === null;
-      const isFull = this.#batch.buffer.length >= limits.followBatchBytes;
+      const isFull = this.#batch.buffer.length >= limits.standbyBatchBytes;
       // Store a reset event without delay. If a short snapshot also ended in the same batch, reads
       // would not be rejected while the snapshot is applied.
       const isDue = isFull || event.event === "reset" || event === events.at(-1);

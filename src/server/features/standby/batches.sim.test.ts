@@ -86,7 +86,7 @@ describe("a batch", () => {
   it.each(MACHINES)(
     "is split on node %i if its cross-shard transaction is too large",
     async (machine) => {
-      changeLimits({ loanBytesMax: 4096 });
+      changeLimits({ txnPrepareBytesMax: 4096 });
       const cluster = await ShardedCluster.of(2, 2);
       const apply = writerAt(cluster, machine);
       const [a, b] = [cluster.keyIn(1), cluster.keyIn(2)];

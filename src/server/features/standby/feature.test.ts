@@ -60,7 +60,7 @@ test("a rejection has the same message whichever node is tried first", async () 
  * the final error and the number of attempts.
  */
 async function startWith(...errors: string[]): Promise<[message: unknown, attempts: number]> {
-  changeLimits({ followRetryMs: 100, followStartMsMax: 1_000 });
+  changeLimits({ standbyRetryMs: 100, standbyStartMsMax: 1_000 });
   onTestFinished(() => changeLimits({}));
   let [attempts, nowMs] = [0, 0];
   const send = async () => ({ kind: "error", text: errors[attempts++] ?? errors.at(-1) });

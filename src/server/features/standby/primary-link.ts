@@ -189,7 +189,7 @@ export class PrimaryLink {
    */
   async read(from: string | null, sourceId: string, waits: boolean): Promise<FeedEvent[]> {
     const options = ["COPY", "ALLDBS", "COUNT", `${EVENTS_MAX}`];
-    if (waits) options.push("BLOCK", `${limits.followBeatMs}`);
+    if (waits) options.push("BLOCK", `${limits.standbyHeartbeatMs}`);
     // Check on every read, because the feed silently omits keys that the user may no longer read.
     const [reply] = await Promise.all([
       this.#call("KV.CHANGES", ...(from === null ? [] : ["FROM", from]), ...options),

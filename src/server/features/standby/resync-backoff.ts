@@ -26,11 +26,11 @@ export class ResyncBackoff {
       this.#hasPaused = false;
       return true;
     }
-    if (nowMs - (this.#wholeSinceMs ?? nowMs) > limits.followResyncPauseMsMax) this.#count = 0;
+    if (nowMs - (this.#wholeSinceMs ?? nowMs) > limits.standbyResyncPauseMsMax) this.#count = 0;
     this.#wholeSinceMs = null;
     if (++this.#count < 2) return true;
     const pauseMs = FIRST_PAUSE_MS * 2 ** (this.#count - 2);
-    this.#pauseMs = Math.min(pauseMs, limits.followResyncPauseMsMax);
+    this.#pauseMs = Math.min(pauseMs, limits.standbyResyncPauseMsMax);
     this.#hasPaused = true;
     return false;
   }

@@ -40,7 +40,7 @@ async function* batchesOf(
       batch.add(database, key, words, false);
       wordCount += words.length;
     }
-    const hasSpace = batch.buffer.length < JOINED_PARTS_MAX * limits.followBatchBytes;
+    const hasSpace = batch.buffer.length < JOINED_PARTS_MAX * limits.standbyBatchBytes;
     if (hasSpace && wordCount < limits.valuePartArgumentsMax) continue;
     yield batch;
     [batch, wordCount] = [new BatchWriter(), 0];
@@ -77,15 +77,15 @@ export class StandbyReader {
         if (!this.#isEnded && error.code !== SUPERSEDED) await this.#recordProblem(store, error);
       }
       this.#link?.close();
-      await this.#pause(Math.max(limits.followRetryMs, this.#resyncs.takePauseMs()));
+      await this.#pause(Math.max(limits.standbyRetryMs, this.#resyncs.takePauseMs()));
     }
   }
 
   /** Ends early if `kvorum cluster follow` is run again, which clears the problem. */
   async #pause(ms: number): Promise<void> {
     const { scheduler, systemData } = this.#server;
-    for (let leftMs = ms; leftMs > 0 && !this.#isEnded; leftMs -= limits.followRetryMs) {
-      await sleep(scheduler, limits.followRetryMs);
+    for (let leftMs = ms; leftMs > 0 && !this.#isEnded; leftMs -= limits.standbyRetryMs) {
+      await sleep(scheduler, limits.standbyRetryMs);
       if (new StandbyStateStore(systemData).state?.problem === null) return;
     }
   }
@@ -194,7 +194,7 @@ export class StandbyReader {
     const { problem } = this.#resyncs;
     if (!next.isWhole && (before.isWhole || before.id === null)) {
       await store.put({ ...before, isLoading: true, problem });
-      await sleep(server.scheduler, limits.followNoticeMs);
+      await sleep(server.scheduler, limits.standbyResyncNoticeMs);
     }
     const isLoading = !next.isWhole || before.isLoading;
     await this.#commit(store, batch, { ...next, isLoading, staged: [], problem });
@@ -239,7 +239,7 @@ export class StandbyReader {
       const rejection = this.#writeRejection();
       if (rejection === null) return;
       await this.#recordProblem(store, rejection);
-      await sleep(this.#server.scheduler, limits.followRetryMs);
+      await sleep(this.#server.scheduler, limits.standbyRetryMs);
     }
   }
 
@@ -261,7 +261,7 @@ export class StandbyReader {
     const server = this.#server;
     if (this.#confirmationToken !== server.systemData.get(CONFIRMATION_KEY)) {
       this.#confirmationToken = server.systemData.get(CONFIRMATION_KEY);
-      await sleep(server.scheduler, limits.followRetryMs);
+      await sleep(server.scheduler, limits.standbyRetryMs);
     }
     if (this.#isEnded) throw new DbError(SUPERSEDED, "another node has taken over replication");
     const [before, bytes] = [store.state!, batch.buffer.share()];
@@ -277,7 +277,7 @@ export class StandbyReader {
     await this.#applier.apply(readBatch(batch, state.changes), state.isForced);
     // The next batch of a collection follows immediately, and replaces this one.
     if ((state.staged ?? []).length > 0) return;
-    if (batch.length > 2 * limits.followBatchBytes) await store.put(state, { batch: NO_BATCH });
+    if (batch.length > 2 * limits.standbyBatchBytes) await store.put(state, { batch: NO_BATCH });
   }
 
   /**

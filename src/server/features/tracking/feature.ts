@@ -42,7 +42,7 @@ function requestOf(session: Session, args: Args): TrackingRequest | string {
   const { server } = session;
   const words = new Set<string>();
   const prefixes: string[] = [];
-  const remaining = limits.prefixesOfClientMax - (clientOf(session)?.prefixes.size ?? 0);
+  const remaining = limits.prefixesPerClientMax - (clientOf(session)?.prefixes.size ?? 0);
   let redirect = 0;
   for (let at = 3; at < args.count; at++) {
     const hasMore = at + 1 < args.count;
@@ -50,7 +50,7 @@ function requestOf(session: Session, args: Args): TrackingRequest | string {
     if (option !== undefined) words.add(option);
     else if (args.is(at, "PREFIX") && hasMore) {
       if (prefixes.length >= remaining) {
-        return `ERR a connection can track at most ${limits.prefixesOfClientMax} prefixes`;
+        return `ERR a connection can track at most ${limits.prefixesPerClientMax} prefixes`;
       }
       prefixes.push(argumentText(args, ++at));
     } else if (args.is(at, "REDIRECT") && hasMore) {
