@@ -1,6 +1,5 @@
 // Corrupts each part of a killed node's data directory in turn. The node must fail with a specific
-// error, truncate a torn tail, or repair the file. The cases match the table "The whole data
-// directory" in docs/internals/corruption.md.
+// error, truncate a torn tail, or repair the file. See docs/internals/corruption.md.
 import {
   appendFileSync,
   existsSync,

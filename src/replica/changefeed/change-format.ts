@@ -1,5 +1,5 @@
 // The stored encoding of a change in the change feed. A change is a single-key command that has the
-// same effect on a target database. See docs/internals/change-rules.md.
+// same effect on a target database. See docs/internals/change-feed.md.
 import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { OperationBuffer } from "../../commands/internal/operation.ts";

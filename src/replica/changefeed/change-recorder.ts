@@ -1,5 +1,5 @@
 // Records the effect of each write for the change feed, as commands that have the same effect on a
-// target database. See docs/internals/change-rules.md.
+// target database. See docs/internals/change-feed.md.
 import type {
   CommandContext,
   DataCommand,
