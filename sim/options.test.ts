@@ -43,7 +43,10 @@ describe("parseOptions", () => {
     { argv: ["--minutes", "-1"], message: "--minutes" },
     { argv: ["--trace"], message: "--trace requires --seed N" },
     { argv: ["--fault", "rain"], message: 'unknown fault "rain". Valid names: isolate, ' },
-    { argv: ["--workload", "rain"], message: 'unknown workload "rain". Valid names: change feed, ' },
+    {
+      argv: ["--workload", "rain"],
+      message: 'unknown workload "rain". Valid names: change feed, ',
+    },
     { argv: ["--limit", "rain=1"], message: 'unknown limit "rain". Valid names: ' },
     { argv: ["--limit", "snapshotsMax"], message: "--limit snapshotsMax= must be a non-negative" },
     { argv: ["--survey"], message: "--survey requires --bug" },

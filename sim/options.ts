@@ -76,6 +76,8 @@ export interface SimOptions {
   readonly help: boolean;
 }
 
+const { long, short } = DEFAULT_COMMANDS;
+
 /** The text that `--help` prints. */
 export const HELP: string = `Usage: npm run sim -- [OPTIONS]
 
@@ -87,7 +89,7 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --from N         first seed (default: 1)
   --minutes M      keep starting seeds for this many minutes
   --jobs N         number of processes (default: one per core)
-  --commands N     number of commands per run (default: ${DEFAULT_COMMANDS.long}; with --short: ${DEFAULT_COMMANDS.short})
+  --commands N     number of commands per run (default: ${long}; with --short: ${short})
   --fault NAME     inject only this kind of fault, such as "old tail"
   --on-disk        use the disk engine (see docs/internals/value-log.md)
   --splits         split shards in every run (see docs/internals/shard-splits.md)

@@ -64,7 +64,7 @@ const INVALID: (Case & { readonly rules: readonly string[] })[] = [
   {
     name: "an element that was never appended",
     history: ["2 2..3 read x [1]"],
-    rules: ["element from nowhere"],
+    rules: ["element never appended"],
   },
   {
     name: "an aborted read",

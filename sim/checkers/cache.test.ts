@@ -38,20 +38,20 @@ test.each([
 });
 
 test.each([
-  { name: "never written", rule: "nobody wrote it", history: [operation(3, 4, { read: "a" })] },
+  { name: "never written", rule: "value never written", history: [operation(3, 4, { read: "a" })] },
   {
     name: "rejected",
-    rule: "nobody wrote it",
+    rule: "value never written",
     history: [operation(1, 2, { write: "a" }, "failed"), operation(3, 4, { read: "a" })],
   },
   {
     name: "evicted",
-    rule: "it came back",
+    rule: "evicted value reappeared",
     history: [write, operation(3, 4, { read: null }), operation(5, 6, { read: "a" })],
   },
   {
     name: "overwritten",
-    rule: "it came back",
+    rule: "evicted value reappeared",
     history: [write, operation(3, 4, { write: "b" }), operation(5, 6, { read: "a" })],
   },
 ])("reports a read of a value that was $name", ({ rule, history }) => {

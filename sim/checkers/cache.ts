@@ -36,7 +36,7 @@ function checkRead(
 ): Finding[] {
   const write = ofKey.find(({ action }) => action.kind === "write" && action.value === value);
   if (write === undefined || write.outcome === "failed" || write.invokedAt > read.returnedAt) {
-    return [{ rule: "nobody wrote it", text: print(read) }];
+    return [{ rule: "value never written", text: print(read) }];
   }
   const between = ofKey.find(
     (one) =>
@@ -46,7 +46,7 @@ function checkRead(
       stateAfter(one) !== value,
   );
   if (between === undefined) return [];
-  return [{ rule: "it came back", text: [write, between, read].map(print).join("\n") }];
+  return [{ rule: "evicted value reappeared", text: [write, between, read].map(print).join("\n") }];
 }
 
 /** Returns the value that the key had when the operation took effect. */

@@ -40,12 +40,12 @@ test("accepts a reader that receives the same changes, or skips filtered ones", 
 });
 
 test("reports two different changes with the same ID", () => {
-  expect(violatedRules(step(1, set(2, "w")))).toEqual(["an id is one change"]);
+  expect(violatedRules(step(1, set(2, "w")))).toEqual(["an ID identifies one change"]);
 });
 
 test("reports a reader that skips a change before a later change or position", () => {
-  expect(violatedRules(step(0, set(2)))).toEqual(["no change is left out"]);
-  expect(violatedRules(step(1, 2))).toEqual(["no change is left out"]);
+  expect(violatedRules(step(0, set(2)))).toEqual(["no change is skipped"]);
+  expect(violatedRules(step(1, 2))).toEqual(["no change is skipped"]);
 });
 
 test("compares key versions numerically", () => {

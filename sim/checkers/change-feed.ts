@@ -84,7 +84,7 @@ export function checkFeedSteps(steps: readonly FeedStep[]): CheckResult {
       ({ reader, delivered }) => `${textOf(delivered!)} for ${reader}`,
     );
     findings.push({
-      rule: "an id is one change",
+      rule: "an ID identifies one change",
       text: `${positionText} is ${both.join(", and ")}`,
     });
   }
@@ -99,7 +99,7 @@ export function checkFeedSteps(steps: readonly FeedStep[]): CheckResult {
     const text =
       `${stepText}; ${firsts.get(positionText)!.reader} has ` +
       `${textOf(missed)} at ${positionText}`;
-    findings.push({ rule: "no change is left out", text });
+    findings.push({ rule: "no change is skipped", text });
   }
   return { checkedCount: steps.length, findings, undecided: [] };
 }
@@ -120,7 +120,7 @@ export function checkKeyVersions(reader: string, changes: readonly SeenChange[])
     const [before, now] = [last, change].map(({ version }) => version.split(".").map(Number));
     if ((now![0]! - before![0]! || now![1]! - before![1]!) >= 0) continue;
     const both = [last, change].map((one) => `${textOf(one)} at ${formatPosition(one.at)}`);
-    return [{ rule: "versions never fall", text: `${reader} gets ${both.join(", then ")}` }];
+    return [{ rule: "versions never decrease", text: `${reader} gets ${both.join(", then ")}` }];
   }
   return [];
 }

@@ -12,6 +12,6 @@ test("reports a cached value that differs from the current value", () => {
     undecided: [],
   });
   expect(checkClientCaches(9, [fine, wrong]).findings).toEqual([
-    { rule: "void copy kept", text: "connection 2 has 1 for a, which is 2" },
+    { rule: "stale value still cached", text: "connection 2 has 1 for a, which is 2" },
   ]);
 });

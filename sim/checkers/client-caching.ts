@@ -20,7 +20,7 @@ export function checkClientCaches(cachedCount: number, last: readonly CachedValu
     .filter(({ cached, value }) => cached !== value)
     .map(({ key, connection, cached, value }): Finding => {
       const text = `connection ${connection} has ${cached} for ${key}, which is ${value}`;
-      return { rule: "void copy kept", text };
+      return { rule: "stale value still cached", text };
     });
   return { checkedCount: cachedCount, findings, undecided: [] };
 }

@@ -56,32 +56,32 @@ const CASES: Case[] = [
   {
     name: "reports two increments that return the same value",
     history: ["0..9 increment 1", "0..9 increment 1"],
-    rules: ["two increments gave one value"],
+    rules: ["duplicate increment result"],
   },
   {
     name: "reports a non-monotonic read",
     history: ["0..9 increment 1", "1..2 read 1", "3..4 read nil"],
-    rules: ["counter went back"],
+    rules: ["counter decreased"],
   },
   {
     name: "reports an increment that returns a value that was already read",
     history: ["0..20 increment 2", "0..1 increment unknown", "2..3 read 2", "4..5 increment 2"],
-    rules: ["two increments gave one value", "counter went back"],
+    rules: ["duplicate increment result", "counter decreased"],
   },
   {
     name: "reports an acknowledged increment that is not visible",
     history: ["0..1 increment 1", "0..1 increment 1", "2..3 read 1"],
-    rules: ["two increments gave one value", "increment lost"],
+    rules: ["duplicate increment result", "increment lost"],
   },
   {
     name: "reports a value above the number of increments sent",
     history: ["0..1 increment 1", "2..3 read 2"],
-    rules: ["increment happened twice"],
+    rules: ["increment applied twice"],
   },
   {
     name: "reports a failed increment that took effect",
     history: ["0..1 increment failed", "2..3 read 1"],
-    rules: ["increment happened twice"],
+    rules: ["increment applied twice"],
   },
   {
     name: "reports a final value that is too low",
@@ -93,7 +93,7 @@ const CASES: Case[] = [
     name: "reports a final value that is too high",
     history: ["0..1 increment 1", "0..1 increment unknown"],
     final: 3,
-    rules: ["increment happened twice"],
+    rules: ["increment applied twice"],
   },
 ];
 

@@ -41,7 +41,7 @@ function checkUnique(operations: readonly CounterOperation[]): Finding[] {
   return operations.filter(isAcknowledged).flatMap((one) => {
     const other = seen.get(valueOf(one));
     seen.set(valueOf(one), one);
-    return other === undefined ? [] : [finding("two increments gave one value", [other, one])];
+    return other === undefined ? [] : [finding("duplicate increment result", [other, one])];
   });
 }
 
@@ -61,7 +61,7 @@ function checkValues(operations: readonly CounterOperation[]): Finding[] {
     // The reply to an increment includes that increment.
     const own = isIncrement(one) ? 1 : 0;
     if (highest !== null && valueOf(one) < valueOf(highest) + own) {
-      findings.push(finding("counter went back", [highest, one]));
+      findings.push(finding("counter decreased", [highest, one]));
     } else if (valueOf(one) < doneCount + own) {
       const text = `${doneCount} increments had returned before`;
       findings.push(finding("increment lost", [one], text));
@@ -69,7 +69,7 @@ function checkValues(operations: readonly CounterOperation[]): Finding[] {
     const begunCount = countUpTo(mayHaveBegun, one.returnedAt);
     if (valueOf(one) > begunCount) {
       const text = `only ${begunCount} increments had begun`;
-      findings.push(finding("increment happened twice", [one], text));
+      findings.push(finding("increment applied twice", [one], text));
     }
   }
   return findings;
@@ -83,7 +83,7 @@ function checkFinal(
   const atLeast = operations.filter(isAcknowledged).length;
   const atMost = operations.filter(isIncrement).length;
   if (final === undefined || (final >= atLeast && final <= atMost)) return [];
-  const rule = final < atLeast ? "increment lost" : "increment happened twice";
+  const rule = final < atLeast ? "increment lost" : "increment applied twice";
   return [{ rule, text: `${key} ended at ${final}, not in ${atLeast}..${atMost}` }];
 }
 

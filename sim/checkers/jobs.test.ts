@@ -16,11 +16,14 @@ const good = (): JobHistory => ({
 test.each<[string[], (history: JobHistory) => unknown]>([
   [[], () => {}],
   [["lost job"], ({ dead }) => dead.pop()],
-  [["dead twice"], ({ dead }) => dead.push(dead[0]!)],
+  [["duplicate dead letter"], ({ dead }) => dead.push(dead[0]!)],
   [["stored twice"], ({ dead }) => dead.push({ job: "a", id: "3" })],
-  [["delivered when done"], ({ delivered }) => delivered.push({ id: "1", invokedAt: 21, at: 22 })],
-  [["before its time"], ({ notBefore }) => notBefore.set("a", 11)],
-  [["neither done nor dead"], ({ acknowledged }) => acknowledged.pop()],
+  [
+    ["delivered after completion"],
+    ({ delivered }) => delivered.push({ id: "1", invokedAt: 21, at: 22 }),
+  ],
+  [["delivered early"], ({ notBefore }) => notBefore.set("a", 11)],
+  [["neither completed nor a dead letter"], ({ acknowledged }) => acknowledged.pop()],
 ])("reports %j", (rules, mutate) => {
   const history = good();
   mutate(history);

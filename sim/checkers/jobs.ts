@@ -36,7 +36,7 @@ export function checkJobs(history: JobHistory): CheckResult {
   const jobs = new Map(stored);
   const deadIds = new Set<string>();
   for (const { job, id } of dead) {
-    if (deadIds.has(id)) report("dead twice", id);
+    if (deadIds.has(id)) report("duplicate dead letter", id);
     deadIds.add(id);
     jobs.set(id, job);
   }
@@ -50,12 +50,12 @@ export function checkJobs(history: JobHistory): CheckResult {
   for (const { id, at } of acknowledged) doneAt.set(id, Math.min(at, doneAt.get(id) ?? Infinity));
   for (const { id, invokedAt, at } of delivered) {
     if (invokedAt > (doneAt.get(id) ?? Infinity))
-      report("delivered when done", `${id} at ${invokedAt}`);
+      report("delivered after completion", `${id} at ${invokedAt}`);
     const earlyMs = (notBefore.get(jobs.get(id) ?? "") ?? 0) - at;
-    if (earlyMs > 0) report("before its time", `${id} by ${Math.ceil(earlyMs)} ms`);
+    if (earlyMs > 0) report("delivered early", `${id} by ${Math.ceil(earlyMs)} ms`);
   }
   for (const id of jobs.keys()) {
-    if (!doneAt.has(id) && !deadIds.has(id)) report("neither done nor dead", id);
+    if (!doneAt.has(id) && !deadIds.has(id)) report("neither completed nor a dead letter", id);
   }
   return { checkedCount: added.length + delivered.length, findings, undecided: [] };
 }

@@ -86,7 +86,7 @@ function checkSources({ key, order, reads, writers }: ListVersions): Finding[] {
     if (writer !== undefined && writer.outcome !== "failed") return [];
     const seenBy = reads.filter(({ list }) => list.includes(element)).slice(0, 1);
     if (writer === undefined) {
-      return [finding("element from nowhere", `nobody appended ${element} to ${key}`, seenBy)];
+      return [finding("element never appended", `${element} was never appended to ${key}`, seenBy)];
     }
     return [finding("G1a", `${element} in ${key} is of a failed transaction`, seenBy, [writer])];
   });

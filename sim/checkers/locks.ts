@@ -41,8 +41,8 @@ export function checkLocks(acquisitions: readonly LockAcquisition[]): CheckResul
 }
 
 function violatedRule(earlier: LockAcquisition, later: LockAcquisition): string | null {
-  if (earlier.fence === later.fence) return "two owners have one fence";
-  if (later.returnedAt < earlier.invokedAt) return "a fence has fallen";
+  if (earlier.fence === later.fence) return "duplicate fencing token";
+  if (later.returnedAt < earlier.invokedAt) return "fencing token decreased";
   // A fencing token is never less than the shard clock time at which it is issued.
   const isWithinLease = later.fence < earlier.leasedUntil;
   return isWithinLease && later.returnedAt < earlier.releasedAt ? "two holders at once" : null;
@@ -73,7 +73,7 @@ export function checkRateLimit(
     });
     if (last === undefined) continue;
     const text = `${passed} passed from ${first.atMs} to ${last.atMs}`;
-    findings.push({ rule: "more than the limit", text });
+    findings.push({ rule: "rate limit exceeded", text });
   }
   return { checkedCount: requests.length, findings, undecided: [] };
 }

@@ -72,7 +72,7 @@ const CASES: { name: string; listener: SubscriberHistory; rules: readonly string
   {
     name: "reports a duplicate message",
     listener: { ...all, received: [heard(7, 1), heard(8, 3), heard(7, 1)] },
-    rules: ["message came twice"],
+    rules: ["duplicate message"],
   },
   {
     name: "reports reordered messages of one publisher",
@@ -85,7 +85,7 @@ const CASES: { name: string; listener: SubscriberHistory; rules: readonly string
       ...all,
       received: [heard(7, 9), heard(7, 3), heard(8, 4), heard(7, 2, { heardAt: 19 })],
     },
-    rules: Array.from({ length: 4 }, () => "message from nowhere"),
+    rules: Array.from({ length: 4 }, () => "message never published"),
   },
   {
     name: "reports a message on the wrong channel, or on one that is not subscribed",
@@ -94,7 +94,7 @@ const CASES: { name: string; listener: SubscriberHistory; rules: readonly string
       faultFreePeriod: null,
       received: [heard(7, 2, { channel: "a" }), heard(7, 1)],
     },
-    rules: ["message from nowhere", "message from nowhere"],
+    rules: ["message never published", "message never published"],
   },
   {
     name: "reports a message that arrives before its publisher's earlier write is visible",

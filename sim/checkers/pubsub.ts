@@ -71,9 +71,9 @@ function checkReceived(
     known.add(count);
     last.set(publisher, Math.max(newest, count));
     if (origin === undefined || !isPossible(origin, message, subscriber)) {
-      return [finding("message from nowhere", message)];
+      return [finding("message never published", message)];
     }
-    if (isDuplicate) return [finding("message came twice", message)];
+    if (isDuplicate) return [finding("duplicate message", message)];
     if (count < newest) return [finding("messages out of order", message)];
     const { written } = origin;
     if (written === null || seen === null || seen >= written) return [];
@@ -111,7 +111,7 @@ function checkMissing(
         (channel === null || channel === each.channel) &&
         !known.has(each.count),
     )
-    .map((each) => finding("message lost", each, `listened from ${fromMs} to ${toMs}`));
+    .map((each) => finding("message lost", each, `subscribed from ${fromMs} to ${toMs}`));
 }
 
 function finding(rule: string, message: Publication | ReceivedMessage, text = ""): Finding {

@@ -32,12 +32,12 @@ const CASES: readonly (readonly [string, readonly string[], readonly string[], s
   ["accepts an indeterminate push that took effect", ["push a unknown"], ["a"], []],
   ["accepts an indeterminate push that did not take effect", ["push a unknown", "pop nil"], [], []],
   ["accepts an indeterminate pop that removed an element", ["push a", "pop unknown"], [], []],
-  ["reports an element that is popped twice", ["push a", "pop a", "pop a"], [], ["came out twice"]],
+  ["reports an element that is popped twice", ["push a", "pop a", "pop a"], [], ["popped twice"]],
   [
     "reports a popped element that is still in the queue",
     ["push a", "pop a"],
     ["a"],
-    ["came out twice"],
+    ["popped twice"],
   ],
   ["reports a lost element", ["push a", "push b"], ["a"], ["lost element"]],
   [
@@ -46,8 +46,8 @@ const CASES: readonly (readonly [string, readonly string[], readonly string[], s
     [],
     ["lost element"],
   ],
-  ["reports an element that was never pushed", ["pop z"], [], ["never put in"]],
-  ["reports a failed push that took effect", ["push a failed"], ["a"], ["never put in"]],
+  ["reports an element that was never pushed", ["pop z"], [], ["never pushed"]],
+  ["reports a failed push that took effect", ["push a failed"], ["a"], ["never pushed"]],
 ];
 
 describe("checkQueues", () => {

@@ -42,9 +42,9 @@ function checkQueue(operations: readonly QueueOperation[], left: readonly string
     const other = out.get(element);
     const involved = [push, other, by].filter((one) => one !== undefined && one !== null);
     if (push === undefined || push.outcome === "failed") {
-      findings.push(finding("never put in", involved, element));
+      findings.push(finding("never pushed", involved, element));
     }
-    if (out.has(element)) findings.push(finding("came out twice", involved, element));
+    if (out.has(element)) findings.push(finding("popped twice", involved, element));
     out.set(element, by);
   };
   for (const one of operations) {
@@ -58,7 +58,7 @@ function checkQueue(operations: readonly QueueOperation[], left: readonly string
   // Each indeterminate pop may have removed one element.
   if (missing.length > unknownPops) {
     const lost = missing.map(([, push]) => push);
-    const text = `${missing.length} elements are missing, ${unknownPops} pops have no answer`;
+    const text = `${missing.length} elements are missing, ${unknownPops} pops have no reply`;
     findings.push(finding("lost element", lost, text));
   }
   return findings;

@@ -18,17 +18,21 @@ function rulesOf(...lines: readonly Line[]): string[] {
 }
 
 test("accepts an indeterminate increment whether or not it is visible", () => {
-  expect(rulesOf([0, "raise", "unknown"], [2, "read", [0, 0]], [4, "raise", [2, 2]])).toEqual([]);
+  expect(
+    rulesOf([0, "increment", "unknown"], [2, "read", [0, 0]], [4, "increment", [2, 2]]),
+  ).toEqual([]);
 });
 
 test("reports each kind of anomaly under its own rule", () => {
-  const failedIsSeen = ["what has failed is seen"];
-  expect(rulesOf([0, "raise", "failed"], [2, "read", [1, 1]])).toEqual(failedIsSeen);
-  expect(rulesOf([0, "doomed raise", "unknown"], [2, "read", [1, 1]])).toEqual(failedIsSeen);
-  expect(rulesOf([0, "doomed raise", [1, 1]])).toEqual(["a failure went unnoticed"]);
-  expect(rulesOf([0, "raise", [1, 0]])).toEqual(["a part of a write is seen"]);
-  expect(rulesOf([0, "raise", [1, 1]], [2, "read", [0, 0]])).toEqual(["what was done is undone"]);
-  expect(rulesOf([0, "raise", [1, 1]], [0, "raise", [1, 1]])).toContain(
-    "two raises came to one count",
+  const failedIsSeen = ["failed write visible"];
+  expect(rulesOf([0, "increment", "failed"], [2, "read", [1, 1]])).toEqual(failedIsSeen);
+  expect(rulesOf([0, "failing increment", "unknown"], [2, "read", [1, 1]])).toEqual(failedIsSeen);
+  expect(rulesOf([0, "failing increment", [1, 1]])).toEqual(["failure not reported"]);
+  expect(rulesOf([0, "increment", [1, 0]])).toEqual(["partial write visible"]);
+  expect(rulesOf([0, "increment", [1, 1]], [2, "read", [0, 0]])).toEqual([
+    "acknowledged write lost",
+  ]);
+  expect(rulesOf([0, "increment", [1, 1]], [0, "increment", [1, 1]])).toContain(
+    "duplicate increment result",
   );
 });

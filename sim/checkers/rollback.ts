@@ -3,11 +3,11 @@
 import { printOperation, type Finding, type CheckResult, type Operation } from "./history.ts";
 
 /**
- * A `"raise"` increments all counters by one, and a `"read"` reads them. A `"doomed raise"` is an
- * increment with a step that must fail, so it must be rolled back.
+ * An `"increment"` adds one to all counters, and a `"read"` reads them. A `"failing increment"` is
+ * an increment with a step that must fail, so it must be rolled back.
  */
 export interface RollbackAction {
-  readonly kind: "raise" | "doomed raise" | "read";
+  readonly kind: "increment" | "failing increment" | "read";
 }
 
 /** An operation on all counters. Its reply has their values after the operation. */
@@ -15,7 +15,7 @@ export type RollbackOperation = Operation<RollbackAction, readonly number[]>;
 
 /** Checks each reply against the increments that must and that may have preceded it. O(n²). */
 export function checkRollbacks(history: readonly RollbackOperation[]): CheckResult {
-  const increments = history.filter(({ action }) => action.kind === "raise");
+  const increments = history.filter(({ action }) => action.kind === "increment");
   const answered = history.filter(({ outcome }) => outcome === "ok");
   const findings = answered.flatMap((operation): Finding[] => {
     const rule = violatedRule(operation, increments);
@@ -29,18 +29,18 @@ function violatedRule(
   seen: RollbackOperation,
   increments: readonly RollbackOperation[],
 ): string | null {
-  if (seen.action.kind === "doomed raise") return "a failure went unnoticed";
+  if (seen.action.kind === "failing increment") return "failure not reported";
   const [count = 0, ...others] = seen.reply ?? [];
-  if (others.some((other) => other !== count)) return "a part of a write is seen";
+  if (others.some((other) => other !== count)) return "partial write visible";
   const possible = increments.filter(
     ({ outcome, invokedAt }) => outcome !== "failed" && invokedAt <= seen.returnedAt,
   );
-  if (count > possible.length) return "what has failed is seen";
+  if (count > possible.length) return "failed write visible";
   const done = increments.filter((increment) => increment.outcome === "ok" && increment !== seen);
-  const isIncrement = seen.action.kind === "raise";
+  const isIncrement = seen.action.kind === "increment";
   const before = done.filter(({ returnedAt }) => returnedAt < seen.invokedAt);
   const least = Math.max(before.length, ...before.map(({ reply }) => reply?.[0] ?? 0));
-  if (count < least + (isIncrement ? 1 : 0)) return "what was done is undone";
+  if (count < least + (isIncrement ? 1 : 0)) return "acknowledged write lost";
   const isDuplicate = isIncrement && done.some(({ reply }) => reply?.[0] === count);
-  return isDuplicate ? "two raises came to one count" : null;
+  return isDuplicate ? "duplicate increment result" : null;
 }

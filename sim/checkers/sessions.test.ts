@@ -55,7 +55,7 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
       "1 0..9 read x 3:1",
       "1 10..11 read x 2:1",
     ],
-    rules: ["read went back"],
+    rules: ["non-monotonic read"],
   },
   {
     name: "accepts an indeterminate write that becomes visible late",
@@ -85,7 +85,7 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
   {
     name: "reports a non-monotonic read",
     history: ["1 0..9 write x 1", "1 0..9 write x 2", "2 1..2 read x 1:2", "2 3..4 read x 1:1"],
-    rules: ["read went back"],
+    rules: ["non-monotonic read"],
   },
   {
     name: "reports a non-monotonic read across two writers",
@@ -96,7 +96,7 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
       "3 3..4 read x 2:1",
       "3 5..6 read x 1:1",
     ],
-    rules: ["read went back"],
+    rules: ["non-monotonic read"],
   },
   {
     name: "reports a visible write whose predecessor on another key is not visible",
@@ -112,17 +112,17 @@ const CASES: { name: string; history: readonly string[]; rules: readonly string[
   {
     name: "reports a value that disappears",
     history: ["1 0..1 write x 1", "1 2..3 read x nil"],
-    rules: ["value gone"],
+    rules: ["value lost"],
   },
   {
     name: "reports a failed write that is visible",
     history: ["1 0..1 write x 1 failed", "2 2..3 read x 1:1"],
-    rules: ["value from nowhere"],
+    rules: ["value never written"],
   },
   {
     name: "reports a value that is read too early, from the wrong key, or was never written",
     history: ["2 0..1 read x 1:1", "1 2..3 write x 1", "2 4..5 read y 1:1", "2 6..7 read x 1:2"],
-    rules: ["value from nowhere", "value from nowhere", "value from nowhere"],
+    rules: ["value never written", "value never written", "value never written"],
   },
 ];
 

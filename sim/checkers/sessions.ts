@@ -135,13 +135,13 @@ class Session {
 
   #read(one: SessionOperation, known: KnownKey): string | null {
     const stamp = one.reply;
-    if (stamp === null) return known.current === null ? null : "value gone";
-    if (!this.#writes.isPossible(one, stamp)) return "value from nowhere";
+    if (stamp === null) return known.current === null ? null : "value lost";
+    if (!this.#writes.isPossible(one, stamp)) return "value never written";
     const { client, count } = stamp;
     if (client === one.client && count > this.#sentCount) return "later write seen";
     const isCurrent = known.current?.client === client && known.current.count === count;
     if (!isCurrent && count <= (known.newest.get(client) ?? 0)) {
-      return known.current?.client === one.client ? "own write not seen" : "read went back";
+      return known.current?.client === one.client ? "own write not seen" : "non-monotonic read";
     }
     const seenCount = this.#newest.get(client) ?? 0;
     const latest = this.#writes.latest(client, one.keys[0] ?? "", seenCount);

@@ -216,7 +216,7 @@ test("the only replica of an abandoned shard serves nothing when its node return
   expect(next).toBeGreaterThan(token);
   await site.command(`SET ${key} new`);
 
-  // The node cannot learn the new plan while it is cut off.
+  // The node cannot learn the new plan while it is isolated.
   for (const { name } of site.fleet.serving) site.world.fabric.cut(old.name, name);
   for (const { name } of site.fleet.serving) site.world.fabric.cut(name, old.name);
   old.start();

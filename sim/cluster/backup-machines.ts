@@ -33,11 +33,11 @@ export function backupConnector(
   return async (address) => {
     const connection = new WorkloadConnection(process);
     if (!(await connection.connect(address?.host ?? defaultHost, CLIENT_PORT, CONNECT_MS_MAX))) {
-      throw new DbError("CONNECT_FAILED", "nobody is there");
+      throw new DbError("CONNECT_FAILED", "no server accepted the connection");
     }
     const call: BackupConnection["call"] = async (...words) => {
       const reply = (await connection.send([words], replyTimeoutMs))?.[0];
-      if (reply === undefined) throw new DbError("DISCONNECTED", "no answer");
+      if (reply === undefined) throw new DbError("DISCONNECTED", "no reply");
       return reply;
     };
     return { call, close: () => connection.close() };

@@ -69,7 +69,7 @@ export class ChangingCapacity {
     this.#sizes.set(machine, size);
     this.#standardBytes = random.chance(TIGHT_CHANCE) ? TIGHT_BYTES : AMPLE_BYTES;
     this.#onAction(
-      `machines can hold ${this.#standardBytes} bytes, ${machine.name} ${size} times that`,
+      `hosts can hold ${this.#standardBytes} bytes, ${machine.name} ${size} times that`,
     );
     this.#applyCapacities();
     world.schedule(random.between(...EVERY_MS), () => this.#change());

@@ -1,4 +1,4 @@
-// Tests every read path against every read mode, on a node that is up to date, lags, is cut off, or
+// Tests every read path against every read mode, on a node that is up to date, lags, is isolated, or
 // holds a lease that has outlived its term.
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { slotOfKey } from "../../src/base/slot.ts";
@@ -183,7 +183,7 @@ describe.each(LAYOUTS)("a cluster with $name", ({ shards }) => {
   const isLocal = ({ needsLeader }: ReadPath): boolean =>
     needsLeader === undefined || (needsLeader === "sharded" && shards === 1);
 
-  test("a node that is cut off serves only unbounded stale reads", async () => {
+  test("a node that is isolated serves only unbounded stale reads", async () => {
     const site = await ReadFixture.start(shards);
     const follower = site.followers[0]!;
     site.isolate(follower);

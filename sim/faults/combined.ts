@@ -141,7 +141,7 @@ function forgottenVote(script: FaultScript, { leader, others }: Roles): string |
     script.isolate(next);
     script.restart(leader, "kill", [1, 30]);
   });
-  return `${leader.name} hands over and restarts after its vote, the next leader is cut off`;
+  return `${leader.name} transfers leadership, votes and restarts; its successor is isolated`;
 }
 
 /**
@@ -156,7 +156,7 @@ function forgottenLease(script: FaultScript, { leader, others }: Roles): string 
     script.restart(voter, "kill", [1, 30]);
   });
   const what = `${leader.name} <x> ${rival.name}, then ${voter.name} restarts`;
-  return `${what} and ${leader.name} is cut off`;
+  return `${what} and ${leader.name} is isolated`;
 }
 
 /**
@@ -167,7 +167,7 @@ function unheardSuccessor(script: FaultScript, { leader, others }: Roles): strin
   if (others.length < 2) return null;
   transferLeadership(leader);
   script.after([0, 20], () => script.isolate(leader, "in"));
-  return `${leader.name} hands over, then nothing reaches it`;
+  return `${leader.name} transfers leadership, and then receives no messages`;
 }
 
 /**
@@ -178,7 +178,7 @@ function longTail(script: FaultScript, { leader, others }: Roles): string | null
   if (others.length < 2) return null;
   script.isolate(leader, "in");
   script.after([2, 200], () => script.isolate(leader));
-  return `nothing reaches ${leader.name}, then nothing leaves it, for long`;
+  return `${leader.name} receives no messages, and then also sends none`;
 }
 
 /**
@@ -201,7 +201,7 @@ function clocksApart(script: FaultScript): string {
     script.after([20, 350], () => script.heal(links));
   };
   script.whenever("leader", (leader) => script.after([150, 700], () => transferSlowly(leader)));
-  return "all restart with clocks that are apart, and hand over slowly again and again";
+  return "all nodes restart with skewed clocks, and transfer leadership repeatedly";
 }
 
 /** The leader commits entries without announcing it, and its successor is slow to commit them. */
@@ -214,7 +214,7 @@ function slowSuccession(script: FaultScript, { leader, others }: Roles): string 
     script.after([50, 300], () => script.restart(leader, "kill", [500, 3_000]));
   });
   const what = `the disks of all but ${leader.name} take up to ${maxMs} ms`;
-  return `${what}, then nothing leaves it, then it is killed`;
+  return `${what}; it then sends no messages, and is killed`;
 }
 
 /**
@@ -236,7 +236,7 @@ function slowQuorum(script: FaultScript, { leader, others }: Roles): string | nu
     } else script.isolate(leader);
   });
   const pair = `${leader.name} and ${follower.name}`;
-  return `${pair} alone with disks that take up to ${maxMs} ms, then without power or cut off`;
+  return `${pair} alone with disks that take up to ${maxMs} ms, then without power or isolated`;
 }
 
 /**
@@ -254,7 +254,7 @@ function splitGrowth(script: FaultScript, { leader, others }: Roles): string | n
     script.cut(side.flatMap((one) => others.flatMap((other) => linksBetween(one, other))));
   });
   const names = joining.map(({ name }) => name).join(" and ");
-  return `${names} join; when they vote, they and ${leader.name} are cut off from the others`;
+  return `${names} join; when they vote, they and ${leader.name} are partitioned from the others`;
 }
 
 /** Isolates each leader soon after its election, so that each keeps uncommitted entries. */
@@ -267,7 +267,7 @@ function shortReigns(script: FaultScript, { leader, others }: Roles): string | n
   };
   isolateForAWhile(leader);
   script.whenever("leader", (next) => script.after([0, 60], () => isolateForAWhile(next)));
-  return "whoever leads is cut off soon";
+  return "each new leader is isolated";
 }
 
 /**
@@ -288,7 +288,7 @@ function oldTail(script: FaultScript, { leader, others }: Roles): string | null 
       });
     });
   });
-  return `${leader.name} is cut off, then its successor; when it leads again, it is cut off again`;
+  return `${leader.name} is isolated, then its successor, and then again once it is reelected`;
 }
 
 type CombinedFaultRow = readonly [name: string, FaultKind["kind"], FaultKind["forMs"], FaultSetup];

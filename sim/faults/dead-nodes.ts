@@ -66,7 +66,7 @@ export async function runDeadNodesPhase(phase: PhaseContext): Promise<void> {
   for (let deaths = random.between(0, 2); deaths >= 0; deaths--) {
     const victim = pickMachine();
     if (victim.down || !isExpendable(phase, ids.get(victim)!)) continue;
-    phase.log(`${victim.name} dies for good`);
+    phase.log(`${victim.name} fails permanently`);
     victim.kill();
   }
   await pause(FAILURE_DETECTED_MS);
@@ -135,6 +135,6 @@ async function awaitOperation(
     },
   );
   await phase.until(() => results.length > 0, OPERATION_MS_MAX);
-  phase.log(`${what}: ${results[0] ?? "no answer"}`);
+  phase.log(`${what}: ${results[0] ?? "no reply"}`);
   return results[0] === "accepted";
 }

@@ -22,7 +22,7 @@ function full(context: FaultContext, random: SimRandom): ActiveFault {
   const undo = (): void => {
     storage.limitBytes = Number.POSITIVE_INFINITY;
   };
-  return { what: `disk of ${name} has room for ${freeBytes} bytes`, undo };
+  return { what: `disk of ${name} has ${freeBytes} bytes free`, undo };
 }
 
 function failing(operation: "write" | "sync" | "open" | "rename" | "syncDirectory") {
@@ -60,7 +60,7 @@ function flaky(context: FaultContext, random: SimRandom): ActiveFault {
   const undo = (): void => {
     storage.faults = null;
   };
-  return { what: `disk of ${name} slow and short by chance`, undo };
+  return { what: `disk of ${name} has random delays and short writes`, undo };
 }
 
 /** The simulated disk faults. */

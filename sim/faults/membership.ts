@@ -24,7 +24,7 @@ function beginTransfer(context: FaultContext): ActiveFault | null {
   const { leader } = context.fleet;
   if (leader === null) return null;
   transferLeadership(leader);
-  return { what: `${leader.name} hands over`, undo: null };
+  return { what: `${leader.name} transfers leadership`, undo: null };
 }
 
 function save(context: FaultContext, random: SimRandom): ActiveFault | null {
@@ -68,7 +68,7 @@ function wipeOnceRemoved(context: FaultContext, machine: Machine, id: number): v
   machine.start();
 }
 
-/** The admin operations that are injected as faults. `"leadership transfer"` is a leadership transfer. */
+/** The admin operations that are injected as faults. */
 export const MEMBERSHIP_FAULTS: readonly FaultKind[] = [
   {
     name: "leadership transfer",

@@ -43,14 +43,14 @@ export function cutLinks(
 
 function isolate(context: FaultContext, random: SimRandom): ActiveFault | null {
   const { name } = context.pickMachine(random);
-  return cutLinks(context, `${name} cut off`, isolateOf(context.fleet.names, name));
+  return cutLinks(context, `${name} isolated`, isolateOf(context.fleet.names, name));
 }
 
 function isolateOneWay(context: FaultContext, random: SimRandom): ActiveFault | null {
   const { name } = context.pickMachine(random);
   const isOut = random.chance(0.5);
   const links = isolateOf(context.fleet.names, name, isOut ? "out" : "in");
-  return cutLinks(context, isOut ? `nothing leaves ${name}` : `nothing reaches ${name}`, links);
+  return cutLinks(context, isOut ? `${name} cannot send` : `${name} cannot receive`, links);
 }
 
 function partition(context: FaultContext, random: SimRandom): ActiveFault | null {
@@ -91,7 +91,7 @@ function swizzle(context: FaultContext, random: SimRandom): ActiveFault | null {
   const { names } = context.fleet;
   const count = swizzleWays(context.world.fabric, allLinks(names), random, forMs);
   if (count === 0) return null;
-  return { what: `${count} ways cut and healed one by one in ${forMs} ms`, undo: null };
+  return { what: `${count} links cut and restored one by one in ${forMs} ms`, undo: null };
 }
 
 /** Holds back all packets on one link for a while, and then delivers them together. */
@@ -123,14 +123,14 @@ function linkFault(what: string, generate: (random: SimRandom) => LinkFaults) {
   };
 }
 
-const spikes = linkFault("has spikes", (random) => ({
+const spikes = linkFault("has latency spikes", (random) => ({
   spikeChance: random.fraction() / 2,
   spikeMs: { min: 10, max: random.between(20, 800) },
 }));
 const resetting = linkFault("is reset in the middle of writes", (random) => ({
   resetChance: random.fraction() / 20,
 }));
-const narrow = linkFault("is narrow", (random) => ({ bytesPerMs: random.between(5, 500) }));
+const narrow = linkFault("has low bandwidth", (random) => ({ bytesPerMs: random.between(5, 500) }));
 
 function resets(context: FaultContext, random: SimRandom): ActiveFault {
   const count = random.between(1, 6);
@@ -150,7 +150,7 @@ function messages(context: FaultContext, random: SimRandom): ActiveFault {
   const undo = (): void => {
     context.messages.rates = null;
   };
-  return { what: "messages are lost, late, doubled and repeated", undo };
+  return { what: "messages are lost, delayed, duplicated and replayed", undo };
 }
 
 /** The simulated network faults. */

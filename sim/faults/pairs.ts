@@ -55,7 +55,7 @@ function beginLostReplies(context: FaultContext, random: SimRandom): ActiveFault
     if (restarts) context.restart(from);
   };
   const then = isKilled ? ", then it restarts" : "";
-  return { what: `what ${from.name} sends to ${to.name} is lost${then}`, undo };
+  return { what: `messages from ${from.name} to ${to.name} are lost${then}`, undo };
 }
 
 /** Loses replies, so that writes which were already executed are sent again. */

@@ -17,7 +17,7 @@ test("an idle node sends one heartbeat per peer, plus Raft messages for its repl
   const rates = await measureTraffic(cluster, 4);
   expect([...rates.keys()].toSorted()).toEqual([
     "nodeHeartbeat",
-    "raft, first shard",
+    "raft, system shard",
     "raft, other shards",
   ]);
   const sumOf = (kind: string, what: "messages" | "bytes"): number =>
@@ -29,7 +29,7 @@ test("an idle node sends one heartbeat per peer, plus Raft messages for its repl
   // A heartbeat would have 90 bytes if it reported the lag of all members to every peer.
   expect(sumOf("nodeHeartbeat", "bytes") / pairs).toBeLessThan(70);
   // Each follower receives ten heartbeats per second and responds to each.
-  expect(sumOf("raft, first shard", "messages")).toBe(20 * (NODES - 1));
+  expect(sumOf("raft, system shard", "messages")).toBe(20 * (NODES - 1));
   expect(sumOf("raft, other shards", "messages")).toBe(20 * 2 * (SHARDS - 1));
   // Nodes without a replica of a shard still have a recent status of its leader.
   for (const { remoteShards, environment } of cluster.nodes) {

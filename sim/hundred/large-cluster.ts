@@ -78,10 +78,10 @@ export class LargeCluster extends SimCluster {
   *changes(): Generator<TopologyChange> {
     yield { name: "a node joins", apply: () => this.#join() };
     yield { name: "a node is drained", apply: () => this.#drain(2) };
-    yield { name: "a node dies for good", apply: async () => this.#stop([3]) };
+    yield { name: "a node fails permanently", apply: async () => this.#stop([3]) };
     const zone = [...this.#up].filter((number) => number % ZONES === 1);
-    yield { name: "a zone goes", apply: async () => this.#stop(zone) };
-    yield { name: "the zone comes back", apply: () => this.#start(zone) };
+    yield { name: "a zone fails", apply: async () => this.#stop(zone) };
+    yield { name: "the zone recovers", apply: () => this.#start(zone) };
   }
 
   async writeKeys(): Promise<void> {
@@ -103,7 +103,8 @@ export class LargeCluster extends SimCluster {
   async untilBalanced(): Promise<void> {
     const endMs = this.world.nowMs + BALANCED_MS_MAX;
     for (let left = this.describeImbalance(); left !== null; left = this.describeImbalance()) {
-      if (this.world.nowMs > endMs) throw new Error(`not even in ${BALANCED_MS_MAX} ms: ${left}`);
+      if (this.world.nowMs > endMs)
+        throw new Error(`not balanced within ${BALANCED_MS_MAX} ms: ${left}`);
       this.onPoll(left);
       await this.world.advance(POLL_MS);
       for (const number of this.#up) {
@@ -120,7 +121,7 @@ export class LargeCluster extends SimCluster {
    * running nodes that are not drained, and all nodes have current routing information.
    */
   describeImbalance(): string | null {
-    if (this.leader() === 0) return "the first shard has no leader";
+    if (this.leader() === 0) return "the system shard has no leader";
     const { nodes } = this;
     const { plan } = this.#systemLeader.shardSet;
     const ids = nodes.map(({ identity }) => identity.nodeId);
@@ -211,7 +212,7 @@ export class LargeCluster extends SimCluster {
     const requests = Array.from({ length: KEYS }, async (_, at) => {
       const [key, number] = [`key-${at}`, machines[at % machines.length]!];
       const reply = await this.client(number).run(...argsOf(key));
-      if (reply !== replyOf(key)) throw new Error(`machine ${number} says of ${key}: ${reply}`);
+      if (reply !== replyOf(key)) throw new Error(`machine ${number} returns for ${key}: ${reply}`);
     });
     await this.world.settle(Promise.all(requests));
   }
@@ -234,7 +235,7 @@ function describeOutdatedNode(
     for (const [id, { replica }] of led) {
       const [remote, local] = [remoteShards.byId.get(id), shards.get(id)];
       if (remote !== undefined && local !== undefined)
-        return `${name} has an unused copy of shard ${id}`;
+        return `${name} has an unused replica of shard ${id}`;
       const leader = remote?.leader ?? local?.replica.raft.leader;
       if (leader !== replica.raft.id) return `${name} does not know who leads shard ${id}`;
     }

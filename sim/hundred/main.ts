@@ -73,7 +73,7 @@ async function printIdleCosts(cluster: LargeCluster, bytesBefore: number): Promi
   const rates = await measureTraffic(cluster, IDLE_SECONDS);
   const { nodes } = cluster;
   const cpuMs = ((cpuSeconds() - seconds) * 1000) / IDLE_SECONDS / nodes.length;
-  row("\nsent at rest, a second ", "messages", "at most", "bytes", "at most");
+  row("\nsent per idle second ", "messages", "at most", "bytes", "at most");
   for (const [kind, all] of [...rates].toSorted(([left], [right]) => left.localeCompare(right))) {
     const columns = [all.map(({ messages }) => messages), all.map(({ bytes }) => bytes)];
     const meanOf = (values: number[]): number =>
@@ -81,7 +81,7 @@ async function printIdleCosts(cluster: LargeCluster, bytesBefore: number): Promi
     row(kind, ...columns.flatMap((values) => [meanOf(values), Math.max(...values)]));
   }
   const mebibytes = (usedBytes() - bytesBefore) / nodes.length / 1024 ** 2;
-  const cost = `${mebibytes.toFixed(1)} MiB, ${cpuMs.toFixed(1)} ms of processor a second`;
+  const cost = `${mebibytes.toFixed(1)} MiB, ${cpuMs.toFixed(1)} ms of CPU time per second`;
   print(`a node, with its simulated disk and network: ${cost}`);
   print(`the plan: ${encodePlan(nodes[0]!.shardSet.plan).length} bytes\n`);
 }
@@ -104,11 +104,11 @@ else {
   const cluster = new LargeCluster(numberOf("seed", values.seed, 0, 2 ** 32 - 1));
   if (values.trace) cluster.onPoll = (left) => print(`${cluster.world.stamp} ${left}`);
   print(`${nodes} nodes, ${shards} shards`);
-  const heading = (): void => row("seconds until even", "simulated", "wall", "processor");
+  const heading = (): void => row("seconds until balanced", "simulated", "wall", "CPU");
   heading();
-  await timed(cluster, "nodes gather", () => cluster.growTo(nodes));
+  await timed(cluster, "nodes join", () => cluster.growTo(nodes));
   await cluster.writeKeys();
-  await timed(cluster, "it is divided", () => cluster.reshard(shards));
+  await timed(cluster, "the cluster is sharded", () => cluster.reshard(shards));
   await printIdleCosts(cluster, bytesBefore);
   if (!values.rest) {
     heading();
@@ -117,5 +117,5 @@ else {
       await cluster.readKeys();
     }
   }
-  print(`in all ${(performance.now() / 1000).toFixed(0)} s`);
+  print(`total ${(performance.now() / 1000).toFixed(0)} s`);
 }

@@ -39,7 +39,7 @@ export async function measureTraffic(
     transport.sendRaft = (to, shard, message, isOrdered) => {
       if (!sendRaft(to, shard, message, isOrdered)) return false;
       writeRaftMessage(shard, message, writer);
-      count(shard === SYSTEM_SHARD ? "raft, first shard" : "raft, other shards", index);
+      count(shard === SYSTEM_SHARD ? "raft, system shard" : "raft, other shards", index);
       return true;
     };
     return () => Object.assign(transport, { send, sendRaft });

@@ -37,6 +37,6 @@ export class EvictionMonitor {
     // bytes that these keys can have used.
     const leftBytes = Math.max(dataBytes, peakBytes - keys * CACHE_VALUE_BYTES_MAX);
     if (leftBytes > maxMemoryBytes * FULL_FRACTION) return "";
-    return `${keys} keys went: ${peakBytes} to ${dataBytes} of ${maxMemoryBytes} bytes`;
+    return `${keys} keys were evicted: ${peakBytes} to ${dataBytes} of ${maxMemoryBytes} bytes`;
   }
 }

@@ -69,7 +69,7 @@ test.each([
       [1, 2],
       [1, 3],
     ],
-    expected: "node 1 has copies of 3 shards, and node 3 of 1",
+    expected: "node 1 has replicas of 3 shards, and node 3 of 1",
   },
   {
     nodes: [

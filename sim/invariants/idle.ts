@@ -56,7 +56,7 @@ export class IdleMonitor {
     const left = pendingWorkOf(this.#fleet);
     if (left !== null) return left;
     if (nowMs - this.#sinceMs >= QUIET_MS) return null;
-    return `all is even, but it goes on: ${this.#before}, then ${fingerprint}`;
+    return `the cluster is balanced, but keeps changing: ${this.#before}, then ${fingerprint}`;
   }
 }
 
@@ -80,7 +80,8 @@ function fingerprintOf(fleet: Fleet): string {
 export function pendingWorkOf(fleet: Fleet): string | null {
   const nodes = fleet.serving.map(({ server }) => server!.cluster.node);
   const systemLeader = fleet.leader?.server?.cluster.node;
-  if (systemLeader === undefined || nodes.length < fleet.machines.length) return "not all serve";
+  if (systemLeader === undefined || nodes.length < fleet.machines.length)
+    return "some nodes are not serving";
   const ids = nodes.map(({ identity }) => identity.nodeId);
   const members = systemLeader.members();
   if (!isSame(members, ids)) return `members ${members.join(" ")}, nodes ${ids.join(" ")}`;
@@ -106,7 +107,7 @@ export function pendingWorkOf(fleet: Fleet): string | null {
   return (
     imbalance ??
     recommendationOf(systemLeader) ??
-    (fleet.isConverged ? null : "copies are not equal")
+    (fleet.isConverged ? null : "the replicas differ")
   );
 }
 
@@ -128,7 +129,7 @@ export function pendingShardWorkOf(
   const { ownership } = shard.replica.applier.keyspace;
   if (planned.leaves === true) {
     const mustStay = ownership.count > 0 && ownership.slots.every((slot) => large.has(slot));
-    if (!mustStay) return "has not left";
+    if (!mustStay) return "has not been removed";
   }
   if (ownership.hasLocks) return "has slots that are locked";
   const hasAll = planned.slots.every(([from, to]) => {
@@ -188,7 +189,7 @@ export function replicaImbalance(
         !isPlannedAt(shard, empty) && isWorthMoving(sizeOf(shard), full, empty, loadOf);
       if (zone !== other || !held.some(shouldMove)) continue;
       const least = heldBy(empty).length;
-      return `node ${full} has copies of ${held.length} shards, and node ${empty} of ${least}`;
+      return `node ${full} has replicas of ${held.length} shards, and node ${empty} of ${least}`;
     }
   }
   return null;

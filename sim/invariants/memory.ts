@@ -22,7 +22,7 @@ const TABLES: readonly BoundedTable[] = [
     overshootBytes: 8 * MIB,
   },
   {
-    name: "kept for tokens",
+    name: "replies stored for idempotency tokens",
     bytesOf: ({ replica }) => replica.applier.keyspace.stats().tokenBytes,
     bytesMax: () => limits.tokenBytesMax,
     overshootBytes: 2 * MIB,
@@ -34,7 +34,7 @@ const TABLES: readonly BoundedTable[] = [
     overshootBytes: 4 * MIB,
   },
   {
-    name: "answers that wait for other nodes",
+    name: "responses queued for other nodes",
     bytesOf: ({ receiver }) => receiver.mostWaitingBytes,
     bytesMax: () => limits.pendingReplyBytesMax,
     // The first reply is always accepted, however long it is.

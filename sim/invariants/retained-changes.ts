@@ -23,7 +23,7 @@ const ALL = { database: null, prefix: new Uint8Array(0) };
  * limit by this fraction.
  */
 const MARGIN_FRACTION = 0.25;
-const RETENTION_RULE = "no more is kept than log-keep says";
+const RETENTION_RULE = "retained changes stay within the retention";
 
 /** Returns what consumers hold, including the larger files that are written while they do. */
 function heldBytesOf(retained: RetainedChanges): number {

@@ -57,7 +57,7 @@ export function checkServerExit(
   } else if (isCorruptionError(error) && !machine.wasCorrupted) {
     reportFinding(
       "no unexpected server exit",
-      `no file was touched, and yet ${text}`,
+      `no file was corrupted, but ${text}`,
       causeOf(error),
     );
   } else if (machine.wasCorrupted && !("code" in error)) {

@@ -70,11 +70,11 @@ export class BackupRun {
   start(): void {
     const process = this.#host.start();
     this.#work(process).catch((error: unknown) =>
-      this.#phase.reportFinding(`a backup ends: ${String(error)}`),
+      this.#phase.reportFinding(`a backup failed: ${String(error)}`),
     );
     this.#phase.fleet.world.schedule(this.#random.between(200, 20_000), () => {
       if (this.#isHealed) return;
-      this.#phase.log("the machine of the backup loses its power");
+      this.#phase.log("the host of the backup loses power");
       this.#host.powerCut();
       this.start();
     });
@@ -134,7 +134,7 @@ export class BackupRun {
   async #requireLastComplete(directory: BackupDirectory): Promise<void> {
     const lastMs = this.#taken.at(-1)?.timeMs ?? 0;
     if (((await restorableTimes(directory)).newestComplete?.timeMs ?? 0) >= lastMs) return;
-    this.#phase.reportFinding(`the last complete moment, ${timeText(lastMs)}, is gone`);
+    this.#phase.reportFinding(`the last recovery point, ${timeText(lastMs)}, is missing`);
   }
 
   #hostOf(process: SimProcess): BackupHost {
@@ -145,7 +145,7 @@ export class BackupRun {
     const connect = backupConnector(process, given, allowsPartial);
     const keeping = { baseMsMax: this.#keepMs / 2, retryTimeoutMs: 3_000 };
     const onCorruption = ({ message }: DbError): void =>
-      this.#phase.reportFinding(`a backup says ${message}`);
+      this.#phase.reportFinding(`a backup logged: ${message}`);
     return {
       clock,
       scheduler,
@@ -171,7 +171,7 @@ export class BackupRun {
     const pointTimes = this.#taken.map(({ timeMs }) => timeMs);
     const promised = this.#keepMs === Infinity ? pointTimes : pointTimes.slice(-1);
     for (const timeMs of promised.filter((each) => !isListed(each))) {
-      this.#phase.reportFinding(`the moment ${timeText(timeMs)} is not listed`);
+      this.#phase.reportFinding(`the recovery point ${timeText(timeMs)} is not listed`);
     }
     await this.#restore(directory, pointTimes.at(-1)!);
     // The steps of a cross-shard transaction happen in the last milliseconds before its reply, so

@@ -63,8 +63,8 @@ export async function runCatchUpPhase(phase: PhaseContext, client: WorkloadClien
   const bytesPerMs = random.between(...LINK_BYTES_PER_MS);
   const starting: Machine[] = [...stopped, ...Array.from({ length: joining }, () => fleet.add())];
   const names = starting.map(({ name }) => name).join(" ");
-  const what = isWriting ? "files of states" : "loading them";
-  phase.log(`${names} come: ${what} takes ${slowMs} ms a piece, links have ${bytesPerMs} B/ms`);
+  const what = isWriting ? "reading snapshots" : "loading snapshots";
+  phase.log(`${names} start: ${what} takes ${slowMs} ms per chunk, links have ${bytesPerMs} B/ms`);
   const paths = (path: string): boolean =>
     isWriting ? path.includes(".snap") : path.endsWith(".snap");
   for (const { host } of starting) {
@@ -85,10 +85,8 @@ export async function runCatchUpPhase(phase: PhaseContext, client: WorkloadClien
   const transfers = phase.transfers() - before;
   const transfersMax = starting.length * Math.max(shardsBefore, shardCount()) * TRANSFERS_MAX;
   if (!isCaughtUp || transfers > transfersMax) {
-    const when = isCaughtUp ? "are there" : `are not there after ${msMax} ms`;
-    phase.reportFinding(
-      `${names} ${when}, ${transfers} whole states were sent: ${fleet.describe()}`,
-    );
+    const when = isCaughtUp ? "have caught up" : `have not caught up after ${msMax} ms`;
+    phase.reportFinding(`${names} ${when}, ${transfers} snapshots were sent: ${fleet.describe()}`);
   }
   writer.isWanted = false;
   for (const { host } of starting) host.storage.faults = null;

@@ -70,7 +70,7 @@ export class ChangeFeedRun {
     // Backups are restored by real time, so runs with backups do not set the hybrid logical clock
     // ahead.
     if (this.#random.chance(AHEAD_CHANCE) && !plan.workloads.includes("backup")) {
-      this.#phase.log(`the order time is ${AHEAD_MS} ms ahead`);
+      this.#phase.log(`the hybrid logical timestamp is ${AHEAD_MS} ms ahead`);
       const { hlc } = pick(this.#random, fleet.serving).server!.cluster.node.replicas;
       hlc.observe(Math.floor(fleet.world.clock.wallMs()) + AHEAD_MS);
     }
@@ -95,7 +95,7 @@ export class ChangeFeedRun {
     );
     if (hadDiskFault || this.#phase.plan.scenario === "full disks") return;
     this.#workload.reportFinding(
-      "changes go for a reason",
+      "changes are deleted only for a reason",
       `${machine} drops them: ${String(why)}`,
     );
   }
@@ -124,7 +124,7 @@ export class ChangeFeedRun {
         this.#workload.reportFinding(rule, text);
       const text = data && differenceOf(reader, data, stored, nowMs);
       if (text !== null)
-        this.#workload.reportFinding("the changes make the data", `${reader.name}: ${text}`);
+        this.#workload.reportFinding("the changes reproduce the data", `${reader.name}: ${text}`);
     }
   }
 
@@ -267,7 +267,7 @@ function differenceOf(
     }
   }
   const left = copy.keys(0).find((key) => !stored.has(nameOf(key)));
-  if (left !== undefined) return `nobody has told that ${nameOf(left)} is gone`;
+  if (left !== undefined) return `the deletion of ${nameOf(left)} was not delivered`;
   const own = new Map(linesOf(copy, nowMs));
   const name = [...own.keys(), ...data.keys()].find((each) => {
     const key = each.slice(each.indexOf(" ") + 1);

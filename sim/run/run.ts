@@ -256,7 +256,7 @@ export class SimRun {
     if (this.#findings.length === 0) await this.#runScenario();
     const equal = await this.#until(() => this.#fleet.isConverged, CONVERGED_MS);
     if (!equal) {
-      const text = `the replicas differ ${CONVERGED_MS} ms after the faults: ${this.#fleet.describe()}`;
+      const text = `the replicas differ after ${CONVERGED_MS} ms: ${this.#fleet.describe()}`;
       this.#reportFinding("the cluster is available after faults", text);
     } else await this.#checkBecomesIdle();
   }

@@ -39,11 +39,12 @@ export function shortened(plan: SimPlan): SimPlan {
   const isCombined = COMBINED_FAULTS.some(({ name }) => name === faultNames[0]);
   const isPlaced = plan.replicationFactor > 0 && random.chance(0.5);
   const isSingle = !isPlaced && !isCombined && random.chance(SINGLE_NODE_CHANCE);
-  const faultMs = pick(100, 300, 600, 1_500);
+  const faultMs = pick(300, 600, 1_000, 1_500);
   return {
     ...plan,
     isShort: true,
-    workMsMax: faultNames.length === 0 ? 2_000 : pick(3_000, 5_000, 8_000),
+    workMsMax:
+      faultNames.length === 0 ? 2_000 : isCombined ? pick(3_000, 6_000) : pick(2_000, 3_000, 5_000),
     eventsMax: EVENTS_MAX,
     nodes: isPlaced ? 4 : isSingle ? 1 : 3,
     bootstraps: plan.bootstraps && !isSingle,
@@ -52,7 +53,9 @@ export function shortened(plan: SimPlan): SimPlan {
     limits: faultNames.length === 0 ? withoutTimeouts(plan.limits) : plan.limits,
     exceedsLimits: false,
     clients: random.between(4, 8),
-    thinkMs: faultNames.length === 0 ? pick(0, 10, 50) : pick(30, 100, 300),
+    thinkMs: faultNames.length === 0 ? pick(0, 10, 50) : pick(10, 30, 100),
+    // A client that waits for longer than the run lasts would send almost nothing.
+    replyTimeoutMs: pick(300, 1_000, 2_000, 10_000),
     largeFraction: 0.02,
     faultClasses: FAULT_CLASSES,
     faultNames,

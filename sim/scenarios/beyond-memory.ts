@@ -244,7 +244,7 @@ class BeyondMemoryScenario {
         const { offset, length } = entry.location;
         machine.host.storage.flipBit(entry.path, offset + this.#random.between(0, length - 1));
         this.#run.faults.markCorrupt(machine);
-        this.#run.log(`${machine.name}: what ${entry.path} has of ${key} is damaged`);
+        this.#run.log(`${machine.name}: ${key} is corrupted in ${entry.path}`);
       }
     }
     for (const { server } of this.#onDisk)

@@ -78,7 +78,7 @@ export async function lateDecision(context: ScenarioContext): Promise<void> {
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
     const forMs = limits.txnStatusQueryMs + FAILOVER_MS + random.between(-1_000, 1_000);
-    run.log(`${coordinator.name} is cut off for ${forMs} ms`);
+    run.log(`${coordinator.name} is isolated for ${forMs} ms`);
     const others = fleet.machines.filter((machine) => machine !== coordinator);
     const ends = others.map((other) => dropReplies(run.faults, coordinator, other));
     ends.push(blockInbound(context, [coordinator]));
@@ -97,7 +97,7 @@ export async function unknownDecision(context: ScenarioContext): Promise<void> {
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
     const forMs = limits.txnStepMsMax + limits.noQuorumMsMax + random.between(500, 1_500);
-    run.log(`nothing reaches ${coordinator.name}, then nothing anybody, for ${forMs} ms`);
+    run.log(`${coordinator.name} cannot receive, and then no node can, for ${forMs} ms`);
     const ends = [blockInbound(context, [coordinator])];
     await context.advance(APPENDED_MS);
     const others = fleet.machines.filter((machine) => machine !== coordinator);
@@ -124,7 +124,7 @@ export async function lostCommitReplies(context: ScenarioContext): Promise<void>
   if (coordinator !== null) {
     await context.advance(random.between(0, BATCHING_MS));
     const gateway = context.pick(fleet.machines.filter((machine) => machine !== coordinator));
-    run.log(`what ${coordinator.name} sends to ${gateway.name} is lost`);
+    run.log(`messages from ${coordinator.name} to ${gateway.name} are lost`);
     const end = dropReplies(run.faults, coordinator, gateway);
     await context.advance(random.between(200, 400));
     end();

@@ -96,7 +96,7 @@ export class CounterWriters {
       const reply = (await reader.sendUntilOk(["MGET", ...keys])).replies![0]!;
       const values = reply.kind === "array" ? reply.items.map((n) => Number(plainReply(n))) : [];
       if (style === "transaction" && new Set(values).size > 1) {
-        const text = `${keys.join(", ")} were raised together, and hold ${values.join(", ")}`;
+        const text = `${keys.join(", ")} were incremented together, and hold ${values.join(", ")}`;
         run.reportFinding("transactions are strictly serializable", text);
         continue;
       }

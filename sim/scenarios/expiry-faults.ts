@@ -195,10 +195,7 @@ export async function clockBehind(context: ScenarioContext): Promise<void> {
     if (replies?.[0]?.kind !== "nil") return;
     const later = await otherClient.sendUntilOk(["GET", key]);
     if (later.replies![0]!.kind === "nil") return;
-    run.reportFinding(
-      "expiring strings are linearizable",
-      `${key} was seen to be gone, and is back`,
-    );
+    run.reportFinding("expiring strings are linearizable", `${key} expired and then reappeared`);
   };
   await context.expectReply(checkStaysExpired());
   fabric.healAll();

@@ -77,7 +77,7 @@ export class ScenarioContext {
   async useSingleReplica(): Promise<boolean> {
     const node = this.fleet.leader?.server?.cluster.node;
     if (node === undefined) return false;
-    this.run.log("one copy of each shard from now on");
+    this.run.log("the replication factor becomes 1");
     const change = node.sharding.change((plan) => ({ ...plan, copies: 1 }));
     // A failure is harmless, because scenarios work with any replication factor.
     const ended = change.catch(() => {});
@@ -97,7 +97,7 @@ export class ScenarioContext {
     const keys = new Map<number, string>();
     for (const { id, replica } of this.shards) {
       for (let at = 0; at < KEYS_TRIED_MAX && !keys.has(id); at++) {
-        const key = `trial:${name}:${at}`;
+        const key = `scenario:${name}:${at}`;
         const slot = slotOf(viewOf(Buffer.from(key)), 0, key.length);
         if (replica.applier.keyspace.ownership.has(slot)) keys.set(id, key);
       }
@@ -127,7 +127,7 @@ export class ScenarioContext {
     const { world, machines } = this.fleet;
     const targets = machine === undefined ? machines : [machine];
     return new WorkloadClient({
-      process: world.host(`trial${++this.#clients}`).start(),
+      process: world.host(`scenario${++this.#clients}`).start(),
       random: this.random.fork(),
       servers: () => targets.map(({ name }) => ({ host: name, port: CLIENT_PORT })),
       nowMs: () => world.clock.wallMs(),
@@ -185,7 +185,7 @@ export class ScenarioContext {
   /** Like `within`, but reports a timeout as a finding, because a healed cluster must reply. */
   async expectReply(promise: Promise<unknown>): Promise<boolean> {
     if (await this.within(promise, REPLY_MS_MAX)) return true;
-    const text = `a trial is not answered within ${REPLY_MS_MAX} ms: ${this.fleet.describe()}`;
+    const text = `a scenario got no reply in ${REPLY_MS_MAX} ms: ${this.fleet.describe()}`;
     this.run.reportFinding("the cluster is available after faults", text);
     return false;
   }

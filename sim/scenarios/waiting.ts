@@ -73,7 +73,7 @@ export async function hotKey(context: ScenarioContext): Promise<void> {
   all.isWanted = false;
   const starved = rivals.filter(({ writes }) => writes === 0);
   const tookMs = Math.round(world.nowMs - sinceMs);
-  const writes = `${all.writes} turns in ${tookMs} ms, none for ${starved.length} of ${RIVALS}`;
+  const writes = `${all.writes} writes in ${tookMs} ms, none for ${starved.length} of ${RIVALS}`;
   run.log(writes);
   const isViolation =
     all.writes >= WRITES_PER_CLIENT * RIVALS ? starved.length > 0 : all.writes === 0;
@@ -81,7 +81,7 @@ export async function hotKey(context: ScenarioContext): Promise<void> {
     const shards = [...new Set(starved.map(({ shard }) => shard))].join(" ");
     run.reportFinding(
       "no client starves",
-      `${writes}; their keys are in ${shards}, the hot in ${hotShard}`,
+      `${writes}; their keys are in ${shards}, and the hot key is in ${hotShard}`,
     );
   }
   for (const { client } of rivals) client.disconnect();
@@ -172,7 +172,7 @@ export async function fullDisks(context: ScenarioContext): Promise<void> {
   writers.stop();
   const starts = startsOf(full);
   const events = await eventsInSecond(context, SECONDS_COUNTED);
-  const text = `${events} events a second beside full disks, ${idleEvents} at rest`;
+  const text = `${events} events per second with full disks, and ${idleEvents} when idle`;
   run.log(text);
   // Skip the check if servers restarted, because restarts cause events too.
   if (events > idleEvents * EVENTS_TIMES_MAX + EVENTS_MORE && starts === startsOf(full)) {

@@ -58,8 +58,10 @@ async function upgradeFrom(from: string): Promise<void> {
   const { findings, answered, faults, moves, inherited } = report;
   for (const finding of findings) print(finding);
   print(`upgrade from ${from}`);
-  print(`seed ${plan.seed}, ${plan.minutes} minutes mixed: ${answered} answers, ${faults} faults`);
-  print(`${moves} moves asked of old nodes; new leaders found ${inherited.size} half done`);
+  print(`seed ${plan.seed}, ${plan.minutes} minutes mixed: ${answered} replies, ${faults} faults`);
+  print(
+    `${moves} migrations requested from old nodes; new leaders found ${inherited.size} half done`,
+  );
   print(`${findings.length} findings`);
   if (findings.length > 0) process.exitCode = 1;
 }

@@ -169,7 +169,7 @@ export class RollingUpgrade {
     this.#isWorking = false;
     await this.#awaitWithin("clients are answered", Promise.all(work));
     await this.#waitUntilIdle("without a shard");
-    await this.#awaitWithin("everything is read", this.#checkWorkloads());
+    await this.#awaitWithin("the final reads", this.#checkWorkloads());
     return this.#report;
   }
 
@@ -181,7 +181,10 @@ export class RollingUpgrade {
       machine.host.storage.latencyMs = BASE_LATENCY.diskMs;
     }
     await this.#fleet.form(3, true);
-    await this.#awaitWithin("it is divided", this.#command("KV.SHARD", "SPREAD", `${SHARDS}`));
+    await this.#awaitWithin(
+      "the cluster is sharded",
+      this.#command("KV.SHARD", "SPREAD", `${SHARDS}`),
+    );
     await this.#advance(STORM_MS);
     const prepared = this.#workloads.map(async (workload) => workload.prepare?.(this.#operator));
     await this.#awaitWithin("it is prepared", Promise.all(prepared));
@@ -210,7 +213,7 @@ export class RollingUpgrade {
     );
     this.#isStormy = true;
     await this.#advance(THINK_MS_MAX);
-    await this.#awaitWithin("a move is asked for", this.#requestMigration());
+    await this.#awaitWithin("a migration is requested", this.#requestMigration());
     faultScheduler.start();
     const among = upgrading === undefined ? this.#fleet.machines : [upgrading];
     const findSource = (): Machine | undefined =>
@@ -219,7 +222,7 @@ export class RollingUpgrade {
     const toStop = upgrading ?? findSource();
     await this.#advance(random.between(0, 8));
     if (upgrading !== undefined) {
-      this.#transcript.fault(`${upgrading.name} goes over`);
+      this.#transcript.fault(`${upgrading.name} is upgraded`);
       upgrading.code = CURRENT_CODE;
     }
     if (toStop !== undefined) this.#stopAndRestart(toStop);
@@ -315,7 +318,7 @@ export class RollingUpgrade {
     do await this.#advance(POLL_MS);
     while (this.#remainingWork() !== null && this.#world.nowMs < endMs);
     const left = this.#remainingWork();
-    if (left !== null) this.#reportFinding(`no rest ${when}: ${left}: ${this.#fleet.describe()}`);
+    if (left !== null) this.#reportFinding(`not idle ${when}: ${left}: ${this.#fleet.describe()}`);
   }
 
   /**
@@ -328,7 +331,7 @@ export class RollingUpgrade {
       for (const { id, replica } of server.cluster.node.shards.values()) {
         const { keyspace } = replica.applier;
         const count = preparedTxns(keyspace).length + committedTxns(keyspace).length;
-        if (count > 0) return `shard ${id} has ${count} records of loans at ${name}`;
+        if (count > 0) return `shard ${id} has ${count} transaction records on ${name}`;
       }
     }
     return pendingWorkOf(this.#fleet);
@@ -354,7 +357,7 @@ export class RollingUpgrade {
 
   #onExit(machine: Machine, { error }: ServerExit): void {
     // The paths in the stack trace show which release failed.
-    this.#reportFinding(`${machine.name} ended by itself: ${error.stack ?? error.message}`);
+    this.#reportFinding(`${machine.name} exited: ${error.stack ?? error.message}`);
   }
 
   /** Advances simulated time by `ms`, or until `isDone`. */
@@ -377,7 +380,7 @@ export class RollingUpgrade {
     promise.then(onSettled, onSettled);
     await this.#advance(HEALED_MS, () => isSettled);
     if (isSettled) await promise;
-    else this.#reportFinding(`not in time: ${what}: ${this.#fleet.describe()}`);
+    else this.#reportFinding(`timed out: ${what}: ${this.#fleet.describe()}`);
   }
 
   #reportFinding(text: string): void {

@@ -46,9 +46,9 @@ export class AllKeysWorkload implements Workload {
       this.#readCount++;
       const limitMs = Math.max(READ_MS_MAX, client.lockAllShardsMs());
       if (tookMs > limitMs || tookMs >= READ_TIMEOUT_MS) {
-        const what = reply === undefined ? "no answer" : outcomeOf(reply);
+        const what = reply === undefined ? "no reply" : outcomeOf(reply);
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;
-        this.#findings.push({ rule: "a read of all keys comes to an end", text });
+        this.#findings.push({ rule: "a read of all keys completes", text });
       }
     }
     reader.disconnect();

@@ -62,14 +62,15 @@ export class BackupWorkload implements Workload {
       const counts = numbers.splice(0, GROUP_KEYS);
       const [count, from, to] = [counts[0]!, least[group]!, most[group]!];
       const held = `group ${group} holds ${counts.join(", ")}`;
-      if (new Set(counts).size > 1) report("no transaction is half in it", held);
-      else if (count < from) report("what was answered before is in it", `${held}, not ${from}`);
-      else if (count > to) report("what was sent after is not in it", `${held}, not ${to}`);
+      if (new Set(counts).size > 1) report("no transaction is partial", held);
+      else if (count < from)
+        report("earlier acknowledged writes are present", `${held}, not ${from}`);
+      else if (count > to) report("later writes are absent", `${held}, not ${to}`);
     }
     for (let chain = 0; numbers.length > 0; chain++) {
       const links = numbers.splice(0, CHAIN_KEYS);
       if (links.every((link, at) => link <= (links[at - 1] ?? 1))) continue;
-      report("a connection's writes are not parted", `chain ${chain} holds ${links.join(", ")}`);
+      report("a connection's writes have no gaps", `chain ${chain} holds ${links.join(", ")}`);
     }
   }
 

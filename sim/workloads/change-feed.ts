@@ -73,7 +73,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   onLost({ copy, database }: FeedReadOptions, text: string): void {
     const isSwapped = copy && this.#hasSwapped && OWN_DATABASES.includes(database ?? 0);
     if (isSwapped || this.retention !== AMPLE_RETENTION || this.mayHaveLostChanges()) return;
-    this.reportFinding("changes go for a reason", text);
+    this.reportFinding("changes are deleted only for a reason", text);
   }
 
   #command(random: SimRandom, database: number): string[] {
@@ -113,7 +113,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
     const key = `changes:own ${client.random.between(0, KEYS - 1)}`;
     const value = `${++this.#values}`;
     const options = { database: 0, prefix: key, copy: false };
-    const name = `who has set ${key} to ${value}`;
+    const name = `the client that set ${key} to ${value}`;
     const reader = new FeedReader(name, client, this, options, { from: null, isComplete: false });
     const isSet = async (): Promise<boolean> =>
       (await client.ensureConnected()) && allSucceeded(await client.send(["SET", key, value]));
@@ -126,7 +126,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
     while (!hasIt()) {
       const count = await reader.read(10, 0);
       if (count === 0)
-        this.reportFinding("what was answered is told", `${name} is at ${reader.id}`);
+        this.reportFinding("acknowledged writes are delivered", `${name} is at ${reader.id}`);
       if (count === null || count === 0) break;
     }
     return 3;

@@ -93,7 +93,7 @@ class CachingClient {
   /** Handles an `invalidate` message, which has a list of keys, or nil for all keys. */
   #onInvalidate(push: ReplyValue): void {
     const [, names] = "items" in push ? push.items : [];
-    if (names === undefined) throw new Error("a message without names of keys");
+    if (names === undefined) throw new Error("an invalidation has no keys");
     if (!("items" in names)) this.cache.clear();
     else for (const name of names.items) this.cache.delete(String(plainReply(name)));
   }

@@ -215,5 +215,5 @@ export function plainReply(reply: ReplyValue): string | number | null {
   if (reply.kind === "integer") return Number(reply.text);
   if (reply.kind === "bulk") return reply.bytes.toString("latin1");
   if (reply.kind === "nil") return null;
-  throw new Error(`a reply of a kind that was not asked for: ${reply.kind}`);
+  throw new Error(`unexpected kind of reply: ${reply.kind}`);
 }

@@ -94,7 +94,7 @@ export class WorkloadConnection {
         continue;
       }
       const first = this.#pending[0];
-      if (first === undefined) throw new Error("a reply came that nobody had asked for");
+      if (first === undefined) throw new Error("received a reply without a request");
       first.onReply?.(reply, first.replies.length);
       first.replies.push(reply);
       if (--first.left > 0) continue;
@@ -105,7 +105,7 @@ export class WorkloadConnection {
 }
 
 function throwUnexpectedPush(): never {
-  throw new Error("a message came to a client that does not listen");
+  throw new Error("received a push message without a subscription");
 }
 
 /**

@@ -118,7 +118,7 @@ export class FeedReader {
     const oldest = /^TOOOLD changes before (\S+)/.exec(text)?.[1];
     const message = `${this.name} at ${this.id}: ${text}`;
     if (oldest === undefined || this.options.copy)
-      return this.#observer.reportFinding("an odd error", message);
+      return this.#observer.reportFinding("unexpected error", message);
     this.#observer.onLost(this.options, message);
     if (this.#client.random.chance(0.5)) this.options = { ...this.options, copy: true };
     else [this.events, this.#from, this.isComplete] = [[], oldest, false];
@@ -144,7 +144,7 @@ export class FeedReader {
       event.event !== "reset" && (now.cursor ?? Infinity) < (before.cursor ?? Infinity);
     if (order < 0 || (order === 0 && isChange) || isBack) {
       this.#observer.reportFinding(
-        "ids rise",
+        "IDs increase",
         `${this.name} at ${id} gets ${event.event} ${event.id}`,
       );
     }
@@ -176,7 +176,7 @@ export class FeedReader {
 
 /** Parses one element of the reply to `KV.CHANGES`. */
 export function eventOf(reply: ReplyValue): FeedEvent {
-  if (reply.kind !== "array") throw new Error(`an event is no ${reply.kind}`);
+  if (reply.kind !== "array") throw new Error(`an event cannot be a ${reply.kind}`);
   const [id, event, database, key, command, version, more] = reply.items;
   const bytesOf = (word: ReplyValue): Buffer | null => ("bytes" in word ? word.bytes : null);
   return {

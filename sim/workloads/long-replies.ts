@@ -87,7 +87,7 @@ export class LongReplyWorkload implements Workload {
     this.#checked++;
     const found = reply.kind === "array" ? reply.items.filter(isComplete).length : 0;
     if (found === parts) return;
-    this.#findings.push({ rule: "a reply is whole", text: `${found} of ${parts} parts are` });
+    this.#findings.push({ rule: "incomplete reply", text: `${found} of ${parts} parts` });
   }
 }
 

@@ -91,9 +91,9 @@ export class LongWriteWorkload implements Workload {
     const stamps = reply.items.map((item) => String(plainReply(item)));
     const [stamp] = stamps;
     if (stamps.some((other) => other !== stamp)) {
-      this.#findings.push({ rule: "half of a write was done", text: stamps.join(", ") });
+      this.#findings.push({ rule: "partial write", text: stamps.join(", ") });
     } else if (stamp !== "" && this.#outcomes[Number(stamp)] === "failed") {
-      this.#findings.push({ rule: "a refused write was done", text: `write ${stamp}` });
+      this.#findings.push({ rule: "a rejected write was applied", text: `write ${stamp}` });
     }
     return gets.length + 2;
   }

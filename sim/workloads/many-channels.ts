@@ -85,7 +85,7 @@ export class ManyChannelsWorkload implements Workload {
       while (!(await this.#isReached(client, subscriber))) {
         if (client.nowMs() < untilMs) continue;
         const text = `not after ${PROPAGATION_MS} ms: ${subscriber.lastName.slice(0, 30)}`;
-        this.#findings.push({ rule: "a listener is never reached", text });
+        this.#findings.push({ rule: "a subscriber receives nothing", text });
         return;
       }
       this.#received++;

@@ -143,7 +143,12 @@ function generateIncrement(client: WorkloadClient, group: CounterGroup): GroupIn
   const isDoomed = random.chance(0.3);
   const steps = group.keys.map((key): [string, string] => [key, "1"]);
   steps.splice(random.between(1, steps.length), 0, [group.gate, isDoomed ? "much" : "0"]);
-  return { group, kind: isDoomed ? "doomed raise" : "raise", steps, invokedAt: client.nowMs() };
+  return {
+    group,
+    kind: isDoomed ? "failing increment" : "increment",
+    steps,
+    invokedAt: client.nowMs(),
+  };
 }
 
 /**

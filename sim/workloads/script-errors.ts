@@ -89,7 +89,7 @@ export class ScriptErrorWorkload implements Workload {
       await client.sleep(1_000);
     }
     const text = `"${prefix}" was answered as uncertain ${TRIES} times when all was healed`;
-    this.#findings.push({ rule: "a script's text arrives", text });
+    this.#findings.push({ rule: "the client gets the script's error", text });
   }
 
   #generateCall({ random }: WorkloadClient, prefix: string): ScriptCall {
@@ -114,7 +114,7 @@ export class ScriptErrorWorkload implements Workload {
     else if (reply.kind === "error" && !replyText.includes(MARKER)) call.outcome = outcomeOf(reply);
     else
       this.#findings.push({
-        rule: "a script's text arrives",
+        rule: "the client gets the script's error",
         text: `"${call.text}": ${replyText}`,
       });
   }

@@ -101,7 +101,7 @@ export class SharedStateWorkload implements Workload {
     const shown = subject.parse(reply);
     if (shown === subject.value) return;
     const text = `${subject.read.join(" ")}: ${subject.value} was acknowledged, ${shown} ${when}`;
-    this.#findings.push({ rule: "an acknowledged change is gone", text });
+    this.#findings.push({ rule: "acknowledged change lost", text });
   }
 
   /**

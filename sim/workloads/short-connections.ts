@@ -90,7 +90,7 @@ export class ShortConnectionWorkload implements Workload {
       if (value === null) continue;
       const name = String(value).trimEnd();
       if (this.#returned.has(name)) {
-        this.#findings.push({ rule: "a value came out twice", text: name });
+        this.#findings.push({ rule: "a value was popped twice", text: name });
       }
       this.#returned.add(name);
     }

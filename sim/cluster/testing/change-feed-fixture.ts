@@ -23,7 +23,7 @@ async function connectFrom(process: ClientProcess, to: PrimaryAddress): Promise<
     async send(words) {
       const texts = words.map((word) => Buffer.from(word).toString("latin1"));
       const replies = await connection.send([texts], TIMEOUT_MS);
-      if (replies === null) throw new DbError("DISCONNECTED", "no answer");
+      if (replies === null) throw new DbError("DISCONNECTED", "no reply");
       return replies[0]!;
     },
     close: () => connection.close(),

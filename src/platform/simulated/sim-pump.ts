@@ -51,8 +51,8 @@ export function pump(step: () => boolean): Promise<void> {
 /** Tracks the promise activity of this process. */
 interface PromiseWatch {
   /**
-   * Increases whenever a promise is created or settled, or one of its callbacks runs. While it stays
-   * the same, no callback is pending.
+   * Increases whenever a promise is created or settled, or one of its callbacks runs. While it
+   * stays the same, no callback is pending.
    */
   readonly activity: number;
 }
