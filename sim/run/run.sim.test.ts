@@ -1,9 +1,9 @@
 // Tests that simulated runs are deterministic, and that their checkers work.
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { SimRun } from "./run.ts";
 import { NoTranscript } from "./transcript.ts";
 import { planOf, runSeed } from "./run-seed.ts";
-import { generatePlan } from "./plan.ts";
+import { injectBug } from "./inject-bug.ts";
 
 const COMMANDS = 150;
 
@@ -40,7 +40,18 @@ describe("a run", () => {
     expect(wrong.findings.map(({ rule }) => rule)).toContain("scans return all existing keys");
   });
 
-  test("has a plan that depends only on the seed", () => {
-    expect(generatePlan(9, COMMANDS)).toEqual(generatePlan(9, COMMANDS));
+  test("that exceeds its event budget stops with a finding", async () => {
+    const plan = { ...planOf({ seed: 1, short: true }), eventsMax: 1_000 };
+    const { findings, events } = await new SimRun(plan, new NoTranscript()).run();
+    expect(findings.map(({ rule }) => rule)).toEqual(["a run stays within its event budget"]);
+    expect(events).toBeLessThan(2 * plan.eventsMax);
+  });
+
+  test.each([false, true])("has a plan that no injected bug changes (short: %s)", (short) => {
+    const plans = () => Array.from({ length: 50 }, (_, seed) => planOf({ seed, short }));
+    const ordinary = plans();
+    injectBug("forwardedTwice");
+    onTestFinished(() => injectBug(""));
+    expect(plans()).toEqual(ordinary);
   });
 });

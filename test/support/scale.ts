@@ -15,7 +15,11 @@ interface Row {
 
 const TABLE = {
   // Simulated time.
-  simulatorSeeds: { quick: 3, full: 20, release: 200 },
+  /** Long and short runs of the simulator. */
+  simulatorSeeds: { quick: 1, full: 20, release: 200 },
+  shortSimulatorSeeds: { quick: 10, full: 200, release: 5_000 },
+  /** Short runs that are repeated in reverse order, and must have the same digests. */
+  replayedSeeds: { quick: 0, full: 20, release: 200 },
   raftSchedules: { quick: 30, full: 550, release: 5_000 },
   raftScheduleSteps: { full: 8_000, release: 8_000 },
   /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */

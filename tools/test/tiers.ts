@@ -38,13 +38,21 @@ export function simulationNode(steps: Steps): string {
   return node ?? process.execPath;
 }
 
-/** Runs the simulator with the number of seeds that the test scale specifies. */
+/** Runs the simulator with the numbers of seeds that the test scale specifies. */
 export async function simulate(steps: Steps, node: string, jobs: number): Promise<void> {
-  const seeds = countsOf(steps.environment).simulatorSeeds;
+  const { simulatorSeeds, shortSimulatorSeeds, replayedSeeds } = countsOf(steps.environment);
   const first = 1 + seedOffsetOf(steps.environment);
-  const options = ["--from", `${first}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
-  const command = fromSource("sim/main.ts", ...options, "--no-minimize").with(0, node);
-  await steps.check(`simulator, ${seeds} seeds from ${first}`, command);
+  const runs = [
+    ["short", shortSimulatorSeeds, first, ["--short"]],
+    ["replayed", replayedSeeds, first + shortSimulatorSeeds, ["--short", "--replay"]],
+    ["long", simulatorSeeds, first, []],
+  ] as const;
+  for (const [kind, seeds, from, flags] of runs) {
+    if (seeds === 0) continue;
+    const options = [...flags, "--from", `${from}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
+    const command = fromSource("sim/main.ts", ...options, "--no-minimize").with(0, node);
+    await steps.check(`simulator, ${seeds} ${kind} seeds from ${from}`, command);
+  }
 }
 
 /**

@@ -1,5 +1,6 @@
 // Tests that promise callbacks between events take no virtual time, however long their chain is.
 import { describe, expect, test } from "vitest";
+import { pump } from "./sim-pump.ts";
 import { SimWorld } from "./sim-world.ts";
 
 /** Awaits `length` promises, each created after the previous one has settled. */
@@ -84,3 +85,18 @@ describe("running a world", () => {
     expect(turns).toBeGreaterThan(2);
   });
 });
+
+test.each([0, 500, 1_500])(
+  "a callback that returns a settled promise runs before the next event, after %i events",
+  async (earlierEvents) => {
+    let left = earlierEvents;
+    await pump(() => left-- > 0);
+    const settled = Promise.resolve();
+    const order: string[] = [];
+    await pump(() => {
+      if (order.length === 0) void settled.then(() => settled).then(() => order.push("callback"));
+      return order.push("event") < 3;
+    });
+    expect(order).toEqual(["event", "callback", "event"]);
+  },
+);
