@@ -5,12 +5,13 @@
 // Run `npm run build && npx tsx bench/growth.ts [ROW...] [--rounds N] [--round-ms MS]
 // [--warm-ms MS]`.
 import { parseArgs } from "node:util";
-import { Cluster } from "./growth/cluster.ts";
+import { Lab } from "../test/support/lab.ts";
+import { LoadedCluster } from "./growth/loaded-cluster.ts";
 import { compareCores } from "./growth/cores.ts";
 import { measureFirstSeconds } from "./growth/first-seconds.ts";
 import { measureNearCapacity } from "./growth/near-capacity.ts";
 import { costOf, type Load } from "./growth/load.ts";
-import { Children } from "./servers/children.ts";
+import { diskDirectory } from "./servers/children.ts";
 import { median, pairedRatios } from "./stats.ts";
 
 const CLIENTS_PER_LEADER = 60;
@@ -63,18 +64,18 @@ async function compare(
   process.stdout.write(`    us of each node: ${first} | ${second}\n`);
 }
 
-const children = new Children();
-const started = new Map<string, Cluster>();
+const lab = new Lab("disk", diskDirectory());
+const started = new Map<string, LoadedCluster>();
 
 /** Returns a three-node cluster. It is started once and shared by several rows. */
-async function threeNodes(kind: "whole" | "divided"): Promise<Cluster> {
-  const cluster = started.get(kind) ?? (await Cluster.start(children, 3, kind === "divided"));
+async function threeNodes(kind: "whole" | "divided"): Promise<LoadedCluster> {
+  const cluster = started.get(kind) ?? (await LoadedCluster.start(lab, 3, kind === "divided"));
   started.set(kind, cluster);
   return cluster;
 }
 
 async function growTo(count: number): Promise<void> {
-  const [small, large] = [await threeNodes("divided"), await Cluster.start(children, count, true)];
+  const [small, large] = [await threeNodes("divided"), await LoadedCluster.start(lab, count, true)];
   const few = await small.clusterAwareLoad("set", CLIENTS_PER_LEADER);
   const many = await large.clusterAwareLoad("set", CLIENTS_PER_LEADER);
   const name = `${count} nodes (${many.groups.length} lead), 3 copies: writes, of 3 nodes`;
@@ -119,9 +120,9 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   six: () => growTo(6),
   nine: () => growTo(9),
-  cores: () => print(compareCores(children, { rounds, roundMs, warmMs })),
-  first: () => print(measureFirstSeconds(children, rounds)),
-  filling: () => print(measureNearCapacity(children)),
+  cores: () => print(compareCores(lab, { rounds, roundMs, warmMs })),
+  first: () => print(measureFirstSeconds(lab, rounds)),
+  filling: () => print(measureNearCapacity(lab)),
 };
 
 try {
@@ -130,5 +131,5 @@ try {
   if (unknown !== undefined) throw new Error(`no row ${unknown}: ${Object.keys(rows).join(", ")}`);
   for (const name of chosen) await rows[name]!();
 } finally {
-  await children.close();
+  await lab.close();
 }

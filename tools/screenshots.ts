@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Page } from "playwright-core";
 import { connect, type Database } from "../src/index.ts";
-import { ProcessCluster } from "../test/cluster/process-cluster.ts";
+import { ProcessCluster } from "../test/support/process-cluster.ts";
 import { openBrowser, openTab } from "../test/dashboard/browser.ts";
 import { Lab, repository } from "../test/support/lab.ts";
 import { reshard } from "../test/support/shards.ts";
@@ -107,7 +107,7 @@ const reviewDirectory = process.argv[2];
 const lab = new Lab();
 const browser = await openBrowser();
 try {
-  const cluster = await ProcessCluster.start(lab, 3, [], true);
+  const cluster = await ProcessCluster.start(lab, { http: true });
   const { port } = cluster.nodes[0]!;
   await reshard(port, SHARDS);
   const db = await connect(`kvorum://127.0.0.1:${port}`);

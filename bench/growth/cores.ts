@@ -1,9 +1,9 @@
 // Measures the CPU time per operation of each thread on a multi-core host, with I/O threads and
 // with worker processes. The busiest thread bounds the throughput if each thread has its own core.
+import type { Lab } from "../../test/support/lab.ts";
 import { cpuSeconds, runningPids, mainThreadSeconds } from "../proc.ts";
-import type { Children } from "../servers/children.ts";
 import { median } from "../stats.ts";
-import { Cluster } from "./cluster.ts";
+import { LoadedCluster } from "./loaded-cluster.ts";
 import { costOf, type Load } from "./load.ts";
 
 const WORKERS = 4;
@@ -17,10 +17,10 @@ export interface RoundTiming {
 }
 
 /** Returns one line of results for each server configuration and workload. */
-export async function compareCores(children: Children, times: RoundTiming): Promise<string[]> {
-  const singleThreaded = await Cluster.single(children, 1, ["--io-threads", "0"]);
-  const threaded = await Cluster.single(children, 1, ["--io-threads", "1"]);
-  const workers = await Cluster.single(children, WORKERS, ["--io-threads", "0"]);
+export async function compareCores(lab: Lab, times: RoundTiming): Promise<string[]> {
+  const singleThreaded = await LoadedCluster.single(lab, 1, ["--io-threads", "0"]);
+  const threaded = await LoadedCluster.single(lab, 1, ["--io-threads", "1"]);
+  const workers = await LoadedCluster.single(lab, WORKERS, ["--io-threads", "0"]);
   const threadMeters = ([pid]: readonly number[]): Load["meters"] => [
     () => mainThreadSeconds(pid!),
     () => cpuSeconds([pid!]) - mainThreadSeconds(pid!),
@@ -30,7 +30,8 @@ export async function compareCores(children: Children, times: RoundTiming): Prom
     .map((pid) => () => mainThreadSeconds(pid));
   const lines: string[] = [];
   for (const mix of ["get", "set"] as const) {
-    const plain = (cluster: Cluster): Load => cluster.plainLoad(mix, cluster.ports, CLIENTS, 1);
+    const plain = (cluster: LoadedCluster): Load =>
+      cluster.plainLoad(mix, cluster.ports, CLIENTS, 1);
     const setups: readonly [string, Load, Load["meters"]][] = [
       ["no threads (main, others)", plain(singleThreaded), threadMeters(singleThreaded.pids)],
       ["a thread for sockets (main, others)", plain(threaded), threadMeters(threaded.pids)],

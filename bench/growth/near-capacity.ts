@@ -1,10 +1,10 @@
 // Adds three nodes to a three-node cluster that is near capacity, and measures whether the nodes
 // move data away before they are full.
+import type { Lab } from "../../test/support/lab.ts";
 import { sendCommands, tallyCommands } from "../load/fill.ts";
 import { keyOf, respCommand, valueOf } from "../load/keys.ts";
-import type { Children } from "../servers/children.ts";
 import { request, infoFields } from "../servers/resp-control.ts";
-import { Cluster } from "./cluster.ts";
+import { LoadedCluster } from "./loaded-cluster.ts";
 
 const NODES = 6;
 const STORED_VALUE_BYTES = 1_000;
@@ -18,8 +18,8 @@ const PRELOAD_BATCH = 4_000;
  * Fills the nodes to 80% of their memory limit, starts three more, and immediately writes
  * additional keys at full speed. Reports rejected writes and evicted keys.
  */
-export async function measureNearCapacity(children: Children): Promise<string[]> {
-  const cluster = await Cluster.bootstrap(children, ["--maxmemory", `${LIMIT_BYTES}`]);
+export async function measureNearCapacity(lab: Lab): Promise<string[]> {
+  const cluster = await LoadedCluster.bootstrap(lab, { flags: ["--maxmemory", `${LIMIT_BYTES}`] });
   const { port } = (await cluster.leaders())[0]!;
   const usedFraction = async (): Promise<number> =>
     Number((await infoFields(port, "memory")).get("used_memory_dataset")) / LIMIT_BYTES;

@@ -3,15 +3,17 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { Lab } from "../../test/support/lab.ts";
+import { ProcessCluster } from "../../test/support/process-cluster.ts";
+import { BENCHMARK_CLUSTER } from "../servers/kvorum.ts";
 import {
   SCENARIOS,
   type LargeScenario,
   type ScenarioResult,
   type ScenarioContext,
 } from "./scenarios.ts";
-import { LargeCluster } from "./cluster.ts";
 import { fill, verifySample } from "./fill.ts";
 import type { LoadReport } from "./load.ts";
+import { untilInSync } from "./nodes.ts";
 import { helpText, type LargeOptions, readOptions } from "./options.ts";
 import { Probe } from "./probe.ts";
 
@@ -76,8 +78,7 @@ async function runScenario(
     ping,
     ...loadResults(await requestReport(load, "report")),
   ]);
-  for (const exited of context.cluster.unexpectedExits)
-    throw new Error(`a node has ended: ${exited}`);
+  context.cluster.expectNoExits();
   return missed;
 }
 
@@ -86,7 +87,12 @@ async function run(options: LargeOptions): Promise<number> {
   const load = fork(LOAD, { execArgv: process.execArgv });
   const probe = new Probe();
   try {
-    const cluster = await LargeCluster.start(lab, options.fsync);
+    const cluster = await ProcessCluster.start(lab, {
+      ...BENCHMARK_CLUSTER,
+      formation: "join",
+      fsync: options.fsync,
+    });
+    for (const index of cluster.others()) await untilInSync(cluster, index);
     let loggedKeys = 0;
     await fill(cluster.ports[0]!, options, (keys) => {
       if (keys - loggedKeys < options.keys / 10) return;

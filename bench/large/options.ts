@@ -4,6 +4,8 @@ import { parseArgs } from "node:util";
 import { splitNames, parsePositive } from "../options.ts";
 import { SCENARIOS } from "./scenarios.ts";
 
+const FSYNC_MODES = ["always", "everysec", "no"] as const;
+
 export interface LargeOptions {
   /** The total size of the data set, which is spread over `keys` keys. */
   readonly bytes: number;
@@ -18,7 +20,7 @@ export interface LargeOptions {
   readonly awaySeconds: number;
   /** The scenarios to run. If empty, all of them run. */
   readonly acts: readonly string[];
-  readonly fsync: string;
+  readonly fsync: (typeof FSYNC_MODES)[number];
   readonly isHelp: boolean;
 }
 
@@ -68,6 +70,10 @@ export function readOptions(args: readonly string[]): LargeOptions {
         `here ${fits} GB fit`,
     );
   }
+  const fsync = FSYNC_MODES.find((mode) => mode === values.fsync);
+  if (fsync === undefined) {
+    throw new RangeError(`--fsync: ${values.fsync} is not one of ${FSYNC_MODES.join(", ")}`);
+  }
   const millions = parsePositive("keys", values.keys ?? String(2 * gb), false);
   return {
     bytes: gb * GB,
@@ -76,7 +82,7 @@ export function readOptions(args: readonly string[]): LargeOptions {
     writtenBytesPerSecond: parsePositive("mb", values.mb, false) * 1e6,
     awaySeconds: parsePositive("away", values.away, false),
     acts: parseActs(values.acts),
-    fsync: values.fsync,
+    fsync,
     isHelp: values.help,
   };
 }

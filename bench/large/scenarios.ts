@@ -3,9 +3,12 @@
 import { execFile } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
+import type { ProcessCluster } from "../../test/support/process-cluster.ts";
 import { encode, RespConnection } from "../../test/support/resp-connection.ts";
-import type { LargeCluster, LargeNode } from "./cluster.ts";
+import { residentBytes } from "../proc.ts";
+import { infoFields } from "../servers/resp-control.ts";
 import { verifySample } from "./fill.ts";
+import { sentBytesTo, START_MS_MAX, untilInSync } from "./nodes.ts";
 import type { LargeOptions } from "./options.ts";
 import type { Probe } from "./probe.ts";
 
@@ -20,7 +23,7 @@ export interface ScenarioResult {
 
 /** The cluster and the tools that a scenario uses. */
 export interface ScenarioContext {
-  readonly cluster: LargeCluster;
+  readonly cluster: ProcessCluster;
   readonly options: LargeOptions;
   readonly probe: Probe;
   readonly log: (line: string) => void;
@@ -42,38 +45,30 @@ const SHORT_WRITES = 1_000_000;
 const SHORT_CONCURRENCY = 50;
 const MEMORY_AFTER_MS = 5 * 60_000;
 
-/** Returns a running follower, so that stopping it tests data transfer and not an election. */
-async function follower({ cluster }: ScenarioContext): Promise<LargeNode> {
-  for (const node of cluster.nodes) {
-    if (!node.isStopped && (await cluster.info(node.port)).get("role") === "follower") return node;
+/** Returns a follower, so that stopping it tests data transfer and not an election. */
+async function follower({ cluster }: ScenarioContext): Promise<{ index: number; port: number }> {
+  for (const index of cluster.others()) {
+    const { port } = cluster.nodes[index]!;
+    if ((await cluster.field(index, "role")) === "follower") return { index, port };
   }
   throw new Error("no node follows");
 }
 
-async function leader({ cluster }: ScenarioContext): Promise<LargeNode> {
-  for (;;) {
-    for (const node of cluster.nodes) {
-      if (!node.isStopped && (await cluster.info(node.port)).get("role") === "leader") return node;
-    }
-    await pause(100);
-  }
-}
-
 async function nodeDowntime(context: ScenarioContext): Promise<ScenarioResult[]> {
   const { cluster, options, probe } = context;
-  const node = await follower(context);
-  const leaderNode = await leader(context);
-  probe.remove(node.port);
-  await cluster.stop(node);
+  const { index, port } = await follower(context);
+  const leader = await cluster.leader();
+  probe.remove(port);
+  await cluster.stop(index);
   const written = async (): Promise<number> =>
-    Number((await cluster.info(leaderNode.port)).get("log_written_bytes"));
+    Number(await cluster.field(leader, "log_written_bytes"));
   const before = await written();
   await pause(options.awaySeconds * 1000);
-  await cluster.restart(node);
+  await cluster.restart(index, START_MS_MAX);
   const missed = (await written()) - before;
-  const ms = await cluster.untilCaughtUp(node.port);
-  const sent = await cluster.sentBytesTo(node);
-  probe.add(node.port);
+  const ms = await untilInSync(cluster, index);
+  const sent = await sentBytesTo(cluster, index);
+  probe.add(port);
   return [
     { what: "written meanwhile", value: missed / MB, unit: "MB" },
     { what: "sent to the node", value: sent / MB, unit: "MB", must: (2 * missed) / MB + 20 },
@@ -83,40 +78,41 @@ async function nodeDowntime(context: ScenarioContext): Promise<ScenarioResult[]>
 
 async function nodeLoss(context: ScenarioContext): Promise<ScenarioResult[]> {
   const { cluster, probe, options } = context;
-  const node = await follower(context);
-  probe.remove(node.port);
-  await cluster.destroy(node);
+  const { index, port } = await follower(context);
+  const id = await cluster.field(index, "node_id");
+  probe.remove(port);
+  await cluster.remove(index);
   const startedMs = performance.now();
   const fresh = await cluster.add();
-  await cluster.untilCaughtUp(fresh.port, false);
-  await cluster.removeMember(node);
-  await cluster.untilCaughtUp(fresh.port);
+  await untilInSync(cluster, fresh, false);
+  const url = `${cluster.url(cluster.others()[0]!)}/v1/cluster/nodes/${id}`;
+  const response = await fetch(url, { method: "DELETE" });
+  if (!response.ok) throw new Error(`node ${id} stays a member: ${await response.text()}`);
+  await untilInSync(cluster, fresh);
   const seconds = (performance.now() - startedMs) / 1000;
-  probe.add(fresh.port);
+  probe.add(cluster.nodes[fresh]!.port);
   const must = 180 * Math.max(1, options.bytes / (5000 * MB));
   return [{ what: "a new node has all data", value: seconds, unit: "s", must }];
 }
 
-async function restarts(context: ScenarioContext): Promise<ScenarioResult[]> {
-  const { cluster, probe } = context;
+async function restarts({ cluster, probe }: ScenarioContext): Promise<ScenarioResult[]> {
   const [results, before]: [ScenarioResult[], number[]] = [[], []];
-  const nodes = [...cluster.nodes];
-  for (const node of nodes) {
-    before.push(cluster.memoryOf(node));
-    probe.remove(node.port);
+  for (const index of cluster.others()) {
+    const { port, program } = cluster.nodes[index]!;
+    before.push(residentBytes([program.pid]));
+    probe.remove(port);
     const startedMs = performance.now();
-    await cluster.stop(node);
-    await cluster.restart(node);
-    await cluster.untilCaughtUp(node.port);
-    const sent = await cluster.sentBytesTo(node);
-    probe.add(node.port);
+    await cluster.stop(index);
+    await cluster.restart(index, START_MS_MAX);
+    await untilInSync(cluster, index);
+    const sent = await sentBytesTo(cluster, index);
+    probe.add(port);
     const seconds = (performance.now() - startedMs) / 1000;
-    results.push({ what: `restart of ${node.port}`, value: seconds, unit: "s" });
+    results.push({ what: `restart of ${port}`, value: seconds, unit: "s" });
     results.push({ what: "sent to it", value: sent / MB, unit: "MB" });
   }
   await pause(MEMORY_AFTER_MS);
-  const parts = nodes.map((node, at) => cluster.memoryOf(node) / before[at]!);
-  const value = Math.max(...parts);
+  const value = Math.max(...cluster.pids.map((pid, at) => residentBytes([pid]) / before[at]!));
   return [...results, { what: "memory later, of before", value, unit: "", must: 1.1 }];
 }
 
@@ -200,10 +196,10 @@ async function flushes({ cluster }: ScenarioContext): Promise<ScenarioResult[]> 
 
 async function channels(context: ScenarioContext): Promise<ScenarioResult[]> {
   const { cluster, probe } = context;
-  const [subscriberNode, publisherNode] = [await leader(context), await follower(context)];
+  const [leader, publisherNode] = [await cluster.leader(), await follower(context)];
   const subscribers: RespConnection[] = [];
   for (let at = 0; at < SUBSCRIBERS; at++) {
-    const connection = await RespConnection.open(subscriberNode.port);
+    const connection = await cluster.connect(leader);
     const each = CHANNELS / SUBSCRIBERS;
     const names = Array.from({ length: each }, (_, name) => `channel of a gateway:${at}:${name}`);
     for (let from = 0; from < each; from += 1000) {
@@ -215,10 +211,10 @@ async function channels(context: ScenarioContext): Promise<ScenarioResult[]> {
     subscribers.push(connection);
   }
   probe.remove(publisherNode.port);
-  await cluster.stop(publisherNode);
-  await cluster.restart(publisherNode);
+  await cluster.stop(publisherNode.index);
+  await cluster.restart(publisherNode.index, START_MS_MAX);
   probe.add(publisherNode.port);
-  await cluster.untilCaughtUp(publisherNode.port);
+  await untilInSync(cluster, publisherNode.index);
   const publisher = await RespConnection.open(publisherNode.port);
   let received = 0;
   const startedMs = performance.now();
@@ -236,7 +232,7 @@ async function channels(context: ScenarioContext): Promise<ScenarioResult[]> {
 
 async function shortConnections(context: ScenarioContext): Promise<ScenarioResult[]> {
   const { cluster } = context;
-  const { port } = await follower(context);
+  const { index, port } = await follower(context);
   let left = SHORT_WRITES;
   const work = async (): Promise<void> => {
     while (left > 0) {
@@ -249,7 +245,7 @@ async function shortConnections(context: ScenarioContext): Promise<ScenarioResul
     }
   };
   await Promise.all(Array.from({ length: SHORT_CONCURRENCY }, work));
-  const bytes = Number((await cluster.info(port)).get("retried_write_bytes"));
+  const bytes = Number(await cluster.field(index, "retried_write_bytes"));
   return [{ what: "table of remembered replies", value: bytes / 2 ** 20, unit: "MiB", must: 16 }];
 }
 
@@ -260,7 +256,7 @@ async function snapshots({ cluster, options }: ScenarioContext): Promise<Scenari
       cluster.ports.map(async (port) => {
         const connection = await RespConnection.open(port);
         await connection.call("BGSAVE");
-        while ((await cluster.info(port, "persistence")).get("rdb_bgsave_in_progress") === "1") {
+        while ((await infoFields(port, "persistence")).get("rdb_bgsave_in_progress") === "1") {
           await pause(100);
         }
         connection.close();

@@ -2,7 +2,8 @@
 // optionally shrinks it again, and reports the cost. docs/reference/benchmarks.md has the method.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Children } from "../servers/children.ts";
+import { Lab } from "../../test/support/lab.ts";
+import { diskDirectory } from "../servers/children.ts";
 import { findLeaderPort, request } from "../servers/resp-control.ts";
 import { ALL_NODES, OLD_NODES, ScaleOutCluster } from "./cluster.ts";
 import { helpText, readOptions, type ScaleOutOptions } from "./options.ts";
@@ -38,11 +39,11 @@ async function measure(cluster: ScaleOutCluster, options: ScaleOutOptions): Prom
   await cluster.bootstrap();
   await loadData(cluster, workload);
   const [ports, oldIds] = [cluster.oldPorts, await cluster.oldIds()];
-  const changes: Change[] = [{ name: "grow", nodes: ALL_NODES, start: async () => cluster.grow() }];
+  const changes: Change[] = [{ name: "grow", nodes: ALL_NODES, start: () => cluster.grow() }];
   if (options.shouldShrink) {
     changes.push({ name: "shrink", nodes: OLD_NODES, start: () => cluster.shrink() });
   }
-  const waits = new CoreWaits(() => cluster.nodes.map(({ child }) => child.pid));
+  const waits = new CoreWaits(() => cluster.servers.pids);
   try {
     workload.start(ports);
     let previous = await runPhase(
@@ -76,10 +77,12 @@ async function measure(cluster: ScaleOutCluster, options: ScaleOutOptions): Prom
 }
 
 async function run(options: ScaleOutOptions): Promise<boolean> {
-  const children = new Children(options.directory);
-  const cluster = new ScaleOutCluster(children, options);
+  const lab = new Lab("disk", diskDirectory(options.directory));
+  const cluster = new ScaleOutCluster(lab, options);
   const keepLogs = (): void => {
-    cluster.nodes.forEach(({ child }, at) => keepFile(options, `node-${at}.log`, child.log()));
+    for (const { index, program } of cluster.servers.processes) {
+      keepFile(options, `node-${index}.log`, program.output);
+    }
   };
   for (const signal of ["SIGINT", "SIGTERM"]) {
     process.once(signal, () => {
@@ -92,7 +95,7 @@ async function run(options: ScaleOutOptions): Promise<boolean> {
     return await measure(cluster, options);
   } finally {
     keepLogs();
-    await children.close();
+    await lab.close();
   }
 }
 

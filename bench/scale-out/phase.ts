@@ -82,7 +82,7 @@ export class BalanceWatch {
 /** Makes a change, and samples the cluster until it is balanced and calm or the time is up. */
 export async function runPhase(context: PhaseContext, change: Change): Promise<PhaseResult> {
   const { cluster, options } = context;
-  const usageNow = (): Usage => usageOf(cluster.nodes.map(({ child }) => child.pid));
+  const usageNow = (): Usage => usageOf(cluster.servers.pids);
   const peerBytesNow = async (): Promise<number> => loopbackBytes() - (await cluster.clientBytes());
   const [owners, balance] = [new OwnerChanges(), new BalanceWatch(change.nodes)];
   let layout = await cluster.layout();
@@ -100,13 +100,13 @@ export async function runPhase(context: PhaseContext, change: Change): Promise<P
   let calm: Usage | null = null;
   while (calm === null && end.atMs - start.atMs < options.timeoutMs) {
     await pause(SAMPLE_MS);
-    cluster.checkAlive();
+    cluster.servers.expectNoExits();
     if (state.failure !== null) throw state.failure;
     layout = await cluster.layout();
     owners.observe(layout.shards);
     end = usageNow();
     balancedAtMs = state.isChanged ? balance.observe(layout, end.atMs) : null;
-    const disks = await Promise.all(cluster.nodes.map(({ directory }) => diskBytes(directory)));
+    const disks = await Promise.all(cluster.servers.nodes.map(({ data }) => diskBytes(data)));
     samples.push({ usage: end, diskBytes: disks, activity: activityOf(layout, balancedAtMs) });
     const from = samples.at(-1 - CALM_SAMPLES)?.usage;
     const isSettled = from !== undefined && balancedAtMs !== null && from.atMs >= balancedAtMs;

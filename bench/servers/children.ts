@@ -31,14 +31,9 @@ export class Children {
   readonly #children = new Set<Child>();
   #logCount = 0;
 
-  /**
-   * @param parent The parent of the fresh directory. The default is the system's temporary
-   *   directory, or /var/tmp if that is on tmpfs.
-   * @throws Error if `parent` is on tmpfs, where fsync costs nothing.
-   */
-  constructor(parent: string = isTmpfs(tmpdir()) ? "/var/tmp" : tmpdir()) {
-    if (isTmpfs(parent)) throw new Error(`${parent} lies in memory: use a folder on a disk`);
-    this.directory = mkdtempSync(join(parent, "kvorum-bench-"));
+  /** @param parent The parent of the fresh directory. See {@link diskDirectory}. */
+  constructor(parent?: string) {
+    this.directory = mkdtempSync(join(diskDirectory(parent), "kvorum-bench-"));
     this.#reaper = spawn(process.execPath, [REAPER], {
       detached: true,
       stdio: ["pipe", "ignore", "inherit"],
@@ -120,6 +115,17 @@ export class Children {
   #notifyReaper(verb: string, what: string | number): void {
     this.#reaper.stdin?.write(`${verb}\t${what}\n`);
   }
+}
+
+/**
+ * Returns the directory for the data of a benchmark. The default is the system's temporary
+ * directory, or /var/tmp if that is on tmpfs.
+ *
+ * @throws Error if `path` is on tmpfs, where fsync costs nothing.
+ */
+export function diskDirectory(path: string = isTmpfs(tmpdir()) ? "/var/tmp" : tmpdir()): string {
+  if (isTmpfs(path)) throw new Error(`${path} lies in memory: use a folder on a disk`);
+  return path;
 }
 
 /** Resolves after `ms` milliseconds. */

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { ClusterOptions } from "../../test/support/process-cluster.ts";
 import { filesOpenedSynced } from "../proc.ts";
 import { type Child, type Children, until } from "./children.ts";
 import { freePort } from "./ports.ts";
@@ -19,6 +20,14 @@ import type {
 const repository = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 /** The launcher script. It needs the output of `npm run build`. */
 export const kvorumPath: string = join(repository, "bin", "kvorum");
+
+/** The options with which benchmarks start a `ProcessCluster`: Kvorum's own defaults. */
+export const BENCHMARK_CLUSTER: ClusterOptions = {
+  asInstalled: true,
+  http: true,
+  hasClusterPort: false,
+  shards: 1,
+};
 
 const NODES = 3;
 const PEER_PORT_DISTANCE = 10_000;

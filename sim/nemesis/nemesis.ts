@@ -1,64 +1,32 @@
-// Schedules the faults against real nodes. The fault classes run concurrently, except that an
-// exclusive fault runs alone. The seed determines the order of faults within a class, but not their
-// timing.
+// Injects the faults of a profile. The seed determines the order of the faults within a schedule,
+// but not their timing.
 import { setTimeout as pause } from "node:timers/promises";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import { CLOCK_FAULTS } from "./clocks.ts";
-import { DISK_FAULTS } from "./corruption.ts";
-import { GROWTH_FAULTS } from "./growth.ts";
-import { NETWORK_FAULTS } from "./network.ts";
-import { PROCESS_FAULTS } from "./processes.ts";
-import { errorText } from "./report.ts";
-import { SHARD_OPERATIONS } from "./shards.ts";
-import type { NemesisFaultClass, NemesisFaultKind, NemesisContext } from "./nemesis-context.ts";
+import type { NemesisContext } from "./context.ts";
+import type { Fault, FaultSchedule, MsRange } from "./faults/fault.ts";
 
-const FAULTS: readonly NemesisFaultKind[] = [
-  ...PROCESS_FAULTS,
-  ...NETWORK_FAULTS,
-  ...CLOCK_FAULTS,
-  ...DISK_FAULTS,
-  ...SHARD_OPERATIONS,
-  ...GROWTH_FAULTS,
-];
-
-/** The pause between two faults of a class. */
-const GAP_MS = [300, 2_000] as const;
+const GAP_MS: MsRange = [300, 2_000];
+/** Longer gaps are shortened so that a schedule has about this many faults even in a short run. */
+const FAULTS_MIN = 6;
+/** During an outage, any other fault breaks the quorum, so faults are rarer and shorter. */
+const OUTAGE_FAULT_CHANCE = 0.5;
+const OUTAGE_FAULT_MS_MAX = 1_500;
 const POLL_MS = 20;
 
-/** Injects faults between `start` and `stop`. */
 export class Nemesis {
-  /** The number of times that each kind of fault was injected. */
-  readonly counts: Map<string, number> = new Map();
   readonly #context: NemesisContext;
-  readonly #classes: readonly NemesisFaultClass[];
-  readonly #random: SimRandom;
-  readonly #onFault: (text: string) => void;
   readonly #stopping = new AbortController();
-  #loops: Promise<void>[] = [];
-  /** The number of active faults, and whether an exclusive fault is waiting or active. */
+  readonly #loops: Promise<boolean>[];
   #activeCount = 0;
+  /** Whether an exclusive fault is waiting or active. */
   #isExclusive = false;
 
-  constructor(
-    context: NemesisContext,
-    classes: readonly NemesisFaultClass[],
-    random: SimRandom,
-    onFault: (text: string) => void,
-  ) {
-    this.#context = context;
-    this.#classes = classes;
-    this.#random = random;
-    this.#onFault = onFault;
-  }
-
   /** Starts injecting faults. */
-  start(): void {
-    this.#loops = this.#classes.map((kind) => {
-      const faults = FAULTS.filter((fault) => fault.kind === kind);
-      return this.#run(faults, this.#random.fork()).catch((error: unknown) => {
-        this.#context.reportFinding(`the nemesis broke: ${errorText(error)}`);
-      });
-    });
+  constructor(context: NemesisContext, schedules: readonly FaultSchedule[]) {
+    this.#context = context;
+    this.#loops = schedules.map((schedule) =>
+      context.report.attempt(() => this.#run(schedule, context.random.fork())),
+    );
   }
 
   /** Stops injecting faults. Resolves when all active faults are undone. */
@@ -67,59 +35,60 @@ export class Nemesis {
     await Promise.all(this.#loops);
   }
 
-  async #run(faults: readonly NemesisFaultKind[], random: SimRandom): Promise<void> {
-    const { signal } = this.#stopping;
-    for (;;) {
-      await this.#pause(random.between(...GAP_MS));
-      if (signal.aborted) return;
-      const fault = pickFault(faults, random);
+  async #run(schedule: FaultSchedule, random: SimRandom): Promise<void> {
+    const { faults, gapMs = GAP_MS, takesTurns = false, isExclusive = false } = schedule;
+    const gapMsMax = Math.max(GAP_MS[1], (this.#context.settings.seconds * 1000) / FAULTS_MIN);
+    for (let turn = 0; await this.#wait(Math.min(random.between(...gapMs), gapMsMax)); turn++) {
+      const fault = takesTurns ? faults[turn % faults.length]! : pickFault(faults, random);
       const own = random.fork();
-      if (fault.isAlone === true) await this.#injectExclusive(fault, own);
+      if (isExclusive) await this.#injectExclusive(fault, own);
       else if (!this.#isExclusive) await this.#inject(fault, own);
     }
   }
 
-  /** Injects an exclusive fault, after all active faults have ended. */
-  async #injectExclusive(fault: NemesisFaultKind, random: SimRandom): Promise<void> {
+  /** Injects a fault after all active faults have ended. */
+  async #injectExclusive(fault: Fault, random: SimRandom): Promise<void> {
     this.#isExclusive = true;
-    while (this.#activeCount > 0 && !this.#stopping.signal.aborted) await pause(POLL_MS);
+    while (this.#activeCount > 0 && (await this.#wait(POLL_MS)));
     if (this.#activeCount === 0) await this.#inject(fault, random);
     this.#isExclusive = false;
   }
 
-  async #inject(fault: NemesisFaultKind, random: SimRandom): Promise<void> {
-    const forMs = random.between(...fault.forMs);
+  async #inject(fault: Fault, random: SimRandom): Promise<void> {
+    const context = this.#context;
+    let forMs = random.between(...fault.forMs);
+    if (context.outage !== null && forMs > 0) {
+      if (!random.chance(OUTAGE_FAULT_CHANCE)) return;
+      forMs = Math.min(forMs, OUTAGE_FAULT_MS_MAX);
+    }
     this.#activeCount++;
-    const indexes = await this.#context.reserve(fault.reserves, random);
-    if (fault.reserves === "none" || indexes.length > 0) {
-      const active = await fault.begin(this.#context, indexes, random);
-      if (active !== null) {
-        this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-        const nodesText = indexes.length === 0 ? "" : `, node ${indexes.join(" ")}`;
-        const text = `${fault.name}${nodesText}: ${active.what}`;
-        this.#onFault(text);
-        if (active.undo !== null) {
-          await this.#pause(forMs);
-          await active.undo();
-          this.#onFault(`${text}: over`);
-        }
+    const indexes = await context.reserve(fault.reserves, random);
+    for (const index of indexes) {
+      for (const listener of context.beforeFault) await listener(index, forMs);
+    }
+    const isPossible = fault.reserves === "none" || indexes.length > 0;
+    const active = isPossible ? await fault.inject(context, indexes, random) : null;
+    if (active !== null) {
+      const text = [fault.name, ...indexes.map((index) => `node ${index}`)].join(", ");
+      context.report.count(`faults: ${fault.name}`);
+      context.report.log(`${text}: ${active.what}`);
+      if (active.undo !== null) {
+        await this.#wait(forMs);
+        await active.undo();
+        context.report.log(`${text}: ended`);
       }
     }
-    this.#context.release(indexes);
+    context.release(indexes);
     this.#activeCount--;
   }
 
-  /** Waits for `ms`, or until the nemesis is stopped. */
-  async #pause(ms: number): Promise<void> {
-    await pause(ms, undefined, { signal: this.#stopping.signal }).catch(ignore);
+  /** Waits for `ms`. Returns false, possibly earlier, if the nemesis has been stopped. */
+  #wait(ms: number): Promise<boolean> {
+    return pause(ms, true, { signal: this.#stopping.signal }).catch(() => false);
   }
 }
 
-function pickFault(faults: readonly NemesisFaultKind[], random: SimRandom): NemesisFaultKind {
-  const total = faults.reduce((sum, { weight }) => sum + weight, 0);
-  let left = random.fraction() * total;
+function pickFault(faults: readonly Fault[], random: SimRandom): Fault {
+  let left = random.fraction() * faults.reduce((sum, { weight }) => sum + weight, 0);
   return faults.find(({ weight }) => (left -= weight) < 0) ?? faults[0]!;
 }
-
-/** An aborted pause is not an error. */
-function ignore(): void {}

@@ -1,117 +1,128 @@
 // The command-line options of `npm run nemesis`.
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
-import { FAULT_CLASSES, type NemesisFaultClass } from "./nemesis-context.ts";
+import { parsePositive } from "../../bench/options.ts";
+import { DEFAULT_PROFILES, type Profile, PROFILES } from "./profiles.ts";
 
-const MINUTES = 10;
+const ENGINES = ["memory", "disk", "mixed"] as const;
 const SEED_MAX = 1_000_000;
 
-/**
- * Selects the faults of a round: none, one class, all classes, or growing and shrinking (`tide`).
- */
-export type NemesisMode = "none" | NemesisFaultClass | "all" | "tide";
-
-/** The default modes, in the order in which they run. */
-export const MODES: readonly NemesisMode[] = ["none", ...FAULT_CLASSES, "growth", "all"];
-
-/**
- * The modes that support `--workers`. Network, disk and signal faults need single-process nodes.
- */
-const WORKERS_MODES: readonly NemesisMode[] = ["none", "kill", "growth"];
-
-/** The parsed command line. */
-export interface NemesisOptions {
-  /** The total duration. If it is 0, each mode runs once. */
-  readonly minutes: number;
-  /** The duration of each round's faults, or null for a random duration. */
-  readonly seconds: number | null;
-  readonly modes: readonly NemesisMode[];
-  /** Whether to run one cluster for the whole time, instead of rounds. */
-  readonly isLong: boolean;
-  /** The seed of the first round. It is incremented for each further round. */
+/** The duration and the sizes of a run. See {@link HELP}. */
+export interface Settings {
   readonly seed: number;
-  /** The number of shards to create before the workloads start. With 1, there is no resharding. */
+  readonly seconds: number;
   readonly shards: number;
-  /** The number of worker processes in each of the three servers. */
   readonly workers: number;
-  /** Whether to keep the directories of rounds without findings too. */
+  readonly engine: (typeof ENGINES)[number];
+  readonly megabytes: number;
+  readonly memory: number;
+  readonly "add-nodes": number;
+  readonly restores: number;
+  readonly dir?: string;
+  readonly cgroup?: string;
   readonly keep: boolean;
-  readonly help: boolean;
 }
 
-/** The text that `--help` prints. */
+const DEFAULTS = {
+  seconds: 30,
+  shards: 1,
+  workers: 1,
+  megabytes: 100,
+  memory: 128,
+  "add-nodes": 6,
+  restores: 4,
+} as const;
+
+/** One run of a profile, with the flags that repeat it. */
+export interface PlannedRun {
+  readonly profile: Profile;
+  readonly settings: Settings;
+  readonly flags: string;
+}
+
+const profileLines = Object.entries(PROFILES).map(([name, { summary, defaults }]) => {
+  const own = Object.entries(defaults).map(([option, value]) => `--${option} ${value}`);
+  return `  ${name.padEnd(11)} ${summary}${own.length > 0 ? `\n${" ".repeat(14)}${own.join(" ")}` : ""}`;
+});
+
 export const HELP: string = `Usage: npm run nemesis -- [OPTIONS]
 
-Runs workloads against three real nodes while injecting faults, and checks the results.
+Runs workloads against real nodes while injecting faults, and checks the results.
 
-  --minutes M  cycle through the modes for this long; each runs at least once (default: ${MINUTES})
-  --seconds S  duration of the faults in each round (default: random)
-  --mode MODE  run only this mode: ${MODES.join(", ")}
-  --mode tide  grow from 3 to 9 nodes and back while random nodes are killed. A round ends with
-               three nodes. With --seconds 1200, one cluster grows and shrinks for 20 minutes
-  --mode long  run one sharded cluster for the whole time, under a light load, with kills, pauses,
-               partitions, slot migrations, and two nodes that are each down for a third of the run
-  --seed N     seed of the first round; fixes faults and load, not their timing (default: random)
-  --shards N   create N shards before the workloads start, and reshard under load (default: 1)
-  --workers N  worker processes per server; only in the modes none, kill and growth (default: 1)
-  --keep       keep the directories of all rounds, not only of rounds with findings
+  --profile NAME  the profile to run; can be repeated (default: those from "none" to "all")
+  --rounds N      run the profiles N times, each time with a new seed (default: 1)
+  --seed N        seed of the first run; fixes faults and load, not their timing (default: random)
+  --seconds S     duration of the faults (default: ${DEFAULTS.seconds})
+  --minutes M     the same, in minutes
+  --shards N      initial number of shards; with more than one, they change under load (default: 1)
+  --workers N     worker processes per server, in the profiles none, kill and growth (default: 1)
+  --engine NAME   memory, disk or mixed (default: memory)
+  --memory MB     memory of a node with the disk engine; a quarter is cache (default: ${DEFAULTS.memory})
+  --megabytes MB  size of the data, in the profiles scale and disk (default: ${DEFAULTS.megabytes})
+  --add-nodes N   number of nodes that the profile scale adds and removes (default: ${DEFAULTS["add-nodes"]})
+  --restores N    number of splits to whose times the profile scale restores (default: ${DEFAULTS.restores})
+  --dir DIR       directory with the subdirectories 1, 2 and 3 for the data of the profile disk.
+                  Only those that are separate file systems are filled up
+  --cgroup DIR    directory with the control groups 1, 2 and 3, which enforce --memory in the
+                  profile disk. Without this option, memory use is checked but not limited
+  --keep          keep the logs and data even if the run passes
+
+Profiles, with their own defaults:
+${profileLines.join("\n")}
 
 Run "npm run build" first. Clock faults require libfaketime (Debian: apt-get install libfaketime).
 To use another libfaketimeMT.so.1, set KVORUM_FAKETIME to its path.
 The exit status is 1 if there are findings or undecided checks.`;
 
 /**
- * Parses the command line.
+ * Returns the runs that a command line requests, or null for `--help`.
+ *
  * @throws Error if an option is unknown or has an invalid value.
  */
-export function parseOptions(args: readonly string[]): NemesisOptions {
+export function parseOptions(args: readonly string[]): PlannedRun[] | null {
+  const [text, flag] = [{ type: "string" }, { type: "boolean" }] as const;
   const { values } = parseArgs({
     args: [...args],
     options: {
-      minutes: { type: "string" },
-      seconds: { type: "string" },
-      mode: { type: "string" },
-      seed: { type: "string" },
-      shards: { type: "string" },
-      workers: { type: "string" },
-      keep: { type: "boolean" },
-      help: { type: "boolean", short: "h" },
+      ...{ seconds: text, minutes: text, shards: text, workers: text, megabytes: text },
+      ...{ memory: text, "add-nodes": text, restores: text, engine: text, dir: text, cgroup: text },
+      ...{ profile: { ...text, multiple: true }, rounds: text, seed: text, keep: flag, help: flag },
     },
   });
-  const { mode } = values;
-  const workers = Math.max(1, numberOf("--workers", values.workers) ?? 1);
-  const possible = workers === 1 ? MODES : WORKERS_MODES;
-  const isTide = mode === "tide" && workers === 1;
-  const modes: readonly NemesisMode[] = isTide
-    ? ["tide"]
-    : possible.filter((each) => mode === undefined || each === mode);
-  const isLong = mode === "long" && workers === 1;
-  if (modes.length === 0 && !isLong) {
-    const names = workers === 1 ? [...possible, "tide", "long"] : possible;
-    throw new Error(`--mode must be one of ${names.join(", ")}, not "${mode}"`);
+  const { profile: chosen, rounds = "1", seed = `${randomInt(SEED_MAX)}`, help, ...rest } = values;
+  if (help === true) return null;
+  if (!/^\d+$/.test(seed)) throw new Error(`--seed must be a whole number, not "${seed}"`);
+  const { minutes, keep = false, ...texts } = rest;
+  if (minutes !== undefined) texts.seconds = `${60 * parsePositive("minutes", minutes, false)}`;
+  const given = parseSettings(texts);
+  const isPossible = (name: string): boolean =>
+    (given.workers ?? 1) === 1 || PROFILES[name]!.supportsWorkers === true;
+  for (const name of chosen ?? []) {
+    if (!Object.hasOwn(PROFILES, name)) {
+      throw new Error(
+        `--profile must be one of ${Object.keys(PROFILES).join(", ")}, not "${name}"`,
+      );
+    }
+    if (!isPossible(name)) throw new Error(`the profile ${name} does not support --workers`);
   }
-  const minutes = numberOf("--minutes", values.minutes) ?? MINUTES;
-  if (isLong && (minutes === 0 || values.seconds !== undefined)) {
-    throw new Error("--mode long requires --minutes above 0, and does not accept --seconds");
-  }
-  return {
-    minutes,
-    seconds: numberOf("--seconds", values.seconds),
-    modes,
-    isLong,
-    seed: numberOf("--seed", values.seed) ?? randomInt(SEED_MAX),
-    shards: Math.max(1, numberOf("--shards", values.shards) ?? 1),
-    workers,
-    keep: values.keep ?? false,
-    help: values.help ?? false,
-  };
+  const names = chosen ?? DEFAULT_PROFILES.filter(isPossible);
+  return Array.from({ length: names.length * parsePositive("rounds", rounds, true) }, (_, at) => {
+    const name = names[at % names.length]!;
+    const [profile, own] = [PROFILES[name]!, { seed: Number(seed) + at, ...given }];
+    const flags = Object.entries({ profile: name, ...own }).map((pair) => `--${pair.join(" ")}`);
+    const settings: Settings = { ...DEFAULTS, engine: "memory", ...profile.defaults, ...own, keep };
+    return { profile, settings, flags: flags.join(" ") };
+  });
 }
 
-function numberOf(name: string, text: string | undefined): number | null {
-  if (text === undefined) return null;
-  const value = Number(text);
-  if (text.trim() === "" || !Number.isFinite(value) || value < 0) {
-    throw new Error(`${name} must be a non-negative number, not "${text}"`);
+function parseSettings(texts: Readonly<Record<string, string>>): Partial<Settings> {
+  const { engine } = texts;
+  if (engine !== undefined && !ENGINES.some((name) => name === engine)) {
+    throw new Error(`--engine must be one of ${ENGINES.join(", ")}, not "${engine}"`);
   }
-  return value;
+  const entries = Object.entries(texts).map(([name, value]) => {
+    const isWhole = name !== "seconds" && name !== "megabytes";
+    return [name, name in DEFAULTS ? parsePositive(name, value, isWhole) : value];
+  });
+  return Object.fromEntries(entries) as Partial<Settings>;
 }

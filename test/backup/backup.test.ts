@@ -2,7 +2,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { SINGLE_NODE, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { save } from "../support/save.ts";
@@ -163,7 +163,7 @@ test("rejects an unusable directory or recovery point with a specific error code
 });
 
 test("a backup fails if a shard is lost, and --partial reports the missing shard", async () => {
-  const cluster = await ProcessCluster.start(lab, 3);
+  const cluster = await ProcessCluster.start(lab);
   const ports = cluster.nodes.map(({ clusterPort }) => clusterPort);
   const spread = ["shard", "spread", 3, "--copies", 1, "--yes", "-p", ports[0]!];
   await vi.waitUntil(async () => (await run(lab, ...spread)).code === 0, SOON);

@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
 import { connect, open } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 import { reshard } from "../support/shards.ts";
 import { runOk } from "./helpers.ts";
@@ -23,7 +23,7 @@ function keysOf(writer: number): string[] {
 }
 
 test("each backup is a consistent past state", { timeout: (ROUNDS + 8) * 60_000 }, async () => {
-  const cluster = await ProcessCluster.start(lab, 3);
+  const cluster = await ProcessCluster.start(lab);
   const ports = cluster.nodes.map(({ port }) => port);
   await using db = await connect(`kvorum://${ports.map((port) => `127.0.0.1:${port}`).join()}`);
   await Promise.all(FILLER_KEYS.map((key) => db.set(key, key.repeat(100))));

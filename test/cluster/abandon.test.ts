@@ -3,13 +3,17 @@ import { rmSync } from "node:fs";
 import { afterAll, expect, test } from "vitest";
 import { resultOf, run, runOk } from "../backup/helpers.ts";
 import { Lab } from "../support/lab.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const lab = new Lab();
 afterAll(() => lab.close());
 
 test("the slots of a lost shard come back empty, and the lost node can be removed", async () => {
-  const cluster = await ProcessCluster.start(lab, 3, ["--fsync", "no", "--balance", "off"], true);
+  const cluster = await ProcessCluster.start(lab, {
+    fsync: "no",
+    flags: ["--balance", "off"],
+    http: true,
+  });
   const first = cluster.nodes[0]!;
   await runOk(lab, "shard", "spread", 3, "--copies", 1, "--yes", "-p", first.port);
   const keys = Array.from({ length: 30 }, (_, at) => `key:${at}`);
@@ -18,7 +22,7 @@ test("the slots of a lost shard come back empty, and the lost node can be remove
     shards: { leader: number; keys: number }[];
   };
   const lostId = shards[1]!.leader;
-  const ids = await Promise.all([0, 1, 2].map((place) => cluster.info(place, "node_id")));
+  const ids = await Promise.all([0, 1, 2].map((place) => cluster.field(place, "node_id")));
   const lost = cluster.nodes[ids.indexOf(`${lostId}`)]!;
   const place = cluster.nodes.findIndex((node) => node !== lost);
   const at = ["-p", cluster.nodes[place]!.port];

@@ -6,7 +6,7 @@ import type { StatusReport } from "../../src/server/report/types.ts";
 import { shardsIn, defaultShards } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 import { runShardCli, runCli } from "../support/shards.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const MIB = 1024 * 1024;
 
@@ -17,7 +17,7 @@ test.skipIf(defaultShards > 1)(
   "nodes report their capacity, and an operator changes the replication factor",
   async () => {
     const flagsOf = (at: number): string[] => ["--capacity", at === 4 ? "4mb" : "8mb"];
-    const cluster = await ProcessCluster.start(lab, 5, flagsOf);
+    const cluster = await ProcessCluster.start(lab, { nodes: 5, flags: flagsOf });
     const { port } = cluster.nodes[0]!;
     const connection = await cluster.connect(0);
     const capacities = async (): Promise<number[]> => {

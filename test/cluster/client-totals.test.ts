@@ -11,7 +11,7 @@ import { shardsIn } from "../support/sharded-mode.ts";
 import { GLIDE_TIMEOUTS } from "../support/glide.ts";
 import { Lab } from "../support/lab.ts";
 import { pythonWithRedis } from "../support/redis-server.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const NODES = 3;
 const KEYS = 90;
@@ -57,7 +57,7 @@ async function python(program: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(lab, NODES);
+  cluster = await ProcessCluster.start(lab, { nodes: NODES });
   nodes = cluster.nodes.map(({ clusterPort }) => ({ host: "127.0.0.1", port: clusterPort }));
   await reshard();
   while (!(await eachNodeLeads())) await pause(50);

@@ -5,7 +5,7 @@ import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 /** After the leader is killed, clients must route to the new leader within this time. */
 const SETTLE_MS = 5_000;

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const LIMIT_BYTES = 4 * 1024 * 1024;
 const VALUE = "x".repeat(500);
@@ -88,7 +88,7 @@ test.each(["allkeys-lru", "volatile-lfu"])(
 );
 
 test("three nodes that all receive writes evict the same number of keys", async () => {
-  const cluster = await ProcessCluster.start(lab, 3, flags("allkeys-lru"));
+  const cluster = await ProcessCluster.start(lab, { flags: flags("allkeys-lru") });
   const places = [0, 1, 2];
   const connections = await Promise.all(places.map(async (place) => cluster.connect(place)));
   expect(await load(connections, ["c0", "c1", "c2"])).toEqual([]);

@@ -6,7 +6,7 @@ import { defaultShards } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 describe("three nodes", () => {
   let lab: Lab;

@@ -2,7 +2,7 @@
 // in its log.
 import { afterAll, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const lab = new Lab();
 const REMOVAL_LOG = /"msg":"this node was removed from its cluster: stop it"/;
@@ -10,10 +10,10 @@ const REMOVAL_LOG = /"msg":"this node was removed from its cluster: stop it"/;
 afterAll(() => lab.close());
 
 test("a removed node reports its removal everywhere, also after a restart", async () => {
-  const cluster = await ProcessCluster.start(lab, 3, ["--fsync", "no"], true);
+  const cluster = await ProcessCluster.start(lab, { fsync: "no", http: true });
   const leader = await cluster.leader();
   const going = (leader + 1) % 3;
-  const id = await cluster.info(going, "node_id");
+  const id = await cluster.field(going, "node_id");
   const error = `CLUSTERDOWN node ${id} was removed from this cluster: connect to another node`;
   const connect = () => cluster.connect(going);
   const [plain, stale, queued] = [await connect(), await connect(), await connect()];
@@ -46,7 +46,7 @@ test("a removed node reports its removal everywhere, also after a restart", asyn
   expect((await queued.call("EXEC")).text).toContain(error);
   expect((await waiter.read()).text).toBe(error);
   await listener.closed();
-  expect(await cluster.info(going, "write_refusal")).toBe(error);
+  expect(await cluster.field(going, "write_refusal")).toBe(error);
   const ready = await fetch(`${cluster.url(going)}/readyz`);
   expect(ready.status).toBe(503);
   expect(await ready.text()).toContain(`node ${id} was removed`);

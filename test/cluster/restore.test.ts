@@ -10,7 +10,7 @@ import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { inheritedEnv, type Program } from "../support/program.ts";
 import { RespConnection } from "../support/resp-connection.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const KEYS = 2_000;
 const PLACES = [0, 1, 2];
@@ -34,7 +34,7 @@ test("copied data directories form a second cluster, and the original is unaffec
     writeFileSync(join(backup, name), `${name}\n`);
     return ["--cluster-secret-file", join(backup, name)];
   };
-  const cluster = await ProcessCluster.start(lab, 3, secretFlags("old-secret"), true);
+  const cluster = await ProcessCluster.start(lab, { flags: secretFlags("old-secret"), http: true });
   const writer = await cluster.connect(0);
   let written = 0;
   const write = async (): Promise<void> => {
@@ -71,7 +71,7 @@ test("copied data directories form a second cluster, and the original is unaffec
   expect((await careless.waitForExit(60_000)).code).toBe(1);
   expect(careless.output).toMatch(/a copy of node \d, which is still running at .*ORIGINAL_RUNS/);
 
-  const lost = await cluster.info(2, "node_id");
+  const lost = await cluster.field(2, "node_id");
   rmSync(copyOf(2), { recursive: true });
   const copies = PLACES.map((at) => start(at, "new-secret"));
   await Promise.all([write(), ...copies.map((each) => each.waitFor(READY))]);
@@ -89,6 +89,6 @@ test("copied data directories form a second cluster, and the original is unaffec
   writer.close();
   for (const at of PLACES) {
     expect(await cluster.send(at, "MGET", "count", "rehearsed")).toBe(`*["${written}" nil$]`);
-    expect(await cluster.info(at, "members")).toBe("3");
+    expect(await cluster.field(at, "members")).toBe("3");
   }
 });

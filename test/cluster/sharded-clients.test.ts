@@ -9,7 +9,7 @@ import { connect } from "../../src/index.ts";
 import { shardsIn } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled } from "../support/redis-server.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const SHARDS = 3;
 const KEYS = 300;

@@ -8,7 +8,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { type ShardList, runShardCli, reshard, SteadyLoad, runCli } from "../support/shards.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const KEYS = Array.from({ length: 1_000 }, (_, at) => `key:${at}`);
 const lab = new Lab();
@@ -126,7 +126,7 @@ test("an oversized slot migrates only after it shrinks, and does not block other
 });
 
 test("clients on all three nodes see no errors during resharding", async () => {
-  const cluster = await ProcessCluster.start(lab, 3, ["--fsync", "no"]);
+  const cluster = await ProcessCluster.start(lab, { fsync: "no" });
   const ports = cluster.nodes.map(({ port }) => port);
   await fill(ports[0]!);
   let load = new SteadyLoad(ports);
@@ -146,7 +146,7 @@ test("clients on all three nodes see no errors during resharding", async () => {
 });
 
 test("five nodes with a replication factor of 3 tolerate the loss of a node", async () => {
-  const cluster = await ProcessCluster.start(lab, 5, ["--fsync", "no"]);
+  const cluster = await ProcessCluster.start(lab, { nodes: 5, fsync: "no" });
   const ports = cluster.nodes.map(({ port }) => port);
   await fill(ports[0]!);
   const load = new SteadyLoad(ports);
@@ -161,12 +161,12 @@ test("five nodes with a replication factor of 3 tolerate the loss of a node", as
 });
 
 test("a node is drained under load and then removed", async () => {
-  const cluster = await ProcessCluster.start(lab, 3);
+  const cluster = await ProcessCluster.start(lab);
   const { port } = cluster.nodes[0]!;
   await fill(port);
   await reshard(port, 3);
-  const id = Number(await cluster.info(2, "node_id"));
-  const name = await cluster.info(2, "node_name");
+  const id = Number(await cluster.field(2, "node_id"));
+  const name = await cluster.field(2, "node_name");
   const load = new SteadyLoad([port, cluster.nodes[1]!.port]);
   const said = await runCli(port, `node drain ${id} --yes`);
   expect(said).toBe(`node ${id} is drained. To remove it, run kvorum node remove ${id}\n`);

@@ -5,7 +5,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { runShardCli, type ShardList, SteadyLoad } from "../support/shards.ts";
-import { ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const KEYS = Array.from({ length: 500 }, (_, at) => `key:${at}`);
 const VALUES = KEYS.map((key) => key.padEnd(500));
@@ -33,7 +33,7 @@ async function split(port: number, line: string): Promise<number[]> {
 }
 
 test.each(["memory", "disk"])("three nodes split under load: %s engine", async (engine) => {
-  const cluster = await ProcessCluster.start(lab, 3, ["--engine", engine]);
+  const cluster = await ProcessCluster.start(lab, { flags: ["--engine", engine] });
   const ports = cluster.nodes.map(({ port }) => port);
   await prepare(ports[0]!);
   const load = new SteadyLoad(ports);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
@@ -57,7 +57,10 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     tab.page.getByRole("region", { name: "Replica placement" }).getByRole("img", { name: role });
 
   beforeAll(async () => {
-    [browser, cluster] = await Promise.all([openBrowser(), ProcessCluster.start(lab, 3, [], true)]);
+    [browser, cluster] = await Promise.all([
+      openBrowser(),
+      ProcessCluster.start(lab, { http: true }),
+    ]);
     leader = await cluster.leader();
     tab = await openTab(browser, urlOf(leader));
   });

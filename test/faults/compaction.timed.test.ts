@@ -8,8 +8,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import type { Argument, RespConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
-import { expectSameData } from "./same-data.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { readerAt } from "./reader.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 const MEBIBYTE = 1024 * 1024;
 const WRITTEN_BYTES = 640 * MEBIBYTE;
@@ -25,11 +26,11 @@ const START_MS_MAX = 8_000;
 
 describe("a log that is much longer than the data", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -37,7 +38,7 @@ describe("a log that is much longer than the data", () => {
   });
 
   test("uses bounded disk space, and restarts quickly with all data", async () => {
-    const leader = await cluster.leader();
+    const leader = await cluster.leaseholder();
     const values = new Map<string, Buffer>();
     let most = 0;
     await cluster.nodes[leader]!.with(async (connection) => {
@@ -47,11 +48,11 @@ describe("a log that is much longer than the data", () => {
       }
     });
     expect(most, "bytes on disk").toBeLessThan(DISK_BYTES_MAX);
-    await Promise.all(cluster.others().map((place) => cluster.kill(place)));
+    await Promise.all(cluster.others().map((index) => cluster.kill(index)));
     const startedMs = performance.now();
-    await Promise.all(cluster.others().map((place) => cluster.startNode(place)));
+    await Promise.all(cluster.others().map((index) => cluster.restart(index)));
     expect(performance.now() - startedMs, "ms until ready").toBeLessThan(timeLimit(START_MS_MAX));
-    const get = await cluster.reader(0);
+    const get = await readerAt(cluster, 0);
     for (const [key, value] of values) {
       const text = await get(key);
       expect(text === value.toString("latin1"), `value of ${key}`).toBe(true);

@@ -2,8 +2,8 @@
 // fields, including the old leader after its restart.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
-import { FaultCluster } from "./fault-cluster.ts";
-import { expectSameData } from "./same-data.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 const HASHES = 20;
 const FIELDS = 200;
@@ -12,11 +12,11 @@ const LIFE_MS = 2000;
 const SMALL_BYTES = 1000;
 
 let lab: Lab;
-let cluster: FaultCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   lab = new Lab("disk");
-  cluster = await FaultCluster.start(lab);
+  cluster = await ProcessCluster.start(lab, { formation: "join" });
 });
 
 afterAll(async () => {
@@ -24,7 +24,7 @@ afterAll(async () => {
 });
 
 test("three nodes agree on what has expired", async () => {
-  const old = await cluster.leader();
+  const old = await cluster.leaseholder();
   const writer = await cluster.nodes[old]!.connect();
   const fields = Array.from({ length: FIELDS }, (_, at) => [`field:${at}`, "v"]).flat();
   for (let at = 0; at < HASHES; at++) {
@@ -33,7 +33,7 @@ test("three nodes agree on what has expired", async () => {
   }
   writer.close();
   await cluster.kill(old);
-  const leader = await cluster.leader(old);
+  const leader = await cluster.leaseholder(old);
   const reader = await cluster.nodes[leader]!.connect();
   const sizes = Array.from({ length: HASHES - 1 }, (_, at) => ["MEMORY", "USAGE", `h${at + 1}`]);
   await cluster.until("all fields are removed", async () => {
@@ -43,7 +43,7 @@ test("three nodes agree on what has expired", async () => {
   expect(await reader.send("EXISTS", "h0", "h1")).toBe(":1");
   expect(await reader.send("HKEYS", "h1")).toMatch(/stays/);
   reader.close();
-  await cluster.startNode(old);
+  await cluster.restart(old);
   await cluster.untilHealthy();
   await expectSameData(cluster);
 });

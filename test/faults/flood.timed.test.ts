@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { encode, type RespConnection } from "../support/resp-connection.ts";
-import { FaultCluster } from "./fault-cluster.ts";
-import { expectSameData } from "./same-data.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 const CONNECTIONS = 16;
 /** Over all connections, this far exceeds a node's limit on commands in flight to the leader. */
@@ -14,11 +14,11 @@ const REPLY_MS_MAX = 30_000;
 
 describe("a flood of pipelined writes", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -26,7 +26,7 @@ describe("a flood of pipelined writes", () => {
   });
 
   test("is applied exactly once when the leader is killed", async () => {
-    const leader = await cluster.leader();
+    const leader = await cluster.leaseholder();
     const others = cluster.others(leader);
     const connections = await Promise.all(
       Array.from({ length: CONNECTIONS }, (_, at) => cluster.nodes[others[at % 2]!]!.connect()),
@@ -47,7 +47,7 @@ describe("a flood of pipelined writes", () => {
     // Each connection increments each of its keys twice, in command order.
     const expected = Array.from({ length: COMMANDS }, (_, at) => (at < KEYS ? "1" : "2"));
     for (const replies of counts) expect(replies).toEqual(expected);
-    await cluster.startNode(leader);
+    await cluster.restart(leader);
     await cluster.untilHealthy();
     await expectSameData(cluster);
   });

@@ -6,9 +6,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { expectSameData } from "./same-data.ts";
+import { expectSameData } from "../support/same-data.ts";
 import { counts } from "../support/scale.ts";
 
 const ROUNDS = counts.leaderKills;
@@ -20,11 +20,11 @@ const ROUND_MS_MAX = 30_000;
 
 describe("a cluster whose leaders are killed", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -38,16 +38,16 @@ describe("a cluster whose leaders are killed", () => {
     for (let round = 0; round < ROUNDS; round++) {
       await load.progress(100);
       await pause(randomInt(KILL_DELAY_MS_MAX));
-      const leader = await cluster.leader();
+      const leader = await cluster.leaseholder();
       const killedMs = performance.now();
       await cluster.kill(leader);
       // This write is sent after the old leader died, so a new leader has accepted it.
       const servedMs = await load.nextAck();
       backMs.push(servedMs - killedMs);
-      await cluster.startNode(leader);
+      await cluster.restart(leader);
       await cluster.untilHealthy();
     }
-    const report = await load.stop(await cluster.reader(0));
+    const report = await load.stop(cluster.ports[0]!);
     await expectSameData(cluster);
     process.stdout.write(`back after ms: ${backMs.map(Math.round).join(" ")}\n`);
     expect(report.violations).toEqual([]);

@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
 import { encode, type RespConnection } from "../support/resp-connection.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { expectSameData } from "./same-data.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 const ROUNDS = 4;
 const CONNECTIONS = 8;
@@ -23,11 +23,11 @@ const EXPECTED = [`"${WRITES}"`, "+OK", "+QUEUED", `*["${WRITES}"]`, ":1", '"1"'
 
 describe("a leader that is paused and resumed", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -36,7 +36,7 @@ describe("a leader that is paused and resumed", () => {
 
   test("does not serve commands that waited in its sockets from stale state", async () => {
     for (let round = 0; round < ROUNDS; round++) {
-      const old = await cluster.leader();
+      const old = await cluster.leaseholder();
       const key = `paused:${round}`;
       const connections = await Promise.all(
         Array.from({ length: CONNECTIONS }, () => cluster.nodes[old]!.connect()),
@@ -44,8 +44,8 @@ describe("a leader that is paused and resumed", () => {
       await connections[0]!.call("SET", key, 0);
       // These connections have been served under the lease.
       for (const connection of connections) expect(await connection.send("GET", key)).toBe('"0"');
-      cluster.freeze(old);
-      const next = await cluster.leader(old);
+      cluster.pause(old);
+      const next = await cluster.leaseholder(old);
       await cluster.nodes[next]!.with(async (connection) => {
         for (let value = 1; value <= WRITES; value++) {
           expect(await connection.send("SET", key, value)).toBe("+OK");
@@ -54,7 +54,7 @@ describe("a leader that is paused and resumed", () => {
       for (const [number, connection] of connections.entries()) {
         sendCommands(connection, key, `${key}:${number}`);
       }
-      cluster.thaw(old);
+      cluster.resume(old);
       for (const connection of connections) {
         const replies = await connection.readMany(EXPECTED.length);
         expect(replies.map(show)).toEqual(EXPECTED);
@@ -77,14 +77,14 @@ describe("a leader that is paused and resumed", () => {
     });
     for (const pauseMs of PAUSES_MS) {
       await load.progress(50);
-      const leader = await cluster.leader();
-      cluster.freeze(leader);
+      const leader = await cluster.leaseholder();
+      cluster.pause(leader);
       await pause(pauseMs + randomInt(PAUSE_SPREAD_MS));
-      cluster.thaw(leader);
+      cluster.resume(leader);
       await load.nextAck();
       await cluster.untilHealthy();
     }
-    const report = await load.stop(await cluster.reader(0));
+    const report = await load.stop(cluster.ports[0]!);
     expect(report.violations).toEqual([]);
     expect(report.acknowledged).toBeGreaterThan(PAUSES_MS.length * 50);
     await expectSameData(cluster);

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
 
 const ROUNDS = 3;
@@ -11,11 +11,11 @@ const GAP_MS_MAX = 1_000;
 
 describe("a leader that receives SIGTERM", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -24,8 +24,8 @@ describe("a leader that receives SIGTERM", () => {
 
   test("transfers leadership in less than a second", async () => {
     for (let round = 0; round < ROUNDS; round++) {
-      const leader = await cluster.leader();
-      const ports = cluster.others(leader).map((place) => cluster.nodes[place]!.port);
+      const leader = await cluster.leaseholder();
+      const ports = cluster.others(leader).map((index) => cluster.nodes[index]!.port);
       const ending = cluster.nodes[leader]!.port;
       // Clients of the other nodes must not see any error. Clients of the leader fail over.
       const clients = { writers: 2, readers: 2, appenders: 2, counters: 2 };
@@ -40,10 +40,9 @@ describe("a leader that receives SIGTERM", () => {
       await cluster.stop(leader);
       await Promise.all([staying.nextAck(), leaving.nextAck()]);
       const gapMs = staying.longestGapMs;
-      await cluster.startNode(leader);
+      await cluster.restart(leader);
       await cluster.untilHealthy();
-      const get = await cluster.reader(leader);
-      const [stayed, left] = await Promise.all([staying.stop(get), leaving.stop(get)]);
+      const [stayed, left] = await Promise.all([staying.stop(ending), leaving.stop(ending)]);
       expect([...stayed.violations, ...left.violations]).toEqual([]);
       expect(stayed.uncertain + stayed.refused + stayed.timedOut).toBe(0);
       expect(gapMs, "ms without an acknowledged write").toBeLessThan(timeLimit(GAP_MS_MAX));

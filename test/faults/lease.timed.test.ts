@@ -6,9 +6,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { defaultShards } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { PeerNetwork } from "./peer-network.ts";
 import { counts } from "../support/scale.ts";
 
 const ROUNDS = counts.leaseRounds;
@@ -21,54 +20,51 @@ const REPLY_MS_MAX = 1_500;
 
 describe("a voter that restarts during a leader lease", () => {
   let lab: Lab;
-  let network: PeerNetwork;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    network = new PeerNetwork();
-    cluster = await FaultCluster.start(lab, { network });
+    cluster = await ProcessCluster.start(lab, { formation: "join", hasProxies: true });
   });
 
   afterAll(async () => {
-    network.close();
     await lab.close();
   });
 
   function partition(one: number, other: number): void {
-    network.drop(one, other);
-    network.drop(other, one);
+    cluster.network.drop(one, other);
+    cluster.network.drop(other, one);
   }
 
   // With several shards, the voter leads some of them itself.
   test.skipIf(defaultShards > 1)("does not disrupt the leader", async () => {
-    const leader = await cluster.leader();
+    const leader = await cluster.leaseholder();
     const [voter] = cluster.others(leader);
     const ports = [cluster.nodes[leader]!.port];
     const load = new Workload({ ports, writers: 2, readers: 4, prefix: "calm:" });
     await load.progress(50);
     load.resetGaps();
     await cluster.kill(voter!);
-    await cluster.startNode(voter!);
+    await cluster.restart(voter!);
     await cluster.untilHealthy();
     await load.progress(50);
     const gapMs = load.longestGapMs;
-    const report = await load.stop(await cluster.reader(leader));
+    const report = await load.stop(cluster.ports[leader]!);
     expect(report.violations).toEqual([]);
     expect({ refused: report.refused, uncertain: report.uncertain }).toEqual({
       refused: 0,
       uncertain: 0,
     });
-    expect(await cluster.leader()).toBe(leader);
+    expect(await cluster.leaseholder()).toBe(leader);
     expect(gapMs, "ms without an acknowledged write").toBeLessThan(timeLimit(1_000));
   });
 
   const timeout = ROUNDS * ROUND_MS_MAX;
   test("does not elect a new leader while the isolated one serves reads", { timeout }, async () => {
     for (let round = 0; round < ROUNDS; round++) {
-      const leader = await cluster.leader();
+      const leader = await cluster.leaseholder();
       const [voter, other] = cluster.others(leader);
-      const portOf = (place: number): number => cluster.nodes[place]!.port;
+      const portOf = (index: number): number => cluster.nodes[index]!.port;
       const load = new Workload({
         ports: [portOf(voter!), portOf(other!)],
         readPorts: [portOf(leader)],
@@ -86,11 +82,11 @@ describe("a voter that restarts during a leader lease", () => {
       const { reads } = load;
       partition(leader, voter!);
       await cluster.kill(voter!);
-      await cluster.startNode(voter!);
+      await cluster.restart(voter!);
       await load.progress(50);
-      network.heal();
+      cluster.network.heal();
       await cluster.untilHealthy();
-      const report = await load.stop(await cluster.reader(leader));
+      const report = await load.stop(cluster.ports[leader]!);
       expect(report.violations).toEqual([]);
       expect(report.reads, "reads at the isolated leader").toBeGreaterThan(reads);
     }

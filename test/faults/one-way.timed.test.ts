@@ -6,10 +6,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { PeerNetwork } from "./peer-network.ts";
-import { expectSameData } from "./same-data.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 /** The limit on the time until a write is acknowledged again, on a busy host. */
 const SERVED_MS_MAX = 12_000;
@@ -38,30 +37,27 @@ const PARTITIONS = [
 
 describe("dropped bytes between nodes", () => {
   let lab: Lab;
-  let network: PeerNetwork;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    network = new PeerNetwork();
-    cluster = await FaultCluster.start(lab, { network });
+    cluster = await ProcessCluster.start(lab, { formation: "join", hasProxies: true });
   });
 
   afterEach(() => {
-    network.heal();
+    cluster.network.heal();
   });
 
   afterAll(async () => {
-    network.close();
     await lab.close();
   });
 
   /** Drops bytes in these directions, and returns the leader's index. */
   async function cut(cuts: readonly string[]): Promise<number> {
-    const leader = await cluster.leader();
+    const leader = await cluster.leaseholder();
     const [a, b] = cluster.others(leader);
-    const places: Record<string, number> = { L: leader, A: a!, B: b! };
-    for (const [from, to] of cuts) network.drop(places[from!]!, places[to!]!);
+    const indexes: Record<string, number> = { L: leader, A: a!, B: b! };
+    for (const [from, to] of cuts) cluster.network.drop(indexes[from!]!, indexes[to!]!);
     return leader;
   }
 
@@ -74,22 +70,22 @@ describe("dropped bytes between nodes", () => {
   test.each(PARTITIONS)("$name", async ({ name, cuts }) => {
     const load = startLoad(name);
     await load.progress(100);
-    const swallowed = network.droppedBytes;
+    const swallowed = cluster.network.droppedBytes;
     const cutMs = performance.now();
     const leader = await cut(cuts);
     const servedMs = (await load.nextAck()) - cutMs;
     await load.progress(WRITES);
-    network.heal();
+    cluster.network.heal();
     const healMs = performance.now();
     await cluster.untilHealthy();
     const healedMs = performance.now() - healMs;
     await load.progress(50);
-    const report = await load.stop(await cluster.reader(leader));
+    const report = await load.stop(cluster.ports[leader]!);
     await expectSameData(cluster);
     expect(report.violations).toEqual([]);
     expect(servedMs, "ms until a write was acknowledged").toBeLessThan(timeLimit(SERVED_MS_MAX));
     expect(healedMs, "ms until all nodes are one").toBeLessThan(timeLimit(HEALED_MS_MAX));
-    expect(network.droppedBytes).toBeGreaterThan(swallowed);
+    expect(cluster.network.droppedBytes).toBeGreaterThan(swallowed);
   });
 
   test("in a ring: no two nodes can communicate both ways, so no node serves", async () => {
@@ -100,12 +96,12 @@ describe("dropped bytes between nodes", () => {
     const { acknowledged } = load;
     await pause(SILENCE_MS);
     expect(load.acknowledged, "writes without a majority").toBe(acknowledged);
-    const info = await Promise.all([0, 1, 2].map((place) => cluster.info(place)));
+    const info = await Promise.all([0, 1, 2].map((index) => cluster.info(index)));
     expect(info.map((each) => each?.get("lease_ms"))).toEqual(["0", "0", "0"]);
-    network.heal();
+    cluster.network.heal();
     await load.progress(50);
     await cluster.untilHealthy();
-    const report = await load.stop(await cluster.reader(leader));
+    const report = await load.stop(cluster.ports[leader]!);
     await expectSameData(cluster);
     expect(report.violations).toEqual([]);
   });

@@ -5,7 +5,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { type Reply, show } from "../support/reply.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { readerAt } from "./reader.ts";
 
 const ROUNDS = 2;
 const SEND_EVERY_MS = 1;
@@ -43,12 +44,12 @@ class Streamer {
     const stored = ((await get(this.key)) ?? "").match(TOKENS) ?? [];
     let sent = 0;
     let done = 0;
-    for (const [place, reply] of replies.entries()) {
-      const own = this.#reads[place]! ? null : token(sent++);
+    for (const [index, reply] of replies.entries()) {
+      const own = this.#reads[index]! ? null : token(sent++);
       const isThere = stored[done] === own;
       if (isThere) done++;
       if (!isConsistent(reply, own === null ? "read" : isThere, done * TOKEN_CHARACTERS)) {
-        return [`${this.key}: reply ${place} is ${show(reply)}, with ${done} tokens stored`];
+        return [`${this.key}: reply ${index} is ${show(reply)}, with ${done} tokens stored`];
       }
     }
     if (replies.at(-1)?.kind === "error") return [`${this.key}: still refused at the end`];
@@ -87,39 +88,39 @@ function token(number: number): string {
 
 describe("a connection that does not wait for replies", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
     await lab.close();
   });
 
-  test.each(["kill", "stop", "freeze"] as const)(
+  test.each(["kill", "stop", "pause"] as const)(
     "has its commands executed in order after a %s of the leader",
     { timeout: 120_000 },
     async (fault) => {
       for (let round = 0; round < ROUNDS; round++) {
-        const leader = await cluster.leader();
+        const leader = await cluster.leaseholder();
         const others = cluster.others(leader);
-        const homes = fault === "freeze" ? cluster.others() : others;
+        const homes = fault === "pause" ? cluster.others() : others;
         const streamers = await Promise.all(
-          [...homes, ...homes].map((place, number) =>
-            Streamer.open(`${fault}:${round}:${number}`, cluster.nodes[place]!.port),
+          [...homes, ...homes].map((index, number) =>
+            Streamer.open(`${fault}:${round}:${number}`, cluster.nodes[index]!.port),
           ),
         );
         await pause(SETTLE_MS);
-        if (fault === "freeze") cluster.freeze(leader);
+        if (fault === "pause") cluster.pause(leader);
         else await cluster[fault](leader);
-        await cluster.leader(leader);
+        await cluster.leaseholder(leader);
         await pause(SETTLE_MS);
-        if (fault === "freeze") cluster.thaw(leader);
-        else await cluster.startNode(leader);
+        if (fault === "pause") cluster.resume(leader);
+        else await cluster.restart(leader);
         await cluster.untilHealthy();
-        const get = await cluster.reader(leader);
+        const get = await readerAt(cluster, leader);
         const found = await Promise.all(streamers.map((streamer) => streamer.finish(get)));
         expect(found.flat()).toEqual([]);
       }

@@ -6,9 +6,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { expectSameData } from "./same-data.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 const ROUNDS = 3;
 const KILL_DELAY_MS_MAX = 200;
@@ -17,11 +17,11 @@ const LEADER_MS_MAX = 6_000;
 
 describe("a cluster whose nodes are all killed", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -31,23 +31,23 @@ describe("a cluster whose nodes are all killed", () => {
   test("has every acknowledged write after the restart", async () => {
     const { ports } = cluster;
     const load = new Workload({ ports, writers: 3, readers: 3, appenders: 3, counters: 3 });
-    const places = cluster.others();
+    const indexes = cluster.others();
     const leaderMs: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       await load.progress(200);
       // Later rounds start a snapshot first, so that the kill can hit during or just after it.
       if (round > 0) await cluster.nodes[round]!.with((connection) => connection.send("BGSAVE"));
       await pause(randomInt(KILL_DELAY_MS_MAX));
-      await Promise.all(places.map((place) => cluster.kill(place)));
+      await Promise.all(indexes.map((index) => cluster.kill(index)));
       const startedMs = performance.now();
-      const starts = places.map((place) => cluster.startNode(place));
-      await cluster.leader();
+      const starts = indexes.map((index) => cluster.restart(index));
+      await cluster.leaseholder();
       leaderMs.push(performance.now() - startedMs);
       await Promise.all(starts);
       await load.nextAck();
     }
     await cluster.untilHealthy();
-    const report = await load.stop(await cluster.reader(0));
+    const report = await load.stop(cluster.ports[0]!);
     await expectSameData(cluster);
     expect(report.violations).toEqual([]);
     expect(report.timedOut, "commands that hung").toBe(0);

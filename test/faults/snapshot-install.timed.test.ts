@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
 import { type Argument, type RespConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
-import { FaultCluster } from "./fault-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Workload } from "./workload.ts";
-import { expectSameData } from "./same-data.ts";
+import { expectSameData } from "../support/same-data.ts";
 
 /** Large enough that the snapshot transfer takes a while. */
 const MISSED_BYTES = 24 * 1024 * 1024;
@@ -22,11 +22,11 @@ const GAP_MS_MAX = 1_000;
 
 describe("a follower that has lost its data", () => {
   let lab: Lab;
-  let cluster: FaultCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await FaultCluster.start(lab);
+    cluster = await ProcessCluster.start(lab, { formation: "join" });
   });
 
   afterAll(async () => {
@@ -34,13 +34,13 @@ describe("a follower that has lost its data", () => {
   });
 
   test("receives a snapshot while the leader keeps serving", async () => {
-    const leader = await cluster.leader();
+    const leader = await cluster.leaseholder();
     const [behind] = cluster.others(leader);
     await cluster.kill(behind!);
     const { data } = cluster.nodes[behind!]!;
     rmSync(data, { recursive: true });
     mkdirSync(data);
-    const ports = cluster.others(behind!).map((place) => cluster.nodes[place]!.port);
+    const ports = cluster.others(behind!).map((index) => cluster.nodes[index]!.port);
     const values = await cluster.nodes[leader]!.with(async (connection) => {
       await fillSmall(connection);
       return fillLarge(connection);
@@ -49,16 +49,16 @@ describe("a follower that has lost its data", () => {
     await load.progress(50);
     load.resetGaps();
     // Kill the follower during the transfer. It must start over, with nothing partly installed.
-    const program = cluster.nodes[behind!]!.launch();
+    const program = cluster.launch(behind!);
     await program.waitFor(/receiving a snapshot/);
     await cluster.kill(behind!);
     expect(program.output).not.toContain("snapshot installed");
-    await cluster.startNode(behind!);
+    await cluster.restart(behind!);
     await cluster.nodes[behind!]!.program.waitFor(/snapshot installed/);
     await cluster.untilHealthy();
     await load.progress(50);
     const gapMs = load.longestGapMs;
-    const report = await load.stop(await cluster.reader(behind!));
+    const report = await load.stop(cluster.ports[behind!]!);
     await cluster.untilConverged();
     expect(report.violations).toEqual([]);
     expect(report.uncertain + report.refused + report.timedOut).toBe(0);
@@ -66,7 +66,7 @@ describe("a follower that has lost its data", () => {
     await expectSameData(cluster);
     // The installed snapshot is durable, so another kill does not cause a second transfer.
     await cluster.kill(behind!);
-    await cluster.startNode(behind!);
+    await cluster.restart(behind!);
     await cluster.untilHealthy();
     await cluster.untilConverged();
     expect(cluster.nodes[behind!]!.program.output).not.toContain("receiving a snapshot");
@@ -110,7 +110,7 @@ function checksum(bytes: Uint8Array): string {
 
 /** Expects every node to return the same values, and to have the same number of local keys. */
 async function expectSameOnAllNodes(
-  cluster: FaultCluster,
+  cluster: ProcessCluster,
   values: ReadonlyMap<string, string>,
 ): Promise<void> {
   const sizes = new Set<string>();

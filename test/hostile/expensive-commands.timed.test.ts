@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
 import {
@@ -93,7 +93,7 @@ async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
   const bytes = bytesOf(lines());
   await settle();
   const leader = await cluster.leader();
-  const term = await cluster.info(leader, "term");
+  const term = await cluster.field(leader, "term");
   expect(term).not.toBe("");
   const state = { isOver: false };
   const holds = Promise.all(NODE_INDEXES.map((place) => longestBlockMs(place, state)));
@@ -107,7 +107,7 @@ async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
     state.isOver = true;
   }
   const blockedMs = Math.max(...(await holds));
-  const keptLeadership = term === (await cluster.info(leader, "term"));
+  const keptLeadership = term === (await cluster.field(leader, "term"));
   if (IS_MEASURING)
     process.stdout.write(`${what}: ${blockedMs} ms${keptLeadership ? "" : ", an election"}\n`);
   return { reply, blockedMs, keptLeadership };
@@ -116,7 +116,7 @@ async function run({ what, given, lines }: ExpensiveInput): Promise<Outcome> {
 describe.skipIf(process.platform !== "linux")("on the leader of three nodes", () => {
   beforeAll(async () => {
     lab = new Lab("disk");
-    cluster = await ProcessCluster.start(lab, NODE_INDEXES.length, ["--fsync", "no"]);
+    cluster = await ProcessCluster.start(lab, { nodes: NODE_INDEXES.length, fsync: "no" });
   });
 
   afterAll(() => lab.close());

@@ -1,7 +1,7 @@
 // Tests the HTTP API on a three-node cluster. Every node accepts every request. The last test
 // covers the loss of quorum.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 
 const lab = new Lab();
@@ -9,7 +9,7 @@ let cluster: ProcessCluster;
 let leader = 0;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(lab, 3, ["--fsync", "no"], true);
+  cluster = await ProcessCluster.start(lab, { fsync: "no", http: true });
   leader = await cluster.leader();
 });
 afterAll(() => lab.close());

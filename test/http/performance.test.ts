@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
 import { callApi } from "../../src/cli/http-client.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { defaultShards } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
@@ -55,7 +55,7 @@ describe("three nodes", () => {
   let url: string;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start(lab, 3, [], true);
+    cluster = await ProcessCluster.start(lab, { http: true });
     url = cluster.url(0);
     ids = await Promise.all([0, 1, 2].map((place) => idOf(cluster.url(place))));
     await vi.waitUntil(
@@ -148,7 +148,7 @@ describe("nodes with different releases or settings", () => {
     lab = new Lab();
     const old = commandOf(release);
     if (old === null) return skip(missingHistory(release));
-    const cluster = await ProcessCluster.start(lab, 3, [], true, old);
+    const cluster = await ProcessCluster.start(lab, { http: true, command: old });
     cluster.command = kvorumPath;
     await cluster.kill(0);
     await cluster.restart(0);

@@ -12,7 +12,7 @@ import {
   type EmbeddedDatabase,
   open,
 } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 
 const lab = new Lab();
@@ -358,7 +358,7 @@ describe("over sockets", () => {
   });
 
   test("delivers each change once and in order when the leader is killed", async () => {
-    const cluster = await ProcessCluster.start(lab, 3, ["--log-keep", logKeep]);
+    const cluster = await ProcessCluster.start(lab, { flags: ["--log-keep", logKeep] });
     const leader = await cluster.leader();
     const ports = [0, 1, 2].map((at) => cluster.nodes[(leader + at) % 3]!.port);
     await using db = await connect(urlOf(...ports));

@@ -10,7 +10,7 @@ import {
   type Message,
   open,
 } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab, repository } from "../support/lab.ts";
 
 const lab = new Lab();

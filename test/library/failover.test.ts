@@ -2,7 +2,7 @@
 // may be applied twice.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect, type Database, DbError } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 
 const WRITERS = 4;

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { connect, type Database } from "../../src/index.ts";
 import type { Word } from "../../src/resp/values.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -12,7 +12,7 @@ const lab = new Lab();
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(lab, 3);
+  cluster = await ProcessCluster.start(lab);
   await ensureShards(cluster.nodes[0]!.port, 3);
   await using db = await connectTo(0, "port");
   await db.command("ACL", "SETUSER", "restricted", "on", ">secret", "~*", "+@all", "-client");

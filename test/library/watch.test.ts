@@ -14,7 +14,7 @@ import {
   open,
   type Watch,
 } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { Lab, repository } from "../support/lab.ts";
 

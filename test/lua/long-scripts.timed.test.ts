@@ -1,7 +1,7 @@
 // Tests long-running scripts from a client's perspective: the node stays responsive, and SCRIPT
 // KILL stops them.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";

@@ -4,7 +4,7 @@ import { loadavg } from "node:os";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 import { newerPeer } from "../support/redis-server.ts";
 import { RespConnection } from "../support/resp-connection.ts";
@@ -85,9 +85,12 @@ beforeAll(async () => {
   lab = new Lab();
   const first = await freePort(NODES);
   sentinelPorts = NODES.map((index) => first + index);
-  cluster = await ProcessCluster.start(lab, NODES.length, (index) => [
-    ...["--sentinel-port", `${sentinelPorts[index]}`, "--sentinel-password", SENTINEL_PASSWORD],
-  ]);
+  cluster = await ProcessCluster.start(lab, {
+    nodes: NODES.length,
+    flags: (index) => [
+      ...["--sentinel-port", `${sentinelPorts[index]}`, "--sentinel-password", SENTINEL_PASSWORD],
+    ],
+  });
   // In the worst case, a client first asks the Sentinel on the node that has failed.
   const master = await agreedMaster();
   const ports = NODES.map((at) => sentinelPorts[(master + at) % NODES.length]!);
@@ -124,7 +127,7 @@ test("clients follow the master through faults, and no acknowledged write is los
   await cluster.restart(stopped.former);
 
   await failOver("drain", async (at) => {
-    const id = await cluster.info(at, "node_id");
+    const id = await cluster.field(at, "node_id");
     expect(await cluster.send(at, "KV.SHARD", "DRAIN", id)).not.toMatch(/^-/);
   });
 

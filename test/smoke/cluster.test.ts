@@ -1,7 +1,7 @@
 // Smoke tests of three nodes: a leader kill and a cross-shard write.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../src/index.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 import { reshard } from "../support/shards.ts";
 
@@ -9,7 +9,7 @@ const lab = new Lab();
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(lab, 3);
+  cluster = await ProcessCluster.start(lab);
 });
 afterAll(() => lab.close());
 

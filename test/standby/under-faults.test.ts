@@ -4,7 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
 import { connect, DbError } from "../../src/index.ts";
 import { allTypes, contentsOf, runCommands, runOk } from "../backup/helpers.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { reshard } from "../support/shards.ts";
@@ -28,7 +28,7 @@ async function startBoth() {
   const flags = ["--log-keep", "1gb", "--balance", "off"];
   const [primary, standby] = await Promise.all([
     KvorumServer.start(lab, { flags, shards: 2, nodes: 1 }),
-    ProcessCluster.start(lab, 3),
+    ProcessCluster.start(lab),
   ]);
   const ports = standby.nodes.map(({ port }) => port);
   await reshard(ports[0]!, 3);
@@ -79,8 +79,8 @@ test("each change is applied once, and no reader sees part of a transaction", as
   };
 
   await expectProgress();
-  const leader = Number(await standby.info(0, "leader_id")) || 1;
-  const ids = await Promise.all([0, 1, 2].map((place) => standby.info(place, "node_id")));
+  const leader = Number(await standby.field(0, "leader_id")) || 1;
+  const ids = await Promise.all([0, 1, 2].map((place) => standby.field(place, "node_id")));
   const killed = ids.indexOf(`${leader}`);
   await standby.send(0, "KV.SHARD", "MOVE", "1", "6000-12000");
   await standby.kill(killed);

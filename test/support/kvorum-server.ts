@@ -26,7 +26,8 @@ export function environmentFor(engine: Engine = defaultEngine): NodeJS.ProcessEn
 const PEER_PORT_DISTANCE = 10_000;
 const HTTP_PORT_DISTANCE = 2_000;
 const CLUSTER_PORT_DISTANCE = 5_000;
-const READY = /^kvorum\b.*\bready\b/m;
+/** Matches the line with which a server reports that it serves clients. */
+export const READY: RegExp = /^kvorum\b.*\bready\b/m;
 
 /** The options for starting a server. */
 export interface KvorumOptions {
@@ -37,6 +38,11 @@ export interface KvorumOptions {
   readonly flags?: readonly string[];
   /** A wrapper command with its arguments, such as strace, under which the server runs. */
   readonly wrapper?: readonly string[];
+  /**
+   * Runs the executable as a shell script and with the whole environment of this process, as a user
+   * would. Benchmarks need this, because the script tunes the allocator and V8.
+   */
+  readonly asInstalled?: boolean;
   /** Options for Node.js. */
   readonly nodeOptions?: readonly string[];
   /** The `kvorum` executable of another release. */
@@ -64,6 +70,20 @@ export interface NodeLocation {
   readonly data: string;
 }
 
+/** Returns ascending client ports for `count` servers, such that all of their ports are free. */
+export async function freeServerPorts(count: number, workers = 1): Promise<number[]> {
+  const own = Array.from({ length: workers }, (_, at) => [
+    workers === 1 ? 0 : 1 + at,
+    HTTP_PORT_DISTANCE + at,
+    CLUSTER_PORT_DISTANCE + at,
+    PEER_PORT_DISTANCE + at,
+  ]);
+  const starts = Array.from({ length: count }, (_, at) => at * (workers === 1 ? 1 : workers + 1));
+  const offsets = starts.flatMap((start) => [0, ...own.flat()].map((offset) => start + offset));
+  const first = await freePort([...new Set(offsets)]);
+  return starts.map((start) => first + start);
+}
+
 /** A server process, which is one node or, with `--workers`, several. */
 export class KvorumServer {
   readonly port: number;
@@ -76,7 +96,7 @@ export class KvorumServer {
   readonly #joinedArgs: string[][] = [];
   #joined: Program[] = [];
 
-  private constructor(lab: Lab, options: KvorumOptions, port: number) {
+  constructor(lab: Lab, options: KvorumOptions, port: number) {
     this.#lab = lab;
     this.#options = options;
     this.port = port;
@@ -93,19 +113,22 @@ export class KvorumServer {
   /** Chooses the ports and the data directory, without starting the server. */
   static async prepare(lab: Lab, options: KvorumOptions = {}): Promise<KvorumServer> {
     if (!existsSync(kvorumPath)) throw new Error(`${kvorumPath} is not there`);
-    const { workers = 1 } = options;
-    const portOffsets = Array.from({ length: workers }, (_, at) => [
-      ...(workers === 1 ? [] : [1 + at]),
-      HTTP_PORT_DISTANCE + at,
-      PEER_PORT_DISTANCE + at,
-    ]);
-    const port = await freePort([0, ...portOffsets.flat()]);
-    return new KvorumServer(lab, options, port);
+    const [port] = await freeServerPorts(1, options.workers);
+    return new KvorumServer(lab, options, port!);
   }
 
   /** The port to which other nodes connect. */
   get peerPort(): number {
     return this.port + PEER_PORT_DISTANCE;
+  }
+
+  get httpPort(): number {
+    return this.port + HTTP_PORT_DISTANCE;
+  }
+
+  /** The port that is reserved for `--cluster-port`. */
+  get clusterPort(): number {
+    return this.port + CLUSTER_PORT_DISTANCE;
   }
 
   /** The nodes of this server: the process itself, or each of its workers. */
@@ -126,15 +149,16 @@ export class KvorumServer {
   }
 
   /** Starts the process without waiting for it to be ready. */
-  launch(): Program {
-    const { wrapper = [], nodeOptions = [], fsync = "always", http, flags = [] } = this.#options;
-    const { command: path = kvorumPath, workers = 1 } = this.#options;
-    const node = [process.execPath, ...nodeOptions, path, "server"];
+  launch(overrides: KvorumOptions = {}): Program {
+    const options = { ...this.#options, ...overrides };
+    const { wrapper = [], nodeOptions = [], fsync = "always", http, flags = [] } = options;
+    const { command: path = kvorumPath, workers = 1, asInstalled = false } = options;
+    const node = [...(asInstalled ? [] : [process.execPath, ...nodeOptions]), path, "server"];
     const addresses = ["--port", String(this.port), "--data", this.data];
     const given = ["--fsync", fsync, "--http", http === true ? "yes" : "no", ...flags];
     if (workers > 1) given.push("--workers", String(workers));
     const [command, ...args] = [...wrapper, ...node, ...addresses, ...given];
-    this.#program = this.#lab.start(command!, args, this.#environment);
+    this.#program = this.#lab.start(command!, args, asInstalled ? process.env : this.#environment);
     return this.#program;
   }
 

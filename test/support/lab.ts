@@ -37,15 +37,18 @@ export class Lab {
   readonly #programs = new Set<Program>();
   readonly #reaper: ChildProcess;
   readonly #hasSmallSegments: boolean;
+  readonly #cleanups: (() => void)[] = [];
   #directories = 0;
+  #isClosed = false;
 
   /**
    * @param storage With "disk", servers use a real disk and WAL segments of the default size, which
    *   durability, fault and timing tests need.
+   * @param parent The directory in which to create {@link directory}, instead of the default.
    */
-  constructor(storage: "disk" | "anywhere" = "anywhere") {
+  constructor(storage: "disk" | "anywhere" = "anywhere", parent?: string) {
     this.#hasSmallSegments = storage === "anywhere";
-    const parent = storage === "anywhere" && hasTmpfsSpace() ? TMPFS : tmpdir();
+    parent ??= storage === "anywhere" && hasTmpfsSpace() ? TMPFS : tmpdir();
     this.directory = mkdtempSync(join(parent, "kvorum-test-"));
     // The reaper kills the processes and removes the directory if the test process is killed first.
     this.#reaper = spawn(process.execPath, [REAPER], {
@@ -55,6 +58,15 @@ export class Lab {
     });
     this.#reaper.unref();
     this.#notifyReaper("folder", this.directory);
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Registers a function that {@link close} calls. */
+  onClose(cleanup: () => void): void {
+    this.#cleanups.push(cleanup);
   }
 
   /** Creates an empty directory inside {@link directory}, and returns its path. */
@@ -76,6 +88,8 @@ export class Lab {
 
   /** Kills all remaining processes and removes the directory. */
   async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
     await Promise.all([...this.#programs].map((program) => program.kill()));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 20 });
     this.#notifyReaper("folder-removed", this.directory);

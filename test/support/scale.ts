@@ -59,8 +59,6 @@ const TABLE = {
   slowFeedReaderMib: { full: 64, release: 256 },
   randomHttpRequests: { full: 500, release: 5_000 },
   largeReplyRounds: { full: 2, release: 4 },
-  /** 0 runs each fault class of the nemesis once. */
-  nemesisMinutes: { full: 0, release: 0 },
 } as const;
 
 /** The name of a row of the table. */

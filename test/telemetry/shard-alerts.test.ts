@@ -1,7 +1,7 @@
 // Checks that the files in deploy/prometheus are valid, and that real nodes report the metrics that
 // the shard alerts read. sim/cluster/shard-alerts.sim.test.ts checks when these alerts fire.
 import { afterAll, describe, expect, test } from "vitest";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { type ListedShard, shardsIn } from "../support/sharded-mode.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled } from "../support/redis-server.ts";
@@ -19,12 +19,12 @@ describe.skipIf(!isInstalled("promtool"))("shard alerts", () => {
 });
 
 test("real nodes report their CPU time, and a shard whose only replica is lost", async () => {
-  const cluster = await ProcessCluster.start(lab, 3, [], true);
+  const cluster = await ProcessCluster.start(lab, { http: true });
   const { port } = cluster.nodes[0]!;
   // The balancer derives how busy a node is from this measurement.
   expect(await cluster.send(0, "INFO", "stats")).toMatch(/eventloop_duration_sum:[1-9]/);
   await runShardCli(port, "spread 3 --copies 1 --yes");
-  const ids = await Promise.all(cluster.nodes.map((_, place) => cluster.info(place, "node_id")));
+  const ids = await Promise.all(cluster.nodes.map((_, place) => cluster.field(place, "node_id")));
   const connection = await cluster.connect(0);
   const list = async (): Promise<ListedShard[]> =>
     shardsIn(await connection.call("KV.SHARD", "LIST"));

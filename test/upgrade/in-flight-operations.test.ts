@@ -4,7 +4,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
 import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { type ListedShard, shardsIn } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -149,7 +149,7 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
 }) => {
   const old = commandOf(RELEASE);
   skip(old === null, missingHistory(RELEASE));
-  const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
+  const cluster = await ProcessCluster.start(lab, { command: old! });
   await reshard(cluster.nodes[0]!.port, 3);
   const ballast = FILLER_KEYS.flatMap((key) => [key, key.padEnd(FILLER_BYTES)]);
   const accounts = ACCOUNTS.flatMap((key) => [key, "0"]);
@@ -170,7 +170,7 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
   }
   for (const place of [0, 1, 2]) {
     const isRaised = async (): Promise<boolean> =>
-      (await cluster.info(place, "level")) === `${PROTOCOL_VERSION}`;
+      (await cluster.field(place, "level")) === `${PROTOCOL_VERSION}`;
     await vi.waitUntil(isRaised, SOON);
   }
   await untilMigrated(cluster, 3);
@@ -190,7 +190,7 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
 test("a cluster of 0.3.0 splits a shard only after its last node is upgraded", async ({ skip }) => {
   const old = commandOf("0.3.0");
   skip(old === null, missingHistory("0.3.0"));
-  const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
+  const cluster = await ProcessCluster.start(lab, { command: old! });
   const ballast = FILLER_KEYS.flatMap((key) => [key, key.padEnd(FILLER_BYTES)]);
   const accounts = ACCOUNTS.flatMap((key) => [key, "0"]);
   expect((await call(cluster, 0, "MSET", ...accounts, ...ballast)).text).toBe("OK");

@@ -3,7 +3,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, describe, expect, test } from "vitest";
 import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
-import { ProcessCluster } from "../cluster/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import {
@@ -150,19 +150,19 @@ describe.each(RELEASES)("from %s", (release) => {
   test("upgrades node by node under load, and can roll back until the last", async ({ skip }) => {
     const old = commandOf(release);
     skip(old === null, missingHistory(release));
-    const cluster = await ProcessCluster.start(lab, 3, [], false, old!);
+    const cluster = await ProcessCluster.start(lab, { command: old! });
     cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(CLOCK_JUMP)}`];
     // Shard the cluster first, so that the upgrade also covers the messages between shards.
     if (level >= SHARDING_LEVEL) await reshard(cluster.nodes[0]!.port, 3);
     const load = new Workload(cluster);
     await restartWith(cluster, 0, kvorumPath);
     await restartWith(cluster, 1, kvorumPath);
-    expect(await cluster.info(0, "level")).toBe(`${level}`);
+    expect(await cluster.field(0, "level")).toBe(`${level}`);
     await restartWith(cluster, 1, old!);
     await restartWith(cluster, 1, kvorumPath);
     await restartWith(cluster, 2, kvorumPath);
     for (const place of [0, 1, 2]) {
-      while ((await cluster.info(place, "level")) !== `${PROTOCOL_VERSION}`) await pause(20);
+      while ((await cluster.field(place, "level")) !== `${PROTOCOL_VERSION}`) await pause(20);
     }
     await load.more(100);
     await load.stop();

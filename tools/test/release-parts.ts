@@ -53,14 +53,15 @@ async function runDiskEngine(steps: Steps): Promise<void> {
 }
 
 async function runNemesis(steps: Steps): Promise<void> {
-  const minutes = countsOf(steps.environment).nemesisMinutes;
-  const seed = ["--seed", `${seedOffsetOf(steps.environment)}`];
-  const options = ["--minutes", `${minutes}`, ...seed];
-  for (const shards of ["1", "4"]) {
-    const command = fromSource("sim/nemesis/main.ts", ...options, "--shards", shards);
-    await steps.check(`nemesis, --shards ${shards}`, command);
+  // The profiles import much of the product, which the other parts need not load.
+  const { PROFILES } = await import("../../sim/nemesis/profiles.ts");
+  let seed = seedOffsetOf(steps.environment);
+  for (const [name, { release }] of Object.entries(PROFILES)) {
+    for (const sizes of release) {
+      const flags = `--profile ${name} ${sizes} --seed ${seed++}`;
+      await steps.check(`nemesis ${flags}`, fromSource("sim/nemesis/main.ts", ...flags.split(" ")));
+    }
   }
-  await steps.check("nemesis:scale", fromSource("sim/nemesis/scale/main.ts", ...seed));
 }
 
 async function runUpgrade(steps: Steps): Promise<void> {
@@ -119,7 +120,7 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     run: (steps) =>
       testProcesses(variant(steps, { KVORUM_TEST_NODES: "5", KVORUM_TEST_SHARDS: "4" }), suites()),
   },
-  { name: "nemesis", summary: "real processes under faults, with checkers", run: runNemesis },
+  { name: "nemesis", summary: "every profile of real processes under faults", run: runNemesis },
   { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },
   { name: "redis-suite", summary: "Redis's own tests; needs REDIS_SOURCE", run: runRedisSuite },
   {
