@@ -57,6 +57,7 @@ export const INVARIANTS = [
   "the disk engine rejects and loses no data",
   "caches stay within their limit",
   "a run stays within its event budget",
+  "replies match a single node",
 ] as const;
 
 /** The name of a rule. */

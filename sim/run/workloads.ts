@@ -1,6 +1,7 @@
 // Chooses and creates the workloads of a run. Each workload has its own random generators, so that
 // adding one does not change which others a seed draws.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { hashText } from "../../src/platform/simulated/trace.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import { BEYOND_MEMORY } from "../scenarios/beyond-memory.ts";
@@ -23,12 +24,12 @@ export function pickWorkloads(plan: SimPlan): string[] {
 }
 
 /** Creates the workloads of a plan. */
-export function workloadsOf(plan: SimPlan): Workload[] {
+export function workloadsOf(plan: SimPlan, world: SimWorld): Workload[] {
   const { seed, faultClasses, largeFraction, workloads } = plan;
   const skewMs = faultClasses.includes("clock") ? SKEW_MS_MAX : 0;
   const setup = { skewMs, largeFraction, evicts: evicts(plan), isOnly: workloads.length === 1 };
   return WORKLOADS.filter(({ name }) => workloads.includes(name)).map((row) =>
-    row.create({ ...setup, random: new SimRandom(seed ^ hashText(row.name)) }),
+    row.create({ ...setup, world, random: new SimRandom(seed ^ hashText(row.name)) }),
   );
 }
 

@@ -73,7 +73,9 @@ export class WorkloadConnection {
         timer.cancel();
         resolve(replies);
       };
-      const left = commands.reduce((sum, args) => sum + replyCountOf(args), 0);
+      const isReplied = repliedCommands(commands);
+      const replied = commands.filter((_, at) => isReplied[at]);
+      const left = replied.reduce((sum, args) => sum + replyCountOf(args), 0);
       this.#pending.push({ onReply, replies: [], left, done });
       this.#connection!.write(Buffer.concat(commands.map(encodeCommand)));
     });
@@ -116,6 +118,17 @@ function isMessage(reply: ReplyValue): boolean {
   if (reply.kind !== "push") return false;
   const [kind] = reply.items;
   return kind?.kind !== "bulk" || !kind.bytes.toString().endsWith("subscribe");
+}
+
+/** Returns whether each command gets a reply. A pipeline that turns replies off turns them on too. */
+export function repliedCommands(commands: readonly (readonly string[])[]): boolean[] {
+  let mode = "ON";
+  return commands.map(([name, subcommand, newMode]) => {
+    if (name === "CLIENT" && subcommand === "REPLY") return (mode = newMode!) === "ON";
+    const isReplied = mode === "ON";
+    if (mode === "SKIP") mode = "ON";
+    return isReplied;
+  });
 }
 
 /** Returns the number of replies to expect. A subscription command gets one for each channel. */

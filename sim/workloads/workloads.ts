@@ -1,5 +1,8 @@
 // The table of workloads: how each is created, and how often simulated runs draw it.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import { SimulatedReference } from "../equivalence/simulated-reference.ts";
+import { EquivalenceWorkload } from "../equivalence/workload.ts";
 import { AllKeysWorkload } from "./all-keys.ts";
 import { BackupWorkload } from "./backups.ts";
 import { BankWorkload } from "./bank.ts";
@@ -38,6 +41,8 @@ export interface WorkloadSetup {
   readonly evicts: boolean;
   /** Whether the run has no other workload. */
   readonly isOnly: boolean;
+  /** The world of a simulated run. It is absent with real processes. */
+  readonly world?: SimWorld;
 }
 
 /** One workload. */
@@ -109,6 +114,14 @@ export const WORKLOADS: readonly WorkloadRow[] = [
   ...STANDARD.map((row) => ({ ...row, long: 1 })),
   { name: "script error", long: 0.3, short: 0.05, create: () => new ScriptErrorWorkload() },
   { name: "rollback", long: 0.3, short: 0.05, create: () => new RollbackWorkload() },
+  {
+    name: "equivalence",
+    long: 0,
+    short: 0,
+    // Eviction would delete keys that the reference keeps.
+    evicts: false,
+    create: ({ world }) => new EquivalenceWorkload(new SimulatedReference(world!)),
+  },
   { name: "job", long: 0, short: 0, create: ({ skewMs }) => new JobWorkload(skewMs) },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
   { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },

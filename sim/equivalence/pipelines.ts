@@ -1,0 +1,138 @@
+// Draws pipelines: data commands in random wrappers, between changes of the connection's state.
+import { type Draw, KEYS_PER_KIND, keyName } from "./draw.ts";
+import { type Call, contentCalls, drawCall, fillCalls } from "./generators.ts";
+import { drawScript } from "./scripts.ts";
+
+/** Calls that belong together, such as a transaction. They leave no transaction open. */
+export type Unit = readonly Call[];
+
+/** Returns a call that changes no data. */
+export function control(...words: string[]): Call {
+  return { words, isWrite: false };
+}
+
+function select(draw: Draw): Call {
+  return control("SELECT", `${draw.pick(draw.keys.databases)}`);
+}
+
+function queuedCall(draw: Draw): Call {
+  if (draw.random.chance(0.12)) return drawScript(draw);
+  if (draw.random.chance(0.04)) return select(draw);
+  // A command with too few arguments makes EXEC fail.
+  return draw.random.chance(0.01) ? control("GET") : drawCall(draw);
+}
+
+function transaction(draw: Draw, inner: readonly Call[]): Call[] {
+  const isAtomic = draw.dialect === "kvorum" && draw.random.chance(0.2);
+  const exec = { words: ["EXEC"], isWrite: inner.some(({ isWrite }) => isWrite), inner };
+  return [isAtomic ? control("MULTI", "ATOMIC") : control("MULTI"), ...inner, exec];
+}
+
+function anyTransaction(draw: Draw): Call[] {
+  if (draw.random.chance(0.15))
+    return transaction(
+      draw,
+      draw.several(1, 5, () => drawCall(draw, "read")),
+    );
+  const calls = transaction(
+    draw,
+    draw.several(0, 6, () => queuedCall(draw)),
+  );
+  return draw.random.chance(0.05) ? calls.with(-1, control("DISCARD")) : calls;
+}
+
+/** The EXISTS after WATCH tells the comparison whether a watched key is missing. */
+function watchedTransaction(draw: Draw): Call[] {
+  // Redis does not count the activity of a consumer group as a change of its stream.
+  const kinds = draw.keys.kinds.filter((kind) => draw.dialect === "kvorum" || kind !== "stream");
+  const keys = draw.several(1, 3, () =>
+    draw.key(draw.pick([...kinds, ...kinds, ...kinds, "counter"])),
+  );
+  const between = draw.several(0, 2, () => drawCall(draw));
+  const unwatch = draw.random.chance(0.05) ? [control("UNWATCH")] : [];
+  return [
+    control("WATCH", ...keys),
+    control("EXISTS", ...keys),
+    ...between,
+    ...unwatch,
+    ...anyTransaction(draw),
+  ];
+}
+
+/** Returns a write, script or transaction with an idempotency token. */
+function withToken(draw: Draw): Call[] {
+  const write = (): Call =>
+    draw.random.chance(0.2) ? drawScript(draw, false) : drawCall(draw, "write");
+  const calls = draw.random.chance(0.3) ? transaction(draw, draw.several(1, 4, write)) : [write()];
+  const last = calls.at(-1)!;
+  return calls.with(-1, { ...last, words: ["KV.ONCE", draw.unique(), ...last.words] });
+}
+
+/** Whether a unit has an idempotency token, so that it may be sent again. */
+export function hasToken(unit: Unit): boolean {
+  return unit.at(-1)!.words[0] === "KV.ONCE";
+}
+
+function stateChange(draw: Draw): Call {
+  const { random } = draw;
+  if (random.chance(0.08)) {
+    draw.isInOwnDatabase = false;
+    return control("RESET");
+  }
+  if (draw.dialect === "kvorum" && random.chance(0.1))
+    return control("CLIENT", "ATOMIC", draw.pick(["ON", "OFF"]));
+  if (random.chance(0.3)) return select(draw);
+  if (random.chance(0.5)) return control("HELLO", draw.pick(["2", "3"]));
+  return control("KV.CONSISTENCY", draw.pick(["quorum", "linearizable"]));
+}
+
+/** Returns commands whose replies are turned off. */
+function silenced(draw: Draw): Call[] {
+  if (draw.random.chance(0.5))
+    return [control("CLIENT", "REPLY", "SKIP"), drawCall(draw), control("PING")];
+  const calls = draw.several(1, 3, () => drawCall(draw));
+  return [control("CLIENT", "REPLY", "OFF"), ...calls, control("CLIENT", "REPLY", "ON")];
+}
+
+/** Returns reads of a key and then a write that changes what they see. */
+function readsBeforeWrite(draw: Draw): Unit[] {
+  const kind = draw.pick(draw.keys.kinds);
+  const key = draw.key(kind);
+  const reads = contentCalls(draw.dialect, kind, key).filter(() => draw.random.chance(0.6));
+  const remove = draw.random.chance(0.4) ? [{ words: ["DEL", key], isWrite: true }] : [];
+  return [...reads, ...remove, ...fillCalls(draw, kind, key)].map((call) => [call]);
+}
+
+function drawUnits(draw: Draw, maySilence: boolean): Unit[] {
+  const choice = draw.random.between(1, 100);
+  if (choice <= 28) return draw.several(1, 4, () => [drawCall(draw)]);
+  if (choice <= 40) return readsBeforeWrite(draw);
+  if (choice <= 55) return [anyTransaction(draw)];
+  if (choice <= 64) return [watchedTransaction(draw)];
+  if (choice <= 80) return [[drawScript(draw)]];
+  if (choice <= 87) return [withToken(draw)];
+  return choice <= 97 || !maySilence ? [[stateChange(draw)]] : [silenced(draw)];
+}
+
+/**
+ * Returns the units of a random pipeline.
+ *
+ * @param maySilence Whether replies may be turned off, which hides errors that faults cause.
+ */
+export function drawPipeline(draw: Draw, maySilence: boolean): Unit[] {
+  const { random } = draw;
+  if (random.chance(0.1)) return [[drawCall(draw)]];
+  const units = draw.several(1, 4, () => drawUnits(draw, maySilence)).flat();
+  // Only at the end of a pipeline can a retry resolve an unknown outcome.
+  return random.chance(0.3) ? [...units, withToken(draw)] : units;
+}
+
+/** Returns the pipeline that gives most keys of a new key set their first data. */
+export function firstPipeline(draw: Draw): Unit[] {
+  const calls = draw.keys.kinds.flatMap((kind) =>
+    Array.from({ length: KEYS_PER_KIND }, (_, number) =>
+      draw.random.chance(0.85) ? fillCalls(draw, kind, keyName(draw.keys, kind, number)) : [],
+    ).flat(),
+  );
+  return draw.random.chance(0.5) ? [transaction(draw, calls)] : calls.map((call) => [call]);
+}

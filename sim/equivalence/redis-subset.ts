@@ -1,0 +1,39 @@
+// The commands and options whose replies can be compared with those of Redis 8.8. The reasons are
+// in docs/reference/redis-differences.md.
+import { type DataCommand, introducedBy } from "../../src/commands/command.ts";
+import { dataCommands } from "../../src/commands/table.ts";
+import type { Words } from "./draw.ts";
+
+/** Commands of Valkey, of later Redis releases, and of the JSON module. */
+const MISSING =
+  /^(s(p?expire(at|time)?|p?ttl|persist|addex|unioncard|diffcard)|b?lmovem|json\..*)$/;
+/** These commands show how a value is stored. */
+const SHOWS_REPRESENTATION = /^(dump|pfdebug|object\|.*)$/;
+
+/** Options that Redis 8.8 lacks, by command. */
+const MISSING_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  GEOSEARCH: ["BYPOLYGON"],
+  HSETEX: ["NX", "XX"],
+  XNACK: ["DEADLETTER"],
+  XREAD: ["MAXCOUNT", "MAXSIZE"],
+  XREADGROUP: ["MAXCOUNT", "MAXSIZE"],
+  ZSCAN: ["NOSCORES"],
+};
+
+/** Whether Redis has the command, and replies to it as Kvorum does. */
+export function redisHasCommand(command: DataCommand): boolean {
+  const { name } = command;
+  return (
+    introducedBy(command) === "Redis" && !MISSING.test(name) && !SHOWS_REPRESENTATION.test(name)
+  );
+}
+
+const SHARED_NAMES: ReadonlySet<string> = new Set(
+  dataCommands.filter(redisHasCommand).map(({ name }) => name.toUpperCase().split("|")[0]!),
+);
+
+/** Whether Redis has this data command with these options. */
+export function isSharedWithRedis([name, ...args]: Words): boolean {
+  const missing = MISSING_OPTIONS[name!] ?? [];
+  return SHARED_NAMES.has(name!) && !missing.some((option) => args.includes(option));
+}

@@ -1,0 +1,80 @@
+// The reference of simulated runs: one Kvorum node with one shard in memory. It is not part of the
+// fleet, so no fault reaches it, and its clients call it in its own process.
+import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import { LocalClient } from "../../src/server/local-client.ts";
+import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { openServer, type RunningServer, type ServerKnobs } from "../cluster/server.ts";
+import type { ReferenceConnection } from "./comparison.ts";
+import type { Reference } from "./workload.ts";
+
+const HOST = "reference";
+
+const SETTINGS: ServerKnobs = {
+  ...defaultNodeOptions,
+  sync: "no",
+  segmentBytes: 256 * 1024,
+  onDisk: "none",
+  downAfterMs: 60_000,
+  maxMemoryBytes: 0,
+  maxMemoryPolicy: "noeviction",
+  iterationMs: 0,
+};
+
+export class SimulatedReference implements Reference {
+  readonly dialect = "kvorum";
+  readonly #world: SimWorld;
+  #server: Promise<RunningServer> | null = null;
+  /**
+   * Pipelines run one at a time, because another client's deletion can abort a transaction that
+   * watches a missing key.
+   */
+  #previous: Promise<unknown> = Promise.resolve();
+
+  constructor(world: SimWorld) {
+    this.#world = world;
+  }
+
+  async connect(): Promise<ReferenceConnection> {
+    const { resp } = await (this.#server ??= this.#start());
+    const client = new LocalClient(resp, { remote: HOST, user: "default" });
+    return {
+      send: (commands) => {
+        const encoded = commands.map((words) => words.map((word) => Buffer.from(word, "latin1")));
+        const replies = this.#previous.then(() => client.callAll(encoded));
+        this.#previous = replies;
+        return replies;
+      },
+      close: () => client.close(),
+    };
+  }
+
+  /** Ends the node's process, whose timers would otherwise cost CPU time for the rest of the run. */
+  close(): void {
+    this.#world.host(HOST).kill();
+  }
+
+  async #start(): Promise<RunningServer> {
+    const host = this.#world.host(HOST);
+    host.storage.latencyMs = { min: 0, max: 0 };
+    const alone = { join: [], bootstrapExpect: 0, zone: "" };
+    const server = await openServer(
+      host,
+      host.start(),
+      alone,
+      SETTINGS,
+      new MessageFaults(new SimRandom(0)),
+      {
+        onLine() {},
+        onLink() {},
+        onFatal(error) {
+          throw error;
+        },
+      },
+    );
+    while (!server.cluster.node.system.replica.serving)
+      await new Promise<void>((resolve) => void this.#world.schedule(1, resolve));
+    return server;
+  }
+}
