@@ -17,7 +17,7 @@ groups while both servers stay available, and then compares the two. With
 --follow, it also replicates later writes to Redis until you cut over.
 
 A file is validated before anything is changed. Standard input cannot be
-validated in advance. See docs/guides/migrate-from-redis.md.
+validated in advance. See docs/guides/migration.md.
 
 Examples:
   kvorum import redis://127.0.0.1:6379 -p 7000

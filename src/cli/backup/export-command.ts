@@ -34,7 +34,7 @@ The RDB file is a consistent snapshot of all shards. It contains the keys of all
 databases, their expiration times, and function libraries. The cluster stays
 available during the export. This host needs free disk space for twice the size
 of the data. With the memory engine, it also needs enough memory for all data.
-See docs/guides/migrate-to-redis.md.
+See docs/guides/migration.md.
 
 Examples:
   kvorum export dump.rdb -h 10.0.0.1

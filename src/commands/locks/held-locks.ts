@@ -1,6 +1,6 @@
 // Finds the locks that were held in recovered data, so that their fencing tokens do not become
 // valid again. A lock has no type of its own, so it is recognized by the rule in
-// docs/guides/locks-and-rate-limits.md.
+// docs/internals/restore-from-data-directories.md.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { slotOf, slotOfKey } from "../../base/slot.ts";

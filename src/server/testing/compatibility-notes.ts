@@ -30,7 +30,7 @@ export const partialNotes: ReadonlyMap<string, string> = new Map([
   ["client|kill", "`TYPE MASTER` matches no clients."],
   [
     "psync",
-    "Supported for [replication to Redis](../guides/migrate-to-redis.md). Requires " +
+    "Supported for [replication to Redis](../guides/migration.md). Requires " +
       "`changefeed-retention`. The `FAILOVER` option is not supported.",
   ],
   ["sync", "Supported for `redis-cli --rdb`. Sends the RDB file, but no commands after it."],
