@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
 import { DEAD_NODES_FAULT } from "./faults/dead-nodes.ts";
 import { SPLIT_FAULT } from "./faults/failpoints.ts";
+import { AIMED_FAULTS } from "./faults/aimed.ts";
 import { FAULTS } from "./faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "./faults/pairs.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
@@ -160,7 +161,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
 }
 
 function parseFaultName(name: string): string {
-  const names = [...FAULTS, ...PAIR_FAULTS, ZONE_FAULT]
+  const names = [...FAULTS, ...PAIR_FAULTS, ...AIMED_FAULTS, ZONE_FAULT]
     .map((fault) => fault.name)
     .concat(DEAD_NODES_FAULT, SPLIT_FAULT);
   if (name === "" || names.includes(name)) return name;

@@ -16,6 +16,8 @@ import { defaultServerOptions, type ServerReport } from "../../src/server/core/s
 import type { PeerHandler } from "../../src/transport/peer-handler.ts";
 import type { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import type { WalSync } from "../../src/wal/wal-types.ts";
+import { connectToPrimary } from "./primary-connection.ts";
+import { simulatedScriptThreads } from "./script-threads.ts";
 
 /** The client port of every simulated machine. */
 export const CLIENT_PORT = 7_000;
@@ -50,6 +52,8 @@ export interface ServerKnobs {
   readonly maxMemoryPolicy: EvictionPolicy;
   /** The duration of one event loop iteration. Input is handled between iterations. */
   readonly iterationMs: number;
+  /** Whether slow scripts move to a thread. Otherwise they are aborted, as endless ones must be. */
+  readonly hasScriptThreads?: boolean;
 }
 
 /** Callbacks through which a server reports events to the simulator. */
@@ -168,7 +172,7 @@ function environmentOf(
     random,
     disk,
     network,
-    threads: null,
+    threads: knobs.hasScriptThreads === true ? simulatedScriptThreads(process) : null,
     bootId: host.bootId,
     authenticator: nodeAuthenticator,
     findPeers: async (address) => [address],
@@ -206,7 +210,14 @@ function respServerOf(
   const { clock, network } = process;
   return code.serveNode(
     cluster,
-    { clock, network, scheduler: environment.scheduler, random: environment.random, report },
+    {
+      clock,
+      network,
+      scheduler: environment.scheduler,
+      random: environment.random,
+      report,
+      connect: (to) => connectToPrimary(process, to),
+    },
     {
       identity: identityOf(host, cluster),
       settings: {

@@ -66,31 +66,31 @@ export const FAILPOINT_FAULT = "failpoint";
 export const SPLIT_FAULT = "split step";
 
 const SPLIT_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("split."));
-/** These runs have no standby cluster. `standby-parts.sim.test.ts` crashes at its failpoints. */
+/** A standby cluster has its own faults, which crash at its failpoints. */
 const RUN_FAILPOINTS = FAILPOINTS.filter((name) => !name.startsWith("standby."));
 
 /** Returns the fault that picks a random failpoint and crashes the process that reaches it. */
-export function failpointFault(meter: FailpointMeter): FaultKind {
+export function failpointFault(names: readonly Failpoint[] = RUN_FAILPOINTS): FaultKind {
   const begin = (context: FaultContext, random: SimRandom): ActiveFault =>
-    crashAtOneOf(RUN_FAILPOINTS, meter, context, random);
+    crashAtOneOf(names, context, random);
   return { name: FAILPOINT_FAULT, kind: "process", weight: 8, forMs: [100, 3_000], begin };
 }
 
 /** Returns the fault that requests a shard split, and crashes a process at one of its steps. */
-export function splitFault(meter: FailpointMeter, split: (random: SimRandom) => void): FaultKind {
+export function splitFault(split: (random: SimRandom) => void): FaultKind {
   const begin = (context: FaultContext, random: SimRandom): ActiveFault => {
     split(random.fork());
-    return crashAtOneOf(SPLIT_FAILPOINTS, meter, context, random);
+    return crashAtOneOf(SPLIT_FAILPOINTS, context, random);
   };
   return { name: SPLIT_FAULT, kind: "process", weight: 12, forMs: [700, 4_000], begin };
 }
 
 function crashAtOneOf(
   names: readonly Failpoint[],
-  meter: FailpointMeter,
   context: FaultContext,
   random: SimRandom,
 ): ActiveFault {
+  const { meter } = context;
   const name = names[random.between(0, names.length - 1)]!;
   const isPower = random.chance(0.5);
   const struck: Machine[] = [];

@@ -8,6 +8,7 @@ import type { Replica } from "../../src/replica/replica.ts";
 import type { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import type { ClusterChange, Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
+import { FailpointMeter } from "./failpoints.ts";
 
 /** A fault that has been injected, with its description and the function that ends it. */
 export interface ActiveFault {
@@ -50,6 +51,7 @@ export class FaultContext {
   /** Injects faults into whole messages between nodes. */
   readonly messages: MessageFaults;
   readonly baseLatency: BaseLatency;
+  readonly meter: FailpointMeter;
   /** Whether the fault phase is over. If so, a machine is restarted as soon as it has shut down. */
   healed = false;
   /** Whether a combined fault is active. Only one may be, because they would disrupt each other. */
@@ -66,7 +68,9 @@ export class FaultContext {
     messages: MessageFaults,
     baseLatency: BaseLatency,
     onCorruption: (machine: Machine) => void,
+    meter: FailpointMeter = new FailpointMeter(() => fleet.world.running),
   ) {
+    this.meter = meter;
     this.world = fleet.world;
     this.fleet = fleet;
     this.messages = messages;

@@ -58,6 +58,7 @@ export const INVARIANTS = [
   "caches stay within their limit",
   "a run stays within its event budget",
   "replies match a single node",
+  "a standby has the primary's data",
 ] as const;
 
 /** The name of a rule. */

@@ -2,7 +2,6 @@
 // the readers consume the remaining changes, and the state that they rebuild is compared with the
 // cluster's data.
 import { comparePositions, parseChangeId } from "../../src/cluster/changefeed/position.ts";
-import { isValueCorruption } from "../../src/storage/disk/value-log.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
 import { CLIENT_PORT } from "../cluster/server.ts";
@@ -19,6 +18,7 @@ import {
 } from "../workloads/change-feed.ts";
 import { WorkloadClient } from "../workloads/client.ts";
 import type { PhaseContext } from "./catch-up.ts";
+import { dataOf, keyspacesOf, linesOf, nameOf } from "./cluster-data.ts";
 
 const READERS: readonly [number, number] = [2, 4];
 const PREFIXES = ["", "", "", "changes:", "changes:1", "{", "s"];
@@ -103,7 +103,9 @@ export class ChangeFeedRun {
   /** Runs the final checks. Call it when the cluster is idle. */
   async check(): Promise<void> {
     this.#retention.checkDisks();
-    const stored = new Set(this.#sources().flatMap((source) => source.keys(0).map(nameOf)));
+    const stored = new Set(
+      keyspacesOf(this.#phase.fleet).flatMap((source) => source.keys(0).map(nameOf)),
+    );
     let isOver = false;
     void Promise.all([this.#retention.check(), ...this.#readers.map((one) => this.#readRest(one))])
       .catch((error: unknown) => this.#phase.reportFinding(`a reader fails: ${String(error)}`))
@@ -115,7 +117,7 @@ export class ChangeFeedRun {
     }
     // A key that has expired by any node's clock may or may not exist, so it is not compared.
     const nowMs = Math.ceil(this.#phase.fleet.world.clock.wallMs()) + SKEW_MS_MAX;
-    const data = this.#dataAt(nowMs);
+    const data = dataOf(this.#phase.fleet, nowMs);
     for (const { reader } of this.#readers) {
       const changes = reader.events.map((event) =>
         summarizeChange(parseChangeId(event.id).position, event),
@@ -203,36 +205,6 @@ export class ChangeFeedRun {
       this.#scheduleRetentionCheck();
     });
   }
-
-  /** Returns the data of each shard on its leader. */
-  #sources(): DirectKeyspace[] {
-    return this.#phase.fleet.serving
-      .flatMap(({ server }) => Array.from(server!.cluster.node.shards.values()))
-      .filter(({ replica }) => replica.serving)
-      .map(({ replica }) => new DirectKeyspace(replica.applier.keyspace));
-  }
-
-  /**
-   * Returns the cluster's live data, or null if it has a corrupt value that is not repaired yet.
-   */
-  #dataAt(nowMs: number): Map<string, string> | null {
-    try {
-      return new Map(this.#sources().flatMap((source) => linesOf(source, nowMs)));
-    } catch (error) {
-      if (isValueCorruption(error)) return null;
-      throw error;
-    }
-  }
-}
-
-function nameOf({ database, key }: { database: number; key: string }): string {
-  return `${database} ${key}`;
-}
-
-/** Returns the name and a full description of each key that has not expired. */
-function linesOf(data: DirectKeyspace, nowMs: number): [string, string][] {
-  const lines = data.describe(nowMs);
-  return data.keys(nowMs).map((key, at) => [nameOf(key), lines[at]!]);
 }
 
 /**

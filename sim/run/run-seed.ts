@@ -22,7 +22,7 @@ import type { RunFinding, RunReport } from "./report.ts";
 import { SimRun } from "./run.ts";
 import { shortened } from "./short-plan.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
-import { pickWorkloads } from "./workloads.ts";
+import { pickWorkloads, withWorkloads } from "./workloads.ts";
 
 /** The number of commands after which the clients stop, unless a run specifies it. */
 export const DEFAULT_COMMANDS = { long: 1_000, short: 300 } as const;
@@ -141,7 +141,7 @@ export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
     stopAt: spec.stopAt ?? [],
     limits: Object.fromEntries(lowered),
   };
-  return { ...plan, workloads: workload === "" ? pickWorkloads(plan) : [workload] };
+  return withWorkloads(plan, workload === "" ? pickWorkloads(plan) : [workload], without);
 }
 
 function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: number): SeedReport {

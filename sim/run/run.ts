@@ -12,9 +12,10 @@ import { type ReshardingDriver, reshardingDriverOf } from "./resharding-driver.t
 import { Fleet } from "../cluster/fleet.ts";
 import type { ServerExit, Machine } from "../cluster/machine.ts";
 import { Splitter } from "../cluster/splitter.ts";
+import { AIMED_FAULTS } from "../faults/aimed.ts";
 import { runDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { synchronizeClocks } from "../faults/clocks.ts";
-import { failpointFault, FailpointMeter, splitFault } from "../faults/failpoints.ts";
+import { failpointFault, type FailpointMeter, splitFault } from "../faults/failpoints.ts";
 import { FaultScheduler } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { FaultContext } from "../faults/fault-context.ts";
@@ -40,6 +41,7 @@ import type { SimPlan } from "./plan.ts";
 import type { Omissions } from "./run-seed.ts";
 import type { RunFinding, RunReport } from "./report.ts";
 import { runCatchUpPhase, type PhaseContext } from "./catch-up.ts";
+import { StandbyRun } from "./standby.ts";
 import { workloadsOf } from "./workloads.ts";
 import type { Transcript } from "./transcript.ts";
 import { BEYOND_MEMORY, runBeyondMemory } from "../scenarios/beyond-memory.ts";
@@ -84,6 +86,7 @@ export class SimRun {
   readonly #splitter: Splitter | null;
   readonly #backups: BackupRun | null;
   readonly #changes: ChangeFeedRun | null;
+  readonly #standby: StandbyRun | null;
   readonly #findings: RunFinding[] = [];
   #commands = 0;
   #clientNumber = 0;
@@ -112,7 +115,7 @@ export class SimRun {
     const messages = new MessageFaults(new SimRandom(plan.seed ^ 0x6d657373));
     this.#fleet = new Fleet(
       this.#world,
-      { knobs: plan.knobs, messages, zones: plan.zones },
+      { knobs: { ...plan.knobs, hasScriptThreads: true }, messages, zones: plan.zones },
       {
         onLine: (machine, level, message, fields) => {
           transcript.line(machine.name, level, message, fields);
@@ -135,12 +138,12 @@ export class SimRun {
     );
     const { faultClasses: classes, faultNames: names, faultEveryMs: everyMs } = plan;
     const faults = { classes, names, everyMs, without };
-    this.#meter = new FailpointMeter(() => this.#world.running);
-    const more = [failpointFault(this.#meter), ...(plan.zones > 0 ? [ZONE_FAULT] : [])];
+    this.#meter = this.#faultContext.meter;
+    const more = [failpointFault(), ...AIMED_FAULTS, ...(plan.zones > 0 ? [ZONE_FAULT] : [])];
     more.push(...PAIR_FAULTS.filter(({ name }) => plan.pairFaults.includes(name)));
     const onFault = (text: string): void => transcript.fault(text);
     const splitter = plan.splits ? new Splitter(this.#fleet, plan.seed, onFault) : null;
-    if (splitter !== null) more.push(splitFault(this.#meter, (random) => splitter.split(random)));
+    if (splitter !== null) more.push(splitFault((random) => splitter.split(random)));
     this.#splitter = splitter;
     this.#faultScheduler = new FaultScheduler(this.#faultContext, faults, more, plan.seed, onFault);
     this.#progress = new ProgressCheck(plan, this.#fleet, this.#faultScheduler, (text) =>
@@ -158,6 +161,9 @@ export class SimRun {
       feedWorkload === undefined
         ? null
         : new ChangeFeedRun(this.#phase(feedWorkload.rule), feedWorkload, history);
+    this.#standby = plan.workloads.includes("standby")
+      ? new StandbyRun(this.#phase("a standby has the primary's data"), this.#meter, transcript)
+      : null;
     this.#reshardingDriver = reshardingDriverOf(plan, this.#fleet, onFault);
     transcript.nowMs = () => this.#world.nowMs;
   }
@@ -185,6 +191,7 @@ export class SimRun {
     const plan = this.#plan;
     await this.#fleet.form(plan.nodes, plan.bootstraps);
     for (const { host } of this.#fleet.machines) host.storage.latencyMs = plan.diskMs;
+    await this.#standby?.form();
     this.#scheduleDeepChecks();
     const first = this.#newClient();
     await this.#awaitWithin("the preparation", this.#prepare(first), HEALED_MS);
@@ -212,6 +219,7 @@ export class SimRun {
     this.#splitter?.start();
     this.#backups?.start();
     this.#changes?.start();
+    this.#standby?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
     await this.#until(() => this.#areClientsDone, this.#plan.workMsMax);
     this.#isWorking = false;
@@ -239,6 +247,7 @@ export class SimRun {
     this.#faultScheduler.stop();
     this.#reshardingDriver?.stop();
     this.#splitter?.stop();
+    this.#standby?.heal();
     this.#world.fabric.healAll();
     for (const machine of this.#fleet.machines) if (machine.down) machine.start();
   }
@@ -251,6 +260,7 @@ export class SimRun {
       await runCatchUpPhase(this.#phase("lagging nodes catch up"), client);
     await this.#awaitWithin("the final reads", this.#readAll(client), READ_MS);
     await this.#backups?.check();
+    await this.#standby?.check();
     if (this.#plan.isShort && this.#plan.scenario === "" && this.#changes === null) return;
     this.#changes?.pause();
     if (this.#findings.length === 0) await this.#runScenario();

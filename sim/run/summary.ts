@@ -2,6 +2,7 @@
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { FAILPOINT_FAULT, SPLIT_FAULT } from "../faults/failpoints.ts";
 import { FAULT_CLASSES } from "../faults/fault-context.ts";
+import { AIMED_FAULTS } from "../faults/aimed.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
@@ -11,7 +12,7 @@ import { LIMIT_NAMES, formatLimits } from "./limits.ts";
 import type { Omissions, RunSpec, SeedReport } from "./run-seed.ts";
 import type { RunFinding } from "./report.ts";
 
-const KINDS = [...FAULTS, ...PAIR_FAULTS];
+const KINDS = [...FAULTS, ...PAIR_FAULTS, ...AIMED_FAULTS];
 /** The faults that a run sets up itself. All of them affect processes. */
 const RUN_FAULTS = [ZONE_FAULT.name, FAILPOINT_FAULT, SPLIT_FAULT];
 

@@ -7,20 +7,54 @@ import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import { BEYOND_MEMORY } from "../scenarios/beyond-memory.ts";
 import type { Workload } from "../workloads/workload.ts";
 import { type WorkloadRow, WORKLOADS } from "../workloads/workloads.ts";
+import { pickLimits } from "./limits.ts";
 import type { SimPlan } from "./plan.ts";
+import type { Omissions } from "./run-seed.ts";
+
+/** The probability that a run gets a fault or a lowered limit that one of its workloads lists. */
+const LISTED_CHANCE = 0.6;
+/** These workloads retain changes, each with its own retention. */
+const RETAINING = ["change feed", "standby"];
 
 /** Returns the names of the workloads that an otherwise complete plan draws. */
 export function pickWorkloads(plan: SimPlan): string[] {
   const isDrawn = (row: WorkloadRow): boolean => {
     if (row.evicts === !evicts(plan)) return false;
     // Retained changes would take the memory and disk space that this scenario measures.
-    if (row.name === "change feed" && plan.scenario === BEYOND_MEMORY) return false;
+    if (RETAINING.includes(row.name) && plan.scenario === BEYOND_MEMORY) return false;
     const random = new SimRandom(plan.seed ^ hashText(`draw ${row.name}`));
     if (plan.isShort) return random.chance(row.short);
     return (plan.exceedsLimits || row.exceedsLimits !== true) && random.chance(row.long);
   };
-  const names = WORKLOADS.filter(isDrawn).map(({ name }) => name);
+  const drawn = WORKLOADS.filter(isDrawn).map(({ name }) => name);
+  const retaining = drawn.find((name) => RETAINING.includes(name));
+  const names = drawn.filter((name) => name === retaining || !RETAINING.includes(name));
   return names.length > 0 ? names : ["counter"];
+}
+
+/**
+ * Returns the plan with the named workloads, and with some of the faults and limits that they list.
+ * A plan that has no faults or focuses on one kind gets neither.
+ */
+export function withWorkloads(plan: SimPlan, workloads: string[], without: Omissions): SimPlan {
+  const { seed, faultNames, pairFaults } = plan;
+  if (faultNames !== null && faultNames.length <= 1) return { ...plan, workloads };
+  const rows = WORKLOADS.filter(({ name }) => workloads.includes(name));
+  const isPicked = (name: string): boolean =>
+    new SimRandom(seed ^ hashText(`listed ${name}`)).chance(LISTED_CHANCE) && !without.has(name);
+  const faults = rows.flatMap((row) => row.faults ?? []).filter(isPicked);
+  const limitNames = rows.flatMap((row) => row.limits ?? []).filter(isPicked);
+  const lowered = pickLimits(seed, limitNames);
+  return {
+    ...plan,
+    workloads,
+    faultNames: faultNames && [...faultNames, ...faults],
+    pairFaults: [...pairFaults, ...faults],
+    limits: {
+      ...Object.fromEntries(limitNames.map((name) => [name, lowered[name]])),
+      ...plan.limits,
+    },
+  };
 }
 
 /** Creates the workloads of a plan. */

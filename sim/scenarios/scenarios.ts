@@ -16,6 +16,7 @@ import {
   oneNodeDown,
   wrongClock,
 } from "./expiry-faults.ts";
+import { killedScript } from "./killed-script.ts";
 import { orderedReads } from "./ordered-reads.ts";
 import { ScenarioContext, type ScenarioRun } from "./scenario-context.ts";
 import { fullDisks, hotKey, noQuorum } from "./waiting.ts";
@@ -48,6 +49,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "migration target crash", loweredLimits: [], run: migrationTargetCrash },
   { name: "clock behind", loweredLimits: [], run: clockBehind },
   { name: "ordered reads", loweredLimits: [], run: orderedReads },
+  { name: "killed script", loweredLimits: [], run: killedScript },
 ];
 
 /** Runs the scenario with the given name. Does nothing if the name is empty. */

@@ -1,4 +1,5 @@
 // The table of workloads: how each is created, and how often simulated runs draw it.
+import type { LimitName } from "../../src/base/limits/limits.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { SimulatedReference } from "../equivalence/simulated-reference.ts";
@@ -21,11 +22,14 @@ import { PubSubWorkload } from "./pubsub.ts";
 import { RollbackWorkload } from "./rollback.ts";
 import { ScanWorkload } from "./scans.ts";
 import { ScriptErrorWorkload } from "./script-errors.ts";
+import { ScriptHostWorkload } from "./script-host.ts";
 import { SessionWorkload } from "./sessions.ts";
 import { SharedStateWorkload } from "./shared-state.ts";
 import { ShortConnectionWorkload } from "./short-connections.ts";
+import { StandbyWorkload } from "./standby.ts";
 import { StringWorkload } from "./strings.ts";
 import { TokenWorkload } from "./tokens.ts";
+import { TransactionWorkload } from "./transactions.ts";
 import { ValueWorkload } from "./values.ts";
 import type { Workload } from "./workload.ts";
 
@@ -55,6 +59,10 @@ export interface WorkloadRow {
   readonly exceedsLimits?: true;
   /** If set, only runs with (true) or without (false) eviction draw it. */
   readonly evicts?: boolean;
+  /** Kinds of faults that are added to a run with this workload, unless it has a single kind. */
+  readonly faults?: readonly string[];
+  /** Limits that runs with this workload lower more often. */
+  readonly limits?: readonly LimitName[];
   create(setup: WorkloadSetup): Workload;
 }
 
@@ -123,6 +131,28 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     create: ({ world }) => new EquivalenceWorkload(new SimulatedReference(world!)),
   },
   { name: "job", long: 0, short: 0, create: ({ skewMs }) => new JobWorkload(skewMs) },
+  {
+    name: "transaction",
+    long: 0,
+    short: 0,
+    faults: ["lost coordinator", "slow scripts", "lost responses"],
+    limits: ["commitMsMax", "txnStatusQueryMs", "txnFinalizeRetryMs"],
+    create: () => new TransactionWorkload(),
+  },
+  {
+    name: "script host",
+    long: 0,
+    short: 0,
+    faults: ["slow scripts"],
+    create: () => new ScriptHostWorkload(),
+  },
+  {
+    name: "standby",
+    long: 0,
+    short: 0,
+    limits: ["changeValueBytesMax", "standbyBatchBytes"],
+    create: () => new StandbyWorkload(),
+  },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
   { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },
   { name: "long reply", ...EXCEEDING, create: () => new LongReplyWorkload() },

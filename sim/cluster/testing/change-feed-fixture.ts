@@ -1,41 +1,12 @@
 // A test fixture for a simulated cluster that retains its changes, or is the standby of such a
 // cluster.
 import { assert } from "vitest";
-import { DbError } from "../../../src/base/errors.ts";
 import { reshardedPlan } from "../../../src/cluster/rebalance/shard-plan.ts";
 import { SimWorld } from "../../../src/platform/simulated/sim-world.ts";
 import type { ReplyValue } from "../../../src/resp/reply-reader.ts";
-import type { PrimaryAddress, PrimaryConnection } from "../../../src/server/core/server-options.ts";
 import { LocalClient } from "../../../src/server/local-client.ts";
-import { serveNode } from "../../../src/server/serve-node.ts";
-import { type ClientProcess, WorkloadConnection } from "../../workloads/connection.ts";
-import { CURRENT_CODE, type ServerCode, type ServerKnobs } from "../server.ts";
+import type { ServerKnobs } from "../server.ts";
 import { type PlainValue, plain, ClusterFixture } from "./cluster-fixture.ts";
-
-const TIMEOUT_MS = 10_000;
-
-async function connectFrom(process: ClientProcess, to: PrimaryAddress): Promise<PrimaryConnection> {
-  const connection = new WorkloadConnection(process);
-  if (!(await connection.connect(to.host, to.port, TIMEOUT_MS))) {
-    throw new DbError("UNREACHABLE", `cannot connect to ${to.host}`);
-  }
-  return {
-    async send(words) {
-      const texts = words.map((word) => Buffer.from(word).toString("latin1"));
-      const replies = await connection.send([texts], TIMEOUT_MS);
-      if (replies === null) throw new DbError("DISCONNECTED", "no reply");
-      return replies[0]!;
-    },
-    close: () => connection.close(),
-  };
-}
-
-/** Server code that can connect to other clusters in the same simulated world. */
-const CODE: ServerCode = {
-  ...CURRENT_CODE,
-  serveNode: (cluster, machine, view, options) =>
-    serveNode(cluster, { ...machine, connect: (to) => connectFrom(machine, to) }, view, options),
-};
 
 export class ChangeFeedFixture extends ClusterFixture {
   static withRetention(
@@ -58,7 +29,6 @@ export class ChangeFeedFixture extends ClusterFixture {
   }
 
   async #form(nodes: number, shards: number, retention: string): Promise<ChangeFeedFixture> {
-    for (let left = nodes; left > 0; left--) this.fleet.add().code = CODE;
     await this.fleet.form(nodes, false);
     await this.advance(500);
     const { sharding, system } = this.fleet.leader!.server!.cluster.node;

@@ -123,6 +123,9 @@ class ExchangeSide {
 /** The script thread's side, which sends requests. */
 export class ThreadSide extends ExchangeSide {
   readonly #wakeLoop: () => void;
+  /** The current request. `#next` is the start of its next chunk, or 0 if all have been sent. */
+  #request: MessageBytes | null = null;
+  #next = 0;
 
   /** @param wakeLoop Wakes the event loop when it is not polling. */
   constructor(memory: SharedArrayBuffer, wakeLoop: () => void) {
@@ -131,23 +134,32 @@ export class ThreadSide extends ExchangeSide {
   }
 
   /** Sends a request and blocks until the response is in `received`. */
-  request({ bytes, view, length }: MessageBytes): void {
-    let next = 0;
-    do {
-      next = this.put(bytes, view, next, length);
-      this.#wait();
-    } while (next > 0);
-    this.received.clear();
-    while (this.receiveChunk()) {
-      this.put(bytes, view, 0, 0);
-      this.#wait();
-    }
+  request(message: MessageBytes): void {
+    this.send(message);
+    while (!this.poll()) if (!this.hasTurn(THREAD)) Atomics.wait(this.words, TURN, LOOP);
   }
 
-  #wait(): void {
+  /** Starts a request, which must not change until {@link poll} has returned true. */
+  send(message: MessageBytes): void {
+    this.#request = message;
+    this.received.clear();
+    this.#sendChunk(0, message.length);
+  }
+
+  /** Continues the request without blocking. Returns true once its response is in `received`. */
+  poll(): boolean {
+    if (Atomics.load(this.words, TURN) !== THREAD) return false;
+    if (this.#next > 0) this.#sendChunk(this.#next, this.#request!.length);
+    else if (this.receiveChunk()) this.#sendChunk(0, 0);
+    else return true;
+    return false;
+  }
+
+  #sendChunk(from: number, end: number): void {
+    const { bytes, view } = this.#request!;
+    this.#next = this.put(bytes, view, from, end);
     this.pass(LOOP);
     if (Atomics.exchange(this.words, SLEEPS, 0) === 1) this.#wakeLoop();
-    while (!this.hasTurn(THREAD)) Atomics.wait(this.words, TURN, LOOP);
   }
 }
 

@@ -6,7 +6,7 @@ import { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { LuaEngine } from "../lua-engine.ts";
-import type { ScriptHost, ScriptLibrary } from "../script-engine.ts";
+import type { FunctionEngine, ScriptHost, ScriptLibrary } from "../script-engine.ts";
 import { MessageBytes, ThreadSide } from "./exchange.ts";
 import {
   JobField,
@@ -20,6 +20,9 @@ import {
 } from "./messages.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 
+/** The part of the thread's side of the exchange that a job uses. */
+export type Requester = Pick<ThreadSide, "request" | "received">;
+
 /** Runs the scripts that the event loop supplies, one at a time, until the thread is terminated. */
 export async function runScripts(
   memory: SharedArrayBuffer,
@@ -28,28 +31,42 @@ export async function runScripts(
 ): Promise<never> {
   const side = new ThreadSide(memory, wakeLoop);
   const engine = await LuaEngine.load(limits.scriptMemoryBytesMax);
-  const host = new RemoteScriptHost(side, clock);
-  const reply = new RespWriter(64 * 1024);
+  const jobs = new JobRunner(engine, side, clock);
   const message = new MessageBytes();
-  const args = new Args();
-  let last: Uint8Array = Buffer.alloc(0);
-  for (;;) {
-    writeArgs(message, ThreadRequest.next, 2, argsOf([last]));
+  for (let result: Uint8Array = Buffer.alloc(0); ; result = jobs.run()) {
+    writeArgs(message, ThreadRequest.next, 2, argsOf([result]));
     side.request(message);
-    reply.protocol = protocolOf(side.received);
-    const task = kindOf(side.received);
-    readArgs(side.received, args);
+  }
+}
+
+/** Runs the jobs that the event loop sends in response to `ThreadRequest.next`. */
+export class JobRunner {
+  readonly #engine: FunctionEngine;
+  readonly #side: Requester;
+  readonly #host: RemoteScriptHost;
+  readonly #reply = new RespWriter(64 * 1024);
+
+  constructor(engine: FunctionEngine, side: Requester, clock: Clock) {
+    this.#engine = engine;
+    this.#side = side;
+    this.#host = new RemoteScriptHost(side, clock);
+  }
+
+  /** Runs the job that was received last, and returns its result. */
+  run(): Uint8Array {
+    const [engine, host, reply] = [this.#engine, this.#host, this.#reply];
+    const { received } = this.#side;
+    const args = new Args();
+    readArgs(received, args);
     const words = args.copy();
-    if (task !== ThreadTask.run) {
-      const result =
-        task === ThreadTask.check
-          ? engine.check(words.bytesAt(JobField.source))
-          : describe(engine, words);
-      last = Buffer.from(JSON.stringify(result));
-      continue;
-    }
-    host.randomSeed = Number(words.text(JobField.seed));
     const source = words.bytesAt(JobField.source);
+    const task = kindOf(received);
+    if (task !== ThreadTask.run) {
+      const result = task === ThreadTask.check ? engine.check(source) : describe(engine, source);
+      return Buffer.from(JSON.stringify(result));
+    }
+    reply.protocol = protocolOf(received);
+    host.randomSeed = Number(words.text(JobField.seed));
     const name = words.text(JobField.functionName);
     const argumentsFrom = JobField.firstKey + Number(words.text(JobField.keyCount));
     const given = { words, keysFrom: JobField.firstKey, argumentsFrom };
@@ -58,13 +75,16 @@ export async function runScripts(
       const library = { name: "", source, functions: [] };
       engine.runFunction({ ...given, library, name }, host, reply);
     }
-    last = reply.take();
+    return reply.take();
   }
 }
 
 /** Loads a library and returns its name and functions, or an error text. */
-function describe(engine: LuaEngine, words: Args): Omit<ScriptLibrary, "source"> | string {
-  const library = engine.loadLibrary(words.bytesAt(JobField.source));
+function describe(
+  engine: FunctionEngine,
+  source: Uint8Array,
+): Omit<ScriptLibrary, "source"> | string {
+  const library = engine.loadLibrary(source);
   if (typeof library === "string") return library;
   const { name, functions } = library;
   return { name, functions };
@@ -76,11 +96,11 @@ function describe(engine: LuaEngine, words: Args): Omit<ScriptLibrary, "source">
  */
 class RemoteScriptHost implements ScriptHost {
   randomSeed = 0;
-  readonly #side: ThreadSide;
+  readonly #side: Requester;
   readonly #clock: Clock;
   readonly #message = new MessageBytes();
 
-  constructor(side: ThreadSide, clock: Clock) {
+  constructor(side: Requester, clock: Clock) {
     this.#side = side;
     this.#clock = clock;
   }

@@ -26,6 +26,7 @@ export class SimProcess {
   #alive = true;
   #paused = false;
   #busyUntilMs = 0;
+  #plannedStall: { reads: number; readonly ms: number } | null = null;
   #deferred: { run(): void }[] = [];
 
   constructor(host: SimHost, random: SimRandom) {
@@ -38,7 +39,14 @@ export class SimProcess {
     const own = (): number => time.monotonicAt(this.nowMs) - startMs;
     const sleptMs = (): number => time.sleptMs - startSleptMs;
     this.clock = {
-      monotonicMs: own,
+      monotonicMs: () => {
+        const planned = this.#plannedStall;
+        if (planned !== null && --planned.reads === 0) {
+          this.#plannedStall = null;
+          this.stall(planned.ms);
+        }
+        return own();
+      },
       wallMs: () => Math.floor(startWallMs + own() + sleptMs() + host.wallSkewMs),
     };
     this.scheduler = {
@@ -137,6 +145,14 @@ export class SimProcess {
   stall(ms: number): void {
     this.#busyUntilMs = this.nowMs + ms;
     this.host.world.schedule(this.#busyUntilMs - this.host.world.nowMs, () => this.runDeferred());
+  }
+
+  /**
+   * Stalls just before the given number of further reads of the monotonic clock. Events take no
+   * time, so this is how code that measures its own duration finds that it was slow.
+   */
+  stallAtClockRead(reads: number, ms: number): void {
+    this.#plannedStall = { reads, ms };
   }
 
   /** Schedules the deferred events, unless the process is still paused, suspended or busy. */

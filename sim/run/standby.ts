@@ -1,0 +1,199 @@
+// Runs a standby cluster with its own faults beside the cluster of a run. Its clients must never
+// see a counter go back or half of a transaction within a slot. After the faults it must reach the
+// primary's data, and a promotion must include the last write.
+import { FAILPOINTS } from "../../src/base/failpoints.ts";
+import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
+import type { Promotion } from "../../src/server/report/types.ts";
+import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
+import { Fleet } from "../cluster/fleet.ts";
+import { Resharder } from "../cluster/resharder.ts";
+import { CLIENT_PORT } from "../cluster/server.ts";
+import { SKEW_MS_MAX } from "../faults/clocks.ts";
+import { failpointFault, FAILPOINT_FAULT, type FailpointMeter } from "../faults/failpoints.ts";
+import { FAULT_CLASSES, FaultContext, type FaultKind } from "../faults/fault-context.ts";
+import { FaultScheduler } from "../faults/fault-scheduler.ts";
+import { pick } from "../workloads/change-feed.ts";
+import { plainReply, WorkloadClient } from "../workloads/client.ts";
+import { STANDBY_PAIR } from "../workloads/standby.ts";
+import type { PhaseContext } from "./catch-up.ts";
+import { dataOf } from "./cluster-data.ts";
+import type { Transcript } from "./transcript.ts";
+
+const STANDBY_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("standby."));
+const DISCONNECT_FAULT = "disconnect primary";
+const FAULT_NAMES = ["power cut", "stop", "pause", "isolate", FAILPOINT_FAULT, DISCONNECT_FAULT];
+const FAULT_EVERY_MS = [300, 2_500] as const;
+/** The latest start of replication. By then, the initial snapshot has data of all workloads. */
+const FOLLOW_AFTER_MS_MAX = 2_000;
+const READ_EVERY_MS_MAX = 100;
+/** The time after the faults within which the standby must have the primary's data. */
+const CAUGHT_UP_MS = 60_000;
+const COMPARE_EVERY_MS = 500;
+/** Above the time that a promotion may take. */
+const REPLY_TIMEOUT_MS = 40_000;
+const MARKER = "standby:marker";
+const SHOWN_CHARACTERS = 300;
+
+export class StandbyRun {
+  readonly #phase: PhaseContext;
+  readonly #random: SimRandom;
+  readonly #fleet: Fleet;
+  readonly #context: FaultContext;
+  readonly #faults: FaultScheduler;
+  readonly #resharder: Resharder;
+  #isFollowing = false;
+  #isHealed = false;
+
+  constructor(phase: PhaseContext, meter: FailpointMeter, transcript: Transcript) {
+    const { plan } = phase;
+    this.#phase = phase;
+    this.#random = new SimRandom(plan.seed ^ 0x73746279);
+    const messages = new MessageFaults(this.#random.fork());
+    const log = (text: string): void => phase.log(`standby: ${text}`);
+    this.#fleet = new Fleet(
+      phase.fleet.world,
+      // A standby needs more memory than its primary.
+      { knobs: { ...plan.knobs, maxMemoryBytes: 0 }, messages },
+      {
+        onLine: ({ name }, ...line) => transcript.line(name, ...line),
+        onExit: ({ name }, { error }) => phase.reportFinding(`${name} exited: ${error.stack}`),
+        onTerminating: () => {},
+      },
+      "s",
+    );
+    this.#context = new FaultContext(this.#fleet, messages, plan, () => {}, meter);
+    const faults = { classes: FAULT_CLASSES, names: FAULT_NAMES, everyMs: FAULT_EVERY_MS };
+    this.#faults = new FaultScheduler(
+      this.#context,
+      { ...faults, without: new Set() },
+      [failpointFault(STANDBY_FAILPOINTS), this.#disconnectFault()],
+      this.#random.uint32(),
+      log,
+    );
+    this.#resharder = new Resharder(this.#fleet, this.#random.uint32(), 0, log);
+  }
+
+  /** Forms the standby cluster, before the workloads start. */
+  async form(): Promise<void> {
+    await this.#fleet.form(pick(this.#random, [1, 3]), true);
+    for (const { host } of this.#fleet.machines) host.storage.latencyMs = this.#phase.plan.diskMs;
+  }
+
+  /** Starts replication, and then the standby's faults and its reader. */
+  start(): void {
+    if (this.#random.chance(0.5)) this.#resharder.start();
+    void this.#follow(this.#newClient("standby reader", this.#fleet));
+  }
+
+  heal(): void {
+    this.#isHealed = this.#context.healed = true;
+    this.#faults.stop();
+    this.#resharder.stop();
+    for (const machine of this.#fleet.machines) if (machine.down) machine.start();
+  }
+
+  /** Compares and promotes the standby, and then shuts it down. Call it when the writes have ended. */
+  async check(): Promise<void> {
+    const primary = this.#newClient("primary operator", this.#phase.fleet);
+    const standby = this.#newClient("standby operator", this.#fleet);
+    const progress = { problem: "replication has not started" as string | null, isOver: false };
+    const compareAndPromote = async (): Promise<void> => {
+      await primary.sendUntilOk(["SET", MARKER, "compared"]);
+      while (progress.problem !== null) {
+        await standby.sleep(COMPARE_EVERY_MS);
+        if (progress.isOver) return;
+        if (this.#isFollowing) progress.problem = this.#difference();
+      }
+      progress.problem = "the promotion has not completed";
+      progress.problem = await promote(primary, standby);
+      progress.isOver = true;
+    };
+    void compareAndPromote();
+    await this.#phase.until(() => progress.isOver, CAUGHT_UP_MS);
+    progress.isOver = true;
+    if (progress.problem !== null) this.#phase.reportFinding(progress.problem);
+    for (const machine of this.#fleet.machines) machine.kill();
+  }
+
+  async #follow(client: WorkloadClient): Promise<void> {
+    await client.sleep(this.#random.between(0, FOLLOW_AFTER_MS_MAX));
+    const hosts = this.#phase.fleet.names.map((name) => `${name}:${CLIENT_PORT}`);
+    await client.sendUntilOk(["KV.FOLLOW", "START", hosts.join()]);
+    this.#isFollowing = true;
+    if (!this.#isHealed) this.#faults.start();
+    let highest = 0;
+    while (!this.#isHealed) {
+      await client.sleep(client.random.between(1, READ_EVERY_MS_MAX));
+      if (!(await client.ensureConnected())) continue;
+      const reply = (await client.send(["MGET", ...STANDBY_PAIR])).replies?.[0];
+      if (client.random.chance(0.2)) client.disconnect();
+      if (reply?.kind !== "array") continue;
+      const [left, right] = itemsOf(reply).map((item) => Number(plainReply(item)));
+      if (left !== right || left! < highest)
+        this.#phase.reportFinding(`after ${highest}, a client read ${left} and ${right}`);
+      highest = left!;
+    }
+  }
+
+  /** Describes the first key that differs between the clusters, or returns null. */
+  #difference(): string | null {
+    const { fleet } = this.#phase;
+    // A key that has expired by any node's clock may or may not exist, so it is not compared.
+    const nowMs = Math.ceil(fleet.world.clock.wallMs()) + SKEW_MS_MAX;
+    const [truth, copy] = [dataOf(fleet, nowMs), dataOf(this.#fleet, nowMs)];
+    if (truth?.has(`0 ${MARKER}`) !== true || copy === null) return "the data is not readable";
+    const name = [...truth.keys(), ...copy.keys()].find((key) => truth.get(key) !== copy.get(key));
+    if (name === undefined) return null;
+    const [expected = "nothing", found = "nothing"] = [truth.get(name), copy.get(name)];
+    let same = 0;
+    while (expected[same] === found[same]) same++;
+    const from = Math.max(0, same - SHOWN_CHARACTERS / 2);
+    const show = (text: string): string => text.slice(from, from + SHOWN_CHARACTERS);
+    return `for ${name}, the primary has ${show(expected)}, and the standby ${show(found)}`;
+  }
+
+  /** Returns the fault that cuts the links between the clusters, and then resets them. */
+  #disconnectFault(): FaultKind {
+    const begin: FaultKind["begin"] = ({ world: { fabric }, fleet }) => {
+      const links = this.#phase.fleet.names.flatMap((from) =>
+        fleet.names.map((to) => [from, to] as const),
+      );
+      for (const link of links) fabric.cutOneWay(...link);
+      const undo = (): void => {
+        for (const link of links) {
+          fabric.resetConnections(...link);
+          fabric.healOneWay(...link);
+        }
+      };
+      return { what: "the primary's replies are lost", undo };
+    };
+    return { name: DISCONNECT_FAULT, kind: "network", weight: 5, forMs: [10, 1_500], begin };
+  }
+
+  #newClient(host: string, fleet: Fleet): WorkloadClient {
+    return new WorkloadClient({
+      process: fleet.world.host(host).start(),
+      random: this.#random.fork(),
+      servers: () => fleet.names.map((name) => ({ host: name, port: CLIENT_PORT })),
+      nowMs: () => 0,
+      nextClientNumber: () => 0,
+      replyTimeoutMs: REPLY_TIMEOUT_MS,
+      faultFreeId: () => null,
+    });
+  }
+}
+
+/** Promotes the standby right after a write on the primary. Returns what went wrong, or null. */
+async function promote(primary: WorkloadClient, standby: WorkloadClient): Promise<string | null> {
+  const replyTo = async (...command: string[]): Promise<ReplyValue> =>
+    (await standby.sendUntilOk(command)).replies![0]!;
+  await primary.sendUntilOk(["SET", MARKER, "promoted"]);
+  const promotion = textOf(await replyTo("KV.FOLLOW", "PROMOTE"));
+  const marker = textOf(await replyTo("GET", MARKER));
+  await replyTo("DEL", MARKER);
+  const { isCaughtUp } = JSON.parse(promotion) as Promotion;
+  return isCaughtUp && marker === "promoted"
+    ? null
+    : `the marker is "${marker}" after ${promotion}`;
+}

@@ -1,0 +1,37 @@
+// The writes on a primary cluster that are meant for its standby: values of all types, and a pair of
+// counters that the standby's clients read. `sim/run/standby.ts` runs the standby and checks it.
+import type { CheckResult } from "../checkers/history.ts";
+import type { InvariantName } from "../invariants/names.ts";
+import type { WorkloadClient } from "./client.ts";
+import { valueCommand } from "./value-commands.ts";
+import type { Workload } from "./workload.ts";
+
+/** Two counters in one slot, which are always incremented together. */
+export const STANDBY_PAIR: readonly string[] = ["{standby}:left", "{standby}:right"];
+const COMMANDS_MAX = 6;
+
+export class StandbyWorkload implements Workload {
+  readonly name = "standby";
+  readonly rule: InvariantName = "a standby has the primary's data";
+
+  async prepare(client: WorkloadClient): Promise<void> {
+    await client.sendUntilOk(["CONFIG", "SET", "changefeed-retention", "1gb 24h"]);
+  }
+
+  async step(client: WorkloadClient): Promise<number> {
+    const { random } = client;
+    const values = Array.from({ length: random.between(1, COMMANDS_MAX) }, () =>
+      valueCommand(random),
+    );
+    const increments = STANDBY_PAIR.map((key) => ["INCR", key]);
+    await client.send(...(random.chance(0.5) ? values : [["MULTI"], ...increments, ["EXEC"]]));
+    return values.length;
+  }
+
+  /** Does nothing, because the run compares all data of the two clusters. */
+  async readAll(): Promise<void> {}
+
+  check(): CheckResult[] {
+    return [];
+  }
+}
