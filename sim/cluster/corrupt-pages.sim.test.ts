@@ -1,91 +1,40 @@
 // Tests replays and background work on simulated nodes with corrupt data. The fixture fails a test
 // if a node stops.
-import { afterEach, assert, beforeEach, describe, expect, test, vi } from "vitest";
+import { assert, describe, expect, test, vi } from "vitest";
 import { Backup } from "../../src/backup/backup.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { DirectoryStore } from "../../src/backup/directory-store.ts";
 import { viewOf } from "../../src/base/bytes.ts";
-import { changeLimits } from "../../src/base/limits/limits.ts";
 import { slotOfKey } from "../../src/base/slot.ts";
-import { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { CommandId } from "../../src/commands/ids.ts";
 import { operationCommandId } from "../../src/commands/internal/operation.ts";
-import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { ENTRY_HEADER_BYTES } from "../../src/replica/apply/entry-header.ts";
-import { LeafCursor } from "../../src/storage/collections/leaf-cursor.ts";
 import { leafAt } from "../../src/storage/disk/leaf-walk.ts";
 import { valueFileNameOf } from "../../src/storage/disk/value-files.ts";
-import { locationOf } from "../../src/storage/disk/value-log-usage.ts";
 import type { MemoryKeyspace } from "../../src/storage/memory-keyspace.ts";
 import { imageOf } from "../../src/storage/tables/cold-page.ts";
 import { backupConnector, startRestored } from "./backup-machines.ts";
 import { CLIENT_PORT } from "./server.ts";
-import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
-import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
 import { beginSplit } from "./testing/split-steps.ts";
+import {
+  addReadReplica,
+  after,
+  corrupterOf,
+  machine,
+  NAMES,
+  node,
+  offload,
+  restart,
+  run,
+  site,
+  SKIPPED,
+  start,
+  startWithLeaves,
+  useSmallPages,
+} from "./testing/corrupt-node.ts";
 
-const KNOBS = { onDisk: "all", cacheBytes: 1 } as const;
-const NAMES = Array.from({ length: 300 }, (_, at) => `${at}:`.padEnd(60, "x"));
-const SKIPPED = "corrupt data: logged writes skipped";
-
-let site: ChangeFeedFixture;
-
-beforeEach(async () => {
-  await loadScripts();
-  changeLimits({ pagedValueBytesMin: 4_096, pageBytesMax: 1_024, changeValueBytesMax: 8_192 });
-});
-afterEach(() => changeLimits({}));
-
-const machine = () => site.fleet.machines[0]!;
-const node = () => machine().server!.cluster.node;
-
-/** Runs commands that are separated by semicolons on the first node, and returns the last reply. */
-async function run(lines: string): Promise<PlainValue> {
-  const client = site.clientAt(machine());
-  const replies = await site.run(client.callAll(lines.split("; ").map((line) => line.split(" "))));
-  client.close();
-  return plain(replies.at(-1)!);
-}
-
-/** Starts a cluster that has the list `a`, the hash `{a}h` and the string `{a}s` on disk. */
-async function start(nodes: number, shards = 1): Promise<void> {
-  site = await ChangeFeedFixture.withRetention(nodes, shards, "1mb", 1, KNOBS);
-  await run(`RPUSH a ${NAMES.join(" ")}; SET {a}s ${"s".repeat(5_000)}`);
-  await run(`HSET {a}h ${NAMES.join(" 1 ")} 1`);
-  await offload();
-}
-
-async function offload(): Promise<void> {
-  await site.advance(3_000);
-  for (const { server } of site.fleet.machines) await site.run(server!.cluster.node.saveSnapshot());
-  await site.advance(3_000);
-}
-
-/** Returns a function that flips a bit in a string, or in a page of a collection. */
-function corrupterOf(key: string, { name, server } = machine(), index = 150): () => void {
-  const bytes = Buffer.from(key);
-  const { id, replica } = server!.cluster.node.router.map.shardAt(slotOfKey(bytes))!;
-  const { store } = replica.applier.keyspace;
-  const ref = store.locate(store.databases[0]!, bytes, viewOf(bytes), 0, bytes.length);
-  const cursor = new LeafCursor(store);
-  if (!store.arena.isCold(ref)) {
-    cursor.openOf(ref, 0, index);
-    assert.equal(store.nodes.isHandle(cursor.leaf) && store.nodes.handles.leafOf(cursor.leaf), 0);
-  }
-  const { file, offset, length } = store.arena.isCold(ref)
-    ? locationOf(store.arena, ref)
-    : store.nodes.handles.storedOf(cursor.leaf);
-  const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
-  return () => site.world.host(name).storage.flipBit(path, offset + length - 1);
-}
-
-async function restart(whileDown: () => void, machines = [machine()]): Promise<void> {
-  for (const each of machines) each.kill();
-  whileDown();
-  for (const each of machines) each.start();
-  await site.advance(5_000);
-}
+useSmallPages();
 
 describe.each([
   ["page", "a", "LSET a 150 new"],
@@ -169,14 +118,6 @@ function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => void {
   };
 }
 
-/** Starts a node with two shards, and the keys `{a}0` to `{b}39` in cold leaves. */
-async function startWithLeaves(): Promise<void> {
-  site = await ChangeFeedFixture.withRetention(1, 2, "1mb", 1, KNOBS);
-  for (const tag of "ab")
-    await run(`MSET ${Array.from({ length: 40 }, (_, at) => `{${tag}}${at} 1`).join(" ")}`);
-  await offload();
-}
-
 test.each([
   ["MSET", "MSET {a}0 2 d 2; MSET {b}0 2 c 2", "c d"],
   ["a cross-shard transaction", "MULTI; INCR {a}0; INCR {b}0; INCRBY c 2; INCRBY d 2; EXEC", "c d"],
@@ -190,19 +131,6 @@ test.each([
     for (const key of keys.split(" ")) expect(await run(`GET ${key}`)).toBe("2");
   }
 });
-
-async function addReadReplica(ms = 10_000): Promise<void> {
-  const open = ClusterNode.open.bind(ClusterNode);
-  const spy = vi
-    .spyOn(ClusterNode, "open")
-    .mockImplementation((environment, options) =>
-      open(environment, { ...options, address: { ...options.address, isReplica: true } }),
-    );
-  site.fleet.add().start();
-  await site.advance(ms);
-  spy.mockRestore();
-  expect(node().system.replica.raft.conf).toMatchObject({ voters: [1], learners: [2] });
-}
 
 /** Returns the number of keys, and of keys with an expiration time, on each node. */
 function keyCounts(): number[][] {
@@ -315,23 +243,6 @@ test.each([0, 1])("a voter with %i learners drops a pinned, corrupt slot", async
   expect(await after(3_000, "MGET {a}0 {b}0")).toEqual(["1", "1"]);
 });
 
-test("a replay of a failed transaction does not undo a later write", async () => {
-  await start(1);
-  corrupterOf("a")();
-  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
-  expect(await run("SETNX {a}n later")).toBe("1");
-  await restart(() => {});
-  expect(await run("GET {a}n")).toBe("later");
-});
-
-test("writes continue if no snapshot can follow a failed transaction", async () => {
-  await start(1);
-  corrupterOf("a")();
-  vi.spyOn(node().system.maintenance, "saveInBackground").mockReturnValue();
-  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
-  expect(await run("DEL a")).toBe("1");
-});
-
 test("a failed read of a page in a replay loses no acknowledged write", async () => {
   await start(1);
   expect(await run("LSET a 150 new")).toBe("OK");
@@ -382,11 +293,6 @@ async function fullResync(): Promise<boolean> {
   await site.advance(2_000);
   connection.destroy();
   return /\$EOF:(\w{40})\r\nREDIS.*\1/s.test(received);
-}
-
-async function after(ms: number, lines: string): Promise<PlainValue> {
-  await site.advance(ms);
-  return run(lines);
 }
 
 /** Each activity returns whether it has completed. */

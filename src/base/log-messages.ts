@@ -79,6 +79,7 @@ export const LOG_MESSAGES = [
   "snapshot file not removed",
   "corrupt data: repaired",
   "corrupt data: logged writes skipped",
+  "cannot record skipped writes",
   "corrupt data: resyncing from another replica",
   "corrupt data: no replica can repair it, so commands that need it fail",
   "corrupt data: these keys lost their values; set or delete them",

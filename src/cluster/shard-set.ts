@@ -482,6 +482,7 @@ export class ShardSet {
     // if the node had crashed.
     if (!(await replicas.syncLog())) return shard.close();
     failpoints.reached?.("shard.dropped");
+    await shard.skipped.clear();
     await snapshotStoreOf(environment, options, id).remove();
     await shard.clearValues();
     this.splits.onRemoved(id);

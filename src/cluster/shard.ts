@@ -23,6 +23,7 @@ import { bytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts"
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { SnapshotTransfers } from "./catch-up/snapshot-transfers.ts";
 import { ShardMaintenance } from "./maintenance/shard-maintenance.ts";
+import { SkippedEntries } from "./maintenance/skipped-entries.ts";
 import { ValueLogMaintenance } from "./maintenance/value-log-maintenance.ts";
 import { isLeaderRequest } from "../commands/internal/leader-requests.ts";
 import { encodedOperation } from "../commands/internal/operation.ts";
@@ -49,6 +50,7 @@ export class Shard implements ShardEndpoint {
   readonly snapshots: SnapshotManager;
   readonly maintenance: ShardMaintenance;
   readonly transfers: SnapshotTransfers;
+  readonly skipped: SkippedEntries;
   /**
    * The value log, which holds the values that are offloaded to disk. Null if the replica has none.
    */
@@ -133,6 +135,7 @@ export class Shard implements ShardEndpoint {
     this.snapshots.flushPages = () => this.valueMaintenance?.flushPages() ?? null;
     this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
+    this.skipped = new SkippedEntries(node, this, store.directory, loaded.skips);
     this.valueMaintenance = values === null ? null : new ValueLogMaintenance(values, this, node);
   }
 
@@ -172,7 +175,7 @@ export class Shard implements ShardEndpoint {
    * time-driven work of a shard must be accounted for here (decision 0029).
    */
   get isIdle(): boolean {
-    if (!this.maintenance.isIdle || !this.replica.isIdle) return false;
+    if (!this.maintenance.isIdle || !this.replica.isIdle || !this.skipped.isIdle) return false;
     // Adoption can add delayed entries, and ticks are what frees detached slots.
     const { adoption, detached } = this.replica.applier.keyspace.store;
     if (adoption !== null || detached !== null) return false;
@@ -184,6 +187,7 @@ export class Shard implements ShardEndpoint {
   afterApply(): void {
     this.#releaser.scheduleNext();
     this.maintenance.afterApply();
+    this.skipped.afterApply();
     this.valueMaintenance?.afterApply();
   }
 
@@ -193,6 +197,7 @@ export class Shard implements ShardEndpoint {
     if (!this.#node.isExpirySuspended()) this.expirer.run();
     this.#releaser.run();
     this.maintenance.tick();
+    this.skipped.tick();
     this.valueMaintenance?.tick();
     this.transfers.requestLostState();
     this.lags.tick();
@@ -248,7 +253,7 @@ export class Shard implements ShardEndpoint {
   async close(): Promise<void> {
     this.#releaser.close();
     this.transfers.sender.close();
-    await this.valueMaintenance?.close();
+    await Promise.all([this.skipped.close(), this.valueMaintenance?.close()]);
   }
 
   /** Like {@link close}, but also deletes the value log. */

@@ -57,6 +57,8 @@ export class Replica {
   beforeWrites: () => void = () => {};
   /** If this returns false, the entry is not applied until `raft.resumeApplying` is called. */
   mayApply: (entry: Entry) => boolean = () => true;
+  /** A member that needs an entry up to this index from the WAL files gets a snapshot instead. */
+  withheldIndex = 0;
   /** Called if applying throws. Returns true if a peer's snapshot will replace this state. */
   onApplyFailed: (error: unknown) => boolean = () => false;
   /** Whether event loop iterations visit this replica. `ReplicaSet` maintains it. */
@@ -464,10 +466,8 @@ export class Replica {
   /** Reads entries for a lagging member from the WAL files, without blocking other work. */
   async #fetchEntries(request: EntriesRequest): Promise<void> {
     const { from, bytesMax } = request;
-    this.raft.supplyEntries(
-      request,
-      await this.#host.log.readEntries(this.options.shard, from, bytesMax),
-    );
+    const found = await this.#host.log.readEntries(this.options.shard, from, bytesMax);
+    this.raft.supplyEntries(request, from > this.withheldIndex ? found : null);
     this.#host.scheduleIteration(this);
   }
 

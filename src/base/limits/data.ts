@@ -29,7 +29,6 @@ export type DataLimit =
   | "valueFileBytesMax"
   | "replacedRecordBytesMax"
   | "repairBytesMax"
-  | "skipSaveWaitMsMax"
   | "repairWaitMsMax"
   | "discardedEntriesMax"
   | "scrubPeriodMs"
@@ -243,15 +242,6 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "bytes",
     description: "Data that a node reads without yielding in order to repair another replica.",
     whenExceeded: "The corrupt replica gets a full resync from the leader.",
-  },
-  skipSaveWaitMsMax: {
-    value: 2_000,
-    unit: "ms",
-    description:
-      "Time that writes wait for a snapshot after a shard's only replica has skipped a write " +
-      "that needs corrupt data.",
-    whenExceeded: "Writes continue. A crash before the snapshot can change their results.",
-    simulatedRange: [500, 2_000],
   },
   repairWaitMsMax: {
     value: 1_000,

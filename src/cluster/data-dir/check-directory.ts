@@ -27,6 +27,7 @@ import { type Identity, loadIdentity } from "./identity.ts";
 import { WalRecovery } from "./wal-recovery.ts";
 import { originOf, loadShards } from "./shard-list.ts";
 import { readLastRun, RUN_FILE } from "./log-trust.ts";
+import { loadSkipRecords } from "./skip-record.ts";
 import { unsavedTargetsOf } from "./unsaved-targets.ts";
 
 /** One problem that the check has found. */
@@ -156,6 +157,7 @@ class DirectoryCheck {
     const log = await this.#checkLog(lastFrame);
     await this.#checkShardList();
     const snapshots = await this.#checkSnapshots(identity);
+    await this.#checkSkipRecords();
     await this.#checkLogExists(log.segments);
     const values = await this.#values.report();
     return { identity, log, snapshots, values, findings: this.#findings };
@@ -169,6 +171,14 @@ class DirectoryCheck {
         if (id !== SYSTEM_SHARD) originOf(id, records, this.#directory);
       }
     }, undefined);
+  }
+
+  async #checkSkipRecords(): Promise<void> {
+    for (const [shard, { snapshotIndex }] of this.#recovery.shards) {
+      const directory = `${this.#directory}/snapshots/${SHARD_PREFIX}${shard}`;
+      const names = await this.#disk.list(directory);
+      await this.#try(() => loadSkipRecords(this.#disk, directory, names, snapshotIndex), null);
+    }
   }
 
   /**

@@ -20,6 +20,7 @@ import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import type { Identity } from "./identity.ts";
 import { RecoveredShard } from "./wal-recovery.ts";
 import type { ShardOrigin } from "./shard-list.ts";
+import { loadSkipRecords, type StoredSkips } from "./skip-record.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 
 /** The most entry data that is applied without yielding, which takes some tens of milliseconds. */
@@ -47,6 +48,7 @@ export interface LoadedShard {
   /** The snapshot after which the Raft log starts, or null if there is none. */
   readonly file: SnapshotFile | null;
   readonly values: ValueFiles | null;
+  readonly skips: StoredSkips;
   readonly loadedAt: ClockReading;
   /** Whether this node has had no replica of the shard before. */
   readonly isFirstReplica: boolean;
@@ -65,11 +67,12 @@ export async function loadShard(
 ): Promise<LoadedShard> {
   const { id, voters, wasDropped } = origin;
   const store = snapshotStoreOf(node.environment, node.options, id);
-  await store.open();
+  const names = await store.open();
   // Delete the snapshots of a removed replica, which remain if the node stopped during the removal.
   if (wasDropped === true && found === undefined) await store.clear();
   const recovered = found ?? new RecoveredShard();
   const index = recovered.snapshotIndex;
+  const skips = await loadSkipRecords(node.environment.disk, store.directory, names, index);
   const isUnsaved = await isUnsavedSplit(origin, recovered, store);
   const file = index === 0 || isUnsaved ? null : await store.find(index);
   // A snapshot that was received but not installed loses its values below, and must not be taken
@@ -101,7 +104,7 @@ export async function loadShard(
   if (isUnsaved) raft.loseState();
   const loadedAt = readClock(node.environment.clock);
   const isFirstReplica = origin.splitFrom !== undefined && found === undefined && !wasDropped;
-  return { origin, applier, raft, initial, store, file, values, loadedAt, isFirstReplica };
+  return { origin, applier, raft, initial, store, file, values, skips, loadedAt, isFirstReplica };
 }
 
 /**

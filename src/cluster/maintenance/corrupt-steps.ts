@@ -22,7 +22,7 @@ import {
   ENTRY_HEADER_BYTES,
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
-import { SKIPPED_ERROR } from "../../replica/apply/skipped-writes.ts";
+import { SKIPPED_ERROR, SkippedWrites } from "../../replica/apply/skipped-writes.ts";
 import type { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { Args } from "../../resp/args.ts";
@@ -56,6 +56,7 @@ export class CorruptSteps implements StepFilter {
   readonly #applier: Applier;
   /** The operations and steps that need corrupt data, by offset. */
   readonly #skipped = new Map<number, DbError>();
+  readonly #failed: SkippedWrites;
   #isDryRun = false;
   /** Whether a command has stopped halfway, which invalidates the rest of the dry run. */
   #isTorn = false;
@@ -66,8 +67,10 @@ export class CorruptSteps implements StepFilter {
   /** A scratch keyspace cannot have corrupt keys, so they are marked after the commit. */
   #scratchKeys: ScratchKey[] = [];
 
-  constructor(applier: Applier) {
+  /** @param failed The operations that failed when the entry was new. They change no key. */
+  constructor(applier: Applier, failed: ReadonlySet<number>) {
     this.#applier = applier;
+    this.#failed = new SkippedWrites(failed);
   }
 
   /** The number of skipped operations and steps. */
@@ -121,7 +124,8 @@ export class CorruptSteps implements StepFilter {
     reply: ReplyWriter,
     at: number,
   ): void {
-    this.run(command, context, args, reply, at);
+    if (this.#failed.isSkipped(at)) this.#failed.runOperation(command, context, args, reply, at);
+    else this.run(command, context, args, reply, at);
     for (const key of this.#scratchKeys) if (key.error !== null) this.#markLost(key);
     this.#scratchKeys = [];
     this.#unreadable.clear();

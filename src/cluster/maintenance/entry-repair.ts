@@ -15,8 +15,8 @@ import {
   repairRequestFor,
 } from "../../storage/disk/entry-repair.ts";
 import { salvageKeys } from "../../storage/disk/discard-corrupt.ts";
-import { unlessCorrupt } from "../../storage/disk/value-log.ts";
-import { membersOf } from "../../raft/conf-change.ts";
+import { isChecksumMismatch, unlessCorrupt } from "../../storage/disk/value-log.ts";
+import { isSoleVoter, membersOf } from "../../raft/conf-change.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
 import { appliedVersionOf, REPAIR_VERSION } from "./repair-reply.ts";
@@ -239,7 +239,23 @@ export class EntryRepair {
     this.#awaited = this.#repairs.get(error)!;
   }
 
-  /** Requests a snapshot, because a replay would not reproduce the current state. */
+  /**
+   * Whether waiting for a repair is futile: the learners no longer have the data or cannot send it,
+   * and the only voter cannot get a full resync.
+   */
+  isBeyondRepair(error: DbError): boolean {
+    const { conf, id } = this.#shard.replica.raft;
+    if (!isSoleVoter(conf, id) || !isChecksumMismatch(error)) return false;
+    const { outcomes, sinceMs } = this.#repairs.get(error)!;
+    const isFinal = (learner: number): boolean => {
+      const outcome = outcomes.get(learner);
+      return outcome === RepairOutcome.repairChanged || outcome === RepairOutcome.repairTooLarge;
+    };
+    const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax;
+    return isLate ? conf.learners.some(isFinal) : conf.learners.every(isFinal);
+  }
+
+  /** Requests a snapshot, so that a restart need not replay the latest entries. */
   saveSoon(): void {
     this.#isUnsaved = true;
   }
@@ -248,6 +264,8 @@ export class EntryRepair {
   tick(): void {
     if (this.#shard.replica.raft.isStateLost) return;
     if (this.#awaited !== null) this.#step(this.#awaited);
+    if (this.#awaited !== null && this.isBeyondRepair(this.#awaited.corruptEntry.error))
+      this.#resumeApplying();
     let left = Math.min(REPAIRS_PER_TICK, this.#repairs.size);
     for (const [error, repair] of this.#repairs) {
       if (left-- === 0) break;
@@ -342,12 +360,15 @@ export class EntryRepair {
   }
 
   #end(repair: PendingRepair): void {
-    const { replica } = this.#shard;
     this.#repairs.delete(repair.corruptEntry.error);
     this.#store.residency!.reader.forget(repair.corruptEntry.location);
     for (const { request } of repair.requests.values()) this.#requests.delete(request);
     repair.release();
-    if (repair !== this.#awaited) return;
+    if (repair === this.#awaited) this.#resumeApplying();
+  }
+
+  #resumeApplying(): void {
+    const { replica } = this.#shard;
     this.#awaited = null;
     replica.raft.resumeApplying();
     this.#node.scheduleIteration(replica);

@@ -4,10 +4,12 @@
 import { ReplacedRecords } from "../../storage/disk/replaced-records.ts";
 import { isSoleVoter } from "../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
+import { SkippedWrites } from "../../replica/apply/skipped-writes.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
 import { repairReplyTo, appliedVersionOf, type RepairReplyShard } from "./repair-reply.ts";
 import { loadEntryKeys } from "./needed-keys.ts";
 import { Scrub, type ScrubOwner } from "./scrub.ts";
+import type { SkippedEntries } from "./skipped-entries.ts";
 
 /** What corruption handling needs from the node. */
 export interface NodeCorruptionOwner extends ScrubOwner {
@@ -21,18 +23,18 @@ export interface NodeCorruptionOwner extends ScrubOwner {
 /** What corruption handling needs from a shard. */
 export interface NodeCorruptionShard extends RepairReplyShard {
   readonly id: number;
+  readonly skipped: SkippedEntries;
   readonly transfers: SnapshotTransfers;
   readonly values: ValueFiles | null;
   readonly valueMaintenance: {
     readonly isTorn: boolean;
     readonly corruptEntries: number;
-    blockApplyOn(error: DbError): void;
     loadPages(entry: Entry): boolean;
+    onCorruption(entry: Entry, error: DbError): boolean;
     onRepairReply(from: number, reply: RepairReply): void;
-    loadOnOnlyReplica(entry: Entry): boolean;
+    loadOrSkip(entry: Entry): boolean;
     waitsForCache(index: number): boolean;
     waitsForPins(entry: Entry): boolean;
-    waitsForSnapshot(): boolean;
   } | null;
 }
 
@@ -76,27 +78,37 @@ export class NodeCorruption {
   /**
    * Called before each Raft log entry is applied. If any peer uses the disk engine, it retains the
    * records that the entry may change, which lagging replicas may need for repairs. Returns false
-   * if the entry must wait for pages from disk, or for a repair by another replica.
+   * if the entry must wait for pages from disk, for its skip record, or for a repair.
    */
-  mayApply({ replica, valueMaintenance }: NodeCorruptionShard, entry: Entry): boolean {
-    const { type, data, index } = entry;
+  mayApply(shard: NodeCorruptionShard, entry: Entry): boolean {
+    const { replica, skipped } = shard;
+    if (entry.type !== EntryType.normal) return true;
+    if (skipped.blocksApplying || !this.#loadData(shard, entry)) return false;
+    // These operations fail even if their data has become readable.
+    const failed = skipped.failedOperationsOf(entry);
+    if (failed.size === 0) return true;
+    replica.applier.context.stepFilter ??= new SkippedWrites(failed);
+    skipped.onSkipped(entry.index);
+    return true;
+  }
+
+  #loadData({ replica, valueMaintenance }: NodeCorruptionShard, entry: Entry): boolean {
+    const { data, index } = entry;
     const { applier, raft } = replica;
     const { keyspace } = applier;
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
-    if (type !== EntryType.normal) return true;
-    if (valueMaintenance?.waitsForSnapshot() === true) return false;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
     if (!(keeps || keyspace.hasColdValues)) return true;
     const isOnlyVoter = isSoleVoter(raft.conf, raft.id);
     if (isOnlyVoter && valueMaintenance?.waitsForPins(entry) === true) return false;
     if (isOnlyVoter && raft.conf.learners.length === 0)
-      return valueMaintenance?.loadOnOnlyReplica(entry) ?? true;
+      return valueMaintenance?.loadOrSkip(entry) ?? true;
     const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
     const keep = keeps ? this.#replacedRecords.beginEntry(keyspace.store, applied, nowMs) : null;
     const corrupt = loadEntryKeys(applier, data, keep);
-    if (corrupt !== null) valueMaintenance!.blockApplyOn(corrupt.error);
-    return corrupt === null && (valueMaintenance?.loadPages(entry) ?? true);
+    if (corrupt !== null) return valueMaintenance!.onCorruption(entry, corrupt.error);
+    return valueMaintenance?.loadPages(entry) ?? true;
   }
 
   nextRequest(): number {

@@ -24,6 +24,8 @@ export interface ResyncRepairShard {
 export class ResyncRepair {
   /** Whether corruption left an entry partly applied, so that none of the state may be used. */
   isTorn = false;
+  /** Why this replica needs the state of another voter, or null if it does not. */
+  divergence: DbError | null = null;
   readonly #shard: ResyncRepairShard;
   readonly #node: ResyncRepairOwner;
 
@@ -34,7 +36,11 @@ export class ResyncRepair {
   }
 
   get isIdle(): boolean {
-    return !this.#shard.replica.raft.isStateLost;
+    return !this.#shard.replica.raft.isStateLost && this.divergence === null;
+  }
+
+  tick(): void {
+    if (this.divergence !== null) this.tryResync(this.divergence, () => true);
   }
 
   /**

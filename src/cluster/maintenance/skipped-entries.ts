@@ -1,72 +1,98 @@
-// Keeps the replicas of a shard equal after one of them has skipped writes as the only replica.
-// Another replica that applies the same Raft log entries does not skip them. See
-// docs/internals/corruption.md.
-import { DbError } from "../../base/errors.ts";
-import { limits } from "../../base/limits/limits.ts";
-import type { Clock } from "../../platform/clock.ts";
-import { EntryType } from "../../raft/types.ts";
-import type { EntryRepair, EntryRepairShard } from "./entry-repair.ts";
-import type { ResyncRepair } from "./resync-repair.ts";
+// Remembers the Raft log entries that a replica has applied without some of their writes, because
+// they needed corrupt data. A replay repeats the decision, and no other replica gets these entries,
+// because it would apply them in full. See docs/internals/corruption.md.
+import { crc32 } from "../../base/checksum.ts";
+import { codeOf } from "../../base/errors.ts";
+import { InvariantError } from "../../base/invariant.ts";
+import type { Entry } from "../../raft/types.ts";
+import type { Replica } from "../../replica/replica.ts";
+import { isNoSpace } from "../../wal/segment-pool.ts";
+import {
+  removeSkipRecord,
+  saveSkipRecord,
+  type SkipRecord,
+  type StoredSkips,
+} from "../data-dir/skip-record.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+
+/** The delay before a failed file operation is tried again. */
+const RETRY_MS = 1_000;
+const NONE: ReadonlySet<number> = new Set();
+
+/** What skipped entries need from the node. */
+export interface SkippedEntriesOwner {
+  readonly environment: NodeEnvironment;
+  readonly shardSet: { readonly diskSpace: { makeSpaceForSnapshots(): boolean } };
+  scheduleIteration(replica?: Replica): void;
+}
+
+/** What skipped entries need from a shard. */
+export interface SkippedEntriesShard {
+  readonly id: number;
+  readonly replica: Replica;
+  readonly snapshots: { readonly index: number };
+}
 
 export class SkippedEntries {
-  readonly #clock: Clock;
-  readonly #shard: EntryRepairShard;
-  readonly #entries: EntryRepair;
-  readonly #resync: ResyncRepair;
-  /** The last entry with skipped writes, and the last one that a replay would apply differently. */
+  readonly #node: SkippedEntriesOwner;
+  readonly #shard: SkippedEntriesShard;
+  readonly #directory: string;
+  /** The indexes of the records on disk, in ascending order. */
+  #indexes: readonly number[];
+  /** The durable records of entries that have not been applied, by index. */
+  readonly #records: Map<number, SkipRecord>;
+  /** The record for which the next entry is waiting. It may be on disk even if its write failed. */
+  #pending: SkipRecord | null = null;
+  /** The last entry whose writes this process has skipped. */
   #lastIndex = 0;
-  #lastNewIndex = 0;
-  #waitEndMs = 0;
-  /** Why this replica needs the state of another voter, or null if it does not. */
-  #divergence: DbError | null = null;
+  #working: Promise<void> | null = null;
+  #retryMs = Number.NEGATIVE_INFINITY;
+  #hasFailed = false;
+  #isClosed = false;
 
-  constructor(clock: Clock, shard: EntryRepairShard, entries: EntryRepair, resync: ResyncRepair) {
-    this.#clock = clock;
+  constructor(
+    node: SkippedEntriesOwner,
+    shard: SkippedEntriesShard,
+    directory: string,
+    { indexes, records }: StoredSkips,
+  ) {
+    this.#node = node;
     this.#shard = shard;
-    this.#entries = entries;
-    this.#resync = resync;
+    this.#directory = directory;
+    this.#indexes = indexes;
+    this.#records = new Map(records.map((record) => [record.index, record]));
+    shard.replica.withheldIndex = indexes.at(-1) ?? 0;
   }
 
-  /** Whether a restart could apply skipped writes, so that no other replica may get this state. */
-  get isUnsaved(): boolean {
-    return this.#lastNewIndex > (this.#shard.snapshots.newest?.index ?? 0);
-  }
-
-  /**
-   * Whether later entries must wait for a snapshot, because a replay could change their results.
-   * The wait is limited, because a full disk may need deletions before a snapshot fits.
-   */
+  /** Whether the next entry must wait until its record is durable. */
   get blocksApplying(): boolean {
-    return this.isUnsaved && this.#clock.monotonicMs() < this.#waitEndMs;
+    return this.#pending !== null;
   }
 
   get isIdle(): boolean {
-    return !this.isUnsaved && this.#divergence === null;
+    return this.#nextWork() === null;
   }
 
-  /** Called before a new entry is applied without some of its writes. */
+  /** Returns the offsets of the operations that an entry's durable record lists as failed. */
+  failedOperationsOf(entry: Entry): ReadonlySet<number> {
+    const record = this.#records.size === 0 ? undefined : this.#records.get(entry.index);
+    return record !== undefined && record.entryChecksum === checksumOf(entry)
+      ? record.offsets
+      : NONE;
+  }
+
+  /** Starts to record that operations of the next entry fail. Applying resumes afterward. */
+  record(entry: Entry, offsets: ReadonlySet<number>): void {
+    this.#pending = { index: entry.index, entryChecksum: checksumOf(entry), offsets };
+    this.tick();
+  }
+
+  /** Called before an entry is applied without some of its writes. */
   onSkipped(index: number): void {
-    if (!this.isUnsaved) this.#waitEndMs = this.#clock.monotonicMs() + limits.skipSaveWaitMsMax;
-    this.#lastIndex = this.#lastNewIndex = index;
-  }
-
-  /** Called before a replay skips writes. Members that were added later may have applied them. */
-  onSkippedInReplay(index: number): void {
-    const { raft } = this.#shard.replica;
-    const isFirst = this.#lastIndex === 0;
+    const { replica } = this.#shard;
+    this.#records.delete(index);
     this.#lastIndex = index;
-    if (!isFirst) return;
-    for (let later = index + 1; later <= raft.lastIndex; later++) {
-      if (raft.entryAt(later)!.type !== EntryType.config) continue;
-      const text = "a replay skipped writes that other replicas may have applied";
-      this.#divergence ??= new DbError("VALUE_CORRUPT", text, { index });
-    }
-  }
-
-  /** Called when a snapshot has replaced the state. */
-  reset(): void {
-    this.#lastIndex = this.#lastNewIndex = 0;
-    this.#divergence = null;
+    replica.withheldIndex = Math.max(replica.withheldIndex, index);
   }
 
   /** Removes the skipped entries from the log, so that a new replica gets a snapshot instead. */
@@ -77,8 +103,73 @@ export class SkippedEntries {
   }
 
   tick(): void {
-    if (this.blocksApplying) this.#shard.maintenance.saveInBackground(true);
-    else if (this.isUnsaved && !this.#shard.snapshots.saving) this.#entries.saveSoon();
-    if (this.#divergence !== null) this.#resync.tryResync(this.#divergence, () => true);
+    const work = this.#working === null && !this.#isClosed ? this.#nextWork() : null;
+    if (work === null || this.#node.environment.clock.monotonicMs() < this.#retryMs) return;
+    this.#working = this.#run(work).catch(this.#node.environment.onFatal);
   }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#working;
+  }
+
+  /** Like `close`, but also deletes the records. */
+  async clear(): Promise<void> {
+    await this.close();
+    while (this.#indexes.length > 0) await this.#removeOldest();
+  }
+
+  /** The newest record is never deleted, because the WAL can keep entries after a snapshot. */
+  #nextWork(): (() => Promise<void>) | null {
+    const [pending, indexes, index] = [this.#pending, this.#indexes, this.#lastIndex];
+    if (pending !== null) return () => this.#savePending(pending);
+    if (index > (indexes.at(-1) ?? 0))
+      return () => this.#save({ index, entryChecksum: 0, offsets: NONE });
+    const isObsolete = indexes.length > 1 && indexes[0]! <= this.#shard.snapshots.index;
+    return isObsolete ? () => this.#removeOldest() : null;
+  }
+
+  async #run(work: () => Promise<void>): Promise<void> {
+    const { environment, shardSet } = this.#node;
+    try {
+      await work();
+      this.#hasFailed = false;
+    } catch (error) {
+      if (error instanceof InvariantError) throw error;
+      if (isNoSpace(error)) shardSet.diskSpace.makeSpaceForSnapshots();
+      const fields = { shard: this.#shard.id, error: String(error) };
+      if (!this.#hasFailed) environment.report("error", "cannot record skipped writes", fields);
+      this.#hasFailed = true;
+      this.#retryMs = environment.clock.monotonicMs() + RETRY_MS;
+    }
+    this.#working = null;
+    this.tick();
+  }
+
+  async #savePending(record: SkipRecord): Promise<void> {
+    await this.#save(record);
+    this.#records.set(record.index, record);
+    this.#pending = null;
+    if (this.#isClosed) return;
+    this.#shard.replica.raft.resumeApplying();
+    this.#node.scheduleIteration(this.#shard.replica);
+  }
+
+  async #save(record: SkipRecord): Promise<void> {
+    await saveSkipRecord(this.#node.environment.disk, this.#directory, record);
+    this.#indexes = [...new Set([...this.#indexes, record.index])].sort((a, b) => a - b);
+  }
+
+  async #removeOldest(): Promise<void> {
+    try {
+      await removeSkipRecord(this.#node.environment.disk, this.#directory, this.#indexes[0]!);
+    } catch (error) {
+      if (codeOf(error) !== "ENOENT") throw error;
+    }
+    this.#indexes = this.#indexes.slice(1);
+  }
+}
+
+function checksumOf({ data }: Entry): number {
+  return crc32(data, 0, data.length);
 }

@@ -1,6 +1,6 @@
 // Coordinates the value log maintenance of one replica with the disk engine: prefetching for new
 // entries, garbage collection, and the repair of corruption. See docs/internals/value-log.md.
-import type { DbError } from "../../base/errors.ts";
+import { DbError } from "../../base/errors.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import { fetchAhead } from "../../replica/apply/look-ahead.ts";
@@ -11,7 +11,7 @@ import { ValueLogGc, type ValueLogGcOwner, type ValueLogGcShard } from "./value-
 import { flushPages } from "./flush-pages.ts";
 import { NeededPages } from "./needed-pages.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { Entry } from "../../raft/types.ts";
+import { type Entry, EntryType } from "../../raft/types.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
@@ -21,7 +21,7 @@ import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
 import { CorruptSteps } from "./corrupt-steps.ts";
 import { formatKeys } from "./only-replica.ts";
 import { loadEntryKeys, mayDropPinnedCorruption } from "./needed-keys.ts";
-import { SkippedEntries } from "./skipped-entries.ts";
+import type { SkippedEntries } from "./skipped-entries.ts";
 import type { ValueCache } from "./value-cache.ts";
 
 /** What value log maintenance needs from the node. */
@@ -35,6 +35,7 @@ export interface ValueLogMaintenanceShard
   extends ValueLogGcShard, ResyncRepairShard, EntryRepairShard {
   readonly maintenance: ValueLogGcShard["maintenance"];
   readonly memory: ValueLogGcShard["memory"] & { readonly cache: ValueCache | null };
+  readonly skipped: SkippedEntries;
 }
 
 export class ValueLogMaintenance {
@@ -50,7 +51,7 @@ export class ValueLogMaintenance {
   readonly #cache: ValueCache | null;
   #cacheCheckedIndex = 0;
   #isWaitingForPins = false;
-  #isWaitingForSnapshot = false;
+  #hasSkippedSteps = false;
   #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
@@ -63,7 +64,7 @@ export class ValueLogMaintenance {
     this.#gc = new ValueLogGc(files, shard, node);
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
-    this.#skipped = new SkippedEntries(node.environment.clock, shard, this.#entries, this.#resync);
+    this.#skipped = shard.skipped;
     replica.persister.onEntries = (entries) => {
       const { context, keyspace } = replica.applier;
       if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, context, entries);
@@ -75,7 +76,7 @@ export class ValueLogMaintenance {
   attach({ store }: MemoryKeyspace): void {
     this.#resync.isTorn = false;
     this.#neededPages = null;
-    this.#skipped.reset();
+    this.#resync.divergence = null;
     this.#entries.attach(store);
   }
 
@@ -89,16 +90,20 @@ export class ValueLogMaintenance {
     return this.#entries.count;
   }
 
-  /** See {@link EntryRepair.blocksTransfers} and {@link SkippedEntries.isUnsaved}. */
+  /** See {@link EntryRepair.blocksTransfers}. */
   get blocksTransfers(): boolean {
-    return this.#entries.blocksTransfers || this.#skipped.isUnsaved;
+    return this.#entries.blocksTransfers;
   }
 
-  /**
-   * Records that the next Raft log entry is waiting for the repair of the entry with this error.
-   */
-  blockApplyOn(error: DbError): void {
+  /** Handles corrupt data that the next entry needs. Returns false if it waits for a repair. */
+  onCorruption(entry: Entry, error: DbError): boolean {
+    return !this.#waitsForRepair(error) && this.loadOrSkip(entry);
+  }
+
+  #waitsForRepair(error: DbError): boolean {
+    if (this.#entries.isBeyondRepair(error)) return false;
     this.#entries.blockApplyOn(error);
+    return true;
   }
 
   /** Returns whether the next Raft log entry must wait until the cache has offloaded data. */
@@ -121,11 +126,6 @@ export class ValueLogMaintenance {
     return this.#isWaitingForPins;
   }
 
-  /** See {@link SkippedEntries.blocksApplying}. */
-  waitsForSnapshot(): boolean {
-    return (this.#isWaitingForSnapshot = this.#skipped.blocksApplying);
-  }
-
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
   loadPages(entry: Entry): boolean {
     if (!this.#replica.applier.keyspace.hasColdValues) return true;
@@ -133,61 +133,88 @@ export class ValueLogMaintenance {
     // client of a change that the leader's reads do not see yet.
     const result = this.#needed.load(entry, !this.#replica.isLeader);
     if (result === null) return true;
-    if ("error" in result) this.#entries.blockApplyOn(result.error);
-    else void result.then(() => this.#resumeApplying());
+    if ("error" in result) return this.onCorruption(entry, result.error);
+    void result.then(() => this.#resumeApplying());
     return false;
   }
 
-  /** Like `loadPages`, but nothing can repair corrupt data, so its operations are skipped. */
-  loadOnOnlyReplica(entry: Entry): boolean {
-    const skipped = this.#operationsWithCorruptKeys(entry);
-    let result = this.#needed.load(entry, true, skipped);
+  /** Like `loadPages` on the only voter, which skips the operations that no repair can help. */
+  loadOrSkip(entry: Entry): boolean {
+    const failed = this.#skipped.failedOperationsOf(entry);
+    const skipped = new Set(failed);
+    if (!this.#findCorruptKeys(entry, skipped)) return false;
+    let result = this.#needed.load(entry, !this.#hasLearners, skipped);
     while (result !== null && "at" in result) {
+      if (this.#hasLearners && this.#waitsForRepair(result.error)) return false;
       // A missing file or a failed read may be temporary, and must not cost an acknowledged write.
       if (entry.index <= this.#startupIndex && !isChecksumMismatch(result.error))
         throw result.error;
       result = this.#needed.load(entry, false, skipped.add(result.at));
     }
-    if (result !== null) void result.then(() => this.#resumeApplying());
-    else if (skipped.size > 0) this.#skip(entry, skipped);
-    return result === null;
+    if (result !== null) {
+      void result.then(() => this.#resumeApplying());
+      return false;
+    }
+    if (skipped.size === failed.size) {
+      if (failed.size > 0) this.#entries.saveSoon();
+    } else if (entry.index <= this.#startupIndex || this.#hasLearners) {
+      this.#skipSteps(entry, failed);
+    } else this.#skipped.record(entry, skipped);
+    return !this.#skipped.blocksApplying;
   }
 
-  #skip(entry: Entry, operations: ReadonlySet<number>): void {
+  get #hasLearners(): boolean {
+    return this.#replica.raft.conf.learners.length > 0;
+  }
+
+  /** Prepares an entry that may have been applied in full, before a restart or by a learner. */
+  #skipSteps(entry: Entry, failed: ReadonlySet<number>): void {
     const { applier, options } = this.#replica;
     const { environment } = this.#node;
     const { index } = entry;
-    if (index > this.#startupIndex) {
-      // The clients get an error. A snapshot keeps a replay from treating them as acknowledged.
-      applier.skipOperations(operations);
-      this.#skipped.onSkipped(index);
-      return;
-    }
-    const steps = new CorruptSteps(applier);
+    const steps = new CorruptSteps(applier, failed);
     steps.findIn(entry, new SpeculativeState(applier, environment.clock, environment.random));
     applier.context.stepFilter = steps;
     const { count, lostKeys } = steps;
     if (count === 0) return;
-    this.#skipped.onSkippedInReplay(index);
+    if (this.#hasLearners || (!this.#hasSkippedSteps && this.#changesMembersAfter(index))) {
+      const text = "writes were skipped that other replicas may have applied";
+      this.#resync.divergence ??= new DbError("VALUE_CORRUPT", text, { index });
+    }
+    this.#hasSkippedSteps = true;
+    this.#skipped.onSkipped(index);
     const keys = [...new Set(lostKeys.map((key) => formatKeys([key])))].join(" ");
     const fields = { shard: options.shard, index, count, keys };
     environment.report("error", "corrupt data: logged writes skipped", fields);
   }
 
-  #operationsWithCorruptKeys({ data, index }: Entry): Set<number> {
+  #changesMembersAfter(index: number): boolean {
+    const { raft } = this.#replica;
+    for (let later = index + 1; later <= raft.lastIndex; later++)
+      if (raft.entryAt(later)!.type === EntryType.config) return true;
+    return false;
+  }
+
+  /** Adds the operations with corrupt keys to `skipped`. Returns false if the entry must wait. */
+  #findCorruptKeys({ data, index }: Entry, skipped: Set<number>): boolean {
     const { applier } = this.#replica;
     const view = viewOf(data);
-    const skipped = new Set<number>();
     const checksAll = index <= this.#startupIndex || this.corruptEntries > 0;
     let from = 0;
     // The only key of a `SET` has been prefetched, which would have found its corruption.
     const isChecked = (at: number): boolean =>
-      at >= from && (checksAll || operationCommandId(view, at) !== CommandId.set);
+      at >= from &&
+      (skipped.size === 0 || !skipped.has(at)) &&
+      (checksAll || operationCommandId(view, at) !== CommandId.set);
     for (;;) {
       const corrupt = loadEntryKeys(applier, data, null, isChecked);
-      if (corrupt === null) return skipped;
+      if (corrupt === null) return true;
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
+      if (this.#hasLearners && (changesSlots(id) || !this.#entries.isBeyondRepair(error))) {
+        this.#entries.blockApplyOn(error);
+        return false;
+      }
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
       const mayBeAcknowledged = index <= this.#startupIndex || id === CommandId.finalizeTxn;
       const isSalvaged = mayBeAcknowledged && this.#entries.salvageFor(error);
@@ -224,22 +251,21 @@ export class ValueLogMaintenance {
   }
 
   get isIdle(): boolean {
-    if (this.#isWaitingForPins || this.#isWaitingForSnapshot || !this.#skipped.isIdle) return false;
+    if (this.#isWaitingForPins) return false;
     return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
   }
 
   /** Called after entries have been applied. */
   afterApply(): void {
-    this.#skipped.afterApply();
     this.#gc.afterApply();
   }
 
   /** Called on every tick of the shard. */
   tick(): void {
     this.#gc.tick();
-    this.#skipped.tick();
+    this.#resync.tick();
     this.#entries.tick();
-    if (this.#isWaitingForPins || this.#isWaitingForSnapshot) this.#resumeApplying();
+    if (this.#isWaitingForPins) this.#resumeApplying();
   }
 
   /** Stops all maintenance and closes the value log. */

@@ -19,7 +19,6 @@ import type { Batch } from "../operations/batch.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header.ts";
 import { OperationTimer } from "./operation-timer.ts";
 import { SessionTable } from "./session-table.ts";
-import { SkippedWrites } from "./skipped-writes.ts";
 import { expectKey } from "./look-ahead.ts";
 import { splitState, type SplitTargets } from "./split-state.ts";
 import { slotExportOf } from "./slot-export.ts";
@@ -163,11 +162,6 @@ export class Applier {
   applyMembers(data: Uint8Array): void {
     const { context } = decodeConf(data);
     if (context.length > 0) this.members = Buffer.from(context).toString();
-  }
-
-  /** Fails the operations at these offsets of the next entry, whose data is corrupt. */
-  skipOperations(offsets: ReadonlySet<number>): void {
-    this.context.stepFilter = new SkippedWrites(offsets);
   }
 
   /** Advances past an entry without operations. */

@@ -48,14 +48,22 @@ export class SnapshotStore {
     this.directory = directory;
   }
 
-  /** Creates the directory, and removes the temporary files that a crash has left. */
-  async open(): Promise<void> {
+  /**
+   * Creates the directory, and removes the temporary files that a crash has left. Returns the names
+   * of the other files.
+   */
+  async open(): Promise<string[]> {
     await makeDirectories(this.#disk, this.directory);
+    const kept: string[] = [];
     for (const name of await this.#disk.list(this.directory)) {
-      if (!name.endsWith(".tmp")) continue;
+      if (!name.endsWith(".tmp")) {
+        kept.push(name);
+        continue;
+      }
       await this.#disk.remove(`${this.directory}/${name}`);
       failpoints.reached?.("recovery.snapshot.unfinished");
     }
+    return kept;
   }
 
   /** Returns the complete snapshots, newest first. */

@@ -298,6 +298,8 @@ export function applyRepair(
   const referrer = referrerOf(store, corruption);
   if (referrer === null || isInMemory(store, referrer)) return false;
   if (store.databases[request.database] !== corruption.db) return false;
+  // A write that was skipped since the request has given the corrupt key a later version.
+  if (referrer.ref !== 0 && store.arena.versionIndex(referrer.ref) > request.version) return false;
   const refs = load(store, chunk);
   const installed =
     referrer.ref === 0

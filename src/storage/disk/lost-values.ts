@@ -2,19 +2,24 @@
 // a wrong checksum, so commands, snapshots and tools treat it like any other corrupt key. See
 // docs/internals/corruption.md.
 import { viewOf } from "../../base/bytes.ts";
-import { DbError } from "../../base/errors.ts";
+import { InvariantError } from "../../base/invariant.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { TWO_32, TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { locationOf, setLocation } from "./value-log-usage.ts";
-import { ENTRY_HEAD_BYTES, finishEntry, unlessCorrupt, type ValueLocation } from "./value-log.ts";
+import {
+  ENTRY_HEAD_BYTES,
+  type EntryLocation,
+  finishEntry,
+  unlessCorrupt,
+  type ValueLocation,
+  type ValueLog,
+} from "./value-log.ts";
 
 /**
  * Replaces a key with one whose value is corrupt, as part of the current write. It does nothing if
  * the shard may not write the key, or if the key's leaf is corrupt.
- *
- * @throws DbError `VALUE_CORRUPT` if the disk does not accept the entry.
  */
 export function markValueLost(store: KeyspaceStore, database: number, key: Uint8Array): void {
   const { arena, ownership, writeIndex, writePosition } = store;
@@ -42,7 +47,16 @@ function appendInvalid({ residency }: KeyspaceStore): ValueLocation {
   const entry = new Uint8Array(ENTRY_HEAD_BYTES);
   finishEntry(entry, { at: 0, length: entry.length, keyLength: 0, keptBytes: 0 }, "no");
   entry[0]! ^= 0xff;
-  const location = residency!.reader.log.appendNow?.(entry) ?? null;
-  if (location !== null) return { ...location, plainLength: location.length };
-  throw new DbError("VALUE_CORRUPT", "the value log cannot record that a value is lost", {});
+  const { log } = residency!.reader;
+  return { ...(log.appendNow?.(entry) ?? appendLater(log, entry)), plainLength: entry.length };
+}
+
+/** Nothing waits for the write, and it may fail, because unwritten space reads as corrupt too. */
+function appendLater(log: ValueLog, entry: Uint8Array): EntryLocation {
+  const location = log.reserve(entry.length);
+  log.write(entry, location).catch((error: unknown) => {
+    if (error instanceof InvariantError) throw error;
+    log.cancelReservation(location, true);
+  });
+  return location;
 }

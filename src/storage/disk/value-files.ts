@@ -277,12 +277,12 @@ export class ValueFiles implements ValueLog {
     return null;
   }
 
-  cancelReservation({ file, offset, length }: EntryLocation): void {
+  cancelReservation({ file, offset, length }: EntryLocation, isReferenced = false): void {
     const target = this.#files.get(file);
     if (target === undefined) return;
     // Shorten the file if possible, because each retry on a full disk would otherwise leave a gap.
     // The next entry overwrites any part that was written.
-    if (target === this.#current && target.bytes === offset + length) {
+    if (!isReferenced && target === this.#current && target.bytes === offset + length) {
       target.bytes = offset;
       this.#grow(-length);
     }

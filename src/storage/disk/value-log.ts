@@ -68,8 +68,10 @@ export interface ValueLog {
   /**
    * Gives up reserved space that was not written, or whose write failed. Cancel the last range
    * first, because only space at the end of the log can be used again.
+   *
+   * @param isReferenced Whether a record refers to the space, so that it must not be used again.
    */
-  cancelReservation(location: EntryLocation): void;
+  cancelReservation(location: EntryLocation, isReferenced?: boolean): void;
   write(entries: Uint8Array, location: EntryLocation): Promise<void>;
 }
 

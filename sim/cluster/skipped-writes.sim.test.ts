@@ -1,0 +1,192 @@
+// Tests that the writes which a shard's only voter skips on corrupt data have one outcome, after a
+// restart and on other replicas. The fixture fails a test if a node stops.
+import { describe, expect, test, vi } from "vitest";
+import { checkDirectory } from "../../src/cluster/data-dir/check-directory.ts";
+import { beginSplit, nodeOf } from "./testing/split-steps.ts";
+import { Raft } from "../../src/raft/raft-core.ts";
+import {
+  addReadReplica,
+  after,
+  corrupterOf,
+  machine,
+  NAMES,
+  node,
+  offload,
+  restart,
+  run,
+  site,
+  SKIPPED,
+  start,
+  useSmallPages,
+} from "./testing/corrupt-node.ts";
+
+useSmallPages();
+
+test("a replay of a failed transaction does not undo a later write", async () => {
+  await start(1);
+  corrupterOf("a")();
+  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+  expect(await run("SETNX {a}n later")).toBe("1");
+  await restart(() => {});
+  expect(await run("GET {a}n")).toBe("later");
+});
+
+test("writes continue if no snapshot can follow a failed transaction", async () => {
+  await start(1);
+  corrupterOf("a")();
+  vi.spyOn(node().system.maintenance, "saveInBackground").mockReturnValue();
+  expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+  expect(await run("DEL a")).toBe("1");
+});
+
+describe("skip records", () => {
+  const FAILING = "MULTI; INCR {a}n; LSET a 150 new; EXEC";
+  const DIRECTORY = "/data/snapshots/shard-1";
+
+  async function records(): Promise<string[]> {
+    const names = await site.run(machine().host.process!.disk.list(DIRECTORY));
+    return names.filter((name) => name.endsWith(".skip"));
+  }
+
+  /** Starts a node that saves no snapshot by itself, and returns the corrupter of its list. */
+  async function startUnsaved(): Promise<() => void> {
+    await start(1);
+    vi.spyOn(node().system.maintenance, "saveInBackground").mockReturnValue();
+    const flip = corrupterOf("a");
+    flip();
+    return flip;
+  }
+
+  test.each([false, true])("make a replay skip the same write (readable: %s)", async (heals) => {
+    const flip = await startUnsaved();
+    expect(await run(FAILING)).toMatch(/^UNCERTAIN/);
+    expect(await run("SETNX {a}n later; RPUSH a last")).toBe("301");
+    await restart(heals ? flip : () => {});
+    expect(await run("GET {a}n")).toBe("later");
+    expect(await run("LINDEX a -1")).toBe("last");
+    expect(await run("LINDEX a 150")).toMatch(heals ? NAMES[150]! : /corrupt/);
+    expect(site.lines).not.toContain(SKIPPED);
+  });
+
+  test("combine with new corruption in the same entry", async () => {
+    await startUnsaved();
+    const corrupt = corrupterOf("{a}s");
+    const { raft } = node().system.replica;
+    await run("STRLEN {a}s");
+    const { lastIndex } = raft;
+    expect(await run("LSET a 150 new; APPEND {a}s x; RPUSH a last")).toBe("301");
+    expect(raft.lastIndex).toBe(lastIndex + 1);
+    await restart(corrupt);
+    expect(await run("LINDEX a -1")).toBe("last");
+    expect(await run("GET {a}s")).toMatch(/corrupt/);
+  });
+
+  test("are durable before the reply, even if their write fails at first", async () => {
+    await startUnsaved();
+    const { storage } = machine().host;
+    storage.failNext("write", "ENOSPC", 2, ".skip");
+    expect(await run(`${FAILING}; SETNX {a}n later`)).toBe("1");
+    expect(storage.hasPlannedFault).toBe(false);
+    expect(site.lines).toContain("cannot record skipped writes");
+    await restart(() => {});
+    expect(await run("GET {a}n")).toBe("later");
+  });
+
+  test("are deleted after a snapshot, except for the newest", async () => {
+    await startUnsaved();
+    // The scrub would find the second page before its write is logged.
+    vi.spyOn(node().corruption, "onFound").mockReturnValue();
+    corrupterOf("a", machine(), 50)();
+    for (const at of [50, 150]) expect(await run(`LSET a ${at} new`)).toMatch(/^UNCERTAIN/);
+    const [, newest] = await records();
+    expect(newest).toBeDefined();
+    await offload();
+    expect(await records()).toEqual([newest]);
+  });
+
+  test("that are corrupt fail the check and the start", async () => {
+    const flip = await startUnsaved();
+    await run(FAILING);
+    const [name] = await records();
+    machine().kill();
+    flip();
+    const { disk, scheduler } = machine().host.start();
+    const check = async () => (await site.run(checkDirectory(disk, scheduler, "/data"))).findings;
+    expect(await check()).toEqual([]);
+    machine().host.storage.flipBit(`${DIRECTORY}/${name}`, 20);
+    expect(await check()).toMatchObject([{ code: "SKIP_RECORD_CORRUPT" }]);
+    machine().host.kill();
+    site.allowsExits = true;
+    machine().start();
+    await site.advance(500);
+    expect(machine().exits[0]).toMatchObject({ error: { code: "SKIP_RECORD_CORRUPT" } });
+  });
+});
+
+test.each([0, 1])("a replay marks keys without blocking writes (%i failures)", async (failures) => {
+  await start(1);
+  const corrupt = corrupterOf("{a}s");
+  await run("COPY {a}s {a}c");
+  const { storage } = machine().host;
+  await restart(() => {
+    corrupt();
+    storage.hasBlockingWrites = false;
+    if (failures > 0) storage.failNext("write", "ENOSPC", failures, ".values");
+  });
+  await run(`SET b ${"b".repeat(5_000)}`);
+  for (let round = 0; round < 2; round++) {
+    expect(await run("GET {a}c")).toMatch(/corrupt/);
+    expect(await run("STRLEN b")).toBe("5000");
+    await offload();
+    await restart(() => {});
+  }
+});
+
+test.each([
+  ["value", "{a}s", "APPEND {a}s x; COPY {a}s {a}c", "APPEND {a}s y", "STRLEN {a}s", "5002"],
+  ["page", "a", "LSET a 150 x; COPY a {a}c", "LSET a 150 y", "LINDEX a 150", "y"],
+])("the only voter replays a %s that its learner has overwritten", async (...row) => {
+  const [, key, first, second, read, expected] = row;
+  await start(1);
+  await addReadReplica();
+  await offload();
+  const corrupt = corrupterOf(key);
+  await run(first);
+  await run(second);
+  await site.advance(500);
+  // The restart of the learner discards the records that it has retained for repairs.
+  const learner = site.fleet.machines[1]!;
+  await site.run(nodeOf(learner).saveSnapshot());
+  await restart(corrupt, site.fleet.machines);
+  expect(await after(10_000, "INCR b")).toBe("1");
+  expect(site.lines).toContain(SKIPPED);
+  expect(await run(read)).toBe(expected);
+  expect(await run("EXISTS {a}c")).toBe("1");
+});
+
+test.each([false, true])(
+  "a split's target withholds a skipped write (restart: %s)",
+  async (restarts) => {
+    await start(1);
+    await addReadReplica();
+    // The source's learner gets the target's first state from the split, and joins the target later.
+    const refusal = { kind: "refused", reason: "notLeader", detail: "" } as const;
+    const hold = vi.spyOn(Raft.prototype, "proposeConf").mockReturnValue(refusal);
+    await beginSplit(site, 1, [[[8_192, 16_383]]]);
+    await site.advance(5_000);
+    await offload();
+    const targets = () => site.fleet.machines.map((each) => nodeOf(each).shards.get(2)!.replica);
+    const keys = () => targets().map(({ applier }) => applier.keyspace.size(0));
+    expect(keys()).toEqual([3, 3]);
+    const flip = corrupterOf("a");
+    flip();
+    expect(await run("MULTI; INCR {a}n; LSET a 150 new; EXEC")).toMatch(/^UNCERTAIN/);
+    flip();
+    if (restarts) await offload().then(() => restart(() => {}));
+    hold.mockRestore();
+    await run("SET {a}later 1");
+    await site.advance(20_000);
+    expect(targets()[0]!.raft.conf.learners).toEqual([2]);
+    expect(keys()).toEqual([4, 4]);
+  },
+);
