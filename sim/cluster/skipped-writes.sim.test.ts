@@ -94,14 +94,17 @@ describe("skip records", () => {
 
   test("are deleted after a snapshot, except for the newest", async () => {
     await startUnsaved();
-    // The scrub would find the second page before its write is logged.
-    vi.spyOn(node().corruption, "onFound").mockReturnValue();
+    expect(await run("LSET a 150 new")).toMatch(/^UNCERTAIN/);
+    const first = await records();
+    expect(first).toHaveLength(1);
+    // While corruption is known, such writes are rejected before they are logged.
+    await restart(() => {});
     corrupterOf("a", machine(), 50)();
-    for (const at of [50, 150]) expect(await run(`LSET a ${at} new`)).toMatch(/^UNCERTAIN/);
-    const [, newest] = await records();
-    expect(newest).toBeDefined();
+    expect(await run("LSET a 50 new")).toMatch(/^UNCERTAIN/);
     await offload();
-    expect(await records()).toEqual([newest]);
+    const kept = await records();
+    expect(kept).toHaveLength(1);
+    expect(kept).not.toEqual(first);
   });
 
   test("that are corrupt fail the check and the start", async () => {
