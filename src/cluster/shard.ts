@@ -12,7 +12,6 @@ import { Releaser } from "../replica/expiry/releaser.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
 import { LongReads } from "../replica/reads/long-reads.ts";
 import { Replica } from "../replica/replica.ts";
-import type { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
 import type { ReplyTarget } from "../replica/reply-target.ts";
 import type { Args } from "../resp/args.ts";
 import { type SnapshotLog, SnapshotManager } from "../replica/snapshots/snapshot-manager.ts";
@@ -307,7 +306,7 @@ export class Shard implements ShardEndpoint {
     return isOnDisk && node.versionOf(id) >= LEAVES_VERSION;
   }
 
-  #newTransfers(store: SnapshotStore): SnapshotTransfers {
+  #newTransfers(store: LoadedShard["store"]): SnapshotTransfers {
     const node = this.#node;
     const { clock, report } = node.environment;
     const { values, snapshots, memory } = this;

@@ -1,3 +1,4 @@
+// Tests the encoding of skip records.
 import { expect, test } from "vitest";
 import { decodeSkipRecord, encodeSkipRecord } from "./skip-record.ts";
 

@@ -14,6 +14,7 @@ const ENTRY_CHECKSUM_AT = 16;
 const HEADER_BYTES = 20;
 const OFFSET_BYTES = 4;
 
+/** The operations of one entry that failed when it was first applied. */
 export interface SkipRecord {
   readonly index: number;
   /** Identifies the entry, because relaxed syncing can lose it and let another take its index. */
@@ -30,6 +31,7 @@ export interface StoredSkips {
   readonly records: readonly SkipRecord[];
 }
 
+/** Returns the contents of a record's file. */
 export function encodeSkipRecord({ index, entryChecksum, offsets }: SkipRecord): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + offsets.size * OFFSET_BYTES);
   const view = viewOf(bytes);
@@ -83,6 +85,7 @@ export function saveSkipRecord(disk: Disk, directory: string, record: SkipRecord
   return replaceFile(disk, directory, nameOf(record.index), encodeSkipRecord(record));
 }
 
+/** Deletes a record. A crash may bring it back, which is harmless. */
 export function removeSkipRecord(disk: Disk, directory: string, index: number): Promise<void> {
   return disk.remove(`${directory}/${nameOf(index)}`);
 }
