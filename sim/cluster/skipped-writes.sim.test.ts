@@ -172,7 +172,7 @@ test.each([false, true])(
   async (restarts) => {
     await start(1);
     await addReadReplica();
-    // The source's learner gets the target's first state from the split, and joins the target later.
+    // The learner gets the target's first state from the split, and joins the target later.
     const refusal = { kind: "refused", reason: "notLeader", detail: "" } as const;
     const hold = vi.spyOn(Raft.prototype, "proposeConf").mockReturnValue(refusal);
     await beginSplit(site, 1, [[[8_192, 16_383]]]);
