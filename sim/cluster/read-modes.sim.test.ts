@@ -1,11 +1,11 @@
 // Tests every read path against every read mode, on a node that is up to date, lags, is isolated, or
 // holds a lease that has outlived its term.
+import { limits } from "../../src/base/limits/limits.ts";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { slotOfKey } from "../../src/base/slot.ts";
 import { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
-import { LONG_READ_KEYS } from "../../src/commands/long-reads.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
 import type { Machine } from "./machine.ts";
 import type { ServerKnobs } from "./server.ts";
@@ -77,7 +77,7 @@ class ReadFixture extends ClusterFixture {
     site.#chooseTags(shards);
     await site.send(
       site.leader,
-      `RPUSH {a}list${" x".repeat(LONG_READ_KEYS + 1)}; RPUSH {a}names {b}`,
+      `RPUSH {a}list${" x".repeat(limits.longReadKeys + 1)}; RPUSH {a}names {b}`,
     );
     await site.write(site.leader, "old");
     await site.advance(2_000);

@@ -6,8 +6,10 @@ import { limits } from "../base/limits/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import { isVoter, membersOf } from "../raft/conf-change.ts";
 import type { ConfState } from "../raft/types.ts";
-import { LEASE_FRACTION } from "../replica/reads/lease.ts";
 import type { AccessSync } from "../transport/peer-message.ts";
+
+/** The part of a grant that its holder counts on. The rest allows for clock drift. */
+const LEASE_FRACTION = 0.8;
 
 /** The two kinds of system data that have a version. Scripts include function libraries. */
 export type AccessKind = "users" | "scripts";

@@ -8,7 +8,7 @@ import type { CommandContext } from "./command.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "./errors.ts";
 import { globMatches, isMatchAll } from "./glob.ts";
 import { parseCursor } from "./keys/scan.ts";
-import { LONG_READ_KEYS, patternWorkOf } from "./long-reads.ts";
+import { SCAN_WORK_MAX, patternWorkOf } from "./long-reads.ts";
 
 const DEFAULT_COUNT = 10;
 /**
@@ -90,7 +90,7 @@ function walkTwice<Value extends HashedValue>(
   const { pattern } = options;
   const patternWork = pattern === 0 ? 1 : patternWorkOf(args.length(pattern));
   // Regardless of COUNT, a call must not take longer than other reads that do not yield.
-  const limitMax = Math.ceil(LONG_READ_KEYS / patternWork);
+  const limitMax = Math.ceil(SCAN_WORK_MAX / patternWork);
   const isSmall = value.count <= (format.wholeCountMax ?? WHOLE_COUNT_MAX);
   const limit = isSmall ? limitMax : Math.min(options.count, limitMax);
   // A long name counts as several elements, because the pattern is compared with each of its bytes.

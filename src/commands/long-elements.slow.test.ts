@@ -1,10 +1,10 @@
 // Tests that a stepwise read of one collection returns the value as of its start, although the
 // value changes between the steps.
+import { limits } from "../base/limits/limits.ts";
 import { beforeAll, describe, expect, test } from "vitest";
 import { RespWriter } from "../resp/writer.ts";
 import { appliedCommands } from "./internal/applied-commands.ts";
 import type { LongRead } from "./command.ts";
-import { LONG_READ_KEYS } from "./long-reads.ts";
 import { argsOf, CommandTester, type TestArgument } from "./testing/command-tester.ts";
 
 const COUNT = 20_000;
@@ -183,8 +183,8 @@ describe("detection of long reads", () => {
   });
 
   test.each([
-    { words: ["lrange", "list", 0, LONG_READ_KEYS], expected: true },
-    { words: ["lrange", "list", 1, LONG_READ_KEYS], expected: false },
+    { words: ["lrange", "list", 0, limits.longReadKeys], expected: true },
+    { words: ["lrange", "list", 1, limits.longReadKeys], expected: false },
     { words: ["lrange", "list", "a", -1], expected: false },
     { words: ["lrange", "none", 0, -1], expected: false },
     { words: ["hgetall", "stream"], expected: false },

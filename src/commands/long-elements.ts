@@ -1,5 +1,6 @@
 // Runs reads of one very large collection in steps, so that other clients are served in between:
 // HGETALL, SMEMBERS, HMGET and similar commands.
+import { limits } from "../base/limits/limits.ts";
 import type { Keyspace, Ref } from "../storage/keyspace.ts";
 import type { CollectionValue } from "../storage/values.ts";
 import type { PinnedValue, ValuePool } from "../storage/collections/value-pool.ts";
@@ -7,7 +8,7 @@ import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import { integerArgument, readKey } from "./arguments.ts";
 import type { CommandContext, LongReadSpec, LongRead } from "./command.ts";
-import { LONG_READ_KEYS, STEP_BYTES, STEP_KEYS } from "./long-reads.ts";
+import { STEP_BYTES } from "./long-reads.ts";
 import type { ElementReply } from "./random-choice.ts";
 
 /** The consecutive elements of a value that a command replies with. */
@@ -40,7 +41,7 @@ export interface ElementsCommand<Value> {
 export function isShortSpan(args: Args, index: number): boolean {
   const first = integerArgument(args, index);
   const last = integerArgument(args, index + 1);
-  return first >= 0 && last >= 0 && last - first < LONG_READ_KEYS;
+  return first >= 0 && last >= 0 && last - first < limits.longReadKeys;
 }
 
 /** Returns the range that covers all elements of a value. */
@@ -51,7 +52,7 @@ export function wholeValue<Value extends CollectionValue>(
   return { first: 0, count, isBackward: false, shape };
 }
 
-/** Makes a command run in steps if it returns more than {@link LONG_READ_KEYS} elements. */
+/** Makes a command run in steps if it returns more than `limits.longReadKeys` elements. */
 export function longElements<Value extends CollectionValue>(
   command: ElementsCommand<Value>,
 ): LongReadSpec {
@@ -60,12 +61,13 @@ export function longElements<Value extends CollectionValue>(
     isLong: (args, keys) => keys > 0 && isShort?.(args) !== true,
     isValueLong(args, keyspace, database) {
       const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
+      if (ref === 0 || !keyspace.isTree(ref) || keyspace.typeOf(ref) !== type) return false;
       // An element takes at least one byte, so most values can be ruled out without opening them.
-      if (ref === 0 || keyspace.footprintOf(ref) <= LONG_READ_KEYS) return false;
-      if (keyspace.typeOf(ref) !== type) return false;
+      const { longReadKeys } = limits;
+      if (keyspace.footprintOf(ref) <= longReadKeys) return false;
       const value = poolOf(keyspace).get(0);
       open(value, database, args, ref);
-      return value.count > LONG_READ_KEYS && (rangeOf(value, args)?.count ?? 0) > LONG_READ_KEYS;
+      return value.count > longReadKeys && (rangeOf(value, args)?.count ?? 0) > longReadKeys;
     },
     begin: (context, args) =>
       beginPinned(poolOf(context.keyspace), context, args, (pinned) =>
@@ -86,8 +88,8 @@ export interface LookupsCommand<Value> extends Pick<ElementsCommand<Value>, "typ
 }
 
 /**
- * Makes a lookup command run in steps if it lists more than {@link LONG_READ_KEYS} elements and the
- * value has more than that many too. A value that large is always a tree, and pinning isolates only
+ * Makes a lookup command run in steps if it lists more than `limits.longReadKeys` elements and
+ * the value has more than that many too. The value must be a tree, because pinning isolates only
  * trees from writes between the steps.
  */
 export function longLookups<Value extends CollectionValue>(
@@ -95,13 +97,13 @@ export function longLookups<Value extends CollectionValue>(
 ): LongReadSpec {
   const { type, poolOf, replyFor } = command;
   return {
-    isLong: (args, keys) => keys > 0 && args.count > LONG_READ_KEYS,
+    isLong: (args, keys) => keys > 0 && args.count > limits.longReadKeys,
     isValueLong(args, keyspace, database) {
       const ref = keyspace.peek(database, args.view, args.offset(1), args.length(1));
-      if (ref === 0 || keyspace.typeOf(ref) !== type) return false;
+      if (ref === 0 || !keyspace.isTree(ref) || keyspace.typeOf(ref) !== type) return false;
       const value = poolOf(keyspace).get(0);
       open(value, database, args, ref);
-      return value.count > LONG_READ_KEYS;
+      return value.count > limits.longReadKeys;
     },
     begin: (context, args) =>
       beginPinned(poolOf(context.keyspace), context, args, (pinned) => {
@@ -109,7 +111,7 @@ export function longLookups<Value extends CollectionValue>(
         let next = 2;
         return {
           step(reply) {
-            const end = Math.min(next + STEP_KEYS, args.count);
+            const end = Math.min(next + limits.longReadStepKeys, args.count);
             for (let budget = STEP_BYTES; next < end && budget > 0; next++) {
               budget -= replyFor(pinned.value, args, next, reply);
             }
@@ -156,7 +158,7 @@ function beginElements<Value extends CollectionValue>(
   return {
     prepare: () => value.readAhead(isBackward ? -1 : 1),
     step(reply) {
-      const end = Math.max(0, left - STEP_KEYS);
+      const end = Math.max(0, left - limits.longReadStepKeys);
       for (let budget = STEP_BYTES; left > end && budget > 0; left--) {
         shape.write(value, reply);
         budget -= shape.bytesOf(value);

@@ -1,10 +1,10 @@
 // Tests that a stepwise read of many keys returns the data as of its start, although the data
 // changes between the steps.
+import { limits } from "../base/limits/limits.ts";
 import { describe, expect, test } from "vitest";
 import { RespWriter } from "../resp/writer.ts";
 import { appliedCommands } from "./internal/applied-commands.ts";
 import type { DataCommand, LongRead } from "./command.ts";
-import { LONG_READ_KEYS } from "./long-reads.ts";
 import { argsOf, CommandTester, type TestArgument } from "./testing/command-tester.ts";
 
 const KEYS = 20_000;
@@ -98,16 +98,16 @@ describe("a stepwise read returns the data as of its start", () => {
 
 describe("detection of long reads", () => {
   test.each([
-    ["exists", LONG_READ_KEYS, true],
-    ["touch", LONG_READ_KEYS, true],
+    ["exists", limits.longReadKeys, true],
+    ["touch", limits.longReadKeys, true],
   ])("%s of %i keys: %s", (name, keys, isLong) => {
     const args = argsOf(Array.from({ length: keys }, () => "k"));
     expect(command(name).long!.isLong(args, 0)).toBe(isLong);
   });
 
   test.each([
-    { keys: LONG_READ_KEYS - 1, valueBytes: 8, isLong: false },
-    { keys: LONG_READ_KEYS, valueBytes: 8, isLong: true },
+    { keys: limits.longReadKeys - 1, valueBytes: 8, isLong: false },
+    { keys: limits.longReadKeys, valueBytes: 8, isLong: true },
     { keys: 500, valueBytes: 1_000_000, isLong: true },
     { keys: 500, valueBytes: 1000, isLong: false },
     { keys: 8, valueBytes: 1_000_000, isLong: false },
@@ -121,9 +121,9 @@ describe("detection of long reads", () => {
   });
 
   test.each([
-    ["*", LONG_READ_KEYS, false],
-    ["*", LONG_READ_KEYS + 1, true],
-    ["a".repeat(20), LONG_READ_KEYS / 2 + 1, true],
+    ["*", limits.longReadKeys, false],
+    ["*", limits.longReadKeys + 1, true],
+    ["a".repeat(20), limits.longReadKeys / 2 + 1, true],
   ])("KEYS %s over %i keys: %s", (pattern, keys, isLong) => {
     expect(command("keys").long!.isLong(argsOf([pattern]), keys)).toBe(isLong);
   });

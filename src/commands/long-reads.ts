@@ -1,5 +1,6 @@
 // Runs reads of very many keys (MGET, EXISTS, TOUCH) or of a whole database (KEYS) in steps, so
 // that other clients are served in between.
+import { limits } from "../base/limits/limits.ts";
 import { RecordType, type Ref } from "../storage/keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
@@ -7,12 +8,8 @@ import { replyValue } from "./arguments.ts";
 import type { CommandContext, LongReadSpec, LongRead } from "./command.ts";
 import { globMatches, isMatchAll } from "./glob.ts";
 
-/** A read of more keys than this runs in steps. Up to this number, it takes a few milliseconds. */
-export const LONG_READ_KEYS = 8192;
-/**
- * The number of keys that one step processes. This takes 1 to 4 ms, depending on the CPU caches.
- */
-export const STEP_KEYS = 4096;
+/** The most keys or elements that one call of SCAN or a similar command examines. */
+export const SCAN_WORK_MAX = 8192;
 /**
  * A step ends early after this many bytes of values, or of keys that are matched against a pattern.
  */
@@ -56,7 +53,7 @@ function beginKeys({ keyspace, database }: CommandContext, args: Args): LongRead
     prepare: () => pinned.prepare(),
     step(reply) {
       let budget = STEP_BYTES;
-      return pinned.walk(STEP_KEYS, (ref) => {
+      return pinned.walk(limits.longReadStepKeys, (ref) => {
         const bytes = keyspace.bytesOf(ref);
         const offset = keyspace.keyOffsetOf(ref);
         const length = keyspace.keyLengthOf(ref);
@@ -80,7 +77,7 @@ function beginManyKeys(context: CommandContext, args: Args, shape: ManyKeysReply
   let found = 0;
   return {
     step(reply) {
-      const end = Math.min(next + STEP_KEYS, args.count);
+      const end = Math.min(next + limits.longReadStepKeys, args.count);
       for (let budget = STEP_BYTES; next < end && budget > 0; next++) {
         const ref = pinned.find(args.bytes, args.view, args.offset(next), args.length(next));
         if (ref !== 0) found++;
@@ -112,7 +109,7 @@ export const longValues: LongReadSpec = {
   // An MGET of only a few keys never runs in steps, even if an individual value is long.
   isLong: (args) => args.count > SAMPLE_INTERVAL,
   isValueLong(args, keyspace, database) {
-    if (args.count > LONG_READ_KEYS) return true;
+    if (args.count > limits.longReadKeys) return true;
     let budget = LONG_READ_BYTES / SAMPLE_INTERVAL;
     for (let key = 1; key < args.count && budget > 0; key += SAMPLE_INTERVAL) {
       const ref = keyspace.peek(database, args.view, args.offset(key), args.length(key));
@@ -130,13 +127,13 @@ export const longCount: LongReadSpec = manyKeys({
 
 /** The stepwise variant of KEYS. */
 export const longKeys: LongReadSpec = {
-  isLong: (args, keys) => keys * patternWorkOf(args.length(1)) > LONG_READ_KEYS,
+  isLong: (args, keys) => keys * patternWorkOf(args.length(1)) > limits.longReadKeys,
   begin: beginKeys,
 };
 
 function manyKeys(reply: ManyKeysReply): LongReadSpec {
   return {
-    isLong: (args) => args.count > LONG_READ_KEYS,
+    isLong: (args) => args.count > limits.longReadKeys,
     begin: (context, args) => beginManyKeys(context, args, reply),
   };
 }

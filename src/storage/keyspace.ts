@@ -220,6 +220,8 @@ export interface Keyspace {
    * Returns the memory size of a key with its elements. It is approximate for a large collection.
    */
   footprintOf(ref: Ref): number;
+  /** Whether a collection is stored as a tree, instead of being packed into its record. */
+  isTree(ref: Ref): boolean;
   /** Returns the seconds since the last access on this node, or -1 if recency is not tracked. */
   idleSecondsOf(ref: Ref): number;
   /** Returns Redis's logarithmic access counter (0 to 255), or -1 if frequency is not tracked. */

@@ -215,6 +215,10 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     return footprintOf(this.store, ref);
   }
 
+  isTree(ref: Ref): boolean {
+    return this.store.arena.isTree(ref);
+  }
+
   idleSecondsOf(ref: Ref): number {
     const { access } = this;
     if (access?.kind !== "recency") return -1;

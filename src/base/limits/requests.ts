@@ -24,6 +24,14 @@ export type RequestLimit =
   | "halfClosedReadMsMax"
   | "tracedRequestsMax"
   | "longReadsMax"
+  | "longReadKeys"
+  | "longReadStepKeys"
+  | "inputBatchWorkMax"
+  | "inputBatchReplyBytesMax"
+  | "blockedInputBytesMax"
+  | "openReadArgumentsMax"
+  | "unreadReplyBytesMax"
+  | "leasePercent"
   | "earlyReplyBytesMax"
   | "skippedArgumentBytesMax"
   | "skippedArgumentsMax"
@@ -184,6 +192,66 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     unit: "number",
     description: "Concurrent long reads per shard. Each one makes writes slightly more expensive.",
     whenExceeded: "The next long read waits.",
+  },
+  longReadKeys: {
+    value: 8192,
+    unit: "number",
+    description: "Keys or elements in a read that runs at once, which takes a few milliseconds.",
+    whenExceeded: "It is a long read: it runs in steps on a snapshot, between other commands.",
+    simulatedRange: [4, 32],
+  },
+  longReadStepKeys: {
+    value: (of) => of("longReadKeys") / 2,
+    unit: "number",
+    description: "Keys or elements in one step of a long read, which takes 1 to 4 ms.",
+    whenExceeded: "The read continues in the next event loop iteration.",
+  },
+  inputBatchWorkMax: {
+    value: 4096,
+    unit: "number",
+    description:
+      "Work for one connection without yielding. An argument and a microsecond each count as one.",
+    whenExceeded: "Its next commands run in a later event loop iteration.",
+    simulatedRange: [8, 256],
+  },
+  inputBatchReplyBytesMax: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "Size of the replies that are written for one connection without yielding.",
+    whenExceeded: "Its next commands run in a later event loop iteration.",
+    simulatedRange: [256, 64 * KIB],
+  },
+  blockedInputBytesMax: {
+    value: 256 * KIB,
+    unit: "bytes",
+    description: "Input that is buffered while a client is blocked or paused.",
+    whenExceeded: "The server stops reading from the connection until its commands continue.",
+    simulatedRange: [64, 16 * KIB],
+  },
+  openReadArgumentsMax: {
+    value: 16_384,
+    unit: "number",
+    description:
+      "Arguments of a connection's unanswered reads, which may all run in one event loop " +
+      "iteration.",
+    whenExceeded: "The connection's next command waits for their replies.",
+    simulatedRange: [16, 512],
+  },
+  unreadReplyBytesMax: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "Replies that a client may leave unread, unless its buffered input is larger.",
+    whenExceeded: "The connection's next command waits until the client reads.",
+    simulatedRange: [1 * KIB, 64 * KIB],
+  },
+  leasePercent: {
+    value: 80,
+    unit: "number",
+    description:
+      "Length of a leader lease, in percent of the minimum election timeout. The rest allows for " +
+      "clock drift.",
+    whenExceeded: "Reads wait until a quorum has confirmed the leader.",
+    simulatedRange: [4, 40],
   },
   earlyReplyBytesMax: {
     value: 4 * KIB,

@@ -9,6 +9,7 @@ export type ScriptLimit =
   | "scriptMessagesMax"
   | "scriptDiskWaitsMax"
   | "loadedScriptsBytesMax"
+  | "speculativeBytesMax"
   | "evalScriptsMax"
   | "compiledScriptsMax"
   | "compiledScriptsBytesMax"
@@ -58,6 +59,13 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
       "for the script.",
     whenExceeded: "The node loads the remaining keys synchronously, and all other clients wait.",
     simulatedRange: [1, 4],
+  },
+  speculativeBytesMax: {
+    value: 256 * KIB,
+    unit: "bytes",
+    description: "Uncommitted writes that a leader runs speculatively before it runs a script.",
+    whenExceeded: "The script waits until those writes are applied.",
+    simulatedRange: [1, 128],
   },
   loadedScriptsBytesMax: {
     value: 16 * MIB,

@@ -8,7 +8,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
-import { LONG_READ_KEYS, longKeys, patternWorkOf } from "../long-reads.ts";
+import { SCAN_WORK_MAX, longKeys, patternWorkOf } from "../long-reads.ts";
 import { TYPE_NAMES } from "./keys.ts";
 import { HASH_RANGE, decodeScanCursor } from "../../base/scan-cursor.ts";
 
@@ -154,7 +154,7 @@ function beginScan(args: Args): string | undefined {
   const error = parseScanOptions(args);
   const patternWork = walk.patternIndex === 0 ? 1 : patternWorkOf(args.length(walk.patternIndex));
   // SCAN does not yield to other commands, so its work is capped regardless of COUNT.
-  walk.budget = Math.min(walk.budget, Math.ceil(LONG_READ_KEYS / patternWork));
+  walk.budget = Math.min(walk.budget, Math.ceil(SCAN_WORK_MAX / patternWork));
   return error;
 }
 

@@ -42,8 +42,6 @@ const BLOCKING_MS_MAX = 300;
  * time slice. It is below `BLOCKING_MS_MAX` because the script then runs for as long again.
  */
 const REPLAY_MS_MAX = 200;
-/** With more uncommitted bytes than this, scripts wait until the earlier entries are applied. */
-const SPECULATIVE_BYTES_MAX = 256 * 1024;
 /**
  * A batch is delayed for at most this long after the previous entry, as followers may be far away.
  */
@@ -143,7 +141,7 @@ export class Proposer {
     // Committed entries are applied in this iteration, so running them speculatively would be
     // wasted.
     if (commitIndex > appliedIndex || appliedIndex < this.#slowIndex) return false;
-    return uncommittedBytes <= SPECULATIVE_BYTES_MAX;
+    return uncommittedBytes <= limits.speculativeBytesMax;
   }
 
   #scriptsAreReady(): boolean {

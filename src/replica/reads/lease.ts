@@ -1,15 +1,11 @@
 // Leader leases, measured with the monotonic clock. While its lease is valid, a leader serves
 // linearizable reads without contacting other nodes, and voters do not vote for another candidate.
+import { limits } from "../../base/limits/limits.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { type Message, MessageType, VOTE_BY_TRANSFER } from "../../raft/types.ts";
 
-/**
- * The length of a lease as a fraction of the minimum election timeout. The rest allows for clock
- * drift.
- */
-export const LEASE_FRACTION = 0.8;
 /** The number of heartbeat rounds whose send time is kept. Older ones cannot extend a lease. */
 const ROUNDS_KEPT = 256;
 
@@ -31,7 +27,7 @@ export class LeaderLease {
    * @param electionTimeoutMs The minimum time after which a voter may vote for another candidate.
    */
   constructor(electionTimeoutMs: number) {
-    this.#durationMs = electionTimeoutMs * LEASE_FRACTION;
+    this.#durationMs = (electionTimeoutMs * limits.leasePercent) / 100;
   }
 
   /** The monotonic time at which the lease expires. */

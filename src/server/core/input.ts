@@ -1,6 +1,7 @@
 // Parses a client's input and runs its commands in order until one has to wait. An *input batch* is
 // the input of one session that is processed without yielding. An operation is *open* until it has
 // its reply.
+import { limits } from "../../base/limits/limits.ts";
 import { Args } from "../../resp/args.ts";
 import {
   CommandParser,
@@ -13,14 +14,11 @@ import {
 import type { SkippedArguments } from "../../resp/skipped-arguments.ts";
 import { Dispatch } from "./feature.ts";
 import type { Session } from "./session.ts";
-import { INPUT_BATCH_REPLY_BYTES_MAX } from "./output.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 
 const STAR = 0x2a;
-/** The amount of `RespServer.work` after which an input batch yields: a few milliseconds. */
-const INPUT_BATCH_WORK_MAX = 4096;
 
 /** Parses and runs the input of one session, and buffers the input that cannot run yet. */
 export class SessionInput {
@@ -29,6 +27,7 @@ export class SessionInput {
   #pending: PendingInput | null = null;
   /** Tracks the remaining bytes of a command that was rejected as too long. They are discarded. */
   #skipped: SkippedArguments | null = null;
+  readonly #workMax = limits.inputBatchWorkMax;
 
   constructor(session: Session) {
     this.#session = session;
@@ -156,13 +155,10 @@ export class SessionInput {
       // The fast path needs a RESP array. An inline request has its arguments in another buffer,
       // and an empty request has none.
       if (at < end && args.count > 0 && bytes[start] === STAR && server.access?.isClosed !== true) {
-        const workMax = INPUT_BATCH_WORK_MAX - server.work;
+        const workMax = this.#workMax - server.work;
         at = server.repeated.run(session, parser, args, start, at, end, workMax);
       }
-      if (
-        server.work > INPUT_BATCH_WORK_MAX ||
-        server.writer.length > INPUT_BATCH_REPLY_BYTES_MAX
-      ) {
+      if (server.work > this.#workMax || server.writer.length > server.replies.batchBytesMax) {
         server.finishInputBatch(session);
         // Yield even if no input is left, because the socket may have more data, which would be
         // read in the same event loop iteration.
@@ -194,18 +190,6 @@ export class SessionInput {
   }
 }
 
-/**
- * The limit on the input that is buffered while a client is blocked or waits for the end of CLIENT
- * PAUSE.
- */
-const WAITING_BYTES_MAX = 256 * 1024;
-
-/**
- * The limit on the total arguments of a session's open reads. It bounds a stall, because reads that
- * wait for the Raft log all run in one event loop iteration.
- */
-const OPEN_READ_ARGUMENTS_MAX = 16_384;
-
 /** Tracks the reasons why a session's input is paused. The input resumes when none is left. */
 export class InputHolds {
   /** Whether the input is paused. The other fields give the reasons. */
@@ -232,6 +216,7 @@ export class InputHolds {
   blocked = false;
   /** The total arguments of the reads submitted since the session last had no open operation. */
   #openReadArguments = 0;
+  readonly #openReadArgumentsMax = limits.openReadArgumentsMax;
   readonly #session: Session;
 
   constructor(session: Session) {
@@ -286,7 +271,10 @@ export class InputHolds {
   get #isFull(): boolean {
     const { queryBufferBytes } = this.#session;
     const bytesMax = this.inputBytesMax / 2;
-    return queryBufferBytes > (this.awaitsDrain ? bytesMax : Math.min(bytesMax, WAITING_BYTES_MAX));
+    return (
+      queryBufferBytes >
+      (this.awaitsDrain ? bytesMax : Math.min(bytesMax, limits.blockedInputBytesMax))
+    );
   }
 
   /**
@@ -298,7 +286,7 @@ export class InputHolds {
    */
   noteOpen(argumentCount: number, isOnly: boolean): void {
     this.#openReadArguments = argumentCount + (isOnly ? 0 : this.#openReadArguments);
-    if (this.#openReadArguments >= OPEN_READ_ARGUMENTS_MAX) this.awaitReplies();
+    if (this.#openReadArguments >= this.#openReadArgumentsMax) this.awaitReplies();
   }
 
   /** Whether the input may resume, given the number of open operations and its upper limit. */

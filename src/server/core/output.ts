@@ -1,6 +1,7 @@
 // Sends replies to clients. All sessions write into one shared buffer. Each session's replies are
 // collected over an event loop iteration and sent in one socket write. Output buffer limits protect
 // against slow readers.
+import { limits } from "../../base/limits/limits.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { Session } from "./session.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -9,13 +10,6 @@ import type { Scheduler } from "../../platform/clock.ts";
 const NOTHING = Buffer.alloc(0);
 /** If any piece is larger than this, the pieces are written separately instead of concatenated. */
 const JOINED_BYTES_MAX = 16 * 1024;
-/**
- * The reply bytes after which an input batch (the input of one session that runs without yielding)
- * stops until a later event loop iteration.
- */
-export const INPUT_BATCH_REPLY_BYTES_MAX: number = 1024 * 1024;
-/** A client may always leave this many bytes unread before its input is paused. */
-const UNREAD_BYTES_MIN = 1024 * 1024;
 /** Replacing a reply of at most this size with an error would save no memory. */
 const SHORT_REPLY_BYTES = 256;
 /** Replies of this total size are not rejected together, because the kernel may accept them. */
@@ -179,13 +173,13 @@ export class SessionOutput {
 
   /**
    * Whether commands may keep running although the client is not reading. They may while the unread
-   * replies are no larger than the buffered input or `UNREAD_BYTES_MIN`. Otherwise a client that
-   * writes its whole pipeline before it reads would deadlock. Beyond that minimum, such a client
-   * uses at most twice the memory of its input.
+   * replies are no larger than the buffered input or `limits.unreadReplyBytesMax`. Otherwise a
+   * client that writes its whole pipeline before it reads would deadlock. Beyond that limit, such a
+   * client uses at most twice the memory of its input.
    */
   get mayGrow(): boolean {
     const { connection, queryBufferBytes } = this.#session;
-    return connection.bufferedBytes <= Math.max(UNREAD_BYTES_MIN, queryBufferBytes);
+    return connection.bufferedBytes <= Math.max(limits.unreadReplyBytesMax, queryBufferBytes);
   }
 
   /**
@@ -235,6 +229,8 @@ const SHARED_BUFFER_BYTES = 256 * 1024;
  */
 export class ReplyBatcher {
   readonly writer: RespWriter = new RespWriter();
+  /** The reply bytes after which an input batch yields. */
+  readonly batchBytesMax: number = limits.inputBatchReplyBytesMax;
   /** Called after each flush, if set. */
   onSent: (() => void) | null = null;
   readonly #scheduler: Scheduler;

@@ -8,7 +8,6 @@ import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
-import { INPUT_BATCH_REPLY_BYTES_MAX } from "./output.ts";
 import {
   DEFAULT_READ_CONSISTENCY,
   type ReadConsistency,
@@ -42,7 +41,7 @@ export function readNow(
     writer.length = from;
     writer.error(CORRUPT_VALUE_ERROR);
   }
-  if (writer.length - from > INPUT_BATCH_REPLY_BYTES_MAX) session.output.rejectIfTooLong(from);
+  if (writer.length - from > server.replies.batchBytesMax) session.output.rejectIfTooLong(from);
 }
 
 /** Runs a constant-time read. Only a sample of these reads is timed, for statistics. */

@@ -8,7 +8,6 @@ import type { CommandParser } from "../../resp/parser.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { isLong, readContextOf, readNow } from "./reads.ts";
 import type { Session } from "./session.ts";
-import { INPUT_BATCH_REPLY_BYTES_MAX } from "./output.ts";
 
 /**
  * A larger write takes the normal path, which checks for each write whether the next log entry is
@@ -129,7 +128,7 @@ export class RepeatedCommands {
       at = next;
       readAhead.next(session, args.bytes, args.view, at, this.#end);
       server.work += args.count;
-      if (session.isEnding || server.work > workEnd || writer.length > INPUT_BATCH_REPLY_BYTES_MAX)
+      if (session.isEnding || server.work > workEnd || writer.length > server.replies.batchBytesMax)
         break;
     }
     server.untilSample -= count;
