@@ -66,6 +66,24 @@ type SimulatedBug = Exclude<
 
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
+  staleReadUsesFirstShard: {
+    seed: 6,
+    short: true,
+    workload: "read modes",
+    rule: "reads honor their mode",
+  },
+  scriptChangeNotAnnounced: {
+    seed: 1,
+    short: true,
+    workload: "stored scripts",
+    rule: "acknowledged users and scripts hold on every node",
+  },
+  lockWaitsForLaterReservation: {
+    seed: 41,
+    short: true,
+    workload: "hot keys",
+    rule: "the slot gate has no deadlock",
+  },
   voteNotPersisted: { ...byFault("forgotten vote", 3), rule: "election safety" },
   oldTermCommittedByCount: {
     seed: 11,

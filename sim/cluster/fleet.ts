@@ -94,6 +94,19 @@ export class Fleet {
     if (!formed) throw new Error(`no cluster of ${count} within ${FORMING_MS} ms`);
   }
 
+  /**
+   * Starts a machine that is a read replica, and waits until it has caught up.
+   *
+   * @throws Error if it does not join in time.
+   */
+  async addReadReplica(): Promise<void> {
+    const machine = this.add();
+    machine.isReadReplica = true;
+    machine.start();
+    if (!(await this.world.runUntil(() => this.isCaughtUp(machine), FORMING_MS)))
+      throw new Error(`no read replica within ${FORMING_MS} ms`);
+  }
+
   /** The number of voters. It is 0 if there is no leader or the configuration is joint. */
   get voters(): number {
     const { conf } = this;

@@ -57,6 +57,7 @@ export class Machine {
   /** The machines to contact in order to join the cluster. */
   join: readonly string[] = [];
   bootstrapExpect = 0;
+  isReadReplica = false;
   /** The release that the next start runs. */
   code: ServerCode = CURRENT_CODE;
   /** Whether the machine's files were corrupted or lost, and it has not caught up since. */
@@ -100,7 +101,7 @@ export class Machine {
     };
     process.onUncaught = (error) => onFatal(errorOf(error));
     const { knobs, messages } = this.#setting;
-    const { join, bootstrapExpect, zone } = this;
+    const { join, bootstrapExpect, zone, isReadReplica } = this;
     const events: ServerEvents = {
       onLine: (level, message, fields) => {
         if (isCurrent()) this.#events.onLine(this, level, message, fields);
@@ -108,7 +109,7 @@ export class Machine {
       onLink: () => this.linkChanges++,
       onFatal,
     };
-    const entry = { join, bootstrapExpect, zone };
+    const entry = { join, bootstrapExpect, zone, isReadReplica };
     openServer(this.host, process, entry, knobs, messages, events, this.code).then(
       (server) => this.#serve(server, process),
       (error: unknown) => {

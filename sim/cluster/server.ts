@@ -82,6 +82,7 @@ export interface JoinOptions {
   readonly bootstrapExpect: number;
   /** The value of `--zone`, or empty for no zone. */
   readonly zone: string;
+  readonly isReadReplica?: boolean;
 }
 
 /** The components of a running server. */
@@ -132,6 +133,7 @@ export async function openServer(
       clusterPort: 0,
       httpPort: 0,
       ...(joinOptions.zone && { zone: joinOptions.zone }),
+      ...(joinOptions.isReadReplica === true && { isReplica: true }),
     },
     secret: Buffer.from("secret"),
     join: joinOptions.join.map((name) => ({ host: name, port: PEER_PORT })),

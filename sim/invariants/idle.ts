@@ -92,7 +92,9 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     for (const shard of shards.values()) if (shard.replica.serving) led.set(shard.id, shard);
   }
   const large = new Set(nodes.flatMap(largeSlots));
-  const zoneOf: ZoneByNode = new Map(fleet.machines.map(({ zone }, index) => [ids[index]!, zone]));
+  const readReplicas = ids.filter((_, index) => fleet.machines[index]!.isReadReplica);
+  const zoneOf = new Map(fleet.machines.map(({ zone }, index) => [ids[index]!, zone]));
+  for (const id of readReplicas) zoneOf.delete(id);
   for (const planned of plan.shards) {
     const text = pendingShardWorkOf(
       planned,
@@ -100,6 +102,7 @@ export function pendingWorkOf(fleet: Fleet): string | null {
       plan.copies ?? Infinity,
       zoneOf,
       large,
+      readReplicas,
     );
     if (text !== null) return `shard ${planned.id} ${text}`;
   }
@@ -124,6 +127,7 @@ export function pendingShardWorkOf(
   replicationFactor: number,
   zoneOf: ZoneByNode,
   large: ReadonlySet<number>,
+  readReplicas: readonly number[] = [],
 ): string | null {
   if (shard === undefined) return "has no leader";
   const { ownership } = shard.replica.applier.keyspace;
@@ -146,7 +150,9 @@ export function pendingShardWorkOf(
     return `shall be at ${wanted.join(" ")}, with ${replicationFactor} copies`;
   }
   const present = [...membersOf(conf)];
-  if (!isSame(present, wanted)) return `is at ${present.join(" ")}, not ${wanted.join(" ")}`;
+  const all = [...wanted, ...readReplicas];
+  if (!isSame(present, all)) return `is at ${present.join(" ")}, not ${all.join(" ")}`;
+  if (voters.some((id) => readReplicas.includes(id))) return "has a read replica as a voter";
   if (conf.votersOutgoing.length > 0 || voters.length !== votersWanted(wanted.length)) {
     return `has voters ${voters.join(" ")} of ${present.join(" ")}`;
   }

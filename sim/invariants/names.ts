@@ -59,6 +59,11 @@ export const INVARIANTS = [
   "a run stays within its event budget",
   "replies match a single node",
   "a standby has the primary's data",
+  "reads honor their mode",
+  "the slot gate has no deadlock",
+  "acknowledged users and scripts hold on every node",
+  "keyspace notifications match the writes",
+  "connections follow the protocol",
 ] as const;
 
 /** The name of a rule. */

@@ -106,6 +106,9 @@ export class ShardMonitor {
       this.#recordDurableIndex(machine, server);
       this.#checkReplica(machine, server);
       if (this.#holdsLease(machine)) this.#checkLeases();
+      this.#count("the slot gate has no deadlock");
+      if (this.#shardOf(server).replica.slotGate.isDeadlocked)
+        this.#onViolation("the slot gate has no deadlock", `on ${machine.name}`);
     }
   }
 

@@ -42,6 +42,10 @@ export interface SimPlan {
   readonly scenario: string;
   /** Whether the run ends by removing and draining nodes while other nodes are dead. */
   readonly hasDeadNodesPhase: boolean;
+  /** Whether a read replica joins, in addition to `nodes`. */
+  readonly hasReadReplica: boolean;
+  /** Whether the cluster has the setting `connection-order shard`. */
+  readonly hasShardOrder: boolean;
   readonly clients: number;
   /** The number of commands after which the clients stop. */
   readonly commands: number;
@@ -223,7 +227,8 @@ export function withSplits(plan: SimPlan): SimPlan {
   return { ...plan, reshards: true, splits: true, faultNames: names };
 }
 
-function hasCombinedFocus({ faultNames }: SimPlan): boolean {
+/** Whether the run focuses on a combined fault, which other faults and nodes would disrupt. */
+export function hasCombinedFocus({ faultNames }: SimPlan): boolean {
   return COMBINED_FAULTS.some(({ name }) => name === faultNames?.[0]);
 }
 
@@ -386,6 +391,8 @@ export function generateBasePlan(seed: number, commands: number): SimPlan {
       exceedsLimits(seed) && new SimRandom(seed ^ 0x6177617a).chance(CATCH_UP_CHANCE),
     scenario: "",
     hasDeadNodesPhase: pickDeadNodesPhase(seed),
+    hasReadReplica: false,
+    hasShardOrder: false,
     clients: random.between(2, 8),
     commands: exceedsLimits(seed) ? Math.ceil(commands * EXPENSIVE_FRACTION) : commands,
     workMsMax: WORK_MS_MAX,

@@ -5,6 +5,7 @@ import type { ServerKnobs } from "../cluster/server.ts";
 import { SPLIT_FAULT } from "../faults/failpoints.ts";
 import type { FaultClass } from "../faults/fault-context.ts";
 import type { InvariantName } from "../invariants/names.ts";
+import { withClientSetup } from "./client-setup.ts";
 import type { ExpectedFinding } from "./expected.ts";
 import type { LimitValues } from "./limits.ts";
 import {
@@ -141,7 +142,8 @@ export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
     stopAt: spec.stopAt ?? [],
     limits: Object.fromEntries(lowered),
   };
-  return withWorkloads(plan, workload === "" ? pickWorkloads(plan) : [workload], without);
+  const workloads = workload === "" ? pickWorkloads(plan) : [workload];
+  return withClientSetup(withWorkloads(plan, workloads, without), without);
 }
 
 function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: number): SeedReport {

@@ -190,6 +190,7 @@ export class SimRun {
   async #runPhases(): Promise<RunReport> {
     const plan = this.#plan;
     await this.#fleet.form(plan.nodes, plan.bootstraps);
+    if (plan.hasReadReplica) await this.#fleet.addReadReplica();
     for (const { host } of this.#fleet.machines) host.storage.latencyMs = plan.diskMs;
     await this.#standby?.form();
     this.#scheduleDeepChecks();
@@ -206,6 +207,8 @@ export class SimRun {
   // ---- phases
 
   async #prepare(client: WorkloadClient): Promise<void> {
+    if (this.#plan.hasShardOrder)
+      await client.sendUntilOk(["CONFIG", "SET", "connection-order", "shard"]);
     for (const workload of this.#workloads) {
       await this.#untilReady(client);
       await workload.prepare?.(client);
@@ -363,7 +366,13 @@ export class SimRun {
     return new WorkloadClient({
       process,
       random: new SimRandom(this.#plan.seed + Math.imul(number, 0x85ebca6b)),
-      servers: () => this.#fleet.machines.map(({ name }) => ({ host: name, port: CLIENT_PORT })),
+      servers: () =>
+        this.#fleet.machines.map(({ name, isReadReplica }) => ({
+          host: name,
+          port: CLIENT_PORT,
+          isReadReplica,
+        })),
+      countOf: (failpoint) => this.#meter.counts.get(failpoint) ?? 0,
       nowMs: () => this.#world.clock.wallMs(),
       nextClientNumber: () => ++this.#clientNumber,
       get replyTimeoutMs() {

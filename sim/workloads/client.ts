@@ -1,5 +1,6 @@
 // The client that workloads use, with a simulated or a real cluster. It keeps a connection to one
 // server, and picks a random server again when that connection fails.
+import type { Failpoint } from "../../src/base/failpoints.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { Outcome } from "../checkers/history.ts";
@@ -34,6 +35,7 @@ export interface Completion {
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;
+  readonly isReadReplica?: boolean;
 }
 
 /** The environment that a run provides to its clients. */
@@ -61,6 +63,8 @@ export interface ClientEnvironment {
    * absent, one always may have.
    */
   hadFaultWithin?(ms: number): boolean;
+  /** Returns how often the servers have reached a failpoint so far, if that is known. */
+  countOf?(failpoint: Failpoint): number;
   /** Called when a pipeline completes or times out. */
   onCompleted?(result: SendResult, completion: Completion): void;
 }
@@ -71,6 +75,7 @@ export class WorkloadClient {
   readonly #environment: ClientEnvironment;
   readonly #onMessage: ((push: ReplyValue) => void) | undefined;
   #connection: WorkloadConnection | null = null;
+  #server: ServerAddress | null = null;
   #number = 0;
 
   /** @param onMessage Receives push messages. See {@link createSubscriber}. */
@@ -108,6 +113,36 @@ export class WorkloadClient {
     return new WorkloadClient({ ...this.#environment, replyTimeoutMs }, onMessage);
   }
 
+  /** Returns another client in the same process, or null if it fails to connect. */
+  async connectAnother(server?: ServerAddress): Promise<WorkloadClient | null> {
+    const other = new WorkloadClient(this.#environment);
+    return (await other.ensureConnected(server)) ? other : null;
+  }
+
+  /** Returns another client for each server that accepts a connection. */
+  async connectToAll(): Promise<WorkloadClient[]> {
+    const all = await Promise.all(this.servers().map((server) => this.connectAnother(server)));
+    return all.filter((each) => each !== null);
+  }
+
+  servers(): readonly ServerAddress[] {
+    return this.#environment.servers();
+  }
+
+  /** See {@link ClientEnvironment.countOf}. NaN, which equals nothing, if it is unknown. */
+  countOf(failpoint: Failpoint): number {
+    return this.#environment.countOf?.(failpoint) ?? Number.NaN;
+  }
+
+  /** The server of the latest connection. */
+  get server(): ServerAddress | null {
+    return this.#server;
+  }
+
+  get connection(): WorkloadConnection | null {
+    return this.#connection;
+  }
+
   /** The number of the current connection. */
   get number(): number {
     return this.#number;
@@ -120,11 +155,12 @@ export class WorkloadClient {
   }
 
   /** Connects if necessary. Returns false, after a short delay, if the connection attempt fails. */
-  async ensureConnected(): Promise<boolean> {
+  async ensureConnected(wanted?: ServerAddress): Promise<boolean> {
     if (this.#connection?.open === true) return true;
     const { process, random } = this.#environment;
     const servers = this.#environment.servers();
-    const server = servers[random.between(0, servers.length - 1)]!;
+    const server = wanted ?? servers[random.between(0, servers.length - 1)]!;
+    this.#server = server;
     const connection = new WorkloadConnection(process, this.#onMessage);
     this.#connection = connection;
     this.#number = this.#environment.nextClientNumber();
@@ -156,6 +192,15 @@ export class WorkloadClient {
   /** Sends commands in one socket write and waits for all replies. Call `ensureConnected` first. */
   send(...commands: readonly (readonly string[])[]): Promise<SendResult> {
     return this.sendWithCallback(undefined, ...commands);
+  }
+
+  /** Sends arbitrary input, and returns those of the next `count` replies that arrive. */
+  async sendText(text: string, count: number): Promise<ReplyValue[]> {
+    const replies: ReplyValue[] = [];
+    const { replyTimeoutMs } = this.#environment;
+    const bytes = Buffer.from(text, "latin1");
+    await this.#connection?.sendBytes(bytes, count, replyTimeoutMs, (each) => replies.push(each));
+    return replies;
   }
 
   /**

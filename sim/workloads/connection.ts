@@ -66,6 +66,19 @@ export class WorkloadConnection {
     timeoutMs: number,
     onReply?: OnReply,
   ): Promise<ReplyValue[] | null> {
+    const isReplied = repliedCommands(commands);
+    const replied = commands.filter((_, at) => isReplied[at]);
+    const count = replied.reduce((sum, args) => sum + replyCountOf(args), 0);
+    return this.sendBytes(Buffer.concat(commands.map(encodeCommand)), count, timeoutMs, onReply);
+  }
+
+  /** Like `send`, for arbitrary input that has `count` replies. */
+  sendBytes(
+    bytes: Buffer,
+    count: number,
+    timeoutMs: number,
+    onReply?: OnReply,
+  ): Promise<ReplyValue[] | null> {
     if (!this.open) return Promise.resolve(null);
     return new Promise((resolve) => {
       const timer = this.#process.scheduler.after(timeoutMs, () => this.close());
@@ -73,12 +86,23 @@ export class WorkloadConnection {
         timer.cancel();
         resolve(replies);
       };
-      const isReplied = repliedCommands(commands);
-      const replied = commands.filter((_, at) => isReplied[at]);
-      const left = replied.reduce((sum, args) => sum + replyCountOf(args), 0);
-      this.#pending.push({ onReply, replies: [], left, done });
-      this.#connection!.write(Buffer.concat(commands.map(encodeCommand)));
+      this.#pending.push({ onReply, replies: [], left: count, done });
+      this.#connection!.write(bytes);
     });
+  }
+
+  /** Sends commands and closes the sending side. A simulated socket then discards the replies. */
+  endWith(commands: readonly (readonly string[])[]): void {
+    this.#connection?.write(Buffer.concat(commands.map(encodeCommand)));
+    this.#connection?.end();
+  }
+
+  pauseReading(): void {
+    this.#connection?.pause();
+  }
+
+  resumeReading(): void {
+    this.#connection?.resume();
   }
 
   close(): void {

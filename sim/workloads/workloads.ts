@@ -11,6 +11,7 @@ import { CacheWorkload } from "./cache.ts";
 import { ChangeFeedWorkload } from "./change-feed.ts";
 import { ClientCachingWorkload } from "./client-caching.ts";
 import { CounterWorkload } from "./counters.ts";
+import { HotKeyWorkload } from "./hot-keys.ts";
 import { JobWorkload } from "./jobs.ts";
 import { ListAppendWorkload } from "./lists.ts";
 import { LockWorkload } from "./locks.ts";
@@ -18,7 +19,11 @@ import { LongReplyWorkload } from "./long-replies.ts";
 import { LongWriteWorkload } from "./long-writes.ts";
 import { ManyChannelsWorkload } from "./many-channels.ts";
 import { ManyTokensWorkload } from "./many-tokens.ts";
+import { NotificationWorkload } from "./notifications.ts";
+import { ProtocolWorkload } from "./protocol.ts";
 import { PubSubWorkload } from "./pubsub.ts";
+import { ReadModeWorkload } from "./read-modes.ts";
+import { RestrictedUserWorkload } from "./restricted-users.ts";
 import { RollbackWorkload } from "./rollback.ts";
 import { ScanWorkload } from "./scans.ts";
 import { ScriptErrorWorkload } from "./script-errors.ts";
@@ -27,6 +32,7 @@ import { SessionWorkload } from "./sessions.ts";
 import { SharedStateWorkload } from "./shared-state.ts";
 import { ShortConnectionWorkload } from "./short-connections.ts";
 import { StandbyWorkload } from "./standby.ts";
+import { StoredScriptWorkload } from "./stored-scripts.ts";
 import { StringWorkload } from "./strings.ts";
 import { TokenWorkload } from "./tokens.ts";
 import { TransactionWorkload } from "./transactions.ts";
@@ -63,6 +69,10 @@ export interface WorkloadRow {
   readonly faults?: readonly string[];
   /** Limits that runs with this workload lower more often. */
   readonly limits?: readonly LimitName[];
+  /** It holds with `connection-order shard`, because it does not rely on the order across keys. */
+  readonly allowsShardOrder?: true;
+  /** The limits that are always lowered in a run with this workload. */
+  readonly requiredLimits?: readonly LimitName[];
   create(setup: WorkloadSetup): Workload;
 }
 
@@ -84,6 +94,7 @@ const STANDARD: readonly Omit<WorkloadRow, "long">[] = [
   { name: "bank", short: 0.1, create: ({ random }) => new BankWorkload(random.between(2, 6)) },
   {
     name: "counter",
+    allowsShardOrder: true,
     short: 0.4,
     create: ({ random }) => new CounterWorkload(random.between(1, 3)),
   },
@@ -152,6 +163,38 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     short: 0,
     limits: ["changeValueBytesMax", "standbyBatchBytes"],
     create: () => new StandbyWorkload(),
+  },
+  {
+    name: "read modes",
+    long: 0,
+    short: 0,
+    allowsShardOrder: true,
+    requiredLimits: ["longReadKeys"],
+    create: ({ skewMs }) => new ReadModeWorkload(skewMs),
+  },
+  {
+    name: "hot keys",
+    long: 0,
+    short: 0,
+    allowsShardOrder: true,
+    requiredLimits: ["speculativeBytesMax"],
+    create: () => new HotKeyWorkload(),
+  },
+  { name: "restricted users", long: 0, short: 0, create: () => new RestrictedUserWorkload() },
+  { name: "stored scripts", long: 0, short: 0, create: () => new StoredScriptWorkload() },
+  {
+    name: "notifications",
+    long: 0,
+    short: 0,
+    allowsShardOrder: true,
+    create: () => new NotificationWorkload(),
+  },
+  {
+    name: "protocol",
+    long: 0,
+    short: 0,
+    allowsShardOrder: true,
+    create: () => new ProtocolWorkload(),
   },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
   { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },

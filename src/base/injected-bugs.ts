@@ -48,6 +48,12 @@ export const injectedBugs = {
   uncertainReportedNotApplied: false,
   /** A read overtakes an earlier, already proposed write of the same connection. */
   localReadOutOfOrder: false,
+  /** A stale read runs in the shard of its first key, whichever shards own the other keys. */
+  staleReadUsesFirstShard: false,
+  /** A change of functions or scripts is acknowledged before the other nodes know of it. */
+  scriptChangeNotAnnounced: false,
+  /** An admitted lock request that is checked again waits for the reservation of a later one. */
+  lockWaitsForLaterReservation: false,
   /** SUBSCRIBE is confirmed before the other nodes have recorded the subscription. */
   subscribeConfirmedEarly: false,
   /** A client receives the invalidation of a key before the old value that it read. */

@@ -1,6 +1,7 @@
 // Decides from a read's mode and all its keys whether a local replica may serve it, and starts long
 // reads. See docs/internals/routing.md.
-import { NO_SLOT } from "../../base/slot.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { NO_SLOT, slotOf } from "../../base/slot.ts";
 import type { CommandContext, DataCommand, ReadTime } from "../../commands/command.ts";
 import type { LongReadRequest, StaleSource } from "../../replica/reads/long-reads.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
@@ -67,6 +68,11 @@ export class ReadRouter {
     command: DataCommand,
     args: Args,
   ): CommandContext | null {
+    if (injectedBugs.staleReadUsesFirstShard && command.keys.first === 1) {
+      const first = this.#map.shardAt(slotOf(args.view, args.offset(1), args.length(1)));
+      if (first !== null && first.dataAgeMs <= ageMsMax)
+        return first.replica.localContext(database);
+    }
     const shard = this.#localShardFor(command, args);
     if (shard === null || !servesStale(shard, ageMsMax, command, args)) return null;
     return shard.replica.localContext(database);

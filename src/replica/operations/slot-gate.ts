@@ -230,6 +230,12 @@ export class SlotGate {
     return this.#waiting.length === 0 && this.#proposed.length === 0;
   }
 
+  /** Whether operations wait for a reservation without a lock whose end would retry them. */
+  get isDeadlocked(): boolean {
+    if (this.#reserved.size === 0 || this.#holdsLocks || this.#ownership.hasLocks) return false;
+    return this.#proposed.length === 0 && this.#replica.operations.open.count === 0;
+  }
+
   /** Reroutes a stale batch, or queues its operations that must wait. Returns the admitted ones. */
   #filter(batch: Batch): Batch | null {
     if (batch.epoch < this.#ownership.epoch) {
@@ -270,7 +276,9 @@ export class SlotGate {
         // one. Behind a lock that is admitted but not proposed, the reservation covers only the
         // rest of the batch: that lock may be checked again, and must not wait for its own
         // successor. This request is retried as soon as that lock is applied.
-        const reserved = this.#lockedByBatch.size > 0 ? this.#lockedByBatch : this.#reserved;
+        const followsLock =
+          this.#lockedByBatch.size > 0 && !injectedBugs.lockWaitsForLaterReservation;
+        const reserved = followsLock ? this.#lockedByBatch : this.#reserved;
         for (const slot of slots) reserved.add(slot);
         return true;
       }

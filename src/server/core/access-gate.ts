@@ -2,6 +2,7 @@
 // changes to them. See docs/internals/access-leases.md.
 import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { type AccessKind, type AccessLease, versionNameOf } from "../../cluster/access-lease.ts";
 import { LEVEL_ACCESS_LEASES } from "../../cluster/feature-level.ts";
@@ -130,6 +131,7 @@ export class AccessGate {
     const { level, systemData } = this.#server;
     const node = this.#node;
     if (node.system.replica.isAlone || !level.has(LEVEL_ACCESS_LEASES)) return true;
+    if (injectedBugs.scriptChangeNotAnnounced && kind === "scripts") return true;
     const name = versionNameOf(kind);
     const version = systemData.get(name);
     try {
