@@ -1,5 +1,6 @@
-// Corrupts or wipes the files of a stopped machine. Its server must repair the data, or refuse to
-// start with a specific error code.
+// Corrupts or wipes the data of one machine. Its server must repair the data, or refuse to start
+// with a specific error code.
+import { DbError } from "../../src/base/errors.ts";
 import type { CorruptionKind } from "../../src/platform/simulated/disk-corruption.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
@@ -37,8 +38,30 @@ function wipe(context: FaultContext, random: SimRandom): ActiveFault | null {
   return { what: `${machine.name} wiped`, undo: () => context.restart(machine) };
 }
 
-/** The faults that corrupt one file (`"corruption"`) or delete all files (`"wipe"`). */
+/**
+ * Tells a replica with the disk engine that a corrupt value has interrupted an entry. It must discard
+ * its state and resync. Flipped bits rarely cause this, because most are repaired first.
+ */
+function failApply(context: FaultContext, random: SimRandom): ActiveFault | null {
+  const machine = context.pickVictim(random);
+  const node = machine?.server?.cluster.node;
+  const isResyncing = context.fleet.serving.some(({ server }) =>
+    [...server!.cluster.node.shards.values()].some(({ replica }) => replica.raft.isStateLost),
+  );
+  if (machine === null || node === undefined || isResyncing) return null;
+  const shards = [...node.shards.values()];
+  const { id, replica, valueMaintenance } = shards[random.between(0, shards.length - 1)]!;
+  if (valueMaintenance === null) return null;
+  machine.host.process!.deliver(() => {
+    if (replica.onApplyFailed(new DbError("VALUE_CORRUPT", "a simulated corrupt value")))
+      node.scheduleIteration(replica);
+  });
+  return { what: `${machine.name} fails to apply an entry of shard ${id}`, undo: null };
+}
+
+/** The faults that corrupt one file, delete all files, or make one replica discard its state. */
 export const CORRUPTION_FAULTS: readonly FaultKind[] = [
   { name: "corruption", kind: "disk", weight: 3, forMs: [500, 3_000], begin: corruptFile },
   { name: "wipe", kind: "disk", weight: 1, forMs: [500, 3_000], begin: wipe },
+  { name: "failed apply", kind: "disk", weight: 4, forMs: [0, 0], begin: failApply },
 ];

@@ -14,6 +14,9 @@ const STAMP_BYTES = 12;
 const DEDICATED_BLOCK_BYTES = 270_000;
 /** If the limit on memory blocks is at most this, the workload uses them up one by one. */
 const BLOCKS_MAX = 100;
+/** If the disk engine's write budget is at most this, some transactions exceed it. */
+const BUDGET_BYTES_MAX = 4 * 1024 * 1024;
+const PADDED_KEY = "{long write}:padded";
 
 export class LongWriteWorkload implements Workload {
   readonly name = "long write";
@@ -41,7 +44,7 @@ export class LongWriteWorkload implements Workload {
     if (hasOneLongValue) sets[0]![2] = value.padEnd(bytes, "x");
     const commands = random.chance(0.3)
       ? [["MSET", ...sets.flatMap(([, ...pair]) => pair)]]
-      : [["MULTI"], ...sets, ["EXEC"]];
+      : [["MULTI"], ...sets, ...(random.chance(0.2) ? overBudget() : []), ["EXEC"]];
     const { replies } = await client.send(...commands);
     this.#outcomes[number] = outcomeOf(replies?.at(-1));
     if (this.#outcomes[number] !== "ok") client.disconnect();
@@ -97,6 +100,16 @@ export class LongWriteWorkload implements Workload {
     }
     return gets.length + 2;
   }
+}
+
+/** Returns short commands that need more memory than the write budget, and leave nothing behind. */
+function overBudget(): string[][] {
+  const { writeMemoryBytesMax: bytes } = limits;
+  if (bytes > BUDGET_BYTES_MAX) return [];
+  return [
+    ["SETRANGE", PADDED_KEY, `${bytes + 1}`, "x"],
+    ["DEL", PADDED_KEY],
+  ];
 }
 
 function blockKey(number: number): string {
