@@ -187,6 +187,21 @@ test("promotion times out on an unresponsive primary and reports a correct time"
   expect(await standby.send("SET", "own", "1")).toBe("OK");
 });
 
+test("a promotion waits for the last writes while replication is briefly stalled", async () => {
+  const regions = await Regions.of([1, 1], [1, 1]);
+  const { primary, standby } = regions;
+  const [machine] = primary.fleet.machines;
+  machine!.kill();
+  const isStalled = async () => (await standby.replicationField("following_connected")) === "0";
+  await standby.poll("it is stalled", isStalled);
+  machine!.start();
+  await primary.until(() => primary.fleet.leader !== null);
+  expect(await primary.send("SET", "last", "write")).toBe("OK");
+  expect(await isStalled()).toBe(true);
+  expect(await regions.promote()).toMatchObject({ isCaughtUp: true });
+  expect(await standby.send("GET", "last")).toBe("write");
+});
+
 test("a lagging standby is promoted between two transactions and reports its lag", async () => {
   changeLimits({ catchUpMsMax: 20, standbyBatchBytes: 1, standbyRetryMs: 10 });
   const regions = await Regions.of([1, 1], [3, 3]);

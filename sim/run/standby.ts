@@ -141,8 +141,8 @@ export class StandbyRun {
     const { fleet } = this.#phase;
     // A key that has expired by any node's clock may or may not exist, so it is not compared.
     const nowMs = Math.ceil(fleet.world.clock.wallMs()) + SKEW_MS_MAX;
-    const [truth, copy] = [dataOf(fleet, nowMs), dataOf(this.#fleet, nowMs)];
-    if (truth?.has(`0 ${MARKER}`) !== true || copy === null) return "the data is not readable";
+    const [truth, copy] = [fleet, this.#fleet].map((one) => replicatedDataOf(one, nowMs));
+    if (truth?.has(`0 ${MARKER}`) !== true || !copy) return "the data is not readable";
     const name = [...truth.keys(), ...copy.keys()].find((key) => truth.get(key) !== copy.get(key));
     if (name === undefined) return null;
     const [expected = "nothing", found = "nothing"] = [truth.get(name), copy.get(name)];
@@ -182,6 +182,14 @@ export class StandbyRun {
       faultFreeId: () => null,
     });
   }
+}
+
+/** Leaves out `iids-added`, a statistic that starts again when a stream arrives in parts. */
+function replicatedDataOf(fleet: Fleet, nowMs: number): Map<string, string> | null {
+  const data = dataOf(fleet, nowMs);
+  return (
+    data && new Map([...data].map(([key, line]) => [key, line.replace(/"iids-added",\d+,/, "")]))
+  );
 }
 
 /** Promotes the standby right after a write on the primary. Returns what went wrong, or null. */

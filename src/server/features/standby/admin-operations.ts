@@ -184,12 +184,13 @@ async function requestConfirmation({ random, systemData }: RespServer): Promise<
 
 /**
  * Waits a limited time for all writes that the primary has acknowledged so far. Returns false if
- * some may be missing.
+ * some may be missing. It also waits while replication is stalled, because the next attempt or the
+ * next node of the primary often succeeds.
  */
 async function catchUp(server: RespServer): Promise<boolean> {
   const token = await requestConfirmation(server);
-  const isOver = ({ confirmedTurn, problem, isWhole }: StandbyState): boolean =>
-    confirmedTurn === token || problem !== null || !isWhole;
+  const isOver = ({ confirmedTurn, stage, isWhole }: StandbyState): boolean =>
+    confirmedTurn === token || stage === "stopped" || !isWhole;
   return (await waitFor(server, limits.catchUpMsMax, isOver)).confirmedTurn === token;
 }
 
