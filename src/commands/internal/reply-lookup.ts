@@ -13,7 +13,7 @@ const QUERY_BYTES = 18;
 const SLOT_AT = 16;
 
 /** The first byte of the reply. The stored reply follows it, if there is one. */
-const LookupStatus = { unknown: 0, known: 1, elsewhere: 2 } as const;
+export const LookupStatus = { unknown: 0, known: 1, elsewhere: 2 } as const;
 
 /** The result of looking up a write's stored reply in a shard. */
 export type ReplyLookup =

@@ -17,7 +17,7 @@ export const SESSION_BYTES = 28;
 const REPLY_HEAD_BYTES = 12;
 const SLOT_BYTES = 2;
 /** What follows the sessions. */
-const Trailer = { nothing: 0, slots: 1, slotsAndRanges: 2 } as const;
+export const Trailer = { nothing: 0, slots: 1, slotsAndRanges: 2 } as const;
 /** The size of the count that precedes the ranges of ended sessions. */
 const RANGES_HEAD_BYTES = 4;
 /** The size of a range: the first ID, the last ID, and the time at which it was last reported. */
