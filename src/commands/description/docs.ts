@@ -233,7 +233,9 @@ export class CommandDocs {
     } else if (!matchesArity(command.arity, count)) {
       reply.error("ERR Invalid number of arguments specified for command");
     } else if (needsMovableKeys(command) && movableKeysOf(command, args).length === 0) {
-      reply.error("ERR Invalid arguments specified for command");
+      // Only a script or a function can be called without keys.
+      if (command.group === "scripting") reply.array(0);
+      else reply.error("ERR Invalid arguments specified for command");
     } else {
       replyKeysOf(command, args, count, withFlags, reply);
     }

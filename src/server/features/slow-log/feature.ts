@@ -83,7 +83,8 @@ function shownArguments({ name, hidesArguments }: CommandEntry, args: Args): str
   const nameWords = name.includes("|") ? 2 : 1;
   const shownCount = hidesArguments ? nameWords : args.count;
   const shown: string[] = [];
-  const count = Math.min(shownCount, ARGUMENTS_SHOWN_MAX);
+  // As in Redis, the note about further arguments counts toward the limit.
+  const count = shownCount > ARGUMENTS_SHOWN_MAX ? ARGUMENTS_SHOWN_MAX - 1 : shownCount;
   for (let i = 0; i < count; i++) {
     const more = args.length(i) - ARGUMENT_BYTES_SHOWN_MAX;
     const end = args.offset(i) + Math.min(args.length(i), ARGUMENT_BYTES_SHOWN_MAX);

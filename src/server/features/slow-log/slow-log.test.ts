@@ -85,13 +85,13 @@ describe("SLOWLOG", () => {
     ]);
   });
 
-  test("shows only the first 32 arguments of a command", async () => {
+  test("shows 31 arguments of a long command and the number of the others", async () => {
     const tester = await ServerTester.start();
     tester.server.get(SlowLog).thresholdUsec = 0;
     const client = tester.connect();
     client.call("INFO", ...Array.from({ length: 50 }, (_, index) => `s${index}`));
     const entry = tester.server.get(SlowLog).entries[0]!;
-    expect(entry.args.length).toBe(33);
-    expect(entry.args.at(-1)).toBe("... (19 more arguments)");
+    expect(entry.args.length).toBe(32);
+    expect(entry.args.at(-1)).toBe("... (20 more arguments)");
   });
 });
