@@ -52,6 +52,11 @@ const VALID: Case[] = [
 
 const INVALID: (Case & { readonly rules: readonly string[] })[] = [
   {
+    name: "a lost append that was executed, but whose reply was not stored",
+    history: ["1 0..1 append x 1 applied", "2 2..3 read x []"],
+    rules: ["lost element", "G-single-realtime"],
+  },
+  {
     name: "two reads with incompatible orders",
     history: ["1 0..9 append x 1", "2 0..9 append x 2", "3 0..9 read x [1]", "4 0..9 read x [2 1]"],
     rules: ["incompatible order"],

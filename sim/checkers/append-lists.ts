@@ -1,6 +1,6 @@
 // Checks that transactions on lists are strictly serializable, following Elle's list-append test
 // (Kingsbury and Alvaro, 2020). A read of an append-only list reveals the order of its writes.
-import type { Finding, CheckResult } from "./history.ts";
+import { type Finding, type CheckResult, tookEffect } from "./history.ts";
 import { findCycles } from "./list-graph.ts";
 import type { ListTransaction } from "./list-transactions.ts";
 import { checkElements, checkInternal, checkOrder, versionsOf } from "./list-versions.ts";
@@ -28,7 +28,7 @@ export function checkAppendLists(history: readonly ListTransaction[]): CheckResu
     for (const { order, writers } of lists) {
       for (const element of order) seen.add(writers.get(element));
     }
-    const committed = history.filter((one) => one.outcome === "ok" || seen.has(one));
+    const committed = history.filter((one) => tookEffect(one.outcome) || seen.has(one));
     findings.push(...findCycles(committed, lists));
   }
   return { checkedCount: history.length, findings: firstOfEachRule(findings), undecided: [] };

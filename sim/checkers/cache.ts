@@ -6,6 +6,7 @@ import {
   type CheckResult,
   type Operation,
   printOperation,
+  tookEffect,
 } from "./history.ts";
 
 /** A write of a unique value, or a read. */
@@ -40,7 +41,7 @@ function checkRead(
   }
   const between = ofKey.find(
     (one) =>
-      one.outcome === "ok" &&
+      (one.action.kind === "write" ? tookEffect(one.outcome) : one.outcome === "ok") &&
       one.invokedAt > write.returnedAt &&
       one.returnedAt < read.invokedAt &&
       stateAfter(one) !== value,

@@ -2,17 +2,18 @@
 import { describe, expect, test } from "vitest";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { checkCounters, type CounterOperation } from "./counters.ts";
+import { tookEffect } from "./history.ts";
 
 /** Parses lines such as `0..5 increment 1`, `0..5 read nil` and `0..5 increment unknown`. */
 function parse(lines: readonly string[]): CounterOperation[] {
   return lines.map((line, place) => {
     const [times = "", kind, end = ""] = line.split(" ");
     const [invokedAt = 0, returnedAt = 0] = times.split("..").map(Number);
-    const outcome = end === "unknown" || end === "failed" ? end : "ok";
+    const outcome = end === "unknown" || end === "failed" || end === "applied" ? end : "ok";
     return {
       client: place,
       invokedAt,
-      returnedAt: outcome === "ok" ? returnedAt : Infinity,
+      returnedAt: tookEffect(outcome) ? returnedAt : Infinity,
       keys: ["n"],
       action: { kind: kind as "read" },
       outcome,
@@ -29,6 +30,12 @@ interface Case {
 }
 
 const CASES: Case[] = [
+  {
+    name: "reports a lost increment that was executed, but whose reply was not stored",
+    history: ["0..1 increment applied", "2..3 read nil"],
+    final: 0,
+    rules: ["increment lost", "increment lost"],
+  },
   { name: "accepts an empty history", history: [], rules: [] },
   {
     name: "accepts sequential increments and reads",

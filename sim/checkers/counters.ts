@@ -7,6 +7,7 @@ import {
   type Finding,
   type CheckResult,
   type Operation,
+  tookEffect,
 } from "./history.ts";
 
 /** INCR or GET. Counters start at 0. */
@@ -47,7 +48,9 @@ function checkUnique(operations: readonly CounterOperation[]): Finding[] {
 
 function checkValues(operations: readonly CounterOperation[]): Finding[] {
   const answered = operations.filter(({ outcome }) => outcome === "ok");
-  const byReturn = answered.toSorted((a, b) => a.returnedAt - b.returnedAt);
+  const byReturn = operations
+    .filter(({ outcome }) => tookEffect(outcome))
+    .toSorted((a, b) => a.returnedAt - b.returnedAt);
   const mayHaveBegun = byInvocation(operations.filter(isIncrement)).map((one) => one.invokedAt);
   const findings: Finding[] = [];
   let highest: CounterOperation | null = null;
@@ -80,7 +83,7 @@ function checkFinal(
   operations: readonly CounterOperation[],
   final: number | undefined,
 ): Finding[] {
-  const atLeast = operations.filter(isAcknowledged).length;
+  const atLeast = operations.filter((one) => isIncrement(one) && tookEffect(one.outcome)).length;
   const atMost = operations.filter(isIncrement).length;
   if (final === undefined || (final >= atLeast && final <= atMost)) return [];
   const rule = final < atLeast ? "increment lost" : "increment applied twice";

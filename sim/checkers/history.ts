@@ -2,15 +2,17 @@
 // returns. These are plain data types that do not depend on what an operation does.
 
 /**
- * The outcome of an operation. Jepsen calls these `ok`, `fail` and `info`.
+ * The outcome of an operation. Jepsen calls `failed` and `unknown` `fail` and `info`.
  *
  * - `ok`: it took effect between its invocation and its return, with the recorded reply.
- * - `failed`: it definitely did not take effect and never will (-MOVED, -CLUSTERDOWN, -TRYAGAIN,
- *   -OOM, or an error of the command itself).
+ * - `applied`: it was executed between its invocation and its return, but the server reported that
+ *   it no longer has the reply.
+ * - `failed`: it definitely did not take effect and never will (-CLUSTERDOWN, -TRYAGAIN, -OOM, or
+ *   an error that the workload expects).
  * - `unknown`: it is indeterminate. It may have taken effect, may do so at any later time, or may
  *   never do so (a timeout, a closed connection, -UNCERTAIN).
  */
-export type Outcome = "ok" | "failed" | "unknown";
+export type Outcome = "ok" | "applied" | "failed" | "unknown";
 
 /**
  * One operation of one client.
@@ -56,9 +58,14 @@ export interface CheckResult {
   readonly undecided: readonly string[];
 }
 
+/** Whether an operation definitely took effect before it returned. */
+export function tookEffect(outcome: Outcome): boolean {
+  return outcome === "ok" || outcome === "applied";
+}
+
 /** Returns the latest time at which the operation may take effect. */
 export function latestEffectAt({ outcome, returnedAt }: Operation): number {
-  return outcome === "ok" ? returnedAt : Infinity;
+  return tookEffect(outcome) ? returnedAt : Infinity;
 }
 
 /** Returns a copy of the operation with an unknown outcome and no reply, but the same times. */

@@ -16,6 +16,10 @@ function check(history: readonly string[], stepsMax = 100_000) {
 }
 
 const LINEARIZABLE: Case[] = [
+  {
+    name: "a write that was executed, but whose reply was not stored",
+    history: ["1 0..1 INCRBY 2 applied", "2 2..3 GET -> 2"],
+  },
   { name: "an empty history", history: [] },
   { name: "nil from a key that was never set", history: ["1 0..1 GET -> nil"] },
   {
@@ -120,6 +124,10 @@ const LINEARIZABLE: Case[] = [
 ];
 
 const VIOLATIONS: Case[] = [
+  {
+    name: "a lost write that was executed, but whose reply was not stored",
+    history: ["1 0..1 SET a applied", "2 2..3 GET -> nil"],
+  },
   { name: "a value that was never written", history: ["1 0..1 GET -> a"] },
   { name: "a lost write", history: ["1 0..1 SET a -> OK", "2 2..3 GET -> nil"] },
   {

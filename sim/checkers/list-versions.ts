@@ -1,7 +1,7 @@
 // Infers the version order of each list from its longest read, and finds the anomalies that do not
 // need the dependency graph.
 import { invariant } from "../../src/base/invariant.ts";
-import type { Finding } from "./history.ts";
+import { type Finding, tookEffect } from "./history.ts";
 import {
   appendsTo,
   printTransaction,
@@ -131,7 +131,7 @@ function checkLost({ key, order, reads, writers }: ListVersions): Finding[] {
   if (latest === null) return [];
   return Array.from(writers).flatMap(([element, writer]) => {
     const isLost =
-      writer.outcome === "ok" &&
+      tookEffect(writer.outcome) &&
       !seen.has(element) &&
       writer.returnedAt < latest.transaction.invokedAt;
     if (!isLost) return [];

@@ -5,6 +5,7 @@ import {
   forgetReply,
   latestEffectAt,
   type Operation,
+  tookEffect,
 } from "./history.ts";
 import type { Model } from "./model.ts";
 import { search, type SearchResult } from "./search.ts";
@@ -45,7 +46,7 @@ export function explain<State, Op extends Operation>(
 ): Explanation<Op> {
   const weakened = new WeakenedHistory(failing, model, stepsMax);
   const returns = failing
-    .filter(({ outcome }) => outcome === "ok")
+    .filter(({ outcome }) => tookEffect(outcome))
     .toSorted((a, b) => a.returnedAt - b.returnedAt);
   const cut = firstFailing(returns.length, (count) =>
     weakened.fails(returns.slice(0, count), [], stepsMax),

@@ -1,5 +1,11 @@
 // Checks queues. Each element that was pushed is popped at most once, and none is lost.
-import { type Finding, type CheckResult, type Operation, printOperation } from "./history.ts";
+import {
+  type Finding,
+  type CheckResult,
+  type Operation,
+  printOperation,
+  tookEffect,
+} from "./history.ts";
 
 /** A push of one element at the tail, or a pop at the head. */
 export type QueueAction =
@@ -35,7 +41,7 @@ function checkQueue(operations: readonly QueueOperation[], left: readonly string
   let unknownPops = 0;
   for (const one of operations) {
     if (one.action.kind === "push") pushes.set(one.action.element, one);
-    else if (one.outcome === "unknown") unknownPops++;
+    else if (one.outcome === "unknown" || one.outcome === "applied") unknownPops++;
   }
   const accountFor = (element: string, by: QueueOperation | null): void => {
     const push = pushes.get(element);
@@ -53,9 +59,9 @@ function checkQueue(operations: readonly QueueOperation[], left: readonly string
   }
   for (const element of left) accountFor(element, null);
   const missing = [...pushes].filter(
-    ([element, push]) => push.outcome === "ok" && !out.has(element),
+    ([element, push]) => tookEffect(push.outcome) && !out.has(element),
   );
-  // Each indeterminate pop may have removed one element.
+  // Each pop without a known reply may have removed one element.
   if (missing.length > unknownPops) {
     const lost = missing.map(([, push]) => push);
     const text = `${missing.length} elements are missing, ${unknownPops} pops have no reply`;

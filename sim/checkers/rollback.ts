@@ -36,6 +36,7 @@ function violatedRule(
     ({ outcome, invokedAt }) => outcome !== "failed" && invokedAt <= seen.returnedAt,
   );
   if (count > possible.length) return "failed write visible";
+  // Only the reply shows whether an increment that was executed has been rolled back.
   const done = increments.filter((increment) => increment.outcome === "ok" && increment !== seen);
   const isIncrement = seen.action.kind === "increment";
   const before = done.filter(({ returnedAt }) => returnedAt < seen.invokedAt);

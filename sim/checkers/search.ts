@@ -1,7 +1,7 @@
 // Searches for a linearization of one key's history. This is Wing and Gong's algorithm with Lowe's
 // memoization ("Testing for linearizability", 2017), extended to indeterminate operations, which
 // the code calls uncertain.
-import { byInvocation, type Operation } from "./history.ts";
+import { byInvocation, type Operation, tookEffect } from "./history.ts";
 import type { Model } from "./model.ts";
 import { VisitedNodes } from "./tables.ts";
 import { INITIAL_SET, REJECTED, Transitions } from "./transitions.ts";
@@ -47,7 +47,7 @@ export function search<State, Op extends Operation>(
   stepsMax: number,
   options: SearchOptions<State, Op> = {},
 ): SearchResult<State, Op> {
-  const { happened = ({ outcome }) => outcome === "ok", initial = [model.initial] } = options;
+  const { happened = ({ outcome }) => tookEffect(outcome), initial = [model.initial] } = options;
   const certain = byInvocation(operations.filter(happened));
   const uncertain = operations.filter(
     (one) => one.outcome === "unknown" && !happened(one) && model.effectKey(one) !== null,

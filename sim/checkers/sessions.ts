@@ -7,6 +7,7 @@ import {
   type Finding,
   type CheckResult,
   type Operation,
+  tookEffect,
 } from "./history.ts";
 
 /** The content of a value, which identifies the write that stored it. */
@@ -75,7 +76,7 @@ class Writes {
     for (const one of byInvocation(history)) {
       if (one.action.kind !== "write") continue;
       this.#byStamp.set(printStamp({ client: one.client, count: one.action.count }), one);
-      if (one.outcome !== "ok") continue;
+      if (!tookEffect(one.outcome)) continue;
       const clientAndKey = `${one.client} ${one.keys[0]}`;
       const counts = this.#acknowledged.get(clientAndKey) ?? [];
       this.#acknowledged.set(clientAndKey, counts);
@@ -129,7 +130,7 @@ class Session {
     const known = this.#key(one.keys[0] ?? "");
     if (one.action.kind === "read") return one.outcome === "ok" ? this.#read(one, known) : null;
     this.#sentCount = one.action.count;
-    if (one.outcome === "ok") setCurrent(known, { client: one.client, count: one.action.count });
+    if (tookEffect(one.outcome)) setCurrent(known, { client: one.client, count: one.action.count });
     return null;
   }
 

@@ -45,7 +45,9 @@ export function isRejection(reply: Exchange["reply"]): boolean {
 /** Whether the reply leaves open what the command did. */
 export function isUnknown({ reply }: Exchange): boolean {
   if (typeof reply === "string") return reply === "lost";
-  return outcomeOf(reply) === "unknown" || hasInnerRejection(reply);
+  const outcome = outcomeOf(reply);
+  // Without the reply of an executed command, it is open whether it failed or was rolled back.
+  return outcome === "unknown" || outcome === "applied" || hasInnerRejection(reply);
 }
 
 /** The reference cannot skip a command that was rejected inside a script or a transaction. */

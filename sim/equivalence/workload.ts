@@ -41,6 +41,8 @@ const RETRY_MS = 100;
 export class EquivalenceWorkload implements Workload {
   readonly name = "equivalence";
   readonly rule: InvariantName = "replies match a single node";
+  /** Any error may occur, because the comparison checks it against the reference. */
+  readonly expectedErrors: readonly RegExp[] = [/^/];
   /** The number of sessions that ended because the outcome of a write was unknown. */
   abandonedSessions = 0;
   readonly #reference: Reference;

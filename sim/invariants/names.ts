@@ -44,6 +44,7 @@ export const INVARIANTS = [
   "commands make progress without faults",
   "client-side caches are invalidated",
   "each command is answered once",
+  "no unexpected error reply",
   "oversized data is complete or rejected",
   "lagging nodes catch up",
   "script errors are not server errors",

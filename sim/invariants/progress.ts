@@ -12,6 +12,8 @@ const LATENCY_MS_MAX = 3_000;
  * them one after another, and each lock costs a commit and a wait for the transactions before it.
  */
 const LOCK_SHARD_MS = 250;
+/** Matches the name of a command that may lock all shards, also in the source of a script. */
+const LOCKING_ALL = /(^|')(DBSIZE|FLUSHALL|FLUSHDB|KEYS|SWAPDB)('|$)/;
 /**
  * The limit applies to a whole pipeline of up to this many commands. In a longer one, it applies to
  * the wait for each reply, because each command may wait for the previous one in another shard.
@@ -30,6 +32,9 @@ export class ProgressCheck {
   readonly #reportFinding: (text: string) => void;
   /** Set while a scenario injects its own faults. */
   isSuspended = false;
+  /** The number of pipelines in flight that lock all shards, and the time at which the last ended. */
+  #lockingAllCount = 0;
+  #lockedAllUntilMs = -Infinity;
 
   constructor(
     plan: SimPlan,
@@ -74,12 +79,29 @@ export class ProgressCheck {
     return Math.max(0, ...counts) * LOCK_SHARD_MS;
   }
 
+  /** Records a pipeline that is being sent. {@link check} must follow when it ends. */
+  onSent(commands: Completion["commands"]): void {
+    if (locksAllShards(commands)) this.#lockingAllCount++;
+  }
+
   /** Checks a pipeline that has just completed or timed out. */
   check({ commands, tookMs, longestWaitMs }: Completion): void {
+    const { nowMs } = this.#fleet.world;
+    // The wider limit is for a command that locks all shards, and for those that wait for its locks.
+    const metLocks = this.#lockingAllCount > 0 || this.#lockedAllUntilMs > nowMs - tookMs;
+    if (locksAllShards(commands)) {
+      this.#lockingAllCount--;
+      this.#lockedAllUntilMs = nowMs;
+    }
     const waitedMs = commands.length <= PIPELINE_MAX ? tookMs : longestWaitMs;
-    if (waitedMs < LATENCY_MS_MAX || waitedMs < this.lockAllShardsMs) return;
+    if (!this.#isBounded || waitedMs < LATENCY_MS_MAX) return;
+    if (metLocks && waitedMs < this.lockAllShardsMs) return;
     if (this.hadFaultWithin(tookMs)) return;
     const names = commands.slice(0, PIPELINE_MAX).map(([name]) => name);
     this.#reportFinding(`a client waited ${Math.round(waitedMs)} ms for ${names.join(" ")}`);
   }
+}
+
+function locksAllShards(commands: Completion["commands"]): boolean {
+  return commands.some((words) => words.slice(0, 2).some((word) => LOCKING_ALL.test(word)));
 }

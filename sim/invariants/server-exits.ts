@@ -20,8 +20,8 @@ const CORRUPTION_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The `DbError` codes with which a server may exit. Each indicates a disk fault. A plain I/O error
- * is accepted too.
+ * The `DbError` codes with which a server may exit. Each indicates a disk fault. An I/O error of
+ * the operating system is accepted too.
  */
 const FAULT_CODES: ReadonlySet<string> = new Set([
   ...CORRUPTION_CODES,
@@ -33,8 +33,13 @@ const FAULT_CODES: ReadonlySet<string> = new Set([
   "WAL_FAILED",
 ]);
 
+/** These codes indicate corruption, unless they have a cause such as a failed read. */
+const UNREADABLE_CODES: ReadonlySet<string> = new Set(["SHARDS_CORRUPT", "VALUE_CORRUPT"]);
+
 function isCorruptionError(error: Error): boolean {
-  return error instanceof DbError && CORRUPTION_CODES.has(error.code);
+  if (!(error instanceof DbError)) return false;
+  const { code, cause } = error;
+  return CORRUPTION_CODES.has(code) || (UNREADABLE_CODES.has(code) && cause === undefined);
 }
 
 /** Identifies an error by its code, by the invariant that failed, or else by its class. */
@@ -52,6 +57,8 @@ export function checkServerExit(
 ): void {
   const text = `${machine.name}: ${error.stack ?? error.message}`;
   const isFault = !isBug(error) && (!(error instanceof DbError) || FAULT_CODES.has(error.code));
+  // Some disk faults strike at random or long after they were injected, so any node of a run with
+  // disk faults may have met one.
   if (!isFault || !classes.includes("disk")) {
     reportFinding("no unexpected server exit", text, causeOf(error));
   } else if (isCorruptionError(error) && !machine.wasCorrupted) {
@@ -60,7 +67,8 @@ export function checkServerExit(
       `no file was corrupted, but ${text}`,
       causeOf(error),
     );
-  } else if (machine.wasCorrupted && !("code" in error)) {
-    reportFinding("corruption is reported with an error code", text);
+  } else if (!("code" in error)) {
+    if (machine.wasCorrupted) reportFinding("corruption is reported with an error code", text);
+    else reportFinding("no unexpected server exit", text, causeOf(error));
   }
 }

@@ -6,7 +6,7 @@ import type { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { SPLIT_TERM } from "../../src/replica/apply/split-state.ts";
-import { unlessCorrupt } from "../../src/storage/disk/value-log.ts";
+import { isChecksumMismatch, isValueCorruption } from "../../src/storage/disk/value-log.ts";
 import { type ConfState, type Entry, Role } from "../../src/raft/types.ts";
 import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
@@ -378,14 +378,22 @@ export class ShardMonitor {
       if (machines.length < 2 || this.#compared === index) continue;
       this.#compared = index;
       this.#count("replicas with equal logs have equal states");
-      const digests = machines.flatMap(({ server }) => {
-        const { keyspace } = this.#shardOf(server!.cluster).replica.applier;
-        // Computing the digest may reveal a value that a disk fault corrupted. Skip that replica.
-        return unlessCorrupt(() => keyspace.digest(true)) ?? [];
-      });
+      const digests = machines.flatMap((machine) => this.#digestOf(machine) ?? []);
       if (new Set(digests).size <= 1) continue;
       const text = `${machines.map(({ name }) => name).join(", ")} differ at ${index}`;
       this.#onViolation("replicas with equal logs have equal states", text);
+    }
+  }
+
+  /** Returns the digest of a replica, or null if a disk fault has made a value unreadable. */
+  #digestOf({ name, server, wasCorrupted }: Machine): string | null {
+    try {
+      return this.#shardOf(server!.cluster).replica.applier.keyspace.digest(true);
+    } catch (error) {
+      if (!isValueCorruption(error)) throw error;
+      if (isChecksumMismatch(error) && !wasCorrupted)
+        this.#onViolation("storage engines are consistent", `${name}: ${error.message}`);
+      return null;
     }
   }
 

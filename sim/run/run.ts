@@ -1,6 +1,6 @@
 // One simulated run. It forms a cluster, runs workloads under faults, heals the faults, and then
 // checks liveness and the client histories. Invariants are checked after every event.
-import { DbError } from "../../src/base/errors.ts";
+import { CORRUPT_VALUE_TEXT, DbError } from "../../src/base/errors.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { bufferPool } from "../../src/base/buffer-pool.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
@@ -211,6 +211,7 @@ export class SimRun {
       await client.sendUntilOk(["CONFIG", "SET", "connection-order", "shard"]);
     for (const workload of this.#workloads) {
       await this.#untilReady(client);
+      client.expectedErrors = workload.expectedErrors ?? [];
       await workload.prepare?.(client);
     }
   }
@@ -237,6 +238,7 @@ export class SimRun {
     while (this.#isWorking && this.#commands < this.#plan.commands) {
       if (!(await client.ensureConnected())) continue;
       const workload = this.#workloads[random.between(0, this.#workloads.length - 1)]!;
+      client.expectedErrors = workload.expectedErrors ?? [];
       this.#commands += await workload.step(client);
       if (random.chance(0.02)) client.disconnect();
       if (this.#plan.thinkMs > 0) await client.sleep(random.between(0, this.#plan.thinkMs));
@@ -338,6 +340,7 @@ export class SimRun {
   async #readAll(client: WorkloadClient): Promise<void> {
     for (const workload of this.#workloads) {
       await this.#untilReady(client);
+      client.expectedErrors = workload.expectedErrors ?? [];
       await workload.readAll(client);
     }
   }
@@ -381,8 +384,18 @@ export class SimRun {
       faultFreeId: () => this.#faultFreePeriodId(),
       hadFaultWithin: (ms) => progress.hadFaultWithin(ms),
       lockAllShardsMs: () => progress.lockAllShardsMs,
+      onSent: (commands) => progress.onSent(commands),
+      onUnexpectedError: (text) => this.#onUnexpectedError(text),
       onCompleted: (_result, completion) => progress.check(completion),
     });
+  }
+
+  #onUnexpectedError(text: string): void {
+    // A disk fault can make a value unreadable on one node, until it is repaired.
+    const { faultClasses, scenario } = this.#plan;
+    const hasDiskFaults = faultClasses.includes("disk") || scenario === BEYOND_MEMORY;
+    if (hasDiskFaults && text.includes(CORRUPT_VALUE_TEXT)) return;
+    this.#reportFinding("no unexpected error reply", text);
   }
 
   #faultFreePeriodId(): string | null {

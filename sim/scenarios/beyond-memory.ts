@@ -6,6 +6,7 @@ import { locationOf } from "../../src/storage/disk/value-log-usage.ts";
 import { valueFileNameOf } from "../../src/storage/disk/value-files.ts";
 import type { EntryLocation } from "../../src/storage/disk/value-log.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { tookEffect } from "../checkers/history.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
 import type { ScenarioRun } from "./scenario-context.ts";
@@ -184,7 +185,7 @@ class BeyondMemoryScenario {
     const outcome = outcomeOf(reply);
     const values = this.#values[key]!;
     // Keep the older values if there are several, because an unknown write may still be applied.
-    if (outcome === "ok" && values.size === 1) values.clear();
+    if (tookEffect(outcome) && values.size === 1) values.clear();
     if (outcome !== "failed") values.add(value);
     const text = reply?.kind === "error" ? reply.text : "";
     if (/^(OOM|TOO_LARGE) /.test(text)) this.#reportFinding(KEPT_RULE, text);

@@ -1,5 +1,6 @@
 // The workload of most scenarios. Each writer increments its own counters, one per shard. No
 // increment may be lost, applied partially or applied twice.
+import { tookEffect } from "../checkers/history.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
@@ -135,7 +136,7 @@ export class CounterWriters {
     const { replies } = await client.send(...commands);
     for (const [at, counter] of incremented.entries()) {
       const outcome = outcomeOf(replies?.at(isTransaction ? -1 : at));
-      if (outcome === "ok") counter.least++;
+      if (tookEffect(outcome)) counter.least++;
       if (outcome === "failed") counter.most--;
     }
     const isDone = outcomeOf(replies?.at(-1)) === "ok";

@@ -22,6 +22,7 @@ export async function killedScript(context: ScenarioContext): Promise<void> {
   const { random, run } = context;
   const replyAfter = async (ms: number, ...command: string[]): Promise<string> => {
     const client: WorkloadClient = context.client();
+    client.expectedErrors = [/^ERR Script killed/, /^NOTBUSY /];
     await client.sendUntilOk(["PING"]);
     await client.sleep(ms);
     return textOf((await client.send(command)).replies?.[0]);

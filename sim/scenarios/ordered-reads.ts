@@ -98,22 +98,15 @@ async function write(client: WorkloadClient, chain: KeyChain): Promise<boolean> 
   return true;
 }
 
-/**
- * Reads a pipeline. Consecutive reads never use the same shard, because the first of two such reads
- * may be retried and then see a newer state.
- */
+/** Reads a pipeline of random keys of the chain. */
 async function read(
   client: WorkloadClient,
   chain: KeyChain,
   results: PipelineResult[],
 ): Promise<boolean> {
   const { random } = client;
-  const { length } = chain.keys;
-  let index = random.between(0, length - 1);
-  const indexes = Array.from({ length: random.between(2, READS_MAX) }, () => {
-    index = (index + random.between(1, length - 1)) % length;
-    return index;
-  });
+  const length = random.between(2, READS_MAX);
+  const indexes = Array.from({ length }, () => random.between(0, chain.keys.length - 1));
   const result = await client.send(...indexes.map((at) => ["GET", chain.keys[at]!]));
   if (allSucceeded(result)) {
     results.push({
@@ -135,6 +128,7 @@ function goesBack({ chain, indexes, rounds }: PipelineResult): boolean {
       const isWritten = chain.isAtomic || indexes[at]! <= indexes[first]!;
       return at > first && later < (isWritten ? round : round - 1);
     };
+    // A round that was not acknowledged may have set only some of the keys.
     return round <= chain.rounds && rounds.some(misses);
   });
 }

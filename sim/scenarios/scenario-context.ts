@@ -134,6 +134,7 @@ export class ScenarioContext {
       nextClientNumber: () => 0,
       replyTimeoutMs,
       faultFreeId: () => null,
+      onUnexpectedError: (text) => this.run.reportFinding("no unexpected error reply", text),
     });
   }
 

@@ -77,6 +77,7 @@ export async function hotKey(context: ScenarioContext): Promise<void> {
   run.log(writes);
   const isViolation =
     all.writes >= WRITES_PER_CLIENT * RIVALS ? starved.length > 0 : all.writes === 0;
+  // A change of leader or a lost connection is a fault that resets the queue of a lock.
   if (isViolation && fingerprint === stabilityFingerprint(context)) {
     const shards = [...new Set(starved.map(({ shard }) => shard))].join(" ");
     run.reportFinding(

@@ -3,7 +3,7 @@
 // chains of keys in order.
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import type { Finding, CheckResult } from "../checkers/history.ts";
+import { type Finding, type CheckResult, tookEffect } from "../checkers/history.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
@@ -80,7 +80,7 @@ export class BackupWorkload implements Workload {
     this.sent[group]!++;
     const increments = groupKeys(group).map((key) => ["INCR", key]);
     const { replies } = await client.send(["MULTI"], ...increments, ["EXEC"]);
-    if (replies?.at(-1)?.kind === "array") this.least[group]!++;
+    if (tookEffect(outcomeOf(replies?.at(-1)))) this.least[group]!++;
     this.timesMs.push(client.nowMs());
     return 1;
   }

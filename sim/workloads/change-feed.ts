@@ -7,7 +7,7 @@ import { checkFeedSteps, latin1, type FeedStep } from "../checkers/change-feed.t
 import type { CheckResult } from "../checkers/history.ts";
 import { eventOf, FeedReader, type FeedReadOptions, type FeedObserver } from "./feed-reader.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
-import { valueCommand } from "./value-commands.ts";
+import { VALUE_COMMAND_ERRORS, valueCommand } from "./value-commands.ts";
 import type { Workload } from "./workload.ts";
 
 const KEYS = 12;
@@ -17,10 +17,16 @@ export const OWN_DATABASES: readonly number[] = [1, 2];
 const AMPLE_RETENTION = "1gb 24h";
 const TINY_RETENTIONS = ["16kb", "16kb", "64kb", "256kb", "3s", "32kb 10s"];
 const TINY_RETENTION_CHANCE = 0.3;
+/** The errors of this workload's own commands. `FeedReader` checks whether `TOOOLD` is justified. */
+const COMMAND_ERRORS = [
+  /^ERR (value is not an integer|source and destination objects are the same)/,
+  /^TOOOLD /,
+];
 
 export class ChangeFeedWorkload implements Workload, FeedObserver {
   readonly name = "change feed";
   readonly rule: InvariantName = "the change feed delivers each change once and in order";
+  readonly expectedErrors: readonly RegExp[] = [...VALUE_COMMAND_ERRORS, ...COMMAND_ERRORS];
   readonly steps: FeedStep[] = [];
   readonly retention: string;
   /** A feed ID from before any key was written. */

@@ -5,10 +5,13 @@ import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { Outcome } from "../checkers/history.ts";
 import { type ClientProcess, WorkloadConnection, type OnReply } from "./connection.ts";
+import { APPLIED_ERROR, unexpectedErrorsIn } from "./error-replies.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
 /** The maximum delay before a retry. */
 const RETRY_MS = 200;
+/** The number of characters of a command that a finding shows. */
+const SHOWN_LENGTH_MAX = 80;
 
 /** The result of sending a pipeline of commands. Times are real time, in ms. */
 export interface SendResult {
@@ -65,6 +68,10 @@ export interface ClientEnvironment {
   hadFaultWithin?(ms: number): boolean;
   /** Returns how often the servers have reached a failpoint so far, if that is known. */
   countOf?(failpoint: Failpoint): number;
+  /** Called before a pipeline is sent. */
+  onSent?(commands: Completion["commands"]): void;
+  /** Called for each error reply that neither a fault nor `expectedErrors` explains. */
+  onUnexpectedError?(text: string): void;
   /** Called when a pipeline completes or times out. */
   onCompleted?(result: SendResult, completion: Completion): void;
 }
@@ -72,6 +79,8 @@ export interface ClientEnvironment {
 /** A client that runs one workload step at a time. */
 export class WorkloadClient {
   readonly random: SimRandom;
+  /** The `expectedErrors` of the workload that is using this client. */
+  expectedErrors: readonly RegExp[] = [];
   readonly #environment: ClientEnvironment;
   readonly #onMessage: ((push: ReplyValue) => void) | undefined;
   #connection: WorkloadConnection | null = null;
@@ -110,12 +119,15 @@ export class WorkloadClient {
    */
   createSubscriber(onMessage: (push: ReplyValue) => void, replyTimeoutMsMin = 0): WorkloadClient {
     const replyTimeoutMs = Math.max(this.#environment.replyTimeoutMs, replyTimeoutMsMin);
-    return new WorkloadClient({ ...this.#environment, replyTimeoutMs }, onMessage);
+    const client = new WorkloadClient({ ...this.#environment, replyTimeoutMs }, onMessage);
+    client.expectedErrors = this.expectedErrors;
+    return client;
   }
 
   /** Returns another client in the same process, or null if it fails to connect. */
   async connectAnother(server?: ServerAddress): Promise<WorkloadClient | null> {
     const other = new WorkloadClient(this.#environment);
+    other.expectedErrors = this.expectedErrors;
     return (await other.ensureConnected(server)) ? other : null;
   }
 
@@ -213,6 +225,8 @@ export class WorkloadClient {
   ): Promise<SendResult> {
     const client = this.#number;
     const invokedAt = this.nowMs();
+    const { expectedErrors } = this;
+    this.#environment.onSent?.(commands);
     const connection = this.#connection;
     let [repliedAt, longestWaitMs] = [invokedAt, 0];
     const noteWait = (): void => {
@@ -221,6 +235,11 @@ export class WorkloadClient {
     };
     const onEach: OnReply = (reply, index) => {
       noteWait();
+      for (const error of unexpectedErrorsIn(reply, expectedErrors)) {
+        // A subscription command has several replies, so there can be more replies than commands.
+        const command = (commands[index] ?? commands.at(-1)!).join(" ").slice(0, SHOWN_LENGTH_MAX);
+        this.#environment.onUnexpectedError?.(`${command}: ${error}`);
+      }
       onReply?.(reply, index);
     };
     const replies =
@@ -237,13 +256,12 @@ export class WorkloadClient {
   }
 }
 
-/** Classifies a reply, or a missing reply, as ok, failed or indeterminate. */
+/** Classifies a reply, or a missing reply. The client itself reports an unexpected error. */
 export function outcomeOf(reply: ReplyValue | undefined): Outcome {
   if (reply === undefined) return "unknown";
   if (reply.kind !== "error") return "ok";
-  // "ERR it has run;" means that the write was executed but its reply was not stored. It is treated
-  // as indeterminate too.
-  return /^(UNCERTAIN|ERR it has run;)/.test(reply.text) ? "unknown" : "failed";
+  if (reply.text === APPLIED_ERROR) return "applied";
+  return reply.text.startsWith("UNCERTAIN") ? "unknown" : "failed";
 }
 
 /**

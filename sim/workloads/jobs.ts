@@ -3,7 +3,7 @@
 import { HEADROOM_MS } from "../../src/replica/shard-clock.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import type { CheckResult } from "../checkers/history.ts";
+import { type CheckResult, tookEffect } from "../checkers/history.ts";
 import { emptyJobHistory, checkJobs } from "../checkers/jobs.ts";
 import { type WorkloadClient, outcomeOf } from "./client.ts";
 import type { Workload } from "./workload.ts";
@@ -26,6 +26,7 @@ const PAUSE_MS = 100;
 export class JobWorkload implements Workload {
   readonly name = "job";
   readonly rule: InvariantName = "jobs complete once and are never early";
+  readonly expectedErrors: readonly RegExp[] = [/^BUSYGROUP /];
   readonly #history = emptyJobHistory();
   readonly #slackMs: number;
   #jobs = 0;
@@ -138,7 +139,7 @@ export class JobWorkload implements Workload {
     const { replies, returnedAt } = await client.send(["XACK", QUEUE, GROUP, id]);
     const outcome = outcomeOf(replies?.[0]);
     if (outcome === "failed") return;
-    this.#history.acknowledged.push({ id, at: outcome === "ok" ? returnedAt : Infinity });
+    this.#history.acknowledged.push({ id, at: tookEffect(outcome) ? returnedAt : Infinity });
   }
 
   async readAll(client: WorkloadClient): Promise<void> {

@@ -5,6 +5,7 @@ import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
 import { allSucceeded, type WorkloadClient, outcomeOf } from "./client.ts";
 import { sizeAboveLimit } from "./size-above-limit.ts";
+import { SIZE_LIMIT_ERRORS } from "./error-replies.ts";
 import type { Workload } from "./workload.ts";
 
 const VALUE = "long reply:value";
@@ -16,6 +17,7 @@ const ELEMENTS = 50;
 const ELEMENT = "e".repeat(PART_BYTES / ELEMENTS);
 /**
  * The number of final reads, each on a random node. Most of them must not get a transient error.
+ * Some may, because nodes still restart and leaders still move right after the faults end.
  */
 const TRIES = 6;
 
@@ -35,6 +37,7 @@ interface LongRead {
 export class LongReplyWorkload implements Workload {
   readonly name = "long reply";
   readonly rule: InvariantName = "oversized data is complete or rejected";
+  readonly expectedErrors: readonly RegExp[] = SIZE_LIMIT_ERRORS;
   readonly #findings: Finding[] = [];
   #checked = 0;
   #prepared = false;
@@ -47,6 +50,7 @@ export class LongReplyWorkload implements Workload {
       ["RPUSH", LIST, ...elements],
       ["HSET", HASH, ...fields],
     );
+    // A run with little memory or disk space may reject the data, which leaves nothing to check.
     this.#prepared = allSucceeded(result);
   }
 

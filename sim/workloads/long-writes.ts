@@ -5,6 +5,7 @@ import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult, Outcome } from "../checkers/history.ts";
 import { allSucceeded, type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
 import { sizeAboveLimit } from "./size-above-limit.ts";
+import { SIZE_LIMIT_ERRORS } from "./error-replies.ts";
 import type { Workload } from "./workload.ts";
 
 /** A write stores the same stamp, which is its number, in all of these keys or in none. */
@@ -21,6 +22,7 @@ const PADDED_KEY = "{long write}:padded";
 export class LongWriteWorkload implements Workload {
   readonly name = "long write";
   readonly rule: InvariantName = "oversized data is complete or rejected";
+  readonly expectedErrors: readonly RegExp[] = SIZE_LIMIT_ERRORS;
   readonly #outcomes: Outcome[] = [];
   readonly #findings: Finding[] = [];
   #checked = 0;

@@ -81,6 +81,8 @@ const ENDINGS: readonly (readonly [input: string, ...replies: (string | RegExp)[
 export class ProtocolWorkload implements Workload {
   readonly name = "protocol";
   readonly rule: InvariantName = "connections follow the protocol";
+  /** Any error may occur, because each reply is compared with its own pattern. */
+  readonly expectedErrors: readonly RegExp[] = [/^/];
   readonly #findings: Finding[] = [];
   #checked = 0;
   #steps = 0;

@@ -32,6 +32,7 @@ function keysOf(name: string, count: number): string[] {
 export class ReadModeWorkload implements Workload {
   readonly name = "read modes";
   readonly rule: InvariantName = "reads honor their mode";
+  readonly expectedErrors: readonly RegExp[] = [/^MOVED /];
   readonly #history = new VersionHistory();
   readonly #skewMs: number;
   readonly #data: readonly VersionedData[] = [

@@ -36,6 +36,10 @@ const ACCESSES: readonly ((key: string, member: string) => readonly Command[])[]
 export class RestrictedUserWorkload implements Workload {
   readonly name = "restricted users";
   readonly rule: InvariantName = "acknowledged users and scripts hold on every node";
+  readonly expectedErrors: readonly RegExp[] = [
+    PERMISSION_ERROR,
+    /^(NOAUTH|WRONGPASS|ERR DISCARD without) /,
+  ];
   /** The users that no client is using. One whose change is indeterminate never returns. */
   readonly #free: User[] = [];
   readonly #revokedKeys: string[] = [];

@@ -50,6 +50,7 @@ function groupOf(name: string): CounterGroup {
 export class RollbackWorkload implements Workload {
   readonly name = "rollback";
   readonly rule: InvariantName = "failed atomic operations are rolled back";
+  readonly expectedErrors: readonly RegExp[] = [/^ERR value is not an integer/];
   readonly #groups: readonly CounterGroup[] = [groupOf("rollback"), groupOf("{undone}")];
   #tokens = 0;
 

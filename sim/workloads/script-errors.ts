@@ -1,5 +1,6 @@
 // Scripts increment counters and then return errors that look like the server's own errors. The
 // server must not mistake such an error for its own.
+import { errorCodeOf, NOT_APPLIED_CODES } from "../../src/resp/error-replies.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult, Outcome } from "../checkers/history.ts";
@@ -43,6 +44,7 @@ interface ScriptCall {
 export class ScriptErrorWorkload implements Workload {
   readonly name = "script error";
   readonly rule: InvariantName = "script errors are not server errors";
+  readonly expectedErrors: readonly RegExp[] = [new RegExp(MARKER), /^ASTRAY /];
   readonly #calls: ScriptCall[] = [];
   readonly #findings: Finding[] = [];
 
@@ -64,7 +66,7 @@ export class ScriptErrorWorkload implements Workload {
       const { replies } = await client.sendUntilOk(["MGET", ...keys]);
       const reply = replies![0]!;
       const counts = reply.kind === "array" ? reply.items.map((n) => Number(plainReply(n))) : [];
-      const allowed = { ok: [1], failed: [0], unknown: [0, 1] }[outcome];
+      const allowed = { ok: [1], applied: [1], failed: [0], unknown: [0, 1] }[outcome];
       if (allowed.some((times) => counts.every((count) => count === times))) continue;
       const what = `"${text}" (${outcome}): ${keys.join(", ")} hold ${counts.join(", ")}`;
       this.#findings.push({ rule: "a script runs once", text: what });
@@ -108,9 +110,11 @@ export class ScriptErrorWorkload implements Workload {
   #record(call: ScriptCall, reply: ReplyValue | undefined): void {
     if (reply === undefined) return;
     const replyText = reply.kind === "error" ? reply.text : `a reply of the kind ${reply.kind}`;
-    // From feature level 13, a code which means that nothing was applied is replaced by ERR.
-    const replaced = `ERR ${call.text} (the script's earlier writes were applied)`;
-    if (replyText === call.text || replyText === replaced) call.outcome = "ok";
+    // A code which means that nothing was applied must be replaced by ERR.
+    const expected = NOT_APPLIED_CODES.has(errorCodeOf(call.text))
+      ? `ERR ${call.text} (the script's earlier writes were applied)`
+      : call.text;
+    if (replyText === expected) call.outcome = "ok";
     else if (reply.kind === "error" && !replyText.includes(MARKER)) call.outcome = outcomeOf(reply);
     else
       this.#findings.push({

@@ -44,6 +44,7 @@ const INVALID_LOADS = [
 export class ScriptHostWorkload implements Workload {
   readonly name = "script host";
   readonly rule: InvariantName = "increments are applied exactly once";
+  readonly expectedErrors: readonly RegExp[] = [/^ERR Error compiling (script|function)/];
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];

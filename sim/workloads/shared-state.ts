@@ -3,7 +3,7 @@
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import type { Finding, CheckResult } from "../checkers/history.ts";
+import { type Finding, type CheckResult, tookEffect } from "../checkers/history.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
@@ -69,7 +69,7 @@ export class SharedStateWorkload implements Workload {
     const { replies } = await client.send(change);
     const outcome = outcomeOf(replies?.[0]);
     if (outcome === "unknown") this.#replace(subject);
-    if (outcome === "ok") {
+    if (tookEffect(outcome)) {
       subject.value = value;
       // An acknowledged change must be visible on the node that acknowledged it.
       const { replies: seen } = await client.send(subject.read);

@@ -1,7 +1,7 @@
 // Clients connect, send a long pipeline of writes, and disconnect. The session state that nodes
 // keep for them must stay bounded.
 import type { InvariantName } from "../invariants/names.ts";
-import type { Finding, CheckResult } from "../checkers/history.ts";
+import { type Finding, type CheckResult, tookEffect } from "../checkers/history.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
@@ -74,7 +74,7 @@ export class ShortConnectionWorkload implements Workload {
     const { replies } = await client.send(...incremented.map(({ key }) => ["INCR", key]));
     for (const [at, reply] of replies?.entries() ?? []) {
       const outcome = outcomeOf(reply);
-      if (outcome === "ok") incremented[at]!.done++;
+      if (tookEffect(outcome)) incremented[at]!.done++;
       if (outcome === "failed") incremented[at]!.sent--;
     }
   }

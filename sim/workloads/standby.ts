@@ -3,7 +3,7 @@
 import type { CheckResult } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { WorkloadClient } from "./client.ts";
-import { valueCommand } from "./value-commands.ts";
+import { VALUE_COMMAND_ERRORS, valueCommand } from "./value-commands.ts";
 import type { Workload } from "./workload.ts";
 
 /** Two counters in one slot, which are always incremented together. */
@@ -13,6 +13,7 @@ const COMMANDS_MAX = 6;
 export class StandbyWorkload implements Workload {
   readonly name = "standby";
   readonly rule: InvariantName = "a standby has the primary's data";
+  readonly expectedErrors: readonly RegExp[] = VALUE_COMMAND_ERRORS;
 
   async prepare(client: WorkloadClient): Promise<void> {
     await client.sendUntilOk(["CONFIG", "SET", "changefeed-retention", "1gb 24h"]);

@@ -19,6 +19,7 @@ interface Library {
 export class StoredScriptWorkload implements Workload {
   readonly name = "stored scripts";
   readonly rule: InvariantName = "acknowledged users and scripts hold on every node";
+  readonly expectedErrors: readonly RegExp[] = [/^ERR (Function|Library) not found/, /^NOSCRIPT /];
   /** The libraries that no client is using. One whose change is indeterminate never returns. */
   readonly #free: Library[] = [];
   readonly #findings: Finding[] = [];

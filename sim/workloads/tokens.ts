@@ -43,6 +43,9 @@ export class TokenWorkload implements Workload {
       const { replies, returnedAt } = await client.send(...pipeline);
       const last = replies?.at(-1);
       const reply = last?.kind === "array" ? last.items[0] : last;
+      if (outcomeOf(reply) === "applied" && this.#history[index]!.outcome === "unknown") {
+        this.#history[index] = { ...invocation, returnedAt, outcome: "applied", reply: null };
+      }
       if (outcomeOf(reply) === "ok") {
         wanted--;
         const value = Number(plainReply(reply!));

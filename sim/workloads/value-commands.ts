@@ -135,6 +135,19 @@ const COMMANDS: Readonly<Record<string, readonly CommandGenerator[]>> = {
   ],
 };
 
+/** The errors that these commands can cause, depending on the data and on the limits of a run. */
+export const VALUE_COMMAND_ERRORS: readonly RegExp[] = [
+  /^ERR (no such key|index out of range|source and destination objects are the same)$/,
+  /^(BUSYGROUP|NOGROUP) /,
+  // A JSON path may be missing or have another type, and a document may reach a limit.
+  /^ERR (could not perform this operation on a key|new objects must be created|Path '.*' does not)/,
+  /^ERR (index out of bounds|result is not a number|number out of range|recursion limit exceeded)/,
+  /^ERR (a JSON document is limited|the command would produce more than|the JSON path is longer)/,
+  /^ERR the regular expression is too large/,
+  /^WRONGTYPE wrong type of path value/,
+  /^ERR the transaction is too large/,
+];
+
 const TYPES = Object.keys(COMMANDS);
 
 /**

@@ -5,7 +5,7 @@ import type { InvariantName } from "../invariants/names.ts";
 import type { CheckResult } from "../checkers/history.ts";
 import { checkQueues, type QueueAction, type QueueOperation } from "../checkers/queues.ts";
 import { type SendResult, type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
-import { valueCommand } from "./value-commands.ts";
+import { VALUE_COMMAND_ERRORS, valueCommand } from "./value-commands.ts";
 import type { Workload } from "./workload.ts";
 
 const QUEUES = 2;
@@ -26,6 +26,7 @@ const WAITS = ["0.01", "0.3"];
 export class ValueWorkload implements Workload {
   readonly name = "value";
   readonly rule: InvariantName = "each element is popped exactly once";
+  readonly expectedErrors: readonly RegExp[] = VALUE_COMMAND_ERRORS;
   readonly #queues = Array.from({ length: QUEUES }, (_, at) => `queue:${at}`);
   readonly #history: QueueOperation[] = [];
   readonly #finals = new Map<string, readonly string[]>();

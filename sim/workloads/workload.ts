@@ -8,6 +8,11 @@ export interface Workload {
   readonly name: string;
   /** The rule under which the workload's findings are reported. */
   readonly rule: InvariantName;
+  /**
+   * The errors that the workload's commands may cause. Any other error is a finding, unless it
+   * reports that the cluster is unavailable (see error-replies.ts).
+   */
+  readonly expectedErrors?: readonly RegExp[];
   /** Sets up the initial data. One client runs it before the faults start. */
   prepare?(client: WorkloadClient): Promise<void>;
   /**

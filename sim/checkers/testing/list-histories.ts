@@ -5,12 +5,12 @@ import { latestEffectAt, type Outcome } from "../history.ts";
 import { readsOf, type ListStep, type ListTransaction } from "../list-transactions.ts";
 
 /**
- * Parses lines such as `1 0..5 append x 1, read y [2 3]`. A line ends with `failed` or `unknown` if
- * its outcome is not `ok`.
+ * Parses lines such as `1 0..5 append x 1, read y [2 3]`. A line ends with its outcome if that is
+ * not `ok`.
  */
 export function parseTransactions(lines: readonly string[]): ListTransaction[] {
   return lines.map((line) => {
-    const parts = /^(\d+) ([\d.]+?)\.\.([\d.]*) (.*?)(?: (failed|unknown))?$/.exec(line);
+    const parts = /^(\d+) ([\d.]+?)\.\.([\d.]*) (.*?)(?: (applied|failed|unknown))?$/.exec(line);
     if (parts === null) throw new Error(`not a transaction: ${line}`);
     const [, client, invoked, returned, steps, outcome = "ok"] = parts;
     const texts = steps!.split(", ");

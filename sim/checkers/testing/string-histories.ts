@@ -11,7 +11,7 @@ import {
 
 /**
  * Parses lines such as `1 0..5 SET x PX 100 -> OK`. A line has the client, the times, the command
- * without its key, and then the reply, `failed` or `unknown`. All operations use the same key. A
+ * without its key, and then the reply or another outcome. All operations use the same key. A
  * reply of `nil` is null. Other replies are numbers, except those of GET, GETSET, GETDEL and SET.
  */
 export function parseHistory(lines: readonly string[], key = "k"): StringOperation[] {
@@ -19,7 +19,9 @@ export function parseHistory(lines: readonly string[], key = "k"): StringOperati
 }
 
 function parseOperation(line: string, key: string): StringOperation {
-  const parts = /^(\d+) ([\d.]+?)\.\.([\d.]*) (.*?) (?:-> (.*)|(failed|unknown))$/.exec(line);
+  const parts = /^(\d+) ([\d.]+?)\.\.([\d.]*) (.*?) (?:-> (.*)|(applied|failed|unknown))$/.exec(
+    line,
+  );
   if (parts === null) throw new Error(`not an operation: ${line}`);
   const [, client, invoked, returned, args, reply, outcome = "ok"] = parts;
   const action = parseAction(args!.split(" "));

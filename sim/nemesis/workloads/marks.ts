@@ -1,7 +1,12 @@
 // A mark is a transaction that increments new keys in several slots. At any later time, its keys
 // show whether it was lost, applied partially, or applied twice.
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
-import type { CheckResult, Finding, Outcome } from "../../checkers/history.ts";
+import {
+  type CheckResult,
+  type Finding,
+  type Outcome,
+  tookEffect,
+} from "../../checkers/history.ts";
 import type { InvariantName } from "../../invariants/names.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "../../workloads/client.ts";
 import type { Workload } from "../../workloads/workload.ts";
@@ -87,7 +92,7 @@ export class MarkWorkload implements Workload {
       const marks = this.#marks.slice(at, Math.min(to, at + READ_MAX));
       // Take the lower bounds first, because the read need not reflect what completes concurrently.
       const least = marks.map(({ attempts, seen }) =>
-        Math.max(seen, attempts.includes("ok") ? 1 : 0),
+        Math.max(seen, attempts.some(tookEffect) ? 1 : 0),
       );
       const { replies } = await client.sendUntilOk(["MGET", ...marks.flatMap(keysOf)]);
       const reply = replies![0]!;

@@ -1,0 +1,35 @@
+// Decides which error replies a correct cluster may return. Any other error is a finding, because a
+// checker would otherwise accept it as an operation that had no effect.
+import { REPLY_NOT_STORED } from "../../src/commands/internal/once.ts";
+import { errorCodeOf } from "../../src/resp/error-replies.ts";
+import type { ReplyValue } from "../../src/resp/reply-reader.ts";
+
+/** The error for a write that was executed, but whose reply was not stored for a retry. */
+export const APPLIED_ERROR: string = Buffer.from(REPLY_NOT_STORED).toString("latin1").slice(1, -2);
+
+/** The errors of the size limits. A workload with large commands or replies expects them. */
+export const SIZE_LIMIT_ERRORS: readonly RegExp[] = [
+  /^ERR the (command|transaction) is too large/,
+  /^ERR the keys of this command span multiple shards and contain more than /,
+  /^ERR too many large replies are queued /,
+  /^TOO_LARGE /,
+];
+
+/** The codes with which any command may fail while the cluster is unavailable or out of space. */
+const AVAILABILITY_CODES: ReadonlySet<string> = new Set([
+  ...["BUSY", "CLUSTERDOWN", "LOADING", "MISCONF", "OOM", "TRYAGAIN", "UNCERTAIN"],
+]);
+const ABORTED_BECAUSE_OF = "EXECABORT Transaction discarded because of: ";
+/** This error follows that of a queued command, which is checked by itself. */
+const ABORTED_EARLIER = "EXECABORT Transaction discarded because of previous errors.";
+
+/** Returns the errors in a reply that are not about availability and match none of `expected`. */
+export function unexpectedErrorsIn(reply: ReplyValue, expected: readonly RegExp[]): string[] {
+  if ("items" in reply) return reply.items.flatMap((item) => unexpectedErrorsIn(item, expected));
+  if (reply.kind !== "error") return [];
+  const { text } = reply;
+  if (text === APPLIED_ERROR || text === ABORTED_EARLIER) return [];
+  const cause = text.startsWith(ABORTED_BECAUSE_OF) ? text.slice(ABORTED_BECAUSE_OF.length) : text;
+  if (AVAILABILITY_CODES.has(errorCodeOf(cause))) return [];
+  return expected.some((pattern) => pattern.test(cause)) ? [] : [text];
+}
