@@ -137,6 +137,19 @@ export class WorkloadClient {
     return all.filter((each) => each !== null);
   }
 
+  /** Waits until every server answers a read. One that has just joined may not yet. */
+  async awaitAllServers(): Promise<void> {
+    for (const server of this.servers()) {
+      for (;;) {
+        const other = await this.connectAnother(server);
+        const isServing = other !== null && allSucceeded(await other.send(["EXISTS", "probe"]));
+        other?.disconnect();
+        if (isServing) break;
+        await this.sleep(20);
+      }
+    }
+  }
+
   servers(): readonly ServerAddress[] {
     return this.#environment.servers();
   }

@@ -39,6 +39,7 @@ export class NotificationWorkload implements Workload {
   #rounds = 0;
 
   async prepare(client: WorkloadClient): Promise<void> {
+    await client.awaitAllServers();
     await client.sendUntilOk(["CONFIG", "SET", "notify-keyspace-events", "K$"]);
     // Settings reach the other nodes asynchronously.
     for (const each of await client.connectToAll()) {

@@ -89,6 +89,10 @@ export class ProtocolWorkload implements Workload {
   /** The time at which the last `CLIENT PAUSE` was known to be over. */
   #pausedUntilMs = 0;
 
+  prepare(client: WorkloadClient): Promise<void> {
+    return client.awaitAllServers();
+  }
+
   async step(client: WorkloadClient): Promise<number> {
     const own = await client.connectAnother();
     if (own === null) return 0;

@@ -48,6 +48,10 @@ export class RestrictedUserWorkload implements Workload {
   #names = 0;
   #wrongPasswords = 0;
 
+  prepare(client: WorkloadClient): Promise<void> {
+    return client.awaitAllServers();
+  }
+
   async step(client: WorkloadClient): Promise<number> {
     const user = this.#free.pop() ?? (await this.#createUser(client));
     if (user === null) return 1;

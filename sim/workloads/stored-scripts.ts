@@ -26,6 +26,10 @@ export class StoredScriptWorkload implements Workload {
   #checked = 0;
   #changes = 0;
 
+  prepare(client: WorkloadClient): Promise<void> {
+    return client.awaitAllServers();
+  }
+
   async step(client: WorkloadClient): Promise<number> {
     // Connect first, so that the calls follow the acknowledgment closely.
     const callers = await client.connectToAll();
