@@ -4,6 +4,7 @@ import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { hashText } from "../../src/platform/simulated/trace.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
+import { FAULTS } from "../faults/fault-scheduler.ts";
 import { BEYOND_MEMORY } from "../scenarios/beyond-memory.ts";
 import type { Workload } from "../workloads/workload.ts";
 import { type WorkloadRow, WORKLOADS } from "../workloads/workloads.ts";
@@ -59,12 +60,17 @@ export function withWorkloads(plan: SimPlan, workloads: string[], without: Omiss
 
 /** Creates the workloads of a plan. */
 export function workloadsOf(plan: SimPlan, world: SimWorld): Workload[] {
-  const { seed, faultClasses, largeFraction, workloads } = plan;
-  const skewMs = faultClasses.includes("clock") ? SKEW_MS_MAX : 0;
+  const { seed, largeFraction, workloads } = plan;
+  const skewMs = hasClockFaults(plan) ? SKEW_MS_MAX : 0;
   const setup = { skewMs, largeFraction, evicts: evicts(plan), isOnly: workloads.length === 1 };
   return WORKLOADS.filter(({ name }) => workloads.includes(name)).map((row) =>
     row.create({ ...setup, world, random: new SimRandom(seed ^ hashText(row.name)) }),
   );
+}
+
+function hasClockFaults({ faultClasses, faultNames }: SimPlan): boolean {
+  const names = FAULTS.filter(({ kind }) => kind === "clock").map(({ name }) => name);
+  return faultClasses.includes("clock") && names.some((name) => faultNames?.includes(name) ?? true);
 }
 
 function evicts({ knobs }: SimPlan): boolean {

@@ -13,7 +13,14 @@ import {
   type ReadMode,
   VersionHistory,
 } from "./version-history.ts";
-import { counters, pickOne, scoredElements, stream, type VersionedData } from "./versioned-data.ts";
+import {
+  counters,
+  pickOne,
+  plainRequest,
+  scoredElements,
+  stream,
+  type VersionedData,
+} from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
 
 const PIPELINE_MAX = 12;
@@ -23,6 +30,8 @@ const READ_REPLICA_AGE_MS = 10_000;
 const CLUSTER_CLIENT_CHANCE = 0.25;
 /** The chance that a request uses the data of the previous one. */
 const REPEAT_CHANCE = 0.4;
+const ALTERNATING_CHANCE = 0.15;
+const ALTERNATING_CONNECTIONS = 3;
 const REDIRECTS_MAX = 3;
 
 function keysOf(name: string, count: number): string[] {
@@ -35,8 +44,12 @@ export class ReadModeWorkload implements Workload {
   readonly expectedErrors: readonly RegExp[] = [/^MOVED /];
   readonly #history = new VersionHistory();
   readonly #skewMs: number;
+  /** With equal ranges, consecutive counters are in different shards. */
+  readonly #singles = ["b", "a", "c", "d"].map((tag) =>
+    counters(`modes:{${tag}}`, [`modes:{${tag}}`]),
+  );
   readonly #data: readonly VersionedData[] = [
-    ...keysOf("modes:single", 4).map((key) => counters(key, [key])),
+    ...this.#singles,
     counters("modes:{tagged}", keysOf("modes:{tagged}", 12)),
     counters("modes:spread", keysOf("modes:spread", 10)),
     counters("modes:pair", ["modes:{a}pair", "modes:{b}pair"]),
@@ -55,6 +68,7 @@ export class ReadModeWorkload implements Workload {
   }
 
   async step(client: WorkloadClient): Promise<number> {
+    if (client.random.chance(ALTERNATING_CHANCE)) return this.#alternate(client);
     const own = await client.connectAnother();
     if (own === null) return 0;
     const isClusterClient = client.random.chance(CLUSTER_CLIENT_CHANCE);
@@ -73,6 +87,23 @@ export class ReadModeWorkload implements Workload {
 
   check(): CheckResult[] {
     return this.#history.check();
+  }
+
+  /** Sends pipelines that alternate between shards on several connections, which a node batches. */
+  async #alternate(client: WorkloadClient): Promise<number> {
+    const isWrite = client.random.chance(0.4);
+    const pipeline = [...this.#singles, ...this.#singles].map((data) => ({
+      data,
+      isWrite,
+      request: plainRequest(data.name, isWrite),
+    }));
+    const sending = Array.from({ length: ALTERNATING_CONNECTIONS }, async () => {
+      const own = await client.connectAnother(client.server!);
+      if (own !== null) await this.#history.send(own, [this.#pickMode(own), ...pipeline]);
+      own?.disconnect();
+    });
+    await Promise.all(sending);
+    return ALTERNATING_CONNECTIONS * pipeline.length;
   }
 
   #pipeline(client: WorkloadClient, isClusterClient: boolean): (DataRequest | ReadMode)[] {

@@ -68,6 +68,11 @@ function existence(command: Command, count: number): VersionRequest {
   };
 }
 
+/** Reads or increments one counter with a single command. */
+export function plainRequest(key: string, isWrite: boolean): VersionRequest {
+  return copies(1, [isWrite ? "INCR" : "GET", key]);
+}
+
 /** Increments the keys in a script that declares only the first. */
 export function scriptWrite(keys: readonly string[]): VersionRequest {
   return copies(keys.length, ["EVAL", INCREMENT_UNDECLARED, "1", ...keys]);
@@ -79,9 +84,9 @@ export function scriptWrite(keys: readonly string[]): VersionRequest {
  */
 export function counters(name: string, keys: readonly string[]): VersionedData {
   const first = keys[0]!;
-  const get = copies(1, ["GET", first]);
+  const get = plainRequest(first, false);
   const increments = transaction(keys.map((key) => ["INCR", key]));
-  const plainWrite = keys.length === 1 ? copies(1, ["INCR", first]) : increments;
+  const plainWrite = keys.length === 1 ? plainRequest(first, true) : increments;
   const all = copies(keys.length, ["MGET", ...keys]);
   const frequent = keys.length === 1 ? get : all;
   const script = "return redis.call('MGET', unpack(KEYS))";
@@ -98,7 +103,7 @@ export function counters(name: string, keys: readonly string[]): VersionedData {
     },
   ];
   // `KEYS` is a snapshot only within a shard.
-  if (name.includes("{"))
+  if (keys.length > 1 && name.includes("{"))
     reads.push({ ...existence(["KEYS", `${name}:*`], keys.length), isKeyless: true });
   return {
     name,
