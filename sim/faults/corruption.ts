@@ -39,8 +39,8 @@ function wipe(context: FaultContext, random: SimRandom): ActiveFault | null {
 }
 
 /**
- * Tells a replica with the disk engine that a corrupt value has interrupted an entry. It must discard
- * its state and resync. Flipped bits rarely cause this, because most are repaired first.
+ * Tells a replica with the disk engine that a corrupt value has interrupted an entry. It must
+ * discard its state and resync. Flipped bits rarely cause this, because most are repaired first.
  */
 function failApply(context: FaultContext, random: SimRandom): ActiveFault | null {
   const machine = context.pickVictim(random);

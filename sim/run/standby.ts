@@ -93,7 +93,7 @@ export class StandbyRun {
     for (const machine of this.#fleet.machines) if (machine.down) machine.start();
   }
 
-  /** Compares and promotes the standby, and then shuts it down. Call it when the writes have ended. */
+  /** Compares, promotes and shuts down the standby. Call it when the writes have ended. */
   async check(): Promise<void> {
     const primary = this.#newClient("primary operator", this.#phase.fleet);
     const standby = this.#newClient("standby operator", this.#fleet);

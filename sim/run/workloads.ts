@@ -15,21 +15,21 @@ import type { Omissions } from "./run-seed.ts";
 /** The probability that a run gets a fault or a lowered limit that one of its workloads lists. */
 const LISTED_CHANCE = 0.6;
 /** These workloads retain changes, each with its own retention. */
-const RETAINING = ["change feed", "standby"];
+const RETAINING = new Set(["change feed", "standby"]);
 
 /** Returns the names of the workloads that an otherwise complete plan draws. */
 export function pickWorkloads(plan: SimPlan): string[] {
   const isDrawn = (row: WorkloadRow): boolean => {
     if (row.evicts === !evicts(plan)) return false;
     // Retained changes would take the memory and disk space that this scenario measures.
-    if (RETAINING.includes(row.name) && plan.scenario === BEYOND_MEMORY) return false;
+    if (RETAINING.has(row.name) && plan.scenario === BEYOND_MEMORY) return false;
     const random = new SimRandom(plan.seed ^ hashText(`draw ${row.name}`));
     if (plan.isShort) return random.chance(row.short);
     return (plan.exceedsLimits || row.exceedsLimits !== true) && random.chance(row.long);
   };
   const drawn = WORKLOADS.filter(isDrawn).map(({ name }) => name);
-  const retaining = drawn.find((name) => RETAINING.includes(name));
-  const names = drawn.filter((name) => name === retaining || !RETAINING.includes(name));
+  const retaining = drawn.find((name) => RETAINING.has(name));
+  const names = drawn.filter((name) => name === retaining || !RETAINING.has(name));
   return names.length > 0 ? names : ["counter"];
 }
 

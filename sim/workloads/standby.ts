@@ -1,4 +1,4 @@
-// The writes on a primary cluster that are meant for its standby: values of all types, and a pair of
+// The writes on a primary cluster that are meant for its standby: values of all types, and two
 // counters that the standby's clients read. `sim/run/standby.ts` runs the standby and checks it.
 import type { CheckResult } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";

@@ -17,6 +17,14 @@ const PAIRS = [0, 1, 2].map((at) => [`txn:left ${at}`, `txn:right ${at}`] as con
  * updates conflict only through the keys that they watch.
  */
 const WATCHED = ["txn:watched a", "txn:watched b", "txn:watched c"];
+/** The ways to watch all of these keys. */
+const WATCH_COMMANDS = [
+  [["WATCH", ...WATCHED]],
+  [
+    ["WATCH", ...WATCHED.slice(1)],
+    ["WATCH", WATCHED[0]!],
+  ],
+];
 const HIGHEST = "the highest watched value";
 
 const DECLARED = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}";
@@ -69,12 +77,7 @@ export class TransactionWorkload implements Workload {
 
   async #raiseHighest(client: WorkloadClient): Promise<number> {
     const { random } = client;
-    const count = random.between(2, WATCHED.length);
-    const groups = [WATCHED.slice(0, count), WATCHED.slice(count)].filter(({ length }) => length);
-    const seen = await client.send(...groups.map((keys) => ["WATCH", ...keys]), [
-      "MGET",
-      ...WATCHED,
-    ]);
+    const seen = await client.send(...pick(random, WATCH_COMMANDS), ["MGET", ...WATCHED]);
     if (!allSucceeded(seen)) {
       client.disconnect();
       return 1;

@@ -11,13 +11,15 @@ import { formatTable, formatUnreached, type Sources } from "./report.ts";
 import { groupTokens, type SavedCoverage, SourceCoverage } from "./source-coverage.ts";
 import { type CountedRange, executedTokens, type Token, tokensOf } from "./tokens.ts";
 
-const HELP = `npm run coverage -- [--add] sim [OPTION ...]   random runs, with the options of npm run sim
-npm run coverage -- [--add] tests [PATH ...]   the tests of all tiers, or those that match a path
+const HELP = `Usage: npm run coverage -- [--add] KIND ...
 
---add   Adds to the earlier results of the same kind, except for files that have changed since.
+sim [OPTION ...]   Measures random runs, with the options of npm run sim.
+tests [PATH ...]   Measures the tests of all tiers, or those that match a path.
+--add              Adds to the earlier results of that kind, except for changed files.
 
 A line is reached if some of its code has run, and completely reached if all of it has.
-Comments, types, imports and lines with only brackets are not counted.`;
+Comments, types, imports and lines with only brackets are not counted.
+Use Node.js 20: counting blocks is several times slower in Node.js 24.`;
 
 const SRC = join(root, "src");
 const OUTPUT = join(root, ".build", "coverage");

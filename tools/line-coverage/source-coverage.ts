@@ -53,8 +53,8 @@ export class SourceCoverage {
   }
 
   /**
-   * Adds the coverage of this file's tokens in a bundle. Another compiler has printed those, so each
-   * token here takes the result of the nearest one in its line.
+   * Adds the coverage of this file's tokens in a bundle. Another compiler has printed those, so
+   * each token here takes the result of the nearest one in its line.
    */
   addBundled(bundled: readonly Token[], executed: ReadonlySet<Token>): void {
     const byLine = groupTokens(bundled, ({ line }) => line);
