@@ -31,6 +31,7 @@ const SHARDS_AVAILABLE = "admin operations keep all shards available";
 const SERIALIZABLE = "transactions are strictly serializable";
 const EXACTLY_ONCE = "increments are applied exactly once";
 const SESSION_ORDER = "a connection's commands keep their order";
+const SINGLE_NODE = "replies match a single node";
 const NO_DISK_DATA_LOSS = "the disk engine rejects and loses no data";
 
 /** Frequent faults under a steady workload. */
@@ -260,6 +261,15 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     fault: "dead nodes",
     rule: SHARDS_AVAILABLE,
   },
+  tokenReplyOfOtherClient: {
+    seed: 60,
+    short: true,
+    workload: "equivalence",
+    rule: EQUAL_STATES,
+    equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
+  },
+  resentReadSeesLaterWrite: { seed: 87, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  scriptStopsBetweenWrites: { seed: 29, short: true, workload: "full memory", rule: SINGLE_NODE },
   clockUpperBoundIgnored: byScenario("clock behind", 2, "expiring strings are linearizable"),
   runningTxnReportedEnded: byScenario("slow commit", 3, SERIALIZABLE),
   txnCommittedByOtherLeader: byScenario("late commit", 3, SERIALIZABLE),

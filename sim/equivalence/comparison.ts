@@ -10,6 +10,12 @@ import type { Call } from "./generators.ts";
 import { comparable, show, withoutToken } from "./normalize.ts";
 import type { Unit } from "./pipelines.ts";
 
+/**
+ * The documented limit on the values that a cross-shard operation copies. Runs lower it, and a
+ * command such as DBSIZE in a transaction or script copies all keys.
+ */
+export const CROSS_SHARD_LIMIT = "ERR the keys of this command span multiple shards and contain";
+
 /** A connection to the reference, which has no faults. */
 export interface ReferenceConnection {
   /** Returns one reply for each command. */
@@ -17,7 +23,7 @@ export interface ReferenceConnection {
   close(): void;
 }
 
-/** A call and the subject's reply. It is `"silent"` if replies were off, and `"lost"` if missing. */
+/** A call and the subject's reply, which is `"silent"` if replies were off. */
 export interface Exchange {
   readonly call: Call;
   readonly reply: ReplyValue | "silent" | "lost";
@@ -35,10 +41,11 @@ export function exchangesOf(units: readonly Unit[], replies: readonly ReplyValue
   });
 }
 
-/** Whether the subject says that it did not apply a command. EXECABORT follows from other errors. */
+/** Whether the subject did not apply a command. A plain EXECABORT follows from other errors. */
 export function isRejection(reply: Exchange["reply"]): boolean {
   if (typeof reply === "string" || reply.kind !== "error") return false;
-  const code = errorCodeOf(reply.text);
+  if (reply.text.startsWith(CROSS_SHARD_LIMIT)) return true;
+  const code = errorCodeOf(reply.text.replace(/^EXECABORT .* because of: /, ""));
   return NOT_APPLIED_CODES.has(code) && code !== "EXECABORT";
 }
 
@@ -51,7 +58,7 @@ export function isUnknown({ reply }: Exchange): boolean {
 }
 
 /** The reference cannot skip a command that was rejected inside a script or a transaction. */
-function hasInnerRejection(reply: ReplyValue): boolean {
+export function hasInnerRejection(reply: ReplyValue): boolean {
   return itemsOf(reply).some((item) => isRejection(item) || hasInnerRejection(item));
 }
 

@@ -108,6 +108,11 @@ export class Draw {
     this.#countLimits = limitsUpTo("number", ELEMENTS_MAX);
   }
 
+  /** Whether a pipeline has room for a collection that the disk engine divides into pages. */
+  get pagesCollections(): boolean {
+    return 4 * limits.pagedValueBytesMin <= this.#roundBytesMax;
+  }
+
   /** Starts the next pipeline. */
   startRound(isInOwnDatabase: boolean): void {
     this.round++;

@@ -15,6 +15,7 @@ export const NOT_GENERATED: Readonly<Record<string, string>> = {
   flushall: "It deletes the keys of the other clients.",
   "kv.fence": "It needs a fencing token, which each server derives from its own clock.",
   "object|freq": "It needs an eviction policy, and its counter is random.",
+  scan: "Its cursors depend on the shards. The scan workload checks complete iterations.",
   pfselftest: "It uses no key, and takes long.",
 };
 
@@ -49,7 +50,8 @@ const MEMBERS = "MEMBERS nummembers member [member ...]";
 const IDS = "IDS numids id [id ...]";
 const LIMIT = "[LIMIT offset count]";
 const UNIT = "M|KM|FT|MI";
-const AREA = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${UNIT} | BYBOX width height ${UNIT})`;
+const CENTER = "(FROMMEMBER member | FROMLONLAT longitude latitude)";
+const AREA = `${CENTER} (BYRADIUS radius ${UNIT} | BYBOX width height ${UNIT})`;
 const POLYGON = "BYPOLYGON 3 13 52 14 52 longitude 53";
 const NEAREST = "ASC|DESC [COUNT 3]";
 const WITH = "[WITHCOORD] [WITHDIST] [WITHHASH]";
@@ -105,7 +107,6 @@ const FORMS: Readonly<Record<string, Forms>> = {
   copy: [on(GENERIC_KINDS, "key key [DB db] [REPLACE]", "key key REPLACE")],
   swapdb: [on(GENERIC_KINDS, "db db")],
   keys: [on(GENERIC_KINDS, "own-keys")],
-  scan: [on(GENERIC_KINDS, "0 MATCH own-keys COUNT 1000000")],
   // The payloads of the other types contain times.
   dump: [on(["string", "counter", "list", "lex", "json"], "key")],
   restore: [

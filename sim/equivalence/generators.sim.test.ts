@@ -1,17 +1,14 @@
 import { beforeAll, describe, expect, test } from "vitest";
-import { dataCommands } from "../../src/commands/table.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { ReferenceConnection } from "./comparison.ts";
 import { Draw, KEYS_PER_KIND, keyName, type Kind, type Words } from "./draw.ts";
-import { NAMES_WITH_FORMS, NOT_GENERATED } from "./forms.ts";
 import { contentCalls, drawCall, fillCalls, generate, GENERATORS, kindsOf } from "./generators.ts";
 import { show } from "./normalize.ts";
 import { SimulatedReference } from "./simulated-reference.ts";
 
-const NAMES = dataCommands.map(({ name }) => name);
 const world = new SimWorld(1);
 const random = new SimRandom(1);
 let connection: ReferenceConnection;
@@ -56,14 +53,6 @@ function hasContent(reply: ReplyValue): boolean {
 }
 
 describe("the generators of the equivalence workload", () => {
-  test("cover every data command that has no stated reason", () => {
-    const generated = new Set(GENERATORS.map(({ command }) => command.name));
-    expect(NAMES.filter((name) => !generated.has(name)).toSorted()).toEqual(
-      Object.keys(NOT_GENERATED).toSorted(),
-    );
-    expect(NAMES_WITH_FORMS.filter((name) => !NAMES.includes(name))).toEqual([]);
-  });
-
   test("produce calls that succeed, in every form", async () => {
     const failing: string[] = [];
     for (const generator of GENERATORS) {

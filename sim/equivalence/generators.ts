@@ -1,4 +1,5 @@
 // Generates data commands from the command table, by filling the arguments of their forms.
+import { limits } from "../../src/base/limits/limits.ts";
 import type { DataCommand } from "../../src/commands/command.ts";
 import { parseSyntax, type SyntaxArgument } from "../../src/commands/description/syntax.ts";
 import { dataCommands } from "../../src/commands/table.ts";
@@ -37,7 +38,8 @@ const FILL_CHANCE = 0.2;
 const BULK_CHANCE = 0.2;
 /** These arguments are repeated as often as the keys before them. */
 const ONE_PER_KEY: ReadonlySet<string> = new Set(["weight", "read-id", "group-id"]);
-const ANNOUNCES_COUNT = /^num(keys|fields|members|ids)$/;
+/** Matches the arguments that give the number of the following ones. */
+export const ANNOUNCES_COUNT: RegExp = /^num(keys|fields|members|ids)$/;
 
 export const GENERATORS: readonly Generator[] = dataCommands.flatMap((command) =>
   formsOf(command).map(({ kind, syntax }) => ({
@@ -152,20 +154,28 @@ export function drawCall(draw: Draw, wanted: "read" | "write" | "any" = "any"): 
     if (wanted === "read" && draw.random.chance(0.05))
       return draw.pick(contentCalls(draw.dialect, kind, draw.key(kind)));
     if (WHOLE_DATABASE.has(generator.command.name) && !draw.isInOwnDatabase) continue;
-    if (isGeneric(generator) && draw.random.chance(0.6)) continue;
+    if (isGeneric(generator) && draw.random.chance(0.7)) continue;
+    // A command without keys involves every shard, which is expensive.
+    if (generator.command.keys.first === 0 && isGeneric(generator) && draw.random.chance(0.5))
+      continue;
     const call = generate(draw, generator);
     if (call !== null && (wanted === "any" || call.isWrite === (wanted === "write"))) return call;
   }
 }
 
-/** Returns writes that give a key data of its kind. Sometimes they add many elements. */
-export function fillCalls(draw: Draw, kind: Kind, key: string): Call[] {
-  return fillCommands(draw, kind, key).map((words) => ({ words, isWrite: true }));
+/**
+ * Returns writes that give a key data of its kind. Sometimes they add many elements.
+ *
+ * @param isPaged Whether to add so many that the disk engine divides a collection into pages.
+ */
+export function fillCalls(draw: Draw, kind: Kind, key: string, isPaged = false): Call[] {
+  return fillCommands(draw, kind, key, isPaged).map((words) => ({ words, isWrite: true }));
 }
 
-function fillCommands(draw: Draw, kind: Kind, key: string): Words[] {
+function fillCommands(draw: Draw, kind: Kind, key: string, isPaged: boolean): Words[] {
   const value = (name: string): string => sourceOf(name, kind)!(draw);
-  const each = (make: (element: string) => string[]): string[] => elementsOf(draw).flatMap(make);
+  const each = (make: (element: string) => string[]): string[] =>
+    (isPaged ? pagedElements(draw) : elementsOf(draw)).flatMap(make);
   const isBulk = (element: string): boolean => element.length > 2;
   const valueFor = (element: string): string => (isBulk(element) ? element : draw.value());
   switch (kind) {
@@ -201,7 +211,9 @@ function fillCommands(draw: Draw, kind: Kind, key: string): Words[] {
       return [["JSON.SET", key, "$", value("document")]];
     case "lock":
       return [["KV.LOCK", key, "first", value("lease-ms")]];
-    default:
+    case "dead":
+    case "fence":
+    case "throttle":
       return [["DEL", key]];
   }
 }
@@ -218,17 +230,22 @@ function elementsOf(draw: Draw): string[] {
   return Array.from({ length: draw.count() }, (_, at) => `${prefix}${first + at}`);
 }
 
+function pagedElements(draw: Draw): string[] {
+  const length = draw.random.between(20, 100);
+  const count = Math.ceil((1.5 * limits.pagedValueBytesMin) / length);
+  return Array.from({ length: count }, (_, at) => `paged:${at}:`.padEnd(length, "p"));
+}
+
+/** The number of reads in `contentCalls` that precede those of the contents. */
+export const KEY_READS = 3;
+
 /** Returns the reads that show a key's type, expiration time and contents. */
 export function contentCalls(dialect: Dialect, kind: Kind, key: string): Call[] {
   const common = Array.from({ length: COMMON_ELEMENTS }, (_, at) => commonElement(at));
   const expiries = (type: string, keyword: string): Words[] =>
-    ["PTTL", "PEXPIRETIME"].map((name) => [
-      type + name,
-      key,
-      keyword,
-      `${common.length}`,
-      ...common,
-    ]);
+    ["PTTL", "PEXPIRETIME"].map((name) =>
+      [type + name, key, keyword, `${common.length}`].concat(common),
+    );
   const scored = ["ZRANGE", key, "0", "-1", "WITHSCORES"];
   const contents: Partial<Record<Kind, Words[]>> = {
     hll: [["PFCOUNT", key]],

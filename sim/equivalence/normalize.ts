@@ -95,66 +95,55 @@ function rules(names: string, rule: Rule): [string, Rule][] {
   return names.split(" ").map((name) => [name, rule]);
 }
 
+const sortedMembers = unorderedScan(() => 1);
+const anyToken = integers(2, () => "token or time");
+const anyTime = integers(TIME_MS_MIN, () => "time");
+
+/** The last two items are the seconds until a retry and until the limit is reset. */
+const throttle: Rule = (reply, words) =>
+  mapItems(reply, (item, at) => (at < 3 ? item : remaining(1)(item, words)));
+
+/** The third item of an entry in the extended form is its idle time. */
+const pendingEntries: Rule = (reply, words) => {
+  const hideIdle = (entry: ReplyValue): ReplyValue =>
+    mapItems(entry, (item, at) => (at === 2 ? label("idle") : item));
+  return words.length === 3 ? reply : mapItems(reply, hideIdle);
+};
+
+const streamInfo: Rule = (reply, words) =>
+  anyTime(withoutFields(...STREAM_FIELDS)(reply, words), words);
+
 const RULES: ReadonlyMap<string, Rule> = new Map([
   ...rules("TTL HTTL STTL ZTTL", remaining(1)),
   ...rules("PTTL HPTTL SPTTL ZPTTL", remaining(1_000)),
   ...rules("EXPIRETIME HEXPIRETIME SEXPIRETIME ZEXPIRETIME", expiresAt(1)),
   ...rules("PEXPIRETIME HPEXPIRETIME SPEXPIRETIME ZPEXPIRETIME", expiresAt(1_000)),
   ...rules("RANDOMKEY HRANDFIELD SRANDMEMBER ZRANDMEMBER", anyElements),
-  // The order of keys, fields and members depends on the hash seed of the cluster.
   ...rules("KEYS SPOP", unordered),
-  ...rules("HKEYS HVALS SMEMBERS SINTER SUNION SDIFF", unordered),
-  ...rules("HGETALL", (reply) => sorted(reply, 2)),
-  ...rules(
-    "SSCAN",
-    unorderedScan(() => 1),
-  ),
-  ...rules(
-    "ZSCAN",
-    unorderedScan(() => 2),
-  ),
-  ...rules(
-    "HSCAN",
-    unorderedScan((words) => (words.includes("NOVALUES") ? 1 : 2)),
-  ),
-  ...rules(
-    "SCAN",
-    unorderedScan(() => 1),
-  ),
   ...rules("MEMORY JSON.DEBUG", anyNumber),
   ...rules("OBJECT", (reply, words) => (words[1] === "REFCOUNT" ? reply : anyNumber(reply, words))),
   // A fencing token is derived from the time.
-  ...rules(
-    "KV.LOCK KV.RENEW",
-    integers(2, () => "token or time"),
-  ),
-  // The last two items are the seconds until a retry and until the limit is reset.
-  ...rules("CL.THROTTLE", (reply, words) =>
-    mapItems(reply, (item, at) => (at < 3 ? item : remaining(1)(item, words))),
-  ),
-  // The third item of an entry in the extended form is its idle time.
-  ...rules("XPENDING", (reply, words) =>
-    words.length === 3
-      ? reply
-      : mapItems(reply, (entry) =>
-          mapItems(entry, (item, at) => (at === 2 ? label("idle") : item)),
-        ),
-  ),
-  ...rules("XINFO", (reply, words) =>
-    integers(TIME_MS_MIN, () => "time")(withoutFields(...STREAM_FIELDS)(reply, words), words),
-  ),
+  ...rules("KV.LOCK KV.RENEW", anyToken),
+  ...rules("CL.THROTTLE", throttle),
+  ...rules("XPENDING", pendingEntries),
+  ...rules("XINFO", streamInfo),
   ...rules("HELLO", withoutFields("id", "version", "kvorum_version", "role", "mode")),
 ]);
 
-/** Redis has its own last digits of coordinates, and other fields in HELLO. */
+const sortedPairs = unorderedScan((words) => (words.includes("NOVALUES") ? 1 : 2));
+const coordinates: Rule = (reply) =>
+  mapLeaves(reply, (leaf) =>
+    /^\d+\.\d{5,}$/.test(textOf(leaf)) ? label(Number(textOf(leaf)).toFixed(9)) : leaf,
+  );
+
+/** Redis has its own order of fields and members, and its own last digits of coordinates. */
 const REDIS_RULES: ReadonlyMap<string, Rule> = new Map([
-  ...rules(
-    "GEOPOS GEOSEARCH GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO",
-    (reply) =>
-      mapLeaves(reply, (leaf) =>
-        /^\d+\.\d{5,}$/.test(textOf(leaf)) ? label(Number(textOf(leaf)).toFixed(9)) : leaf,
-      ),
-  ),
+  ...rules("HKEYS HVALS SMEMBERS SINTER SUNION SDIFF", unordered),
+  ...rules("HGETALL", (reply) => sorted(reply, 2)),
+  ...rules("SSCAN", sortedMembers),
+  ...rules("HSCAN ZSCAN", sortedPairs),
+  ...rules("GEOPOS GEOSEARCH GEORADIUS GEORADIUS_RO", coordinates),
+  ...rules("GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO", coordinates),
   ...rules("HELLO", (reply) => ("items" in reply ? label(reply.kind) : reply)),
 ]);
 

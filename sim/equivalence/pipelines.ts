@@ -1,6 +1,7 @@
 // Draws pipelines: data commands in random wrappers, between changes of the connection's state.
-import { type Draw, KEYS_PER_KIND, keyName } from "./draw.ts";
-import { type Call, contentCalls, drawCall, fillCalls } from "./generators.ts";
+import { limits } from "../../src/base/limits/limits.ts";
+import { type Draw, KEYS_PER_KIND, keyName, kindOf, KINDS } from "./draw.ts";
+import { type Call, contentCalls, drawCall, fillCalls, KEY_READS } from "./generators.ts";
 import { drawScript } from "./scripts.ts";
 
 /** Calls that belong together, such as a transaction. They leave no transaction open. */
@@ -38,7 +39,7 @@ function anyTransaction(draw: Draw): Call[] {
     draw,
     draw.several(0, 6, () => queuedCall(draw)),
   );
-  return draw.random.chance(0.05) ? calls.with(-1, control("DISCARD")) : calls;
+  return draw.random.chance(0.05) ? [...calls.slice(0, -1), control("DISCARD")] : calls;
 }
 
 /** The EXISTS after WATCH tells the comparison whether a watched key is missing. */
@@ -64,8 +65,12 @@ function withToken(draw: Draw): Call[] {
   const write = (): Call =>
     draw.random.chance(0.2) ? drawScript(draw, false) : drawCall(draw, "write");
   const calls = draw.random.chance(0.3) ? transaction(draw, draw.several(1, 4, write)) : [write()];
+  return addToken(draw, calls);
+}
+
+function addToken(draw: Draw, calls: readonly Call[]): Call[] {
   const last = calls.at(-1)!;
-  return calls.with(-1, { ...last, words: ["KV.ONCE", draw.unique(), ...last.words] });
+  return [...calls.slice(0, -1), { ...last, words: ["KV.ONCE", draw.unique(), ...last.words] }];
 }
 
 /** Whether a unit has an idempotency token, so that it may be sent again. */
@@ -86,11 +91,19 @@ function stateChange(draw: Draw): Call {
   return control("KV.CONSISTENCY", draw.pick(["quorum", "linearizable"]));
 }
 
+/** Returns a call with one key. It cannot reach the size limit of cross-shard operations. */
+function singleKeyCall(draw: Draw): Call {
+  for (;;) {
+    const call = drawCall(draw);
+    if (call.words.filter((word) => word.startsWith(draw.keys.prefix)).length === 1) return call;
+  }
+}
+
 /** Returns commands whose replies are turned off. */
 function silenced(draw: Draw): Call[] {
   if (draw.random.chance(0.5))
-    return [control("CLIENT", "REPLY", "SKIP"), drawCall(draw), control("PING")];
-  const calls = draw.several(1, 3, () => drawCall(draw));
+    return [control("CLIENT", "REPLY", "SKIP"), singleKeyCall(draw), control("PING")];
+  const calls = draw.several(1, 3, () => singleKeyCall(draw));
   return [control("CLIENT", "REPLY", "OFF"), ...calls, control("CLIENT", "REPLY", "ON")];
 }
 
@@ -134,5 +147,56 @@ export function firstPipeline(draw: Draw): Unit[] {
       draw.random.chance(0.85) ? fillCalls(draw, kind, keyName(draw.keys, kind, number)) : [],
     ).flat(),
   );
-  return draw.random.chance(0.5) ? [transaction(draw, calls)] : calls.map((call) => [call]);
+  return asPipeline(draw, calls);
+}
+
+/**
+ * Returns short pipelines that each read one key and then change it. Sent back to back, they keep a
+ * read and a later write in flight, and they work on the pages of a large collection.
+ */
+export function drawBurst(draw: Draw): Unit[][] {
+  const { random } = draw;
+  const kind = random.chance(0.4) ? "counter" : draw.pick(draw.keys.kinds);
+  const key = draw.key(kind);
+  const reads = contentCalls(draw.dialect, kind, key);
+  const read = reads[KEY_READS] ?? reads[0]!;
+  const write = (): Call =>
+    kind === "counter"
+      ? { words: ["INCR", key], isWrite: true }
+      : draw.pick(fillCalls(draw, kind, key));
+  const pipelines = draw.several(3, 8, (): Unit[] =>
+    random.chance(0.3) ? [addToken(draw, transaction(draw, [write(), read]))] : [[read], [write()]],
+  );
+  return [fillCalls(draw, kind, key, draw.pagesCollections).map((call) => [call]), ...pipelines];
+}
+
+/** Usually returns one transaction, which costs less than many commands in alternating shards. */
+function asPipeline(draw: Draw, calls: readonly Call[]): Unit[] {
+  const fits = calls.length < limits.transactionCommandsMax;
+  if (!fits || draw.random.chance(0.15)) return calls.map((call) => [call]);
+  const isWrite = calls.some((call) => call.isWrite);
+  return [[control("MULTI"), ...calls, { words: ["EXEC"], isWrite, inner: calls }]];
+}
+
+/**
+ * Returns the pipeline that reads the contents of all keys, and shows that no others exist.
+ *
+ * @param existing For each database, the keys that the reference has.
+ * @param deletes Whether to delete the keys afterward.
+ */
+export function contentsPipeline(
+  draw: Draw,
+  existing: readonly (readonly [number, readonly string[]])[],
+  deletes: boolean,
+): Unit[] {
+  const all = KINDS.flatMap((kind) =>
+    Array.from({ length: KEYS_PER_KIND }, (_, number) => keyName(draw.keys, kind, number)),
+  );
+  const calls = existing.flatMap(([database, names]) => [
+    control("SELECT", `${database}`),
+    control("EXISTS", ...all),
+    ...names.flatMap((name) => contentCalls(draw.dialect, kindOf(name)!, name)),
+    ...(deletes && names.length > 0 ? [{ words: ["DEL", ...names], isWrite: true }] : []),
+  ]);
+  return asPipeline(draw, calls);
 }

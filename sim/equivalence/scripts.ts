@@ -16,7 +16,8 @@ while at <= #ARGV do
   local words = {}
   for n = 1, tonumber(ARGV[at]) do
     local how, word = string.sub(ARGV[at + n], 1, 1), string.sub(ARGV[at + n], 2)
-    if how == 'k' then word = KEYS[tonumber(word)] elseif how == 'c' then word = string.reverse(word) end
+    if how == 'k' then word = KEYS[tonumber(word)] end
+    if how == 'c' then word = string.reverse(word) end
     words[n] = word
   end
   at = at + #words + 1

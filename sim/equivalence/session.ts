@@ -1,33 +1,51 @@
 // One client's pipelines on one set of private keys. The session ends when the contents of its keys
 // become unknown, or when it has found a difference.
+import { limitDefinitions, limits } from "../../src/base/limits/limits.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { Finding } from "../checkers/history.ts";
 import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
 import {
   compare,
+  CROSS_SHARD_LIMIT,
   describeExchange,
   type Exchange,
   exchangesOf,
+  hasInnerRejection,
   isRejection,
   isUnknown,
   type ReferenceConnection,
 } from "./comparison.ts";
-import { type Draw, kindOf, type Words } from "./draw.ts";
-import { contentCalls } from "./generators.ts";
-import { comparable } from "./normalize.ts";
-import { control, drawPipeline, firstPipeline, hasToken, type Unit } from "./pipelines.ts";
+import type { Draw, Words } from "./draw.ts";
+import type { Call } from "./generators.ts";
+import { comparable, show } from "./normalize.ts";
+import {
+  contentsPipeline,
+  control,
+  drawBurst,
+  drawPipeline,
+  firstPipeline,
+  hasToken,
+  type Unit,
+} from "./pipelines.ts";
 
+const BURST_CHANCE = 0.3;
 const RETRIES_MAX = 6;
 const RETRY_MS_MAX = 200;
 /** The maximum pause between the socket writes of one pipeline. */
 const PAUSE_MS_MAX = 3;
 /** The number of recent exchanges that a finding shows. */
 const HISTORY_MAX = 40;
-/** The memory for stored replies is shared with other clients, so it can be full at any time. */
-const TOKEN_MEMORY_FULL = /^OOM .*idempotency token/;
+const REPLY_TABLE_FULL = "BUSY too many replies to forwarded writes";
+
+/** Whether the run has lowered the limit on a shard's stored replies so far that they reach it. */
+function hasSmallReplyTable(): boolean {
+  return limits.sessionTableBytesMax <= limitDefinitions.sessionTableBytesMax.simulatedRange![1];
+}
 
 /** What a session needs from its workload. */
 export interface SessionHost {
+  /** Whether memory may be full, so that any write can be rejected. */
+  mayBeFull(): boolean;
   onFinding(finding: Finding): void;
   onCompared(exchanges: readonly Exchange[]): void;
 }
@@ -63,7 +81,7 @@ export class Session {
     this.#reference.close();
   }
 
-  /** Sends and compares one random pipeline. Returns the number of its units. */
+  /** Sends and compares a random pipeline or a burst of them. Returns the number of commands. */
   async step(): Promise<number> {
     const { draw } = this;
     const { databases, ownsDatabases } = draw.keys;
@@ -71,12 +89,16 @@ export class Session {
     const isAtHome = databases.includes(database);
     const isFirst = draw.round === 0;
     draw.startRound(ownsDatabases && isAtHome);
-    const isQuiet = !this.#client.hadFaultWithin(0);
-    const units = isFirst ? firstPipeline(draw) : drawPipeline(draw, isQuiet);
-    if (!isAtHome) units.unshift([control("SELECT", `${databases[0]}`)]);
-    await this.#run(units);
+    const maySilence =
+      !this.#client.hadFaultWithin(0) && !this.#host.mayBeFull() && !hasSmallReplyTable();
+    const isBurst = !isFirst && draw.random.chance(BURST_CHANCE);
+    const pipelines = isBurst
+      ? drawBurst(draw)
+      : [isFirst ? firstPipeline(draw) : drawPipeline(draw, maySilence)];
+    if (!isAtHome) pipelines[0]!.unshift([control("SELECT", `${databases[0]}`)]);
+    for (const units of pipelines) if (this.isValid) await this.#run(units);
     if (draw.random.chance(0.05)) this.#client.disconnect();
-    return units.length;
+    return pipelines.flat(2).length;
   }
 
   /**
@@ -85,30 +107,34 @@ export class Session {
    * @param deletes Whether to delete the keys afterward.
    */
   async compareContents(deletes: boolean): Promise<boolean> {
-    const { keys, dialect } = this.draw;
-    const selects = [...new Set([0, ...keys.databases])].map((number) =>
-      control("SELECT", `${number}`),
-    );
-    const list = control("KEYS", `${keys.prefix}*`);
-    const lists = await this.#run(selects.flatMap((select) => [[select], [list]]));
-    if (lists === null) return false;
-    const calls = selects.flatMap((select, at) => {
-      const names = itemsOf(lists[at * 2 + 1])
+    const { keys } = this.draw;
+    const databases = [...new Set([0, ...keys.databases])];
+    const lists = await this.#reference.send([
+      ...databases.flatMap((number) => [
+        ["SELECT", `${number}`],
+        ["KEYS", `${keys.prefix}*`],
+      ]),
+      this.#state.get("SELECT") ?? ["SELECT", "0"],
+    ]);
+    const existing = databases.map((number, at): [number, string[]] => [
+      number,
+      itemsOf(lists[2 * at + 1])
         .map(textOf)
-        .toSorted();
-      const reads = names.flatMap((name) => contentCalls(dialect, kindOf(name)!, name));
-      const remove = deletes ? [{ words: ["DEL", ...names], isWrite: true }] : [];
-      return names.length === 0 ? [] : [select, ...reads, ...remove];
-    });
-    return calls.length === 0 || (await this.#run(calls.map((call) => [call]))) !== null;
+        .toSorted(),
+    ]);
+    return (await this.#run(contentsPipeline(this.draw, existing, deletes))) !== null;
   }
 
   /** Runs a pipeline on both servers. Returns the replies if the subject ran every command. */
   async #run(units: readonly Unit[]): Promise<ReplyValue[] | null> {
     if (units.length === 0 || !(await this.#connect())) return null;
-    const startMs = this.#client.nowMs();
+    const [startMs, period] = [this.#client.nowMs(), this.#client.faultFreeId()];
     const results = await this.#send(units);
-    const isQuiet = !this.#client.hadFaultWithin(this.#client.nowMs() - startMs);
+    // The period also ends when a connection between nodes is reset.
+    const isQuiet =
+      period !== null &&
+      period === this.#client.faultFreeId() &&
+      !this.#client.hadFaultWithin(this.#client.nowMs() - startMs);
     this.#remember(results.flat());
     for (const exchange of results.flat()) this.#checkError(exchange, isQuiet);
 
@@ -165,9 +191,17 @@ export class Session {
     if (typeof reply === "string") return;
     if (!call.isWrite && reply.kind === "error" && reply.text.startsWith("UNCERTAIN"))
       this.#report("a read has an unknown outcome", describeExchange(exchange));
-    const isFailure = isRejection(reply) || isUnknown(exchange);
-    if (isQuiet && isFailure && !TOKEN_MEMORY_FULL.test(textOf(reply)))
+    const isFailure = isRejection(reply) || hasInnerRejection(reply);
+    if (isQuiet && isFailure && !this.#isAtLimit(call, show(reply)))
       this.#report("a command fails without a fault", describeExchange(exchange));
+  }
+
+  /** Whether a failure is due to a limit that a command can reach without any fault. */
+  #isAtLimit({ words }: Call, reply: string): boolean {
+    if (reply.includes(CROSS_SHARD_LIMIT)) return true;
+    if (hasSmallReplyTable() && reply.includes(REPLY_TABLE_FULL)) return true;
+    // The memory for stored replies is shared with other clients, so it can be full at any time.
+    return reply.includes("OOM ") && (this.#host.mayBeFull() || words[0] === "KV.ONCE");
   }
 
   async #compare(units: readonly (readonly Exchange[])[]): Promise<void> {
@@ -222,7 +256,7 @@ export class Session {
     return null;
   }
 
-  /** Repeats a write that has run. It must get the same reply, and the reference does not run it. */
+  /** Repeats a write that has run. It must get the same reply, and have no effect. */
   async #repeat(first: readonly Exchange[]): Promise<void> {
     if (!this.isValid || first.some(({ reply }) => isRejection(reply))) return;
     if (this.draw.random.chance(0.5)) this.#client.disconnect();

@@ -1,11 +1,18 @@
 // The reference of simulated runs: one Kvorum node with one shard in memory. It is not part of the
 // fleet, so no fault reaches it, and its clients call it in its own process.
+import { newIdentity, saveIdentity } from "../../src/cluster/data-dir/identity.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { LocalClient } from "../../src/server/local-client.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
-import { openServer, type RunningServer, type ServerKnobs } from "../cluster/server.ts";
+import type { Fleet } from "../cluster/fleet.ts";
+import {
+  DATA_DIRECTORY,
+  openServer,
+  type RunningServer,
+  type ServerKnobs,
+} from "../cluster/server.ts";
 import type { ReferenceConnection } from "./comparison.ts";
 import type { Reference } from "./workload.ts";
 
@@ -25,6 +32,7 @@ const SETTINGS: ServerKnobs = {
 export class SimulatedReference implements Reference {
   readonly dialect = "kvorum";
   readonly #world: SimWorld;
+  readonly #subject: Fleet | undefined;
   #server: Promise<RunningServer> | null = null;
   /**
    * Pipelines run one at a time, because another client's deletion can abort a transaction that
@@ -32,8 +40,10 @@ export class SimulatedReference implements Reference {
    */
   #previous: Promise<unknown> = Promise.resolve();
 
-  constructor(world: SimWorld) {
+  /** @param subject The cluster whose hash seed, and thus order of fields, the node adopts. */
+  constructor(world: SimWorld, subject?: Fleet) {
     this.#world = world;
+    this.#subject = subject;
   }
 
   async connect(): Promise<ReferenceConnection> {
@@ -50,7 +60,7 @@ export class SimulatedReference implements Reference {
     };
   }
 
-  /** Ends the node's process, whose timers would otherwise cost CPU time for the rest of the run. */
+  /** Ends the node's process, whose timers would cost CPU time for the rest of the run. */
   close(): void {
     this.#world.host(HOST).kill();
   }
@@ -58,21 +68,19 @@ export class SimulatedReference implements Reference {
   async #start(): Promise<RunningServer> {
     const host = this.#world.host(HOST);
     host.storage.latencyMs = { min: 0, max: 0 };
+    const process = host.start();
+    const hashSeed = this.#subject?.serving[0]!.server!.cluster.node.identity.hashSeed ?? [1, 2];
+    await process.disk.makeDirectory(DATA_DIRECTORY);
+    await saveIdentity(process.disk, DATA_DIRECTORY, { ...newIdentity(process.random), hashSeed });
+    const messages = new MessageFaults(new SimRandom(0));
     const alone = { join: [], bootstrapExpect: 0, zone: "" };
-    const server = await openServer(
-      host,
-      host.start(),
-      alone,
-      SETTINGS,
-      new MessageFaults(new SimRandom(0)),
-      {
-        onLine() {},
-        onLink() {},
-        onFatal(error) {
-          throw error;
-        },
+    const server = await openServer(host, process, alone, SETTINGS, messages, {
+      onLine() {},
+      onLink() {},
+      onFatal(error) {
+        throw error;
       },
-    );
+    });
     while (!server.cluster.node.system.replica.serving)
       await new Promise<void>((resolve) => void this.#world.schedule(1, resolve));
     return server;

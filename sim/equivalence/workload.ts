@@ -25,6 +25,8 @@ export interface EquivalenceOptions {
    * this size. The default keeps a transaction below the lowest simulated `transactionBytesMax`.
    */
   readonly pipelineBytesMax?: number;
+  /** The number of commands after which the workload only compares the final contents. */
+  readonly commandsMax?: number;
 }
 
 const PIPELINE_BYTES_MAX = 40_000;
@@ -36,17 +38,25 @@ const OWN_DATABASES = [8, 10, 12, 14];
 const SESSION_ROUNDS = 25;
 /** Longer than an election, so that most commands that wait for one get their reply. */
 const REPLY_TIMEOUT_MS = 12_000;
+/**
+ * What a step counts toward the command budget of a run. Its real number of commands would leave
+ * little for the other workloads, so `commandsMax` bounds those.
+ */
+const COMMANDS_PER_STEP = 4;
 const RETRY_MS = 100;
 
 export class EquivalenceWorkload implements Workload {
-  readonly name = "equivalence";
+  readonly name: string = "equivalence";
   readonly rule: InvariantName = "replies match a single node";
   /** Any error may occur, because the comparison checks it against the reference. */
   readonly expectedErrors: readonly RegExp[] = [/^/];
   /** The number of sessions that ended because the outcome of a write was unknown. */
   abandonedSessions = 0;
+  /** Whether OOM is a normal reply. */
+  protected readonly fillsMemory: boolean = false;
   readonly #reference: Reference;
   readonly #pipelineBytesMax: number;
+  #commandsLeft: number;
   readonly #sessions = new Map<WorkloadClient, Session>();
   readonly #freeDatabases = [...OWN_DATABASES];
   readonly #findings: Finding[] = [];
@@ -54,6 +64,7 @@ export class EquivalenceWorkload implements Workload {
   #comparedCount = 0;
 
   readonly #host: SessionHost = {
+    mayBeFull: () => this.fillsMemory,
     onFinding: (finding) => this.#findings.push(finding),
     onCompared: (exchanges) => (this.#comparedCount += exchanges.length),
   };
@@ -61,6 +72,7 @@ export class EquivalenceWorkload implements Workload {
   constructor(reference: Reference, options: EquivalenceOptions = {}) {
     this.#reference = reference;
     this.#pipelineBytesMax = options.pipelineBytesMax ?? PIPELINE_BYTES_MAX;
+    this.#commandsLeft = options.commandsMax ?? Infinity;
   }
 
   async prepare(client: WorkloadClient): Promise<void> {
@@ -72,8 +84,10 @@ export class EquivalenceWorkload implements Workload {
   }
 
   async step(client: WorkloadClient): Promise<number> {
+    if (this.#commandsLeft <= 0) return COMMANDS_PER_STEP;
     const session = this.#sessions.get(client) ?? (await this.#startSession(client));
     const count = await session.step();
+    this.#commandsLeft -= count;
     const isDone =
       session.isValid &&
       client.random.chance(1 / SESSION_ROUNDS) &&
@@ -85,7 +99,7 @@ export class EquivalenceWorkload implements Workload {
       session.close();
       this.#sessions.delete(client);
     }
-    return count;
+    return COMMANDS_PER_STEP;
   }
 
   async readAll(client: WorkloadClient): Promise<void> {

@@ -182,7 +182,8 @@ function pickCachedLogBytes(seed: number): number {
  */
 export function withMixedEngines(plan: SimPlan): SimPlan {
   if (plan.seed % 3 !== 0) return plan;
-  const mixed = withEngines(plan, "half");
+  // The collections of a short run stay too small for pages of the usual size.
+  const mixed = withEngines(plan.isShort ? withSmallPages(plan) : plan, "half");
   const isEligible =
     !plan.isShort &&
     plan.scenario === "" &&
@@ -201,11 +202,14 @@ function withEngines(plan: SimPlan, onDisk: "half" | "all"): SimPlan {
 /** These limits are always lowered for such a plan, so that its collections have pages. */
 const PAGE_LIMITS = ["pagedValueBytesMin", "pageBytesMax"] as const;
 
+function withSmallPages(plan: SimPlan): SimPlan {
+  const { pagedValueBytesMin, pageBytesMax } = pickLimits(plan.seed, PAGE_LIMITS);
+  return { ...plan, limits: { ...plan.limits, pagedValueBytesMin, pageBytesMax } as LimitValues };
+}
+
 /** Returns the plan with the disk engine on all machines or on half of them. */
 export function withValuesOnDisk(plan: SimPlan): SimPlan {
-  const { pagedValueBytesMin, pageBytesMax } = pickLimits(plan.seed, PAGE_LIMITS);
-  const limits = { ...plan.limits, pagedValueBytesMin, pageBytesMax } as LimitValues;
-  return withEngines({ ...plan, limits }, plan.seed % 2 === 0 ? "all" : "half");
+  return withEngines(withSmallPages(plan), plan.seed % 2 === 0 ? "all" : "half");
 }
 
 /** Picks whether the cluster is resharded. */

@@ -149,7 +149,7 @@ export class SimRun {
     this.#progress = new ProgressCheck(plan, this.#fleet, this.#faultScheduler, (text) =>
       this.#reportFinding("commands make progress without faults", text),
     );
-    this.#workloads = workloadsOf(plan, this.#world);
+    this.#workloads = workloadsOf(plan, this.#fleet);
     const backupWorkload = this.#workloads.find((each) => each instanceof BackupWorkload);
     this.#backups =
       backupWorkload === undefined

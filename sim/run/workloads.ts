@@ -1,8 +1,8 @@
 // Chooses and creates the workloads of a run. Each workload has its own random generators, so that
 // adding one does not change which others a seed draws.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { hashText } from "../../src/platform/simulated/trace.ts";
+import type { Fleet } from "../cluster/fleet.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { BEYOND_MEMORY } from "../scenarios/beyond-memory.ts";
@@ -37,10 +37,16 @@ export function pickWorkloads(plan: SimPlan): string[] {
  * Returns the plan with the named workloads, and with some of the faults and limits that they list.
  * A plan that has no faults or focuses on one kind gets neither.
  */
-export function withWorkloads(plan: SimPlan, workloads: string[], without: Omissions): SimPlan {
+export function withWorkloads(base: SimPlan, workloads: string[], without: Omissions): SimPlan {
+  const rows = WORKLOADS.filter(({ name }) => workloads.includes(name));
+  const kept = new Set<string>(rows.flatMap((row) => row.keptLimits ?? []));
+  const limits = Object.entries(base.limits).filter(([name]) => !kept.has(name));
+  const plan = { ...base, limits: Object.fromEntries(limits) };
+  const alone = rows.find((row) => row.aloneWith !== undefined);
+  if (alone !== undefined)
+    return { ...plan, workloads: [alone.name], knobs: { ...plan.knobs, ...alone.aloneWith } };
   const { seed, faultNames, pairFaults } = plan;
   if (faultNames !== null && faultNames.length <= 1) return { ...plan, workloads };
-  const rows = WORKLOADS.filter(({ name }) => workloads.includes(name));
   const isPicked = (name: string): boolean =>
     new SimRandom(seed ^ hashText(`listed ${name}`)).chance(LISTED_CHANCE) && !without.has(name);
   const faults = rows.flatMap((row) => row.faults ?? []).filter(isPicked);
@@ -59,12 +65,17 @@ export function withWorkloads(plan: SimPlan, workloads: string[], without: Omiss
 }
 
 /** Creates the workloads of a plan. */
-export function workloadsOf(plan: SimPlan, world: SimWorld): Workload[] {
+export function workloadsOf(plan: SimPlan, fleet: Fleet): Workload[] {
   const { seed, largeFraction, workloads } = plan;
   const skewMs = hasClockFaults(plan) ? SKEW_MS_MAX : 0;
   const setup = { skewMs, largeFraction, evicts: evicts(plan), isOnly: workloads.length === 1 };
   return WORKLOADS.filter(({ name }) => workloads.includes(name)).map((row) =>
-    row.create({ ...setup, world, random: new SimRandom(seed ^ hashText(row.name)) }),
+    row.create({
+      ...setup,
+      fleet,
+      commands: plan.commands,
+      random: new SimRandom(seed ^ hashText(row.name)),
+    }),
   );
 }
 

@@ -144,7 +144,7 @@ function isMessage(reply: ReplyValue): boolean {
   return kind?.kind !== "bulk" || !kind.bytes.toString().endsWith("subscribe");
 }
 
-/** Returns whether each command gets a reply. A pipeline that turns replies off turns them on too. */
+/** Returns whether each command gets a reply. The pipeline must end with replies turned on. */
 export function repliedCommands(commands: readonly (readonly string[])[]): boolean[] {
   let mode = "ON";
   return commands.map(([name, subcommand, newMode]) => {

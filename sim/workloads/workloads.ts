@@ -1,9 +1,15 @@
 // The table of workloads: how each is created, and how often simulated runs draw it.
 import type { LimitName } from "../../src/base/limits/limits.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import type { Fleet } from "../cluster/fleet.ts";
+import type { ServerKnobs } from "../cluster/server.ts";
+import { FULL_MEMORY_BYTES, FullMemoryWorkload } from "../equivalence/full-memory.ts";
 import { SimulatedReference } from "../equivalence/simulated-reference.ts";
-import { EquivalenceWorkload } from "../equivalence/workload.ts";
+import {
+  type EquivalenceOptions,
+  EquivalenceWorkload,
+  type Reference,
+} from "../equivalence/workload.ts";
 import { AllKeysWorkload } from "./all-keys.ts";
 import { BackupWorkload } from "./backups.ts";
 import { BankWorkload } from "./bank.ts";
@@ -51,8 +57,10 @@ export interface WorkloadSetup {
   readonly evicts: boolean;
   /** Whether the run has no other workload. */
   readonly isOnly: boolean;
-  /** The world of a simulated run. It is absent with real processes. */
-  readonly world?: SimWorld;
+  /** The cluster of a simulated run. It is absent with real processes. */
+  readonly fleet?: Fleet;
+  /** The command budget of a simulated run. */
+  readonly commands?: number;
 }
 
 /** One workload. */
@@ -73,12 +81,21 @@ export interface WorkloadRow {
   readonly allowsShardOrder?: true;
   /** The limits that are always lowered in a run with this workload. */
   readonly requiredLimits?: readonly LimitName[];
+  /** The limits that are never lowered in a run with this workload. */
+  readonly keptLimits?: readonly LimitName[];
+  /** If set, a run that draws it has these server settings and no other workload. */
+  readonly aloneWith?: Partial<ServerKnobs>;
   create(setup: WorkloadSetup): Workload;
 }
 
 function stringWorkload({ random, skewMs }: WorkloadSetup, expiring: boolean): Workload {
   const keys = expiring ? random.between(6, 14) : random.between(3, 10);
   return new StringWorkload({ name: expiring ? "expiring" : "string", keys, expiring, skewMs });
+}
+
+/** Returns the reference and the options of a workload that compares replies. */
+function comparisonOf({ fleet, commands }: WorkloadSetup): [Reference, EquivalenceOptions] {
+  return [new SimulatedReference(fleet!.world, fleet), { commandsMax: 2 * commands! }];
 }
 
 /** These are in every long run that they suit, and also run against real processes. */
@@ -139,7 +156,20 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     short: 0,
     // Eviction would delete keys that the reference keeps.
     evicts: false,
-    create: ({ world }) => new EquivalenceWorkload(new SimulatedReference(world!)),
+    faults: ["lost responses"],
+    limits: ["pipelineValueBytesMax", "loggedReadsMax", "loggedReplyBytesMax"],
+    // Its slots can grow beyond the lowered size, and must still be able to migrate.
+    keptLimits: ["slotBytesMax"],
+    create: (setup) => new EquivalenceWorkload(...comparisonOf(setup)),
+  },
+  {
+    name: "full memory",
+    // The final phases of long runs write more than fits.
+    long: 0,
+    short: 0,
+    evicts: true,
+    aloneWith: { maxMemoryBytes: FULL_MEMORY_BYTES, maxMemoryPolicy: "noeviction" },
+    create: (setup) => new FullMemoryWorkload(...comparisonOf(setup)),
   },
   { name: "job", long: 0, short: 0, create: ({ skewMs }) => new JobWorkload(skewMs) },
   {

@@ -116,6 +116,10 @@ export const injectedBugs = {
   resentAfterReplyExpiry: false,
   /** A write is forwarded while an earlier read of its connection could still run again. */
   resentReadSeesLaterWrite: false,
+  /** A write with a token appends its reply to what an interrupted command has left behind. */
+  tokenReplyOfOtherClient: false,
+  /** At `maxmemory`, a script's write is rejected although the script has already written. */
+  scriptStopsBetweenWrites: false,
   /** A write that one leader rejects counts as not applied, regardless of earlier attempts. */
   rejectionCoversAllAttempts: false,
   /**

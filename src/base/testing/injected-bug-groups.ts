@@ -21,7 +21,6 @@ export type ScriptedBug =
   | "rejectedTxnPreparedLater"
   | "tokensNotMigrated"
   | "rejectionCoversAllAttempts"
-  | "resentReadSeesLaterWrite"
   | "resentAfterReplyExpiry"
   | "migrationUnderStalePlan"
   | "removedShardAcceptsSlots"

@@ -1,5 +1,6 @@
 // Writes and transactions with an idempotency token. The first attempt runs, and retries get its
 // stored reply. A stamp identifies the user and the content of the write that used a token.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { type Keyspace, type Ref, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
@@ -75,7 +76,9 @@ function once(
   reply: ReplyWriter,
 ): void {
   if (replayStored(context, args, stamp, reply)) return;
-  capture.reset(stamp === null ? 2 : protocolOf(stamp));
+  const protocol = stamp === null ? 2 : protocolOf(stamp);
+  if (injectedBugs.tokenReplyOfOtherClient) capture.protocol = protocol;
+  else capture.reset(protocol);
   const hasRun = runInner(context, args, capture);
   const bytes = capture.take();
   if (hasRun) storeReply(context, args, stamp, bytes);

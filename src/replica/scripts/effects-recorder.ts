@@ -38,6 +38,7 @@ import {
   NO_EFFECTS,
   effectsTooLargeError,
   type ScriptContexts,
+  type ScriptAbortReason,
 } from "./effects.ts";
 import {
   commandCulprit,
@@ -46,14 +47,7 @@ import {
   takeError,
   rollbackError,
 } from "./atomic-failure.ts";
-import {
-  type DiskAbort,
-  diskAbortOf,
-  replyAbort,
-  runWithPages,
-  type ScriptAbortReason,
-  ScriptRun,
-} from "./script-run.ts";
+import { type DiskAbort, diskAbortOf, replyAbort, runWithPages, ScriptRun } from "./script-run.ts";
 import type { ScriptRunner } from "./script-runner.ts";
 
 /** The engine and the limits for the scripts of one entry. */

@@ -16,6 +16,13 @@ import type { ScriptMessage } from "./script-services.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
+
+/**
+ * Why a script was aborted: an error for its client, the undeclared keys that it needs, or a
+ * `TxnStatus` for the sender of a cross-shard commit that cannot run in this shard.
+ */
+export type ScriptAbortReason = string | UndeclaredKeys | number;
 
 /** Returns the error for a script or transaction that exceeds `scriptEffectsBytesMax`. */
 export function effectsTooLargeError(subject: "script" | "transaction" = "script"): string {

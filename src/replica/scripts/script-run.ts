@@ -19,9 +19,9 @@ import {
 import { packUndeclared } from "../../commands/internal/txn-format.ts";
 import { Semantics, UPGRADE_REQUIRED } from "../../commands/semantics.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT, type Keyspace } from "../../storage/keyspace.ts";
-import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
@@ -32,6 +32,7 @@ import type { ScriptHost } from "../../lua/script-engine.ts";
 import {
   type Effects,
   type EffectsPosition,
+  type ScriptAbortReason,
   type ScriptProgress,
   effectsTooLargeError,
   type ScriptContexts,
@@ -98,12 +99,6 @@ export interface ScriptRunOptions {
   readonly yieldsForDisk: boolean;
   readonly onCall?: ReturnType<ScriptServices["observeScript"]>;
 }
-
-/**
- * Why a script was aborted: an error for its client, the undeclared keys that it needs, or a
- * `TxnStatus` for the sender of a cross-shard commit that cannot run in this shard.
- */
-export type ScriptAbortReason = string | UndeclaredKeys | number;
 
 /** Writes the reply of an aborted script. */
 export function replyAbort(reply: ReplyWriter, reason: ScriptAbortReason): void {
@@ -394,7 +389,8 @@ export class ScriptRun implements ScriptHost {
     const neededBytes = memoryNeeded?.bind(null, args);
     const rejection = this.#services.writeRejection(growsMemory, neededBytes);
     if (rejection === null) return null;
-    if (!this.hasEffects && !this.#options.followsWrite) {
+    const isFirstWrite = !this.hasEffects && !this.#options.followsWrite;
+    if (isFirstWrite || injectedBugs.scriptStopsBetweenWrites) {
       this.hasRejectedWrite = true;
       return rejection;
     }
