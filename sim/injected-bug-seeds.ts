@@ -68,7 +68,7 @@ type SimulatedBug = Exclude<
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
   staleReadUsesFirstShard: {
-    seed: 6,
+    seed: 124,
     short: true,
     workload: "read modes",
     rule: "reads honor their mode",

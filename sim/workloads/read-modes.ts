@@ -32,6 +32,8 @@ const CLUSTER_CLIENT_CHANCE = 0.25;
 const REPEAT_CHANCE = 0.4;
 const ALTERNATING_CHANCE = 0.15;
 const ALTERNATING_CONNECTIONS = 3;
+/** The chance that a pipeline begins with the keys that span all shards. */
+const SPREAD_CHANCE = 0.3;
 const REDIRECTS_MAX = 3;
 
 function keysOf(name: string, count: number): string[] {
@@ -48,10 +50,11 @@ export class ReadModeWorkload implements Workload {
   readonly #singles = ["b", "a", "c", "d"].map((tag) =>
     counters(`modes:{${tag}}`, [`modes:{${tag}}`]),
   );
+  readonly #spread = counters("modes:spread", keysOf("modes:spread", 10));
   readonly #data: readonly VersionedData[] = [
     ...this.#singles,
     counters("modes:{tagged}", keysOf("modes:{tagged}", 12)),
-    counters("modes:spread", keysOf("modes:spread", 10)),
+    this.#spread,
     counters("modes:pair", ["modes:{a}pair", "modes:{b}pair"]),
     scoredElements("modes:hash", "hash"),
     scoredElements("modes:zset", "zset"),
@@ -111,7 +114,7 @@ export class ReadModeWorkload implements Workload {
     // Most pipelines only read, because a read behind a write goes to the leader in any mode.
     const writeChance = pickOne(random, [0, 0, 0, 0.3, 0.9]);
     const pipeline: (DataRequest | ReadMode)[] = [this.#pickMode(client)];
-    let data = pickOne(random, this.#data);
+    let data = random.chance(SPREAD_CHANCE) ? this.#spread : pickOne(random, this.#data);
     for (let left = random.between(1, PIPELINE_MAX); left > 0; left--) {
       if (random.chance(0.15)) pipeline.push(this.#pickMode(client));
       if (!random.chance(REPEAT_CHANCE)) data = pickOne(random, this.#data);
