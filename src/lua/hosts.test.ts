@@ -72,6 +72,16 @@ test("passes a command's arguments as bytes", () => {
   expect(host.seen).toEqual([["set", "k\0\xff", "1.5", long, "-7"]]);
 });
 
+test.each([
+  ["9007199254740991", "9007199254740991", "9007199254740992"],
+  ["-2305843008945258495", "-2305843008945258496", "-2305843008945258240"],
+])("converts the integer reply %s to the nearest double", (integer, nearest, legacy) => {
+  const host = new FixedHost(`:${integer}\r\n`);
+  expect(run("return redis.call('any')", host)).toBe(`:${nearest}\r\n`);
+  host.hasExactIntegers = () => false;
+  expect(run("return redis.call('any')", host)).toBe(`:${legacy}\r\n`);
+});
+
 test("passes numbers with all their digits", () => {
   const host = new FixedHost("+OK\r\n");
   const integers = [0, 9, 10, -10, 2 ** 32, 1e15, 2 ** 53 - 3, 1 - 2 ** 53];

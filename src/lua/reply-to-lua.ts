@@ -8,16 +8,21 @@ const CR = 0x0d;
 const MINUS = 0x2d;
 /** No stored data produces replies that are nested deeper. */
 const DEPTH_MAX = 200;
+/** Below this value, adding up the digits of an integer never rounds. */
+const UNROUNDED_MAX = 2 ** 52;
 
 /** Parses the reply in a writer and pushes it. One instance is reused for all replies. */
 export class ReplyToLua {
   readonly #lua: Lua;
   readonly #writer: RespWriter;
+  readonly #hasExactIntegers: () => boolean;
   #at = 0;
 
-  constructor(lua: Lua, writer: RespWriter) {
+  /** @param hasExactIntegers See `ScriptHost.hasExactIntegers`. */
+  constructor(lua: Lua, writer: RespWriter, hasExactIntegers: () => boolean) {
     this.#lua = lua;
     this.#writer = writer;
+    this.#hasExactIntegers = hasExactIntegers;
   }
 
   /** Whether the reply in the writer is an error. */
@@ -182,8 +187,12 @@ export class ReplyToLua {
     const { bytes } = this.#writer;
     const isNegative = bytes[this.#at] === MINUS;
     if (isNegative) this.#at++;
+    const from = this.#at;
     let value = 0;
     for (; bytes[this.#at] !== CR; this.#at++) value = value * 10 + bytes[this.#at]! - 0x30;
+    if (value > UNROUNDED_MAX && this.#hasExactIntegers()) {
+      value = Number(bytes.toString("latin1", from, this.#at));
+    }
     this.#at += 2;
     return isNegative ? -value : value;
   }

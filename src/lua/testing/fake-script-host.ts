@@ -55,6 +55,10 @@ export class FakeScriptHost implements ScriptHost {
     return 0;
   }
 
+  hasExactIntegers(): boolean {
+    return true;
+  }
+
   mayRun(): boolean {
     return true;
   }

@@ -312,6 +312,10 @@ export class ScriptRun implements ScriptHost {
     return permission === "unknownCommand" ? null : permission === "allowed";
   }
 
+  hasExactIntegers(): boolean {
+    return this.#contexts.writing.semantics >= Semantics.uniformChecks;
+  }
+
   seed(): number {
     return this.#random.uint32();
   }
