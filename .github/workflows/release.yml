@@ -30,7 +30,7 @@ jobs:
           - disk-engine
           - four-shards
           - five-nodes
-          - nemesis
+          - nemesis # runs every profile in sim/nemesis/profiles.ts
           - upgrade
           - redis-suite
           - package

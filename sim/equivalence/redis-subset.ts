@@ -10,6 +10,9 @@ const MISSING =
 /** These commands show how a value is stored. */
 const SHOWS_REPRESENTATION = /^(dump|pfdebug|object\|.*)$/;
 
+/** Kvorum records nothing for an entry that is older than the duration, as all generated ones are. */
+const DEPENDS_ON_AGE = "xidmprecord";
+
 /** Options that Redis 8.8 lacks, by command. */
 const MISSING_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   GEOSEARCH: ["BYPOLYGON"],
@@ -24,7 +27,10 @@ const MISSING_OPTIONS: Readonly<Record<string, readonly string[]>> = {
 export function redisHasCommand(command: DataCommand): boolean {
   const { name } = command;
   return (
-    introducedBy(command) === "Redis" && !MISSING.test(name) && !SHOWS_REPRESENTATION.test(name)
+    introducedBy(command) === "Redis" &&
+    name !== DEPENDS_ON_AGE &&
+    !MISSING.test(name) &&
+    !SHOWS_REPRESENTATION.test(name)
   );
 }
 
@@ -36,4 +42,14 @@ const SHARED_NAMES: ReadonlySet<string> = new Set(
 export function isSharedWithRedis([name, ...args]: Words): boolean {
   const missing = MISSING_OPTIONS[name!] ?? [];
   return SHARED_NAMES.has(name!) && !missing.some((option) => args.includes(option));
+}
+
+/** Whether Redis runs this command in a script. It regards `PFCOUNT` as a write. */
+export function redisAllowsInScript(words: Words, mayWrite: boolean): boolean {
+  return !words.includes("BLOCK") && (mayWrite || words[0] !== "PFCOUNT");
+}
+
+/** Whether the RESP3 reply contains a map, whose order is lost when a script returns it. */
+export function hasOrderedMap([name]: Words): boolean {
+  return ["XINFO", "XREAD", "XREADGROUP", "LCS"].includes(name!);
 }

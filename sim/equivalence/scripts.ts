@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import { type Draw, keyName, type Words } from "./draw.ts";
 import { type Call, drawCall } from "./generators.ts";
+import { hasOrderedMap, redisAllowsInScript } from "./redis-subset.ts";
 
 /**
  * The first argument is `call` or `pcall`, and the second is the RESP version. Each command follows
@@ -81,14 +82,14 @@ export function drawScript(draw: Draw, mayOnlyRead = true): Call {
   const head = isAtomic ? ATOMIC : draw.pick(isWrite ? WRITING : READING);
   const { keys, args } = encode(draw, inner);
   const modes = [draw.pick(["call", "pcall", "pcall"]), draw.pick(["2", "2", "3"])];
+  if (draw.dialect === "redis" && inner.some(({ words }) => hasOrderedMap(words))) modes[1] = "2";
   return { words: [...head, `${keys.length}`, ...keys, ...modes, ...args], isWrite, inner };
 }
 
 function drawScriptCall(draw: Draw, mayWrite: boolean): Call {
   for (;;) {
     const call = drawCall(draw, mayWrite ? "any" : "read");
-    // Redis rejects BLOCK in a script.
-    if (draw.dialect === "kvorum" || !call.words.includes("BLOCK")) return call;
+    if (draw.dialect === "kvorum" || redisAllowsInScript(call.words, mayWrite)) return call;
   }
 }
 

@@ -4,7 +4,7 @@ import { NodeNetwork } from "../../src/platform/system/node-network.ts";
 import { nodeScheduler } from "../../src/platform/system/node-scheduler.ts";
 import { withDeadline } from "../../test/support/resp-connection.ts";
 import { type ClientEnvironment, type SendResult, WorkloadClient } from "../workloads/client.ts";
-import type { OnReply } from "../workloads/connection.ts";
+import type { ClientProcess, OnReply } from "../workloads/connection.ts";
 
 /** Matches the keys and idempotency tokens to which {@link RealClient.prefix} applies. */
 const PREFIXED = /^(?:string:|counter:|list:|session:|token \d|counted once$)/;
@@ -28,11 +28,11 @@ export interface ClientOptions {
 
 /** Creates clients, and reports their pipelines to observers. */
 export class Clients {
-  readonly observers: ((commands: Commands, result: SendResult, client: RealClient) => void)[] = [];
+  readonly observers: ((commands: Commands, result: SendResult) => void)[] = [];
+  readonly process: ClientProcess = { network: new NodeNetwork(), scheduler: nodeScheduler };
   isClosed = false;
   readonly #random: SimRandom;
   readonly #defaults: ClientOptions;
-  readonly #network = new NodeNetwork();
   #clients = 0;
   #connections = 0;
 
@@ -45,7 +45,7 @@ export class Clients {
     const options = { ...this.#defaults, ...overrides };
     let next = options.firstPort ?? this.#clients++;
     const environment: ClientEnvironment = {
-      process: { network: this.#network, scheduler: nodeScheduler },
+      process: this.process,
       random: this.#random.fork(),
       servers: () => {
         const ports = options.ports();
@@ -55,6 +55,9 @@ export class Clients {
       nextClientNumber: () => ++this.#connections,
       replyTimeoutMs: options.replyTimeoutMs,
       faultFreeId: () => null,
+      onCompleted: (result, { commands }) => {
+        for (const observer of this.observers) observer(commands, result);
+      },
     };
     return new RealClient(environment, this, options.stallMs);
   }
@@ -92,7 +95,6 @@ export class RealClient extends WorkloadClient {
     const own = this.prefix === "" ? commands : commands.map((words) => words.map(prefixed));
     const result = await super.sendWithCallback(onReply, ...own);
     this.isLost = result.replies === null;
-    for (const observer of this.#clients.observers) observer(own, result, this);
     return result;
   }
 }

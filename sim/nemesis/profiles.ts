@@ -9,7 +9,15 @@ import { BIT_FLIPS, FULL_DISK } from "./faults/disk.ts";
 import { fault, type FaultSchedule } from "./faults/fault.ts";
 import { PAIR_PARTITIONS, PARTITIONS } from "./faults/network.ts";
 import { runOutages } from "./faults/outages.ts";
-import { kill, killAndWait, KILLS, pauseNodes, PAUSES, RESTARTS } from "./faults/processes.ts";
+import {
+  kill,
+  killAndWait,
+  KILLS,
+  pauseNodes,
+  PAUSES,
+  RESTARTS,
+  save,
+} from "./faults/processes.ts";
 import { GROWTH, runScalingCycles } from "./faults/scaling.ts";
 import { RESHARDING } from "./faults/shards.ts";
 import type { Settings } from "./options.ts";
@@ -19,6 +27,7 @@ import { Ledger } from "./workloads/ledger.ts";
 import { MemoryBound } from "./workloads/memory.ts";
 import { FeedMirror } from "./workloads/mirror.ts";
 import { segmentedWorkloads, standardWorkloads } from "./workloads/pool.ts";
+import { hasRedis, redisComparison } from "./workloads/redis.ts";
 import { Values } from "./workloads/values.ts";
 
 export interface Profile {
@@ -174,11 +183,35 @@ const disk: Profile = {
   release: ["--minutes 5 --megabytes 1500"],
 };
 
+const redis: Profile = {
+  summary: "compares the replies of a sharded cluster with those of Redis 8.8",
+  defaults: { seconds: 120, engine: "mixed", shards: 4, memory: 16 },
+  cluster: (settings) => ({ flags: (index) => engineFlags(settings, index) }),
+  tasks: (context) => [redisComparison(context)],
+  faults: [
+    {
+      faults: [
+        fault("kill the leader", 2, killAndWait, "leader", [0, 2_000]),
+        fault("kill", 2, killAndWait, "one", [0, 2_000]),
+        fault("snapshot", 1, save, "one"),
+      ],
+      gapMs: [2_000, 10_000],
+      takesTurns: true,
+    },
+  ],
+  resharding: { ...RESHARDING, gapMs: [1_000, 4_000] },
+  stallMs: 120_000,
+  comparesSnapshots: true,
+  isAvailable: hasRedis,
+  release: ["--minutes 5"],
+};
+
 export const PROFILES: Readonly<Record<string, Profile>> = {
   ...STANDARD_PROFILES,
   scale,
   long,
   disk,
+  redis,
 };
 
 /** The profiles that run if none is named. */

@@ -30,10 +30,6 @@ export async function checkReplicas(
     throw new Error(`not all nodes are voters and have caught up within ${stallMs} ms`);
   }
   if (!comparesSnapshots) return;
-  // The data keeps changing until the leader has removed all expiring keys.
-  const hasExpired = async (): Promise<boolean> =>
-    !/expires=[1-9]/.test(await cluster.send(0, "INFO", "keyspace"));
-  await cluster.until("all keys with a TTL expire", hasExpired, stallMs);
   await expectSameData(cluster, stallMs);
   report.announce("the snapshots of all nodes are identical");
 }

@@ -12,14 +12,10 @@ export function print(text: string): void {
 export class Report {
   /** The events of the run, with timestamps from the same clock as the client histories. */
   readonly timeline: string[] = [];
-  #findings = 0;
-  #undecided = 0;
+  /** The findings and the undecided checks. */
+  readonly failures: string[] = [];
   readonly #counts = new Map<string, number>();
   readonly #startMs = nowMs();
-
-  get hasFailed(): boolean {
-    return this.#findings + this.#undecided > 0;
-  }
 
   /** Appends to the timeline. */
   log(text: string): void {
@@ -38,12 +34,12 @@ export class Report {
 
   /** Records a violation of a guarantee. */
   finding(text: string): void {
-    this[this.#findings++ < FAILURES_SHOWN ? "announce" : "log"](`FOUND: ${text}`);
+    this.#fail(`FOUND: ${text}`);
   }
 
   /** Records a check or a step that reached no conclusion. It fails the run too. */
   undecided(text: string): void {
-    this[this.#undecided++ < FAILURES_SHOWN ? "announce" : "log"](`UNDECIDED: ${text}`);
+    this.#fail(`UNDECIDED: ${text}`);
   }
 
   /** Records one finding if there are any differences. */
@@ -67,6 +63,11 @@ export class Report {
   summary(): string {
     const counts = [...this.#counts].toSorted(([left], [right]) => left.localeCompare(right));
     const lines = counts.map(([name, count]) => `  ${name.padEnd(48)} ${count}`);
-    return [...lines, `${this.#findings} findings, ${this.#undecided} undecided`].join("\n");
+    return [...lines, `${this.failures.length} failures`].join("\n");
+  }
+
+  #fail(text: string): void {
+    if (this.failures.push(text) > FAILURES_SHOWN) this.log(text);
+    else this.announce(text);
   }
 }

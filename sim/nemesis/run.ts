@@ -21,8 +21,8 @@ const HEALED_MS_MAX = timeLimit(10_000);
 const PROBES = Array.from({ length: 24 }, (_, at) => ["SET", `probe:${at}`, "1"]);
 const PROGRESS_MS = 30_000;
 
-/** Runs a profile and prints its report. Returns whether it passed. */
-export async function runProfile(profile: Profile, settings: Settings): Promise<boolean> {
+/** Runs a profile and prints its report. Returns its findings and undecided checks. */
+export async function runProfile(profile: Profile, settings: Settings): Promise<string[]> {
   const context = new NemesisContext(profile, settings);
   const { report, cluster, lab } = context;
   const onError = (error: Error): void => report.finding(error.stack ?? error.message);
@@ -34,12 +34,13 @@ export async function runProfile(profile: Profile, settings: Settings): Promise<
   context.stop();
   context.clients.isClosed = true;
   await cluster.killAll();
-  if (settings.keep || report.hasFailed) renameSync(lab.directory, join(keepLogs(context), "data"));
+  if (settings.keep || report.failures.length > 0)
+    renameSync(lab.directory, join(keepLogs(context), "data"));
   else await Promise.all(cluster.others().map((index) => cluster.wipe(index)));
   await lab.close();
   process.off("uncaughtException", onError).off("exit", onExit);
   print(report.summary());
-  return !report.hasFailed;
+  return report.failures;
 }
 
 async function runAndCheck(profile: Profile, context: NemesisContext): Promise<void> {

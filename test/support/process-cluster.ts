@@ -352,7 +352,7 @@ export class ProcessCluster {
    * @throws Error with the state and the last log lines of each server after `timeoutMs`.
    */
   async until<T>(
-    what: string,
+    what: string | (() => string),
     poll: () => Promise<T | null | false>,
     timeoutMs: number = WAIT_MS_MAX,
     everyMs: number = POLL_MS,
@@ -360,10 +360,11 @@ export class ProcessCluster {
     for (const endMs = performance.now() + timeoutMs; ; await pause(everyMs)) {
       const result = await poll();
       if (result !== null && result !== false) return result;
-      if (this.#lab.isClosed) throw new Error(`the lab was closed before: ${what}`);
+      if (this.#lab.isClosed) throw new Error("the lab was closed");
       if (performance.now() < endMs) continue;
       const states = await Promise.all(this.others().map((index) => this.#describe(index)));
-      throw new Error(`not within ${timeoutMs} ms: ${what}\n${states.join("\n")}`);
+      const text = typeof what === "string" ? what : what();
+      throw new Error(`not within ${timeoutMs} ms: ${text}\n${states.join("\n")}`);
     }
   }
 

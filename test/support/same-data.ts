@@ -2,15 +2,13 @@
 // cannot show this, because the leader serves all of them.
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
+import { codeOf } from "../../src/base/errors.ts";
 import { RESERVE_FILE } from "../../src/cluster/resources/reserve-file.ts";
 import { kvorumPath } from "./kvorum-server.ts";
 import { outputOf } from "./output-of.ts";
 import { RespConnection } from "./resp-connection.ts";
 import type { ProcessCluster, Member, NodeInfo } from "./process-cluster.ts";
-
-/** For one shard, maps each snapshot's file name (its log index) to its checksum and its nodes. */
-type SavedStates = Map<string, { readonly sha256: string; readonly indexes: Set<number> }>;
 
 /**
  * Has all nodes save snapshots until each shard has one at the same log index on every node, and
@@ -21,38 +19,78 @@ type SavedStates = Map<string, { readonly sha256: string; readonly indexes: Set<
  * @throws Error if the snapshots differ.
  */
 export async function expectSameData(cluster: ProcessCluster, timeoutMs?: number): Promise<void> {
-  const indexes = cluster.others();
   const members = cluster.members();
-  const shards = new Map<string, SavedStates>();
-  await cluster.until(
-    "all nodes save at the same index of each log",
-    async () => {
-      await Promise.all(members.map((member) => save(cluster, member, timeoutMs)));
-      for (const member of members) {
-        const { data, nodeIndex } = member;
-        if (!existsSync(join(data, "values"))) compareSnapshots(data, nodeIndex, shards);
-        else
-          await withConvertedCopy(cluster, member, (copy) =>
-            compareSnapshots(copy, nodeIndex, shards),
-          );
-      }
-      return [...shards.values()].every((states) =>
-        [...states.values()].some((state) => state.indexes.size === indexes.length),
-      );
-    },
-    timeoutMs,
-  );
+  const compared = new Set<string>();
+  let waiting: string[] = [];
+  const compareMatching = async (): Promise<boolean> => {
+    await Promise.all(members.map((member) => save(cluster, member, timeoutMs)));
+    const saved = members.flatMap(({ data }) => newestSnapshots(data));
+    const isEverywhere = (path: string): boolean =>
+      saved.filter((other) => other === path).length === cluster.others().length;
+    const open = (): string[] => saved.filter((path) => !compared.has(dirname(path)));
+    const matching = new Set(open().filter(isEverywhere));
+    // Copying pauses a node, which can cause elections, so it is done only if it can succeed.
+    const checksums = matching.size === 0 ? [] : await checksumsOf(cluster, members, matching);
+    for (const path of matching) {
+      const own = checksums.flatMap((byPath) => byPath.get(path) ?? []);
+      if (new Set(own).size > 1) throw new Error(`the nodes differ in ${path}: ${own.join(", ")}`);
+      if (own.length === cluster.others().length) compared.add(dirname(path));
+    }
+    waiting = open();
+    return saved.length > 0 && waiting.length === 0;
+  };
+  const what = (): string => `all nodes save at the same log index: ${waiting.join(" ")}`;
+  await cluster.until(what, compareMatching, timeoutMs);
+}
+
+/** Returns the newest snapshot of each shard, as `shard/file`. The file name is its log index. */
+function newestSnapshots(data: string): string[] {
+  const list = (directory: string): string[] => {
+    try {
+      return readdirSync(join(data, "snapshots", directory));
+    } catch (error) {
+      // A node deletes the directory of a shard that has been removed.
+      if (codeOf(error) === "ENOENT") return [];
+      throw error;
+    }
+  };
+  return list(".").flatMap((shard) => {
+    const newest = list(shard)
+      .toSorted()
+      .findLast((name) => name.endsWith(".snap"));
+    return newest === undefined ? [] : [join(shard, newest)];
+  });
+}
+
+/** Returns, for each node, the checksums of those of the snapshots that are still its newest. */
+async function checksumsOf(
+  cluster: ProcessCluster,
+  members: readonly Member[],
+  paths: ReadonlySet<string>,
+): Promise<Map<string, string>[]> {
+  const checksums = members.map(async (member) => {
+    const isDisk = existsSync(join(member.data, "values"));
+    const data = isDisk ? await convertedCopy(cluster, member) : member.data;
+    const own = newestSnapshots(data).filter((path) => paths.has(path));
+    const sha256 = (path: string): string =>
+      createHash("sha256")
+        .update(readFileSync(join(data, "snapshots", path)))
+        .digest("hex");
+    const byPath = new Map(own.map((path) => [path, sha256(path)]));
+    if (isDisk) rmSync(data, { recursive: true });
+    return byPath;
+  });
+  return Promise.all(checksums);
 }
 
 /**
  * Snapshots of the disk engine refer to positions in the node's own value log, so they differ
  * between nodes. After a conversion to the memory engine, they contain the values themselves.
  */
-async function withConvertedCopy(
+async function convertedCopy(
   cluster: ProcessCluster,
   { data, nodeIndex }: Member,
-  use: (copy: string) => void,
-): Promise<void> {
+): Promise<string> {
   const copy = `${data}-converted`;
   // The node must not remove a file during the copy.
   cluster.pause(nodeIndex);
@@ -64,8 +102,7 @@ async function withConvertedCopy(
     cluster.resume(nodeIndex);
   }
   await outputOf(process.execPath, [kvorumPath, "convert", copy, "--engine", "memory"]);
-  use(copy);
-  rmSync(copy, { recursive: true });
+  return copy;
 }
 
 /** Makes a node save snapshots that include everything that it has applied so far. */
@@ -95,27 +132,4 @@ function indexesIn(info: NodeInfo, name: string): ReadonlyMap<string, number> {
   if (shards.length === 0) return new Map([["shard_1", Number(info.get(name))]]);
   const pattern = new RegExp(`\\b${name}=(\\d+)`);
   return new Map(shards.map(([shard, facts]) => [shard, Number(pattern.exec(facts)?.[1])]));
-}
-
-function compareSnapshots(
-  directory: string,
-  index: number,
-  shards: Map<string, SavedStates>,
-): void {
-  const snapshotDir = join(directory, "snapshots");
-  for (const shard of readdirSync(snapshotDir)) {
-    const names = readdirSync(join(snapshotDir, shard)).filter((each) => each.endsWith(".snap"));
-    const newest = names.toSorted().at(-1);
-    if (newest === undefined) continue;
-    const bytes = readFileSync(join(snapshotDir, shard, newest));
-    const sha256 = createHash("sha256").update(bytes).digest("hex");
-    const states: SavedStates = shards.get(shard) ?? new Map();
-    shards.set(shard, states);
-    const state = states.get(newest) ?? { sha256, indexes: new Set() };
-    states.set(newest, state);
-    state.indexes.add(index);
-    if (state.sha256 !== sha256) {
-      throw new Error(`nodes ${[...state.indexes].join(" and ")} differ in ${shard}/${newest}`);
-    }
-  }
 }

@@ -117,7 +117,7 @@ async function stop(context: NemesisContext, [index = 0]: readonly number[]): Pr
   return { what: "SIGTERM", undo: () => context.start([index]) };
 }
 
-async function save(
+export async function save(
   { cluster }: NemesisContext,
   [index = 0]: readonly number[],
 ): Promise<ActiveFault | null> {
