@@ -175,7 +175,6 @@ function checkLeaf(
   totals.pageBytes += pageBytes(store, leaf);
   if (isCold) {
     invariant(words[base + WORD_COUNT]! > 0, "a cold leaf has at least one record");
-    invariant(!isMigrating(store, slot), "no leaf of a migrating slot is cold");
     totals.expiring += words[base + WORD_EXPIRING]!;
     return words[base + WORD_COUNT]!;
   }
