@@ -5,7 +5,7 @@ import { defineConfig, type ViteUserConfig } from "vitest/config";
 import { V8_FLAGS } from "./sim/run/v8-flags.ts";
 
 /** The directories whose tests run inside the test process. All others start real processes. */
-const IN_PROCESS = "{bench,proto,sim,src,tools,test/conformance,test/raft}";
+const IN_PROCESS = "{bench,proto,sim,src,tools,test/conformance,test/raft,test/redis-suite}";
 const SLOW = "**/*.{sim,slow}.test.ts";
 const SCALED = "**/*.scaled.test.ts";
 const TIMED = "test/**/*.timed.test.ts";

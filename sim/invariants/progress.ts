@@ -32,7 +32,7 @@ export class ProgressCheck {
   readonly #reportFinding: (text: string) => void;
   /** Set while a scenario injects its own faults. */
   isSuspended = false;
-  /** The number of pipelines in flight that lock all shards, and the time at which the last ended. */
+  /** The number of pipelines in flight that lock all shards, and when the last one ended. */
   #lockingAllCount = 0;
   #lockedAllUntilMs = -Infinity;
 
@@ -87,7 +87,7 @@ export class ProgressCheck {
   /** Checks a pipeline that has just completed or timed out. */
   check({ commands, tookMs, longestWaitMs }: Completion): void {
     const { nowMs } = this.#fleet.world;
-    // The wider limit is for a command that locks all shards, and for those that wait for its locks.
+    // The wider limit is for a command that locks all shards, and for those that wait for it.
     const metLocks = this.#lockingAllCount > 0 || this.#lockedAllUntilMs > nowMs - tookMs;
     if (locksAllShards(commands)) {
       this.#lockingAllCount--;

@@ -17,7 +17,7 @@ export const OWN_DATABASES: readonly number[] = [1, 2];
 const AMPLE_RETENTION = "1gb 24h";
 const TINY_RETENTIONS = ["16kb", "16kb", "64kb", "256kb", "3s", "32kb 10s"];
 const TINY_RETENTION_CHANCE = 0.3;
-/** The errors of this workload's own commands. `FeedReader` checks whether `TOOOLD` is justified. */
+/** The errors of this workload's commands. `FeedReader` checks whether `TOOOLD` is justified. */
 const COMMAND_ERRORS = [
   /^ERR (value is not an integer|source and destination objects are the same)/,
   /^TOOOLD /,

@@ -1,5 +1,5 @@
-// Runs the Tcl tests of Redis 7.0 against Kvorum. Fails if a test that is not in
-// expected-failures.txt fails. Usage:
+// Runs the Tcl tests of Redis 7.0 against Kvorum. Fails unless exactly the tests in
+// expected-failures.txt fail. Usage:
 //   node test/redis-suite/run.mjs --source DIR [--fsync always|no] [--port PORT] [--shards N]
 //     [--slow] [UNIT ...]
 // DIR is the Redis source tree. Requires tclsh, and redis-cli and redis-benchmark in DIR/src. Uses
@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { excusedNames, parseExcuses, verdictOf } from "./verdict.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const kvorum = fileURLToPath(new URL("../../bin/kvorum", import.meta.url));
@@ -17,44 +18,10 @@ const allCold = fileURLToPath(new URL("../support/all-cold.mjs", import.meta.url
 /** The same variable selects the engine in all tests that start servers. */
 const isOnDisk = process.env.KVORUM_TEST_ENGINE === "disk";
 const UNIT_MS_MAX = 20 * 60_000;
-const TEXT_SHOWN_MAX = 1_000;
 /** The harness is sourced after this line, so that it overrides the suite's helpers. */
 const LAST_HELPER = "source tests/support/util.tcl\n";
-/** Matches the error for an unsupported command. No test of such a command can pass. */
-const MISSING = /unknown (?:sub)?command '([\w|-]+)'/i;
-/** The prefixes of reasons that apply only with several shards, or only with the disk engine. */
-const SHARDED = "differs with shards:";
-const ON_DISK = "differs on disk:";
-/** The suite's statuses for a failed test. */
-const FAILED = new Set(["err", "exception", "TIMEOUT"]);
-/**
- * If one of these commands is missing, its tests count as "later" (planned) instead of "differs".
- */
-const PLANNED =
-  /^(?:eval|script|function|fcall|acl|tracking|caching|[sp]?(?:un)?subscribe|s?publish|pubsub)/i;
-
-/**
- * Parses expected-failures.txt. A `unit/x` line and a reason line apply to the indented test names
- * below them. Tests that differ only with several shards or with the disk engine must pass
- * otherwise.
- */
-function readExpected(isSharded) {
-  const expected = new Map();
-  const isMeant = (why) =>
-    (isSharded || !why.startsWith(SHARDED)) && (isOnDisk || !why.startsWith(ON_DISK));
-  let unit = "";
-  let why = "";
-  const lines = readFileSync(join(here, "expected-failures.txt"), "utf8").split("\n");
-  for (const line of lines) {
-    if (line === "" || line.startsWith("#")) continue;
-    if (line.startsWith("unit/")) {
-      unit = line;
-      expected.set(unit, new Map());
-    } else if (!line.startsWith("  ")) why = line;
-    else if (isMeant(why)) expected.get(unit).set(line.trim(), why);
-  }
-  return expected;
-}
+/** These units have only tests with the tag `slow`, so they run them even without `--slow`. */
+const SLOW_UNITS = new Set(["unit/querybuf", "unit/type/list-2"]);
 
 /**
  * Creates a copy of the test suite that starts Kvorum instead of Redis, and returns its directory.
@@ -88,7 +55,7 @@ function runUnit(directory, unit, skipped, { fsync, port, shards, slow }) {
     ...skipped.flatMap((name) => ["--skiptest", name]),
   ];
   const ports = ["--baseport", port, "--portcount", "900"];
-  const tags = ["--tags", slow ? "-needs:repl" : "-needs:repl -slow"];
+  const tags = ["--tags", slow || SLOW_UNITS.has(unit) ? "-needs:repl" : "-needs:repl -slow"];
   const settings = { SUITE_KVORUM: kvorum, KVORUM_FSYNC: fsync, SUITE_SHARDS: shards };
   const env = { ...process.env, TERM: "dumb", ...settings };
   if (isOnDisk) env.NODE_OPTIONS = `--import=${allCold}`;
@@ -105,47 +72,6 @@ function runUnit(directory, unit, skipped, { fsync, port, shards, slow }) {
   });
 }
 
-/**
- * Parses the suite's output into the status (`ok`, `err` and so on), name and full text of each
- * test.
- */
-function resultsIn(output) {
-  const [progress] = output.split("\n                   The End");
-  return progress.split(/^(?=\[[\w/ ]+\]: )/m).flatMap((part) => {
-    const [, status, rest] = /^\[(\w+)\]: ([^]*)$/.exec(part) ?? [];
-    if (status === undefined) return [];
-    const name = rest.split("\n")[0].replace(/ in tests\/unit\/.*$| \(\d+ ms\)$/, "");
-    return [{ status, name: name.trim(), text: rest.trim() }];
-  });
-}
-
-/** Returns the reason why a test is allowed to fail, or undefined if it must pass. */
-function reasonFor(expected, { name, text }) {
-  for (const [pattern, why] of expected ?? []) {
-    const isListed = pattern.endsWith("*")
-      ? name.startsWith(pattern.slice(0, -1))
-      : name === pattern;
-    if (isListed) return why;
-  }
-  const missing = MISSING.exec(text)?.[1];
-  return missing && `${PLANNED.test(missing) ? "later" : "differs"}: there is no ${missing}`;
-}
-
-/** Prints the results of one unit, and returns the number of unexpected failures. */
-function report(unit, results, expected) {
-  const count = (status) => results.filter((each) => each.status === status).length;
-  const failed = results.filter(({ status }) => FAILED.has(status));
-  const unexpected = failed.filter((each) => reasonFor(expected, each) === undefined);
-  const reasons = failed.map((each) => reasonFor(expected, each) ?? "");
-  const differing = reasons.filter((why) => why.startsWith("differs")).length;
-  const later = reasons.filter((why) => why.startsWith("later")).length;
-  const counts = [`${count("ok")} passed`, `${differing} differ`, `${later} later`];
-  console.log(`${unit}: ${counts.join(", ")}, ${unexpected.length} failed`);
-  for (const { text } of unexpected) console.log(`  FAILED ${text.slice(0, TEXT_SHOWN_MAX)}`);
-  // A unit without any output did not run, which counts as a failure.
-  return unexpected.length + (results.some(({ status }) => status === "ready") ? 0 : 1);
-}
-
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -156,17 +82,22 @@ const { values, positionals } = parseArgs({
     slow: { type: "boolean", default: false },
   },
 });
-if (values.source === undefined) throw new Error("--source DIR: where are the sources of Redis?");
-const table = readExpected(values.shards !== "1");
+if (values.source === undefined) throw new Error("--source DIR must specify the sources of Redis");
+const table = parseExcuses(readFileSync(join(here, "expected-failures.txt"), "utf8"));
+const mode = { isSharded: values.shards !== "1", isOnDisk };
 const directory = prepare(resolve(values.source));
-let failures = 0;
+let problemCount = 0;
 for (const unit of positionals.length > 0 ? positionals : table.keys()) {
-  const skipped = [...(table.get(unit) ?? [])].filter(([, why]) => why.startsWith("skipped"));
-  const names = skipped.map(([name]) => name);
-  const output = await runUnit(directory, unit, names, values);
+  const excuses = table.get(unit) ?? [];
+  const toSkip = excusedNames(excuses, "skipped", mode);
+  const output = await runUnit(directory, unit, toSkip, values);
   writeFileSync(join(directory, `${unit.replaceAll("/", "-")}.txt`), output, "latin1");
-  failures += report(unit, resultsIn(output), table.get(unit));
+  const { passed, differing, skipped, problems } = verdictOf(output, excuses, mode);
+  const counts = `${passed} passed, ${differing} differ, ${skipped} skipped`;
+  console.log(`${unit}: ${counts}, ${problems.length} problems`);
+  for (const problem of problems) console.log(`  ${problem}`);
+  problemCount += problems.length;
 }
-if (failures === 0) rmSync(directory, { recursive: true });
-else console.log(`what they printed is in ${directory}`);
-process.exitCode = failures === 0 ? 0 : 1;
+if (problemCount === 0) rmSync(directory, { recursive: true });
+else console.log(`The output of each unit is in ${directory}`);
+process.exitCode = problemCount === 0 ? 0 : 1;
