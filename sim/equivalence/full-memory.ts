@@ -1,4 +1,4 @@
-// The equivalence workload on a cluster whose memory is full about half of the time. A command,
+// The equivalence workload on a cluster whose memory is full most of the time. A command,
 // transaction or script must then either fail with OOM and have no effect, or run to its end.
 import type { WorkloadClient } from "../workloads/client.ts";
 import { EquivalenceWorkload } from "./workload.ts";
@@ -8,7 +8,8 @@ export const FULL_MEMORY_BYTES = 400_000;
 /** These keys exceed the limit even on a node that stores only some of the shards. */
 const BALLAST = Array.from({ length: 24 }, (_, at) => `ballast:${at}`);
 const BALLAST_BYTES = FULL_MEMORY_BYTES / 10;
-const CHANGE_CHANCE = 0.08;
+const FILL_CHANCE = 0.15;
+const FREE_CHANCE = 0.08;
 
 export class FullMemoryWorkload extends EquivalenceWorkload {
   override readonly name: string = "full memory";
@@ -16,7 +17,8 @@ export class FullMemoryWorkload extends EquivalenceWorkload {
   #isFilled = false;
 
   override async step(client: WorkloadClient): Promise<number> {
-    if (!client.random.chance(CHANGE_CHANCE)) return super.step(client);
+    if (!client.random.chance(this.#isFilled ? FREE_CHANCE : FILL_CHANCE))
+      return super.step(client);
     this.#isFilled = !this.#isFilled;
     const commands = BALLAST.map((key) =>
       this.#isFilled ? ["SETRANGE", key, `${BALLAST_BYTES}`, "x"] : ["DEL", key],

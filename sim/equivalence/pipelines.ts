@@ -2,7 +2,7 @@
 import { limits } from "../../src/base/limits/limits.ts";
 import { type Draw, KEYS_PER_KIND, keyName, kindOf, KINDS } from "./draw.ts";
 import { type Call, contentCalls, drawCall, fillCalls, KEY_READS } from "./generators.ts";
-import { drawScript } from "./scripts.ts";
+import { drawReplacingScript, drawScript } from "./scripts.ts";
 
 /** Calls that belong together, such as a transaction. They leave no transaction open. */
 export type Unit = readonly Call[];
@@ -112,6 +112,8 @@ function readsBeforeWrite(draw: Draw): Unit[] {
   const kind = draw.pick(draw.keys.kinds);
   const key = draw.key(kind);
   const reads = contentCalls(draw.dialect, kind, key).filter(() => draw.random.chance(0.6));
+  if (draw.random.chance(0.4))
+    return [...reads, drawReplacingScript(draw, kind, key)].map((call) => [call]);
   const remove = draw.random.chance(0.4) ? [{ words: ["DEL", key], isWrite: true }] : [];
   return [...reads, ...remove, ...fillCalls(draw, kind, key)].map((call) => [call]);
 }
@@ -167,7 +169,9 @@ export function drawBurst(draw: Draw): Unit[][] {
   const pipelines = draw.several(3, 8, (): Unit[] =>
     random.chance(0.3) ? [addToken(draw, transaction(draw, [write(), read]))] : [[read], [write()]],
   );
-  return [fillCalls(draw, kind, key, draw.pagesCollections).map((call) => [call]), ...pipelines];
+  const fill = fillCalls(draw, kind, key, draw.pagesCollections).map((call) => [call]);
+  const end = random.chance(0.5) ? [[[drawReplacingScript(draw, kind, key)], [read]]] : [];
+  return [fill, ...pipelines, ...end];
 }
 
 /** Usually returns one transaction, which costs less than many commands in alternating shards. */

@@ -1,8 +1,8 @@
 // Wraps calls in scripts and functions. One Lua program runs the commands that its arguments
 // describe, so that every command can run in a script, with declared or with computed keys.
 import { createHash } from "node:crypto";
-import { type Draw, keyName, type Words } from "./draw.ts";
-import { type Call, drawCall } from "./generators.ts";
+import { type Draw, keyName, type Kind, type Words } from "./draw.ts";
+import { type Call, drawCall, fillCalls } from "./generators.ts";
 import { hasOrderedMap, redisAllowsInScript } from "./redis-subset.ts";
 
 /**
@@ -84,6 +84,14 @@ export function drawScript(draw: Draw, mayOnlyRead = true): Call {
   const modes = [draw.pick(["call", "pcall", "pcall"]), draw.pick(["2", "2", "3"])];
   if (draw.dialect === "redis" && inner.some(({ words }) => hasOrderedMap(words))) modes[1] = "2";
   return { words: [...head, `${keys.length}`, ...keys, ...modes, ...args], isWrite, inner };
+}
+
+/** Returns a script that deletes a key and fills it again. Only its later writes need memory. */
+export function drawReplacingScript(draw: Draw, kind: Kind, key: string): Call {
+  const inner = [{ words: ["DEL", key], isWrite: true }, ...fillCalls(draw, kind, key)];
+  const { keys, args } = encode(draw, inner);
+  const words = [...draw.pick(WRITING), `${keys.length}`, ...keys, "call", "2", ...args];
+  return { words, isWrite: true, inner };
 }
 
 function drawScriptCall(draw: Draw, mayWrite: boolean): Call {
