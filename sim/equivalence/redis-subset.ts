@@ -10,7 +10,7 @@ const MISSING =
 /** These commands show how a value is stored. */
 const SHOWS_REPRESENTATION = /^(dump|pfdebug|object\|.*)$/;
 
-/** Kvorum records nothing for an entry that is older than the duration, as all generated ones are. */
+/** Kvorum records nothing for an entry that is older than the duration, as generated ones are. */
 const DEPENDS_ON_AGE = "xidmprecord";
 
 /** Options that Redis 8.8 lacks, by command. */

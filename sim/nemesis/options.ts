@@ -42,7 +42,7 @@ export interface PlannedRun {
 
 const profileLines = Object.entries(PROFILES).map(([name, { summary, defaults }]) => {
   const own = Object.entries(defaults).map(([option, value]) => `--${option} ${value}`);
-  return `  ${name.padEnd(11)} ${summary}${own.length > 0 ? `\n${" ".repeat(14)}${own.join(" ")}` : ""}`;
+  return `  ${name.padEnd(11)} ${summary}\n${" ".repeat(14)}${own.join(" ")}`.trimEnd();
 });
 
 export const HELP: string = `Usage: npm run nemesis -- [OPTIONS]
@@ -57,10 +57,10 @@ Runs workloads against real nodes while injecting faults, and checks the results
   --shards N      initial number of shards; with more than one, they change under load (default: 1)
   --workers N     worker processes per server, in the profiles none, kill and growth (default: 1)
   --engine NAME   memory, disk or mixed (default: memory)
-  --memory MB     memory of a node with the disk engine; a quarter is cache (default: ${DEFAULTS.memory})
+  --memory MB     memory per disk engine node; a quarter is cache (default: ${DEFAULTS.memory})
   --megabytes MB  size of the data, in the profiles scale and disk (default: ${DEFAULTS.megabytes})
-  --add-nodes N   number of nodes that the profile scale adds and removes (default: ${DEFAULTS["add-nodes"]})
-  --restores N    number of splits to whose times the profile scale restores (default: ${DEFAULTS.restores})
+  --add-nodes N   nodes that the profile scale adds and removes (default: ${DEFAULTS["add-nodes"]})
+  --restores N    split times that the profile scale restores (default: ${DEFAULTS.restores})
   --dir DIR       directory with the subdirectories 1, 2 and 3 for the data of the profile disk.
                   Only those that are separate file systems are filled up
   --cgroup DIR    directory with the control groups 1, 2 and 3, which enforce --memory in the

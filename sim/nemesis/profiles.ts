@@ -54,7 +54,7 @@ export interface Profile {
   readonly release: readonly [string, ...string[]];
 }
 
-/** Returns the flags for a node's storage engine. With "mixed", only the second node uses memory. */
+/** Returns the flags for a node's engine. With "mixed", only the second node uses memory. */
 function engineFlags({ engine, memory }: Settings, index: number): string[] {
   const isDisk = engine === "disk" || (engine === "mixed" && index % 3 !== 1);
   return isDisk ? ["--engine", "disk", "--maxmemory", `${memory * 256}kb`] : [];

@@ -30,7 +30,7 @@ export interface WorkloadOptions {
   readonly readPorts?: readonly number[];
   /** Writers alternate between commands on strings and increments of the counter. */
   readonly writers?: number;
-  /** Readers only read the counter, so that a stale read is detected while writes cannot complete. */
+  /** Readers only read the counter, so they detect stale reads even while writes are stuck. */
   readonly readers?: number;
   readonly appenders?: number;
   readonly counters?: number;
