@@ -13,10 +13,11 @@ const SHOWS_REPRESENTATION = /^(dump|pfdebug|object\|.*)$/;
 /** Kvorum records nothing for an entry that is older than the duration, as generated ones are. */
 const DEPENDS_ON_AGE = "xidmprecord";
 
-/** Options that Redis 8.8 lacks, by command. */
+/** Options that Redis 8.8 lacks or treats differently, by command. */
 const MISSING_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   GEOSEARCH: ["BYPOLYGON"],
   HSETEX: ["NX", "XX"],
+  XGROUP: ["ENTRIESREAD"],
   XNACK: ["DEADLETTER"],
   XREAD: ["MAXCOUNT", "MAXSIZE"],
   XREADGROUP: ["MAXCOUNT", "MAXSIZE"],

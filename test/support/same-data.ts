@@ -30,9 +30,14 @@ export async function expectSameData(cluster: ProcessCluster, timeoutMs?: number
     const open = (): string[] => saved.filter((path) => !compared.has(dirname(path)));
     const matching = new Set(open().filter(isEverywhere));
     // Copying pauses a node, which can cause elections, so it is done only if it can succeed.
-    const checksums = matching.size === 0 ? [] : await checksumsOf(cluster, members, matching);
+    let checksums = matching.size === 0 ? [] : await checksumsOf(cluster, matching, false);
+    const of = (path: string): string[] => checksums.flatMap((byPath) => byPath.get(path) ?? []);
+    const hasDisk = members.some(({ data }) => usesDisk(data));
+    if (hasDisk && [...matching].some((path) => new Set(of(path)).size > 1)) {
+      checksums = await checksumsOf(cluster, matching, true);
+    }
     for (const path of matching) {
-      const own = checksums.flatMap((byPath) => byPath.get(path) ?? []);
+      const own = of(path);
       if (new Set(own).size > 1) throw new Error(`the nodes differ in ${path}: ${own.join(", ")}`);
       if (own.length === cluster.others().length) compared.add(dirname(path));
     }
@@ -41,6 +46,10 @@ export async function expectSameData(cluster: ProcessCluster, timeoutMs?: number
   };
   const what = (): string => `all nodes save at the same log index: ${waiting.join(" ")}`;
   await cluster.until(what, compareMatching, timeoutMs);
+}
+
+function usesDisk(data: string): boolean {
+  return existsSync(join(data, "values"));
 }
 
 /** Returns the newest snapshot of each shard, as `shard/file`. The file name is its log index. */
@@ -65,19 +74,19 @@ function newestSnapshots(data: string): string[] {
 /** Returns, for each node, the checksums of those of the snapshots that are still its newest. */
 async function checksumsOf(
   cluster: ProcessCluster,
-  members: readonly Member[],
   paths: ReadonlySet<string>,
+  rewrites: boolean,
 ): Promise<Map<string, string>[]> {
-  const checksums = members.map(async (member) => {
-    const isDisk = existsSync(join(member.data, "values"));
-    const data = isDisk ? await convertedCopy(cluster, member) : member.data;
+  const checksums = cluster.members().map(async (member) => {
+    const isCopied = rewrites || usesDisk(member.data);
+    const data = isCopied ? await convertedCopy(cluster, member, rewrites) : member.data;
     const own = newestSnapshots(data).filter((path) => paths.has(path));
     const sha256 = (path: string): string =>
       createHash("sha256")
         .update(readFileSync(join(data, "snapshots", path)))
         .digest("hex");
     const byPath = new Map(own.map((path) => [path, sha256(path)]));
-    if (isDisk) rmSync(data, { recursive: true });
+    if (isCopied) rmSync(data, { recursive: true });
     return byPath;
   });
   return Promise.all(checksums);
@@ -86,10 +95,14 @@ async function checksumsOf(
 /**
  * Snapshots of the disk engine refer to positions in the node's own value log, so they differ
  * between nodes. After a conversion to the memory engine, they contain the values themselves.
+ *
+ * @param rewrites Whether to convert to the disk engine and back afterward. A large value may start
+ *   a new chunk or not, depending on how it was stored, and this removes that difference.
  */
 async function convertedCopy(
   cluster: ProcessCluster,
   { data, nodeIndex }: Member,
+  rewrites: boolean,
 ): Promise<string> {
   const copy = `${data}-converted`;
   // The node must not remove a file during the copy.
@@ -101,7 +114,9 @@ async function convertedCopy(
   } finally {
     cluster.resume(nodeIndex);
   }
-  await outputOf(process.execPath, [kvorumPath, "convert", copy, "--engine", "memory"]);
+  for (const engine of rewrites ? ["memory", "disk", "memory"] : ["memory"]) {
+    await outputOf(process.execPath, [kvorumPath, "convert", copy, "--engine", engine]);
+  }
   return copy;
 }
 
