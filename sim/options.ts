@@ -90,7 +90,7 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --from N         first seed (default: 1)
   --minutes M      keep starting seeds for this many minutes
   --jobs N         number of processes (default: one per core)
-  --commands N     number of commands per run (default: ${long}; with --short: ${short})
+  --commands N     number of commands per client (default: ${long}; with --short: ${short})
   --fault NAME     inject only this kind of fault, such as "old tail"
   --on-disk        use the disk engine (see docs/internals/value-log.md)
   --splits         split shards in every run (see docs/internals/shard-splits.md)

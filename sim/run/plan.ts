@@ -47,7 +47,7 @@ export interface SimPlan {
   /** Whether the cluster has the setting `connection-order shard`. */
   readonly hasShardOrder: boolean;
   readonly clients: number;
-  /** The number of commands after which the clients stop. */
+  /** The clients stop when they have sent this many commands on average. */
   readonly commands: number;
   /** The simulated time after which the clients stop, even if commands remain. */
   readonly workMsMax: number;

@@ -25,8 +25,8 @@ import { shortened } from "./short-plan.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
 import { pickWorkloads, withWorkloads } from "./workloads.ts";
 
-/** The number of commands after which the clients stop, unless a run specifies it. */
-export const DEFAULT_COMMANDS = { long: 1_000, short: 300 } as const;
+/** The number of commands per client, unless a run specifies it. */
+export const DEFAULT_COMMANDS = { long: 1_000, short: 100 } as const;
 
 /** The result of one seed, in a form that can be sent between processes. `--json` writes it. */
 export interface SeedReport {

@@ -235,11 +235,13 @@ export class SimRun {
 
   async #work(client: WorkloadClient): Promise<void> {
     const { random } = client;
-    while (this.#isWorking && this.#commands < this.#plan.commands) {
+    const { commands, clients } = this.#plan;
+    while (this.#isWorking && this.#commands < commands * clients) {
       if (!(await client.ensureConnected())) continue;
       const workload = this.#workloads[random.between(0, this.#workloads.length - 1)]!;
       client.expectedErrors = workload.expectedErrors ?? [];
-      this.#commands += await workload.step(client);
+      const sent = await workload.step(client);
+      this.#commands += sent;
       if (random.chance(0.02)) client.disconnect();
       if (this.#plan.thinkMs > 0) await client.sleep(random.between(0, this.#plan.thinkMs));
     }
