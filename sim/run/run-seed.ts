@@ -26,7 +26,7 @@ import { NoTranscript, type Transcript } from "./transcript.ts";
 import { pickWorkloads, withWorkloads } from "./workloads.ts";
 
 /** The number of commands per client, unless a run specifies it. */
-export const DEFAULT_COMMANDS = { long: 1_000, short: 100 } as const;
+export const DEFAULT_COMMANDS = { long: 1_000, short: 60 } as const;
 
 /** The result of one seed, in a form that can be sent between processes. `--json` writes it. */
 export interface SeedReport {

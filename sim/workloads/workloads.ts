@@ -95,7 +95,7 @@ function stringWorkload({ random, skewMs }: WorkloadSetup, expiring: boolean): W
 
 /** Returns the reference and the options of a workload that compares replies. */
 function comparisonOf({ fleet, commands }: WorkloadSetup): [Reference, EquivalenceOptions] {
-  return [new SimulatedReference(fleet!.world, fleet), { commandsMax: 2 * commands! }];
+  return [new SimulatedReference(fleet!.world, fleet), { commandsMax: 3 * commands! }];
 }
 
 /** These are in every long run that they suit, and also run against real processes. */
@@ -152,8 +152,8 @@ export const WORKLOADS: readonly WorkloadRow[] = [
   { name: "rollback", long: 0.3, short: 0.05, create: () => new RollbackWorkload() },
   {
     name: "equivalence",
-    long: 0,
-    short: 0,
+    long: 0.6,
+    short: 0.45,
     // Eviction would delete keys that the reference keeps.
     evicts: false,
     faults: ["lost responses"],
@@ -166,7 +166,7 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     name: "full memory",
     // The final phases of long runs write more than fits.
     long: 0,
-    short: 0,
+    short: 0.4,
     evicts: true,
     aloneWith: { maxMemoryBytes: FULL_MEMORY_BYTES, maxMemoryPolicy: "noeviction" },
     create: (setup) => new FullMemoryWorkload(...comparisonOf(setup)),
