@@ -20,7 +20,7 @@ export async function searchInjectedBugs(options: SimOptions, print: Print): Pro
     ([bug]) => injected === "all" || injected === bug,
   );
   if (entries.length === 0) {
-    throw new Error(`another test finds ${injected}: see docs/internals/injected-bugs.md`);
+    throw new Error(`another test finds ${injected}: see docs/internals/simulation.md`);
   }
   let missed = 0;
   for (const [bug, own] of entries) {

@@ -1,6 +1,5 @@
 // For each injected bug: the run settings and seed that find it, and the rule that it must break.
-// docs/internals/injected-bugs.md describes the bugs. `npm run sim -- --bug NAME` searches for
-// a new seed and prints the entry for this table.
+// `npm run sim -- --bug NAME` searches for a new seed and prints the entry for this table.
 import type { WAL_BUGS, ScriptedBug, SHARD_BUGS } from "../src/base/testing/injected-bug-groups.ts";
 import type { InjectedBug } from "../src/base/injected-bugs.ts";
 import type { ExpectedFinding } from "./run/expected.ts";

@@ -1,11 +1,9 @@
-// Tests that the injected bugs are disabled and documented, and that production code cannot enable
-// them.
+// Tests that the injected bugs are disabled, and that production code cannot enable them.
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { injectedBugs } from "./injected-bugs.ts";
 
 const PRODUCT = new URL("../", import.meta.url);
-const TABLE = new URL("../../docs/internals/injected-bugs.md", import.meta.url);
 const NAMES = Object.keys(injectedBugs);
 
 /** Returns the concatenated source files outside src/base, without tests and test helpers. */
@@ -31,9 +29,4 @@ test("production code only reads the flags", () => {
     "",
   );
   expect(text).not.toMatch(/injectedBugs(?!\.\w+\b)|injectedBugs\.\w+\s*=[^=]/);
-});
-
-test("the documentation has a table row for every bug", () => {
-  const rows = readFileSync(TABLE, "utf8").matchAll(/^\| `(\w+)` +\|/gm);
-  expect(Array.from(rows, (row) => row[1]!)).toEqual(NAMES);
 });

@@ -1,6 +1,5 @@
 // Bugs that tests can enable to verify that the simulator detects them, as in mutation testing.
-// docs/internals/injected-bugs.md lists the schedule that exposes each bug, and the check that
-// should detect it.
+// docs/internals/simulation.md says which kind of test finds which bugs.
 
 /**
  * The flags are always false, except in tests and in the simulator's control runs. No option,

@@ -1,5 +1,5 @@
 // Verifies that injected bugs cause failures that clients or operators can observe in a simulated
-// cluster. See docs/internals/injected-bugs.md.
+// cluster. See docs/internals/simulation.md.
 import { afterEach, describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import { type Failpoint, failpoints } from "../base/failpoints.ts";

@@ -1,5 +1,5 @@
 // Plays one schedule for each invariant of shard splits, with and without the injected bug that
-// breaks it. See docs/internals/injected-bugs.md.
+// breaks it. See docs/internals/simulation.md.
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { failpoints } from "../../../base/failpoints.ts";
 import type { InjectedBug } from "../../../base/injected-bugs.ts";
