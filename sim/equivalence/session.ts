@@ -35,7 +35,8 @@ const RETRY_MS_MAX = 200;
 const PAUSE_MS_MAX = 3;
 /** The number of recent exchanges that a finding shows. */
 const HISTORY_MAX = 40;
-const REPLY_TABLE_FULL = "BUSY too many replies to forwarded writes";
+/** The errors of a write, and of a resent logged read, that a full table of replies rejects. */
+const REPLY_TABLE_FULL = /BUSY too many replies to forwarded|CLUSTERDOWN the reply to this read/;
 
 /** Whether the run has lowered the limit on a shard's stored replies so far that they reach it. */
 function hasSmallReplyTable(): boolean {
@@ -199,7 +200,7 @@ export class Session {
   /** Whether a failure is due to a limit that a command can reach without any fault. */
   #isAtLimit({ words }: Call, reply: string): boolean {
     if (reply.includes(CROSS_SHARD_LIMIT)) return true;
-    if (hasSmallReplyTable() && reply.includes(REPLY_TABLE_FULL)) return true;
+    if (hasSmallReplyTable() && REPLY_TABLE_FULL.test(reply)) return true;
     // The memory for stored replies is shared with other clients, so it can be full at any time.
     return reply.includes("OOM ") && (this.#host.mayBeFull() || words[0] === "KV.ONCE");
   }

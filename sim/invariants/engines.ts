@@ -7,7 +7,10 @@ export function checkEngines(fleet: Fleet, onViolation: (text: string) => void):
   for (const { name, server } of fleet.serving) {
     for (const { id, replica } of server!.cluster.node.shards.values()) {
       try {
-        checkStore(replica.applier.keyspace.store);
+        const { store } = replica.applier.keyspace;
+        // The target of a split already counts the keys that it has yet to adopt.
+        store.adoption?.step(Infinity);
+        checkStore(store);
       } catch (error) {
         onViolation(
           `${name}, shard ${id}: ${error instanceof Error ? error.message : String(error)}`,

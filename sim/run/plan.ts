@@ -117,6 +117,8 @@ const PLACED_CHANCE = 0.5;
 const BALANCER_CHANCE = 0.4;
 /** The fraction of sharded runs that also split shards in place. These are half of all runs. */
 const SPLITS_CHANCE = 0.72;
+/** The same for short runs, whose cost grows with the number of shards. */
+const SHORT_SPLITS_CHANCE = 0.3;
 const REPLICATION_FACTOR = 3;
 const EXCEEDS_LIMITS_CHANCE = 0.35;
 /** The fraction of the requested commands that runs with expensive commands send. */
@@ -218,8 +220,9 @@ function pickResharding(seed: number): boolean {
 }
 
 /** Returns whether the seed adds splits to a plan. */
-export function picksSplits({ seed, reshards }: SimPlan): boolean {
-  return reshards && new SimRandom(seed ^ 0x68616c66).chance(SPLITS_CHANCE);
+export function picksSplits({ seed, reshards, isShort }: SimPlan): boolean {
+  const chance = isShort ? SHORT_SPLITS_CHANCE : SPLITS_CHANCE;
+  return reshards && new SimRandom(seed ^ 0x68616c66).chance(chance);
 }
 
 /** Returns the plan with splits in place, and with crashes at their steps. */

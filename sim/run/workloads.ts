@@ -15,7 +15,7 @@ import type { Omissions } from "./run-seed.ts";
 /** The probability that a run gets a fault or a lowered limit that one of its workloads lists. */
 const LISTED_CHANCE = 0.6;
 /** These workloads retain changes, each with its own retention. */
-const RETAINING = new Set(["change feed", "standby"]);
+const RETAINING: ReadonlySet<string> = new Set(["change feed", "standby"]);
 
 /** Returns the names of the workloads that an otherwise complete plan draws. */
 export function pickWorkloads(plan: SimPlan): string[] {

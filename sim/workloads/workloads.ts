@@ -191,6 +191,8 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     name: "standby",
     long: 0.15,
     short: 0.04,
+    // Its values cannot be evicted, and would fill the memory before the final writes.
+    evicts: false,
     limits: ["changeValueBytesMax", "standbyBatchBytes"],
     create: () => new StandbyWorkload(),
   },
