@@ -67,30 +67,30 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
     const keyArgs = keys.flatMap((name) => valuesOf(input, name));
     return [keyArgs.length, ...keyArgs, ...args.flatMap((name) => valuesOf(input, name))];
   };
-  const run = async (
-    before: Command,
-    retry: RetryPolicy,
-    input: NamedScriptValues,
-  ): Promise<Result> => {
+  const retry = readOnly ? RetryPolicy.idempotent : RetryPolicy.ifNotRun;
+  const send = async (command: Command, policy: RetryPolicy): Promise<Result> =>
+    decode((await link.call(command, policy, false)) as Reply);
+  // This form sends the source. A transaction cannot recover from NOSCRIPT, and after a retry with
+  // a token, NOSCRIPT would hide that an earlier attempt may have run.
+  const command = (input: NamedScriptValues): Command => [
+    `EVAL${suffix}`,
+    source,
+    ...scriptArgsOf(input),
+  ];
+  const run = async (input: NamedScriptValues): Promise<Result> => {
     const scriptArgs = scriptArgsOf(input);
-    const send = (name: string, what: string): Promise<ReplyOrError> =>
-      link.call([...before, `${name}${suffix}`, what, ...scriptArgs], retry, false);
     let reply: ReplyOrError;
     try {
-      reply = await send("EVALSHA", digest);
+      reply = await link.call([`EVALSHA${suffix}`, digest, ...scriptArgs], retry, false);
     } catch (error) {
       if (!(error instanceof DbError) || error.code !== "NOSCRIPT") throw error;
-      reply = await send("EVAL", source);
+      return send([`EVAL${suffix}`, source, ...scriptArgs], retry);
     }
     return decode(reply as Reply);
   };
-  const retry = readOnly ? RetryPolicy.idempotent : RetryPolicy.ifNotRun;
-  return Object.assign((input: NamedScriptValues) => run([], retry, input), {
-    once: (token: string, input: NamedScriptValues) =>
-      run(["KV.ONCE", token], RetryPolicy.token, input),
-    // Always send the source, because NOSCRIPT cannot be recovered from inside a transaction.
-    command: (input: NamedScriptValues) => [`EVAL${suffix}`, source, ...scriptArgsOf(input)],
-  });
+  const once = async (token: string, input: NamedScriptValues): Promise<Result> =>
+    send(["KV.ONCE", token, ...command(input)], RetryPolicy.token);
+  return Object.assign(run, { once, command });
 }
 
 function valuesOf(input: NamedScriptValues, name: string): readonly Word[] {
