@@ -109,14 +109,33 @@ export class ObjectUpload implements FileWriter {
   }
 
   async #begin(): Promise<string> {
+    let retries = 0;
     const { body } = await this.#send({
       method: "POST",
       query: { uploads: "" },
       headers: { [UPLOAD_HEADER]: this.#mark },
       body: new Uint8Array(0),
       element: "UploadId",
+      onRetry: () => retries++,
     });
-    return textOf(body.toString(), "UploadId");
+    const id = textOf(body.toString(), "UploadId");
+    if (retries > 0) await this.#abortOtherUploads(id);
+    return id;
+  }
+
+  /** Aborts the uploads that attempts without a reply have started for this object. */
+  async #abortOtherUploads(id: string): Promise<void> {
+    const { bucket, guard } = this.#context;
+    try {
+      const uploads = await bucket.openUploads();
+      // An upload of the same object could belong to a backup that has taken over the lease.
+      await guard();
+      for (const upload of uploads)
+        if (upload.name === this.#name && upload.id !== id) await bucket.abort(upload);
+    } catch (error) {
+      if (!(error instanceof DbError)) throw error;
+      bucket.warn(`an empty upload may remain until the next backup starts: ${error.message}`);
+    }
   }
 
   async #complete(etags: readonly string[]): Promise<void> {

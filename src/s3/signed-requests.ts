@@ -30,6 +30,8 @@ export interface S3Request {
   readonly accepted?: readonly number[];
   /** Runs before each attempt, and prevents it by throwing. */
   readonly guard?: WriteGuard | undefined;
+  /** Called before the request is sent again. The failed attempt may have taken effect. */
+  readonly onRetry?: () => void;
 }
 
 /** Resolves if this process may still change the bucket. */
@@ -73,6 +75,7 @@ export class SignedRequests {
         this.#isReachable = false;
         throw unavailableError(`cannot ${this.#describe(request)}, even after retries: ${failure}`);
       }
+      request.onRetry?.();
       const askedMs = reply instanceof DbError ? 0 : Number(reply.headers["retry-after"]) * 1000;
       await pause(Math.min(leftMs, Math.max(askedMs || 0, pauseMs * (0.5 + Math.random() / 2))));
     }

@@ -131,6 +131,8 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     expect(await reported(server)).toBe(status);
     expect(await site.restored({ engine }, ...flags)).toEqual(before);
 
+    // The retry of this request starts a second upload.
+    proxy.inject(/POST .*\?uploads/, "dropReply");
     await site.exits(0, "backup", ...take, "--keep", "1s");
     expect(await site.bucket.openUploads()).toEqual([]);
     expect(await site.restored({ engine }, ...flags)).toEqual(await contentsOf(connection));
