@@ -13,11 +13,11 @@ test("each node announces long-running work before it persists a large entry", a
     const { persister } = system.replica;
     const announce = vi.spyOn(heartbeats, "announceLongWork");
     const persist = persister.persist.bind(persister);
-    vi.spyOn(persister, "persist").mockImplementation((log, ready) => {
+    vi.spyOn(persister, "persist").mockImplementation((log, ready, clock) => {
       if (ready.entries.some(({ data }) => data.length >= limits.longWorkBytes)) {
         announcedBefore.push(announce.mock.calls.length > 0);
       }
-      persist(log, ready);
+      persist(log, ready, clock);
     });
   }
   await cluster.run(cluster.leader(), "set", "key", "x".repeat(limits.longWorkBytes));

@@ -442,7 +442,7 @@ export class Replica {
     const ready = this.raft.ready();
     if (ready.roleChanged) this.#onRoleChanged();
     for (const { data } of ready.entries) this.applier.expectBytes(data.length);
-    this.persister.persist(this.#host.log, ready);
+    this.persister.persist(this.#host.log, ready, this.#host.clock);
     this.#ready = ready;
   }
 

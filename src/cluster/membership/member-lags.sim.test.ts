@@ -53,6 +53,21 @@ test("measures the size and age of thousands of writes in a few entries", async 
   expect(lagSeen(cluster, witness, nodeId)).toEqual({ nodeId, bytes: 0, ms: 0 });
 });
 
+test("measures the lag in an idle shard from the write, not from the next tick", async () => {
+  const cluster = new SimCluster(62);
+  await cluster.form(3, 3);
+  await cluster.untilConverged();
+  await cluster.world.advance(5_000);
+  const leader = cluster.leader();
+  const gone = leader === 1 ? 2 : 1;
+  const { nodeId } = cluster.machine(gone).node!.node.identity;
+  cluster.kill(gone);
+  await cluster.world.settle(cluster.client(leader).run("SET", "k", "v"));
+  await cluster.world.advance(300);
+  const lags = cluster.machine(leader).node!.node.system.lags.list();
+  expect(lags.find((lag) => lag.nodeId === nodeId)!.ms).toBeGreaterThanOrEqual(300);
+});
+
 test.each([
   { name: "a small and recent lag", bytes: 100_000, ms: 30, expected: false },
   { name: "a large but recent lag", bytes: 100_000_000, ms: 30, expected: true },

@@ -57,6 +57,7 @@ export function combineLags(lists: readonly (readonly MemberLag[])[]): readonly 
 
 /** The end of the Raft log at one point in time. */
 interface LogSample {
+  /** When the first entry after the previous sample was appended. Stale reads rely on it. */
   readonly atMs: number;
   readonly index: number;
   /** The bytes appended since the node started. Negative for a position before that. */
@@ -88,16 +89,22 @@ export class MemberLags {
 
   /** Takes a sample. This also runs on followers, because they may become leader. */
   tick(): void {
-    const index = this.#replica.raft.lastIndex;
+    const { raft, persister } = this.#replica;
+    const index = raft.lastIndex;
+    const appendedMs = persister.takeFirstAppendMs();
     const samples = this.#samples;
     // A new leader may have truncated the log.
     while (samples.length > 1 && samples.at(-1)!.index > index) samples.pop();
     invariant(samples.length > 0, "the oldest sample is never discarded");
     if (samples.at(-1)!.index >= index) return;
-    const bytes = this.#replica.persister.appendedBytes;
-    samples.push({ atMs: this.#clock.monotonicMs(), index, bytes });
+    const atMs = Math.min(appendedMs, this.#clock.monotonicMs());
+    samples.push({ atMs, index, bytes: persister.appendedBytes });
     if (samples.length < SAMPLES_MAX) return;
-    this.#samples = samples.filter((_, at) => at === 0 || at % 2 === 1);
+    // A sample that remains takes over the entries of the one before it, and so its time too.
+    this.#samples = samples.flatMap((sample, at) => {
+      if (at < 2) return [sample];
+      return at % 2 === 1 ? [{ ...sample, atMs: samples[at - 1]!.atMs }] : [];
+    });
   }
 
   /**

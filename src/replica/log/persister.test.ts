@@ -47,7 +47,8 @@ function persist(given: Partial<Ready>): string[] {
   const hardState: HardState = { term: 2, vote: 0, commit: 3 };
   const raft = { persisted: () => {} } as unknown as Raft;
   const ready = { write: 1, hardState, mustSync: false, snapshot: null, entries: [], ...given };
-  new Persister(1, raft, false, hardState).persist(log, ready as Ready);
+  const clock = { monotonicMs: () => 0, wallMs: () => 0 };
+  new Persister(1, raft, false, hardState).persist(log, ready as Ready, clock);
   return log.records;
 }
 

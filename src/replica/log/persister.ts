@@ -1,6 +1,7 @@
 // Appends the entries, hard state and snapshot metadata of each Raft `Ready` to the write-ahead log
 // (WAL), and notifies the Raft core when they are durable.
 import { failpoints } from "../../base/failpoints.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
 import type { Raft } from "../../raft/raft-core.ts";
 import type { ReplicaLog } from "../replica-host.ts";
@@ -18,6 +19,7 @@ export class Persister {
   onEntries: ((entries: readonly Entry[]) => void) | null = null;
   /** The bytes of entries that this replica has appended to the WAL since it started. */
   appendedBytes = 0;
+  #firstAppendMs = Infinity;
 
   /**
    * @param relaxed Entries count as persisted once they are in the WAL's buffer, unless they
@@ -36,11 +38,20 @@ export class Persister {
     return this.#queue.empty;
   }
 
+  /** Returns the monotonic time of the first append since the last call, or Infinity. */
+  takeFirstAppendMs(): number {
+    const atMs = this.#firstAppendMs;
+    this.#firstAppendMs = Infinity;
+    return atMs;
+  }
+
   /** Appends the records of a `Ready`, if it has anything to persist. */
-  persist(log: ReplicaLog, ready: Ready): void {
+  persist(log: ReplicaLog, ready: Ready, clock: Clock): void {
     if (ready.write === 0) return;
     const shard = this.#shard;
     const { hardState, snapshot, entries } = ready;
+    if (this.#firstAppendMs === Infinity && entries.length > 0)
+      this.#firstAppendMs = clock.monotonicMs();
     if (this.onEntries !== null && entries.length > 0) this.onEntries(entries);
     // Copy it, because the Raft core reuses the object.
     if (hardState !== null) this.#hardState = { ...hardState };
