@@ -40,9 +40,9 @@ async function surveyOrdinary(options: SimOptions, print: Print): Promise<number
   let missed = 0;
   for (const bug of injected === "all" ? INJECTED_BUGS : [injected]) {
     injectBug(bug);
-    const tasks = Array.from({ length: seeds }, (_, at) => from + at).map((seed) => ({
+    const tasks = Array.from({ length: seeds }, (_, at) => ({
       ...overrides,
-      seed,
+      seed: from + at,
       without: [],
       bug,
     }));

@@ -1,5 +1,5 @@
-// Tests every read path against every read mode, on a node that is up to date, lags, is isolated, or
-// holds a lease that has outlived its term.
+// Tests every read path against every read mode, on a node that is up to date, lags, is isolated,
+// or holds a lease that has outlived its term.
 import { limits } from "../../src/base/limits/limits.ts";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { slotOfKey } from "../../src/base/slot.ts";
