@@ -67,7 +67,7 @@ type SimulatedBug = Exclude<
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
   staleReadUsesFirstShard: {
-    seed: 124,
+    seed: 44,
     short: true,
     workload: "read modes",
     rule: "reads honor their mode",
@@ -84,15 +84,15 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     workload: "hot keys",
     rule: "the slot gate has no deadlock",
   },
-  voteNotPersisted: { ...byFault("forgotten vote", 3), rule: "election safety" },
+  voteNotPersisted: { ...byFault("forgotten vote", 13), rule: "election safety" },
   oldTermCommittedByCount: {
-    seed: 11,
-    commands: 600,
-    fault: "old tail",
+    ...byFault("old tail", 1, { clients: 7, replyTimeoutMs: 300, faultEveryMs: [375, 1_500] }),
+    commands: 300,
+    knobs: { entryBytesPerMessageMax: 1, inflightMessagesMax: 1 },
     rule: LEADER_COMPLETENESS,
   },
   acknowledgedBeforeSync: {
-    ...byFault("power cut", 2, { nodes: 1 }),
+    ...byFault("power cut", 1, { nodes: 1 }),
     commands: 200,
     knobs: { sync: "always" },
     rule: NO_UNEXPECTED_EXIT,
@@ -106,7 +106,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     ],
   },
   staleCompletionCounted: {
-    ...byFault("slow quorum", 4, { clients: 8, thinkMs: 20 }),
+    ...byFault("slow quorum", 1, { clients: 8, thinkMs: 20 }),
     knobs: { sync: "always" },
     rule: "committed entries are durable on a quorum",
   },
@@ -116,7 +116,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   },
   leaseKeptAfterTransfer: { ...byFault("transfer without replies", 1), rule: ONE_LEASE },
   voteInsideLease: {
-    ...byFault("forgotten lease", 1, {
+    ...byFault("forgotten lease", 11, {
       clients: 2,
       thinkMs: 1_200,
       faultEveryMs: [375, 3_000],
@@ -138,7 +138,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: NO_UNEXPECTED_EXIT,
     cause: "RAFT_STATE_DAMAGED",
   },
-  jointChangeSkipped: { ...byFault("partitioned join", 2), rule: ONE_LEASE },
+  jointChangeSkipped: { ...byFault("partitioned join", 1), rule: ONE_LEASE },
   rolledBackWritesLogged: {
     seed: 1,
     commands: 200,
@@ -146,7 +146,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "failed atomic operations are rolled back",
   },
   snapshotOmitsStoredReplies: {
-    ...byFault("lost responses", 2, {
+    ...byFault("lost responses", 1, {
       ...SLOW_LINKS,
       clients: 6,
       thinkMs: 30,
@@ -158,13 +158,15 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("slow failover", 25, {
-      ...SLOW_LINKS,
+    ...byFault("leadership transfer", 1, {
+      delayMs: { min: 0.05, max: 20 },
+      diskMs: { min: 0.05, max: 30 },
       clients: 8,
+      thinkMs: 0,
       replyTimeoutMs: 5_000,
-      faultEveryMs: [375, 1_500],
+      faultEveryMs: [50, 200],
     }),
-    commands: 1_000,
+    commands: 200,
     // The counter checker also rejects a read that misses an acknowledged increment.
     rule: EXACTLY_ONCE,
   },
@@ -176,12 +178,12 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     cause: "what is committed here is in the leader's log",
   },
   forwardedTwice: {
-    ...byFault("resets", 2, { ...SLOW_LINKS, thinkMs: 10 }),
+    ...byFault("resets", 1, { ...SLOW_LINKS, thinkMs: 10 }),
     commands: 300,
     rule: EXACTLY_ONCE,
   },
   snapshotMissesTail: {
-    ...byFault("kill", 5, {
+    ...byFault("kill", 11, {
       nodes: 1,
       thinkMs: 50,
       faultEveryMs: [50, 400],
@@ -195,17 +197,18 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     cause: "RAFT_STATE_DAMAGED",
   },
   snapshotIndexTooLow: {
-    ...byFault("kill", 3),
+    ...byFault("kill", 1, { thinkMs: 20, faultNames: ["snapshot", "kill"] }),
+    commands: 200,
     knobs: { snapshotLogBytes: 1_024, segmentBytes: 16_384 },
     rule: EQUAL_STATES,
   },
   uncertainReportedNotApplied: {
-    ...byFault("long tail", 3, { clients: 8, thinkMs: 50, replyTimeoutMs: 15_000 }),
+    ...byFault("long tail", 1, { clients: 8, thinkMs: 50, replyTimeoutMs: 15_000 }),
     commands: 200,
     workload: "list",
     rule: SERIALIZABLE,
   },
-  localReadOutOfOrder: { seed: 2, commands: 200, workload: "session", rule: SESSION_ORDER },
+  localReadOutOfOrder: { seed: 1, commands: 200, workload: "session", rule: SESSION_ORDER },
   fencingTokenFromClockOnly: {
     seed: 1,
     commands: 200,
@@ -213,7 +216,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "locks and rate limits hold",
   },
   subscribeConfirmedEarly: {
-    seed: 3,
+    seed: 1,
     commands: 200,
     workload: "pubsub",
     tuning: { ...UNEVEN_LINKS, nodes: 3 },
@@ -227,16 +230,16 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "client-side caches are invalidated",
   },
   delayedEntriesVisibleEarly: {
-    seed: 1,
+    seed: 116,
     commands: 200,
     workload: "job",
     rule: "jobs complete once and are never early",
   },
-  diskReadOvertaken: byScenario("beyond memory", 2, NO_DISK_DATA_LOSS),
+  diskReadOvertaken: byScenario("beyond memory", 3, NO_DISK_DATA_LOSS),
   dirtyLeafNotWritten: byScenario("beyond memory", 1, NO_DISK_DATA_LOSS),
   fullCacheKeepsLoading: byScenario("beyond memory", 3, "caches stay within their limit"),
   lostReplyAwaited: {
-    ...byFault("resets", 3, {
+    ...byFault("resets", 56, {
       clients: 3,
       thinkMs: 0,
       replyTimeoutMs: 15_000,
@@ -261,29 +264,29 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: SHARDS_AVAILABLE,
   },
   tokenReplyOfOtherClient: {
-    seed: 60,
+    seed: 3,
     short: true,
     workload: "equivalence",
     rule: EQUAL_STATES,
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
-  resentReadSeesLaterWrite: { seed: 98, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  resentReadSeesLaterWrite: { seed: 3, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
-  clockUpperBoundIgnored: byScenario("clock behind", 2, "expiring strings are linearizable"),
-  runningTxnReportedEnded: byScenario("slow commit", 3, SERIALIZABLE),
-  txnCommittedByOtherLeader: byScenario("late commit", 3, SERIALIZABLE),
-  abortOnUnknownCommit: byScenario("unknown commit", 7, SERIALIZABLE),
-  earlierStepAttemptsIgnored: byScenario("unknown commit", 3, EXACTLY_ONCE),
-  uncertainPipelineRetried: byScenario("unknown commit", 3, EXACTLY_ONCE),
+  clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),
+  runningTxnReportedEnded: byScenario("slow commit", 8, SERIALIZABLE),
+  txnCommittedByOtherLeader: byScenario("late commit", 13, SERIALIZABLE),
+  abortOnUnknownCommit: byScenario("unknown commit", 9, SERIALIZABLE),
+  earlierStepAttemptsIgnored: byScenario("unknown commit", 8, EXACTLY_ONCE),
+  uncertainPipelineRetried: byScenario("unknown commit", 8, EXACTLY_ONCE),
   txnRetriedWithoutRecord: {
-    ...byScenario("lost commit replies", 1, EXACTLY_ONCE),
+    ...byScenario("lost commit replies", 8, EXACTLY_ONCE),
     limits: { repliesPerSessionMax: 4 },
   },
-  pipelineReadsNotValidated: byScenario("ordered reads", 1, SESSION_ORDER),
-  readIgnoresSlotLocks: byScenario("ordered reads", 5, SESSION_ORDER),
-  migrationRecordDropped: byScenario("migration target crash", 1, "each slot has one owner"),
-  discardedReplyWriteRerun: byScenario("full reply tables", 1, EXACTLY_ONCE),
-  clockSkewUnbounded: byScenario("wrong clock", 6, "clock skew affects only the node's shards"),
+  pipelineReadsNotValidated: byScenario("ordered reads", 8, SESSION_ORDER),
+  readIgnoresSlotLocks: byScenario("ordered reads", 13, SESSION_ORDER),
+  migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
+  discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
+  clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
   replyWithoutHlc: {
     seed: 24,
     commands: 150,
