@@ -237,7 +237,11 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   },
   diskReadOvertaken: byScenario("beyond memory", 3, NO_DISK_DATA_LOSS),
   dirtyLeafNotWritten: byScenario("beyond memory", 1, NO_DISK_DATA_LOSS),
-  fullCacheKeepsLoading: byScenario("beyond memory", 3, "caches stay within their limit"),
+  fullCacheKeepsLoading: {
+    ...byScenario("beyond memory", 60, "caches stay within their limit"),
+    // Long iterations let many reads start before anything is offloaded.
+    knobs: { iterationMs: 3 },
+  },
   lostReplyAwaited: {
     ...byFault("resets", 56, {
       clients: 3,
@@ -288,7 +292,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
   replyWithoutHlc: {
-    seed: 24,
+    seed: 23,
     commands: 150,
     workload: "backup",
     fault: "skew",

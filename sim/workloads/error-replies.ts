@@ -7,10 +7,14 @@ import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 /** The error for a write that was executed, but whose reply was not stored for a retry. */
 export const APPLIED_ERROR: string = Buffer.from(REPLY_NOT_STORED).toString("latin1").slice(1, -2);
 
+/** The error of the documented limit on the data that a cross-shard operation copies. */
+export const CROSS_SHARD_SIZE_ERROR: RegExp =
+  /^ERR the keys of this command span multiple shards and contain more than /;
+
 /** The errors of the size limits. A workload with large commands or replies expects them. */
 export const SIZE_LIMIT_ERRORS: readonly RegExp[] = [
   /^ERR the (command|transaction) is too large/,
-  /^ERR the keys of this command span multiple shards and contain more than /,
+  CROSS_SHARD_SIZE_ERROR,
   /^ERR too many large replies are queued /,
   /^TOO_LARGE /,
 ];
