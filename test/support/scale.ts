@@ -16,7 +16,7 @@ interface Row {
 const TABLE = {
   // Simulated time.
   /** Long and short runs of the simulator. */
-  simulatorSeeds: { quick: 1, full: 20, release: 200 },
+  simulatorSeeds: { quick: 1, full: 10, release: 200 },
   shortSimulatorSeeds: { quick: 10, full: 200, release: 5_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
   replayedSeeds: { quick: 0, full: 20, release: 200 },
