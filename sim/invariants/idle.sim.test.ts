@@ -29,7 +29,7 @@ test("a cluster is idle once it is balanced and nothing has changed for a while"
     }
     return reasons;
   };
-  expect((await untilIdle()).at(-1)).toContain("all is even, but it goes on");
+  expect((await untilIdle()).at(-1)).toContain("balanced, but keeps changing");
 
   const { sharding } = nodes[0]!;
   await world.settle(sharding.change((plan) => reshardedPlan(plan, 4, [1, 2, 3])));
