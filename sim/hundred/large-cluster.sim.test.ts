@@ -17,8 +17,8 @@ test("an idle node sends one heartbeat per peer, plus Raft messages for its repl
   const rates = await measureTraffic(cluster, 4);
   expect([...rates.keys()].toSorted()).toEqual([
     "nodeHeartbeat",
-    "raft, system shard",
     "raft, other shards",
+    "raft, system shard",
   ]);
   const sumOf = (kind: string, what: "messages" | "bytes"): number =>
     rates.get(kind)!.reduce((sum, rate) => sum + rate[what], 0);

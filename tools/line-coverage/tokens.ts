@@ -23,8 +23,7 @@ const MODIFIERS = new Set(["export", "static"]);
 const COMMENT = /^\s*(?:\/\/|\/\*|\*[ /])/;
 const IMPORT_OR_EXPORT_LIST = /^(?:import [^;]*|export \{[^}]*\});$/gm;
 /** Matches a line up to the name of the function or method that it declares. */
-const DECLARATION =
-  /^ *(?:(?:export|static|async|function\*?|get|set) |\*)*[\w$#]+(?=\(.*\) \{$)/;
+const DECLARATION = /^ *(?:(?:export|static|async|function\*?|get|set) |\*)*[\w$#]+(?=\(.*\) \{$)/;
 
 /** Returns the tokens of code that esbuild has printed, in the order of their offsets. */
 export function tokensOf(code: string, payload: SourceMapPayload): Token[] {

@@ -16,6 +16,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { encodeWithOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import { SkippedWrites } from "./skipped-writes.ts";
 import { Applier } from "./applier.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES } from "./entry-header.ts";
@@ -85,7 +86,7 @@ describe("Applier", () => {
   ])("fails a logged %s of a corrupt value", (name, error) => {
     const [target, batch, applier] = [new Target(), new Batch(), newApplier()];
     batch.add(LOGGED, appliedCommands.byName(name)!.id, 0, argsOf([name, "k"]), target, 0);
-    applier.skipOperations(new Set([ENTRY_HEADER_BYTES]));
+    applier.context.stepFilter = new SkippedWrites(new Set([ENTRY_HEADER_BYTES]));
     applier.apply(1, 1, batch.seal(emptyHeader()), batch);
     expect(target.writer.take().toString()).toContain(`-${error}`);
   });

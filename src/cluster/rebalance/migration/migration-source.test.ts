@@ -218,12 +218,12 @@ test("the target of an aborted legacy migration rejects a late import step", asy
 });
 
 test.each([
-  ["many keys", { longWorkElements: 20 }, ["give", "lock", "lock", "return"]],
-  ["many bytes", { longWorkBytes: 1_000 }, ["lock", "lock", "take"]],
+  ["many keys", { longWorkElements: 20 }, ["export", "lock", "lock", "finalize"]],
+  ["many bytes", { longWorkBytes: 1_000 }, ["lock", "lock", "import"]],
 ])("announces each long step of migrating a slot with %s", async (_, changed, steps) => {
   for (let key = 0; key < 30; key++) shards[0]!.run(0, "set", `{a}${key}`, "x".repeat(100));
   changeLimits(changed);
-  let step = "give";
+  let step = "export";
   intercept = (_shard, { name }) => {
     step = name.split(/[.-]/)[1]!;
     return null;
