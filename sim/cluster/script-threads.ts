@@ -34,7 +34,7 @@ class SimScriptThread implements Thread, Requester {
   constructor(process: SimProcess, memory: SharedArrayBuffer, listener: ThreadListener) {
     this.#process = process;
     this.#side = new ThreadSide(memory, () => this.#after(0, listener.onKnock));
-    // The clock stands still, so that all attempts at a script take the same path.
+    // The clock is frozen, so that all attempts at a script take the same path.
     this.#jobs = new JobRunner(scriptEngine()!, this, { monotonicMs: () => 0, wallMs: () => 0 });
     this.#after(POLL_MS_MIN, () => this.#finishJob(Buffer.alloc(0)));
   }
