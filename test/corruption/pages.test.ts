@@ -65,13 +65,17 @@ afterAll(() => lab.close());
 
 test.each([
   "KV.ONCE token ZUNIONSTORE {a}made 1 {a}large",
+  "KV.ONCE token ZUNIONSTORE {b}made 1 {a}large",
+  "KV.ONCE token EVAL redis.call('ZUNIONSTORE',KEYS[1],1,KEYS[2]) 2 {a}made {a}large",
+  "KV.ONCE token EVAL redis.call('ZUNIONSTORE',KEYS[1],1,KEYS[2]) 2 {b}made {a}large",
   "MULTI; SET {a}made 1; ZUNIONSTORE {a}large 1 {a}large; EXEC",
   "MULTI; SET {a}made 1; ZUNION 1 {a}large; EXEC",
   "EVAL redis.call('SET','{a}made',1);redis.pcall('ZRANGESTORE',KEYS[1],KEYS[1],0,-1) 1 {a}large",
   "ZUNIONSTORE {b}made 1 {a}large",
   "EVAL redis.call('ZUNIONSTORE',KEYS[1],1,KEYS[2]) 2 {b}made {a}large",
 ])("%s needs too much memory, and has no effect", async (lines) => {
-  expect(await run(lines)).toMatch(/TOO_LARGE the write was not executed/);
+  const code = lines.startsWith("KV.ONCE") ? "OOM" : "TOO_LARGE";
+  expect(await run(lines)).toContain(`${code} the write was not executed`);
   expect(await run("EXISTS {a}made {b}made")).toBe(":0");
 });
 

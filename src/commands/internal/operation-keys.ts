@@ -183,6 +183,24 @@ export function hasSteps(commandId: number): boolean {
   return FIRST_INNER.has(commandId) || commandId === CommandId.commitTxn;
 }
 
+/**
+ * Returns the offset of the client's operation in an encoded cross-shard commit. For any other
+ * operation, it returns `at`.
+ */
+export function clientOperationAt(bytes: Uint8Array, view: DataView, at: number): number {
+  if (unscripted(operationCommandId(view, at)) !== CommandId.commitTxn) return at;
+  const args = (spare[depth] ??= new Args(8));
+  decodeOperation(bytes, view, at, args);
+  // A rejected commit has no operation.
+  return args.length(args.count - 1) === 0 ? at : args.offset(args.count - 1);
+}
+
+/** Whether an encoded operation is a write with an idempotency token, in one shard or several. */
+export function hasToken(bytes: Uint8Array, view: DataView, at: number): boolean {
+  const id = operationCommandId(view, clientOperationAt(bytes, view, at));
+  return unscripted(id) === CommandId.stampedOnce;
+}
+
 /** Whether a command scans or counts all keys of a shard. */
 export function readsAllKeys(commandId: number): boolean {
   return READ_ALL_KEYS.has(commandId);

@@ -260,6 +260,7 @@ export class EffectsRecorder implements ScriptRecorder {
   #runOnce(context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { database } = context;
     this.#hasToken = true;
+    if (this.#contexts.meter) this.#contexts.meter.hasToken = true;
     stampedOnceCommand.apply(context, args, reply);
     if (!this.#takesEffect) return;
     const stamp = this.#isUndone ? rolledBackStamp(args.bytesAt(2)) : args.bytesAt(2);

@@ -3,6 +3,7 @@
 // See docs/internals/paged-collections.md.
 import { CommandId } from "../../commands/ids.ts";
 import { operationArgumentCount, operationCommandId } from "../../commands/internal/operation.ts";
+import { hasToken } from "../../commands/internal/operation-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -106,6 +107,7 @@ export class WriteBudget {
       const id = operationCommandId(view, at);
       if (isScripted(id)) return false;
       meter.isEnforced = !isFirst || !NEVER_REJECTED.has(id);
+      meter.hasToken = hasToken(bytes, view, at);
       try {
         return speculative.tryRun(bytes, view, at) || CORRUPT_VALUE_ERROR;
       } catch (error) {

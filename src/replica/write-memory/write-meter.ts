@@ -19,9 +19,13 @@ const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands)
 
 /** Interrupts a command that has exceeded the budget. The message is the error reply. */
 export class OverBudget extends Error {
-  constructor(budgetBytes: number) {
+  /**
+   * @param hasToken The rejection does not use up an idempotency token, so an earlier attempt may
+   *   still be applied. The library of 0.4.0 assumes that only for the codes that it knows.
+   */
+  constructor(budgetBytes: number, hasToken = false) {
     super(
-      "TOO_LARGE the write was not executed, because it needs more than " +
+      `${hasToken ? "OOM" : "TOO_LARGE"} the write was not executed, because it needs more than ` +
         `${bytesText(budgetBytes)} of memory. Split it into commands, transactions or scripts ` +
         "that process less data, or raise maxmemory on the nodes with the disk engine",
     );
@@ -32,6 +36,8 @@ export class WriteMeter implements LeafObserver {
   readonly cost: MemoryCost = new MemoryCost();
   /** If false, commands are measured but never interrupted. */
   isEnforced = true;
+  /** Whether the measured operation has an idempotency token. */
+  hasToken = false;
   readonly #budgetBytes: number;
   /** The store of the running command, and its counters when the command started. */
   #store: KeyspaceStore | null = null;
@@ -101,7 +107,8 @@ export class WriteMeter implements LeafObserver {
     if (this.cost.divisibleBytes <= this.#budgetBytes || !this.isEnforced) return;
     // The scratch keyspace of a cross-shard transaction cannot undo half of a change.
     const { isTentative, writeCount } = this.#store!;
-    if (isTentative || writeCount === this.#writeCount) throw new OverBudget(this.#budgetBytes);
+    if (isTentative || writeCount === this.#writeCount)
+      throw new OverBudget(this.#budgetBytes, this.hasToken);
   }
 }
 
