@@ -37,8 +37,10 @@ export class ClusterMonitor {
   /** Runs the checks that follow every event. */
   check(): void {
     this.#systemShard.check();
-    if (!this.#isSharded) return;
-    for (const monitor of this.#all()) if (monitor !== this.#systemShard) monitor.check();
+    const host = this.#fleet.world.running?.host;
+    for (const machine of this.#fleet.machines)
+      if (host === undefined || machine.host === host) this.#addMonitors(machine);
+    for (const monitor of this.#others.values()) monitor.check();
   }
 
   /** Runs the expensive checks. It is called periodically, not after every event. */
@@ -65,13 +67,16 @@ export class ClusterMonitor {
 
   /** Returns a monitor for each shard that any host has had, creating the missing ones. */
   #all(): Iterable<ShardMonitor> {
-    for (const { server } of this.#fleet.serving) {
-      for (const id of server!.cluster.node.shards.keys()) {
-        if (id === SYSTEM_SHARD || this.#others.has(id)) continue;
-        this.#others.set(id, new ShardMonitor(id, this.#fleet, this.#onViolation, () => {}));
-      }
-    }
+    for (const machine of this.#fleet.machines) this.#addMonitors(machine);
     return [this.#systemShard, ...this.#others.values()];
+  }
+
+  #addMonitors({ server }: Machine): void {
+    if (server === null) return;
+    for (const id of server.cluster.node.shards.keys()) {
+      if (id === SYSTEM_SHARD || this.#others.has(id)) continue;
+      this.#others.set(id, new ShardMonitor(id, this.#fleet, this.#onViolation, () => {}));
+    }
   }
 
   /**

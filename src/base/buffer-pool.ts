@@ -121,7 +121,10 @@ export class BufferPool {
     this.#releasedAt.splice(index, 1);
     this.spareBytes -= buffer.length;
     if (this.#poisons) {
-      const isUntouched = buffer.equals(Buffer.alloc(buffer.length, POISON));
+      // All bytes are equal if the buffer equals itself shifted by one.
+      const isUntouched =
+        buffer[0] === POISON &&
+        buffer.compare(buffer, 1, buffer.length, 0, buffer.length - 1) === 0;
       invariant(isUntouched, "a released buffer is never written to");
     }
     return buffer;

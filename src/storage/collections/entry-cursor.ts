@@ -33,6 +33,9 @@ export function varintBytes(length: number): number {
   return length < 0x1000_0000 ? 4 : 5;
 }
 
+const NO_BYTES = new Uint8Array(0);
+const NO_VIEW = new DataView(NO_BYTES.buffer);
+
 /**
  * A cursor over the entries between two offsets of a buffer. An entry has this layout:
  *
@@ -42,8 +45,8 @@ export function varintBytes(length: number): number {
  */
 export class EntryCursor {
   readonly format: EntryFormat;
-  bytes: Uint8Array = new Uint8Array(0);
-  view: DataView = new DataView(this.bytes.buffer);
+  bytes: Uint8Array = NO_BYTES;
+  view: DataView = NO_VIEW;
   /** The start and the end of the run. */
   from = 0;
   to = 0;

@@ -31,6 +31,7 @@ export function digestOf(store: KeyspaceStore, versions: boolean): string {
     // During a split, `rootOf` adopts slots, which the count of keys may not include yet.
     if (database.keys === 0 && store.adoption === null) continue;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (database.roots[slot] === 0 && store.adoption === null) continue;
       let ref = store.cursor.seek(store.rootOf(database, slot), 0);
       for (; ref !== 0; ref = store.cursor.next()) {
         writeMetadata(store, metadata, number, ref, versions);
@@ -103,10 +104,13 @@ function addSlots({ ownership }: KeyspaceStore, sums: Uint32Array): void {
   }
 }
 
+/** Hashes only the first of each run of equal indexes, because a flush sets those of all slots. */
 function addRemovals(store: KeyspaceStore, metadata: DataView, sums: Uint32Array): void {
+  let previous = 0;
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const index = Math.max(store.removals[slot]!, store.lastFlushIndex);
-    if (index === 0) continue;
+    if (index === previous) continue;
+    previous = index;
     metadata.setUint32(0, slot);
     metadata.setFloat64(8, index);
     for (let lane = 0; lane < LANES; lane++) {

@@ -30,10 +30,13 @@ export const WROTE = 1;
 export const STARTED = 2;
 export const NO_SPACE = 0;
 
+const NO_BYTES = new Uint8Array(0);
+const NO_VIEW = viewOf(NO_BYTES);
+
 /** Writes records into one chunk after another. */
 export class RecordWriter {
-  target: Uint8Array = new Uint8Array(0);
-  view: DataView = viewOf(this.target);
+  target: Uint8Array = NO_BYTES;
+  view: DataView = NO_VIEW;
   /** The offset of the next item. */
   at = 0;
   /**
