@@ -90,6 +90,17 @@ test("XREAD with $ blocks until an entry follows the current last entry", async 
   await ask(writer, "DEL", one);
 });
 
+test("a timeout that passes while $ is resolved does not hide existing entries", async () => {
+  const [one, other] = keys;
+  const [reader, { delayMs }] = [client(), world.fabric];
+  await ask(reader, "XADD", other, "1-1", "old", "1");
+  world.fabric.delayMs = { min: 5, max: 5 };
+  const reply = await ask(reader, "XREAD", "BLOCK", "1", "STREAMS", one, other, "$", "0");
+  world.fabric.delayMs = delayMs;
+  await ask(reader, "DEL", other);
+  expect(reply).toBe(`${other} 1-1 old 1`);
+});
+
 test("a cross-shard transaction wakes a blocked client", async () => {
   const [reader, writer] = [client(), client()];
   const [one, other] = keys;

@@ -456,14 +456,14 @@ export class BlockedClients implements FeaturePart {
 
   /**
    * Handles the reply that resolves an argument, and makes the next attempt unless the wait has
-   * ended.
+   * been interrupted. Even after its timeout, a command must look for data once.
    */
   #onArgsResolved(waiter: BlockedClient, reply: Uint8Array): void {
     const { entry, fallbackReply } = waiter;
     const args = waiter.hasFailed
       ? null
       : waiter.spec.remoteResolver!.applyReply(waiter.args, reply);
-    if (fallbackReply !== null) this.#finish(waiter, fallbackReply);
+    if (fallbackReply !== null && fallbackReply !== timeOut) this.#finish(waiter, fallbackReply);
     else if (waiter.inputEnded) waiter.session.destroy();
     else if (args === null) this.#finish(waiter, (to) => forwardReply(entry, reply, to));
     else {
