@@ -1,9 +1,9 @@
 // One client's pipelines on one set of private keys. The session ends when the contents of its keys
 // become unknown, or when it has found a difference.
-import { limitDefinitions, limits } from "../../src/base/limits/limits.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { Finding } from "../checkers/history.ts";
 import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
+import { hasSmallReplyTable, isReplyTableFull } from "../workloads/error-replies.ts";
 import {
   compare,
   CROSS_SHARD_LIMIT,
@@ -35,13 +35,6 @@ const RETRY_MS_MAX = 200;
 const PAUSE_MS_MAX = 3;
 /** The number of recent exchanges that a finding shows. */
 const HISTORY_MAX = 40;
-/** The errors of a write, and of a resent logged read, that a full table of replies rejects. */
-const REPLY_TABLE_FULL = /BUSY too many replies to forwarded|CLUSTERDOWN the reply to this read/;
-
-/** Whether the run has lowered the limit on a shard's stored replies so far that they reach it. */
-function hasSmallReplyTable(): boolean {
-  return limits.sessionTableBytesMax <= limitDefinitions.sessionTableBytesMax.simulatedRange![1];
-}
 
 /** What a session needs from its workload. */
 export interface SessionHost {
@@ -200,7 +193,7 @@ export class Session {
   /** Whether a failure is due to a limit that a command can reach without any fault. */
   #isAtLimit({ words }: Call, reply: string): boolean {
     if (reply.includes(CROSS_SHARD_LIMIT)) return true;
-    if (hasSmallReplyTable() && REPLY_TABLE_FULL.test(reply)) return true;
+    if (isReplyTableFull(reply)) return true;
     // The memory for stored replies is shared with other clients, so it can be full at any time.
     return reply.includes("OOM ") && (this.#host.mayBeFull() || words[0] === "KV.ONCE");
   }

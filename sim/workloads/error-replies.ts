@@ -1,5 +1,6 @@
 // Decides which error replies a correct cluster may return. Any other error is a finding, because a
 // checker would otherwise accept it as an operation that had no effect.
+import { limitDefinitions, limits } from "../../src/base/limits/limits.ts";
 import { REPLY_NOT_STORED } from "../../src/commands/internal/once.ts";
 import { errorCodeOf } from "../../src/resp/error-replies.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
@@ -36,4 +37,17 @@ export function unexpectedErrorsIn(reply: ReplyValue, expected: readonly RegExp[
   const cause = text.startsWith(ABORTED_BECAUSE_OF) ? text.slice(ABORTED_BECAUSE_OF.length) : text;
   if (AVAILABILITY_CODES.has(errorCodeOf(cause))) return [];
   return expected.some((pattern) => pattern.test(cause)) ? [] : [text];
+}
+
+/** The errors of a write, and of a resent logged read, that a full table of replies rejects. */
+const REPLY_TABLE_FULL = /BUSY too many replies to forwarded|CLUSTERDOWN the reply to this read/;
+
+/** Whether the run has lowered the limit on a shard's stored replies so far that they reach it. */
+export function hasSmallReplyTable(): boolean {
+  return limits.sessionTableBytesMax <= limitDefinitions.sessionTableBytesMax.simulatedRange![1];
+}
+
+/** Whether an error is due to that lowered limit. */
+export function isReplyTableFull(error: string): boolean {
+  return hasSmallReplyTable() && REPLY_TABLE_FULL.test(error);
 }

@@ -5,6 +5,7 @@ import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
+import { isReplyTableFull } from "./error-replies.ts";
 import { printReply } from "./version-history.ts";
 import { pickOne } from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
@@ -245,7 +246,7 @@ export class ProtocolWorkload implements Workload {
     for (const [at, reply] of (replies ?? []).entries()) {
       const [text, wanted] = [printReply(reply), expected[at]];
       const matches = wanted instanceof RegExp ? wanted.test(text) : wanted === text;
-      const mayFail = client.hadFaultWithin(0) || text.startsWith("OOM ");
+      const mayFail = client.hadFaultWithin(0) || text.startsWith("OOM ") || isReplyTableFull(text);
       if (!matches && reply.kind === "error" && mayFail) return;
       const shown = `${text.slice(0, 200)}, not ${String(wanted).slice(0, 200)}`;
       this.#expect(matches, "wrong reply", `reply ${at} to ${JSON.stringify(what)}: ${shown}`);
