@@ -1,6 +1,6 @@
 // Tests replays and background work on simulated nodes with corrupt data. The fixture fails a test
 // if a node stops.
-import { assert, describe, expect, test, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { Backup } from "../../src/backup/backup.ts";
 import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { DirectoryStore } from "../../src/backup/directory-store.ts";
@@ -10,10 +10,6 @@ import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { CommandId } from "../../src/commands/ids.ts";
 import { operationCommandId } from "../../src/commands/internal/operation.ts";
 import { ENTRY_HEADER_BYTES } from "../../src/replica/apply/entry-header.ts";
-import { leafAt } from "../../src/storage/disk/leaf-walk.ts";
-import { valueFileNameOf } from "../../src/storage/disk/value-files.ts";
-import type { MemoryKeyspace } from "../../src/storage/memory-keyspace.ts";
-import { imageOf } from "../../src/storage/tables/cold-page.ts";
 import { backupConnector, startRestored } from "./backup-machines.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { beginSplit } from "./testing/split-steps.ts";
@@ -21,6 +17,7 @@ import {
   addReadReplica,
   after,
   corrupterOf,
+  leafCorrupterOf,
   machine,
   NAMES,
   node,
@@ -101,22 +98,6 @@ describe.each([
     expect(await run("MGET {a}n b")).toEqual([null, null]);
   });
 });
-
-/** Returns a function that corrupts the whole image of a key's hash table leaf. */
-function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => void {
-  const bytes = Buffer.from(key);
-  const { store } =
-    keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.applier.keyspace;
-  const id = store.ownership.shard;
-  store.hashKey(viewOf(bytes), 0, bytes.length);
-  const leaf = leafAt(store, { db: store.databases[0]!, slot: store.slot, hash: store.keyHash });
-  const { file, offset, length } = imageOf(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
-  assert.isAbove(file, 0);
-  const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
-  return () => {
-    for (let at = 8; at < length; at++) machine().host.storage.flipBit(path, offset + at);
-  };
-}
 
 test.each([
   ["MSET", "MSET {a}0 2 d 2; MSET {b}0 2 c 2", "c d"],

@@ -2,12 +2,16 @@
 // restart and on other replicas. The fixture fails a test if a node stops.
 import { describe, expect, test, vi } from "vitest";
 import { checkDirectory } from "../../src/cluster/data-dir/check-directory.ts";
+import { TxnFinalizer } from "../../src/cluster/transactions/txn-finalizer.ts";
+import { limits } from "../../src/base/limits/limits.ts";
 import { beginSplit, nodeOf } from "./testing/split-steps.ts";
+import { plain } from "./testing/cluster-fixture.ts";
 import { Raft } from "../../src/raft/raft-core.ts";
 import {
   addReadReplica,
   after,
   corrupterOf,
+  leafCorrupterOf,
   machine,
   NAMES,
   node,
@@ -17,6 +21,7 @@ import {
   site,
   SKIPPED,
   start,
+  startWithLeaves,
   useSmallPages,
 } from "./testing/corrupt-node.ts";
 
@@ -193,3 +198,109 @@ test.each([false, true])(
     expect(keys()).toEqual([4, 4]);
   },
 );
+
+test("a write without a skip record is replayed like an acknowledged one", async () => {
+  await start(1);
+  corrupterOf("a")();
+  machine().host.storage.failNext("write", "ENOSPC", 1, ".skip");
+  const client = site.clientAt(machine());
+  const commands = [["MULTI"], ["INCR", "{a}n"], ["LSET", "a", "150", "new"], ["EXEC"]];
+  const onReplies = vi.fn<() => void>();
+  void Promise.allSettled([client.callAll(commands).then(onReplies)]);
+  await site.until(() => site.lines.includes("cannot record skipped writes"));
+  await restart(() => {});
+  expect(onReplies).not.toHaveBeenCalled();
+  expect(await run("GET {a}n")).toBe("1");
+  expect(await run("LINDEX a 0")).toMatch(/corrupt/);
+});
+
+test.each([
+  ["a skipped command", "", "MULTI; COPY {a}s {b}c REPLACE; INCR {b}n; EXEC", "1"],
+  [
+    "an unknown outcome",
+    "SET {a}c 1; COPY {a}s {a}c",
+    "WATCH {a}c; MULTI; SET {b}c new; EXEC",
+    null,
+  ],
+])("a participant that finalizes after a replay serves no key of %s", async (...row) => {
+  const [, before, transaction, count] = row;
+  await start(1, 2);
+  const corrupt = corrupterOf("{a}s");
+  await run(`SET {b}c old${before === "" ? "" : `; ${before}`}`);
+  const hold = vi.spyOn(TxnFinalizer.prototype, "finalize").mockReturnValue(new Promise(() => {}));
+  expect(await run(transaction)).toBeInstanceOf(Array);
+  hold.mockRestore();
+  await restart(corrupt);
+  for (let round = 0; round < 2; round++) {
+    expect(await run("GET {b}c")).toMatch(/corrupt/);
+    expect(await run("GET {b}n")).toBe(count);
+    await offload();
+    await restart(() => {});
+  }
+});
+
+test.each([
+  ["aborted", "", "RENAME {a}s {a}t", null],
+  ["applied", "RENAME {a}s {a}t", "DEL {a}s", ["1"]],
+])("a replay serves no key of a transaction that a missing key's slot has %s", async (...row) => {
+  const [, before, during, outcome] = row;
+  await start(1);
+  const corrupt = corrupterOf("{a}s");
+  if (before !== "") await run(before);
+  const client = site.clientAt(machine());
+  await site.run(client.call("WATCH", "{a}missing"));
+  await run(during);
+  const replies = await site.run(client.callAll([["MULTI"], ["INCR", "b"], ["EXEC"]]));
+  expect(plain(replies.at(-1)!)).toEqual(outcome);
+  await restart(corrupt);
+  expect(await run("GET b")).toMatch(/corrupt/);
+  expect(await run("WATCH {a}missing; MULTI; INCR c; EXEC")).toEqual(["1"]);
+});
+
+describe("the only voter, whose learner is down,", () => {
+  const learner = () => site.fleet.machines[1]!;
+
+  test("continues without a corrupt value", async () => {
+    await start(1);
+    await addReadReplica();
+    await offload();
+    const corrupt = corrupterOf("{a}s");
+    await run("APPEND {a}s x; INCR b");
+    await site.advance(500);
+    learner().kill();
+    await restart(corrupt);
+    expect(await after(limits.learnerRepairWaitMsMax, "INCR b")).toBe("2");
+    expect(await run("STRLEN {a}s")).toMatch(/corrupt/);
+    learner().start();
+    expect(await after(20_000, "STRLEN {a}s")).toBe("5001");
+  });
+
+  test.each(["SET {a}0 2", "MSET {a}0 2 {b}0 2"])(
+    "does not take a leaf from it that misses %s",
+    async (write) => {
+      await startWithLeaves();
+      await addReadReplica();
+      await offload();
+      const corrupt = leafCorrupterOf("{a}0");
+      learner().kill();
+      expect(await run(write)).toBe("OK");
+      await restart(corrupt);
+      expect(await after(limits.learnerRepairWaitMsMax, "INCR b")).toBe("1");
+      learner().start();
+      expect(await after(20_000, "GET {a}0")).not.toBe("1");
+    },
+  );
+});
+
+test("the only voter finalizes a transaction in a leaf that its learner has overwritten", async () => {
+  await startWithLeaves();
+  await addReadReplica();
+  await offload();
+  const corrupt = leafCorrupterOf("{b}0");
+  expect(await run("MSET {a}0 2 {b}0 2")).toBe("OK");
+  await site.advance(500);
+  // The restart of the learner discards the records that it has retained for repairs.
+  await site.run(nodeOf(site.fleet.machines[1]!).saveSnapshot());
+  await restart(corrupt, site.fleet.machines);
+  expect(await after(10_000, "MGET {a}0 {b}0 {b}1")).toEqual(["2", "2", "1"]);
+});

@@ -425,6 +425,13 @@ export class KeyspaceStore {
     this.removals[slot] = this.writeIndex;
   }
 
+  /** Records that the current write may have removed a key of the located slot, for WATCH. */
+  noteRemoval(): void {
+    const { removals, slot } = this;
+    if (this.isTentative) this.undo.push(UndoKind.slotRemoval, undefined, 0, slot, removals[slot]!);
+    removals[slot] = this.writeIndex;
+  }
+
   /** Schedules the trees of a record to be freed incrementally, once the change is final. */
   freeTreesLater(ref: Ref): void {
     eachRoot(this.arena, ref, (root, height) => this.freeRootLater(root, height));

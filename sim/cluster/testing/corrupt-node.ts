@@ -8,6 +8,9 @@ import { loadScripts } from "../../../src/lua/loaded-engine.ts";
 import { LeafCursor } from "../../../src/storage/collections/leaf-cursor.ts";
 import { valueFileNameOf } from "../../../src/storage/disk/value-files.ts";
 import { locationOf } from "../../../src/storage/disk/value-log-usage.ts";
+import { leafAt } from "../../../src/storage/disk/leaf-walk.ts";
+import type { MemoryKeyspace } from "../../../src/storage/memory-keyspace.ts";
+import { imageOf } from "../../../src/storage/tables/cold-page.ts";
 import { ChangeFeedFixture } from "./change-feed-fixture.ts";
 import { plain, type PlainValue } from "./cluster-fixture.ts";
 import type { KvorumNode } from "../../../src/cluster/node.ts";
@@ -73,6 +76,22 @@ export function corrupterOf(
     : store.nodes.handles.storedOf(cursor.leaf);
   const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
   return () => site.world.host(name).storage.flipBit(path, offset + length - 1);
+}
+
+/** Returns a function that corrupts the whole image of a key's hash table leaf. */
+export function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => void {
+  const bytes = Buffer.from(key);
+  const { store } =
+    keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.applier.keyspace;
+  const id = store.ownership.shard;
+  store.hashKey(viewOf(bytes), 0, bytes.length);
+  const leaf = leafAt(store, { db: store.databases[0]!, slot: store.slot, hash: store.keyHash });
+  const { file, offset, length } = imageOf(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
+  assert.isAbove(file, 0);
+  const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
+  return () => {
+    for (let at = 8; at < length; at++) machine().host.storage.flipBit(path, offset + at);
+  };
 }
 
 export async function restart(

@@ -15,8 +15,10 @@ export interface KeyNames {
 
 /** Loads the results into a scratch keyspace to find their keys. */
 export function changedKeys(changes: Uint8Array): KeyNames {
-  const { databaseChanges, removed } = readChanges(changes);
-  const keys = removed.filter(({ database }) => database < DATABASE_COUNT).map(({ key }) => key);
+  const { databaseChanges, removed, lost } = readChanges(changes);
+  const keys = [...removed, ...lost]
+    .filter(({ database }) => database < DATABASE_COUNT)
+    .map(({ key }) => key);
   const scratch = new MemoryKeyspace({ seed0: 0, seed1: 0 });
   scratch.txnKeys.applyChanges(changes);
   for (let database = 0; database < DATABASE_COUNT; database++) {

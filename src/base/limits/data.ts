@@ -30,6 +30,7 @@ export type DataLimit =
   | "replacedRecordBytesMax"
   | "repairBytesMax"
   | "repairWaitMsMax"
+  | "learnerRepairWaitMsMax"
   | "discardedEntriesMax"
   | "scrubPeriodMs"
   | "cacheMarginBytesMin"
@@ -248,6 +249,15 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "ms",
     description: "Time that commands wait while a corrupt value is fetched from another replica.",
     whenExceeded: "The commands are rejected, and the repair is retried every 5 seconds.",
+  },
+  learnerRepairWaitMsMax: {
+    value: 30_000,
+    unit: "ms",
+    description:
+      "Time that the only voter of a shard delays its writes for a repair from a read replica " +
+      "that does not answer.",
+    whenExceeded: "The keys of the write that needs the corrupt data are reported as corrupt.",
+    simulatedRange: [2_000, 10_000],
   },
   discardedEntriesMax: {
     value: 100,

@@ -3,17 +3,21 @@
 // commands are applied. See docs/internals/corruption.md.
 import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
+import { slotOfKey } from "../../base/slot.ts";
 import { applyObserved, integerArgument } from "../../commands/arguments.ts";
 import { isBlind, needsValues } from "../../commands/blind-writes.ts";
 import type { CommandContext, DataCommand, StepFilter } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { operationLength } from "../../commands/internal/operation.ts";
 import {
+  clientOperationAt,
   hasSteps,
   usesUndeclaredKeys,
   visitSteps,
 } from "../../commands/internal/operation-keys.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
+import { skipCommit } from "../../commands/internal/txn-commit.ts";
+import { Semantics } from "../../commands/semantics.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
@@ -33,6 +37,8 @@ import {
   isValueCorruption,
   unlessCorrupt,
 } from "../../storage/disk/value-log.ts";
+import { readChanges, writeChanges } from "../../storage/slots/txn-changes.ts";
+import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import { type DatabaseKey, writtenKeysOf } from "./written-keys.ts";
 
 /** The commands that treat each of their keys separately, and their arguments per key. */
@@ -49,6 +55,23 @@ interface ScratchKey extends DatabaseKey {
   readonly error: DbError | null;
 }
 
+/** A slot in which a skipped command may have removed a key. */
+export interface LostSlot {
+  /** The version index of the last such command. */
+  readonly version: number;
+  readonly error: DbError;
+}
+
+/** What the filter knows about its entry, and about earlier ones. */
+export interface SkipHistory {
+  /** The operations that failed when the entry was new. They change no key. */
+  readonly failed: ReadonlySet<number>;
+  /** Whether the entry was logged before the node started. */
+  readonly isReplay: boolean;
+  /** The filter adds to these when its entry is applied. */
+  readonly lostSlots: Map<number, LostSlot>;
+}
+
 /** The filter for one entry: first for the dry runs of {@link findIn}, and then to apply it. */
 export class CorruptSteps implements StepFilter {
   /** The keys that the last dry run has marked as corrupt. */
@@ -57,6 +80,9 @@ export class CorruptSteps implements StepFilter {
   /** The operations and steps that need corrupt data, by offset. */
   readonly #skipped = new Map<number, DbError>();
   readonly #failed: SkippedWrites;
+  readonly #history: SkipHistory;
+  /** The lost slots, including those of the running dry run. */
+  #lostSlots = new Map<number, LostSlot>();
   #isDryRun = false;
   /** Whether a command has stopped halfway, which invalidates the rest of the dry run. */
   #isTorn = false;
@@ -67,10 +93,10 @@ export class CorruptSteps implements StepFilter {
   /** A scratch keyspace cannot have corrupt keys, so they are marked after the commit. */
   #scratchKeys: ScratchKey[] = [];
 
-  /** @param failed The operations that failed when the entry was new. They change no key. */
-  constructor(applier: Applier, failed: ReadonlySet<number>) {
+  constructor(applier: Applier, history: SkipHistory) {
     this.#applier = applier;
-    this.#failed = new SkippedWrites(failed);
+    this.#history = history;
+    this.#failed = new SkippedWrites(history.failed);
   }
 
   /** The number of skipped operations and steps. */
@@ -95,6 +121,7 @@ export class CorruptSteps implements StepFilter {
     do {
       this.#isTorn = false;
       this.lostKeys.length = 0;
+      this.#lostSlots = new Map(this.#history.lostSlots);
       speculative.runAt(header, index, [], () => {
         let at = ENTRY_HEADER_BYTES;
         for (let left = header.operations; left > 0 && !this.#isTorn; left--) {
@@ -104,6 +131,7 @@ export class CorruptSteps implements StepFilter {
       });
     } while (this.#isTorn);
     this.#isDryRun = false;
+    this.#lostSlots = this.#history.lostSlots;
   }
 
   onUnreadable(key: Uint8Array, error: DbError, isLeafCorrupt: boolean): void {
@@ -112,9 +140,31 @@ export class CorruptSteps implements StepFilter {
     if (isLeafCorrupt) this.#unwritable.set(nameOf(key), error);
   }
 
-  onWatchedChange(context: CommandContext, database: number, key: Uint8Array): void {
-    // The version of a corrupt key may be wrong, so the original outcome is unknown.
-    if (this.#isDryRun) this.#load(context, database, key, true);
+  addLostKeys({ bytes, offsets, lengths, keys }: TxnKeyNames, changes: Uint8Array): Uint8Array {
+    // Participants of an earlier release would reject the changes.
+    if (this.#applier.context.semantics < Semantics.uniformChecks) return changes;
+    const names = offsets.slice(0, keys).map((at, nth) => bytes.subarray(at, at + lengths[nth]!));
+    const lost = this.#scratchKeys.filter(
+      ({ key, error }) => error !== null && names.some((name) => key.equals(name)),
+    );
+    return lost.length === 0 ? changes : writeChanges({ ...readChanges(changes), lost });
+  }
+
+  onWatchedChange(
+    context: CommandContext,
+    database: number,
+    key: Uint8Array,
+    missingAt: number | null,
+  ): void {
+    if (!this.#isDryRun) return;
+    // The version of a corrupt key may be wrong, so the original outcome is unknown. A scratch
+    // keyspace does not show the corruption if the transaction has only blind writes.
+    this.#applier.keyspace.peek(database, viewOf(key), 0, key.length);
+    const lost = this.#lostSlots.get(slotOfKey(key));
+    if (lost === undefined || missingAt === null) return;
+    if (context.keyspace.peekKey(database, viewOf(key), 0, key.length) !== 0) return;
+    // So may the slot's last removal, even if a later command has removed a corrupt key.
+    if (this.#history.isReplay || lost.version > missingAt) throw lost.error;
   }
 
   runOperation(
@@ -126,7 +176,7 @@ export class CorruptSteps implements StepFilter {
   ): void {
     if (this.#failed.isSkipped(at)) this.#failed.runOperation(command, context, args, reply, at);
     else this.run(command, context, args, reply, at);
-    for (const key of this.#scratchKeys) if (key.error !== null) this.#markLost(key);
+    for (const key of this.#scratchKeys) if (key.error !== null) this.#markLost(key, key.error);
     this.#scratchKeys = [];
     this.#unreadable.clear();
     this.#unwritable.clear();
@@ -144,7 +194,8 @@ export class CorruptSteps implements StepFilter {
       this.#attempt(at, () => this.#loadKeys(command, context, args));
     if (this.isSkipped(at)) {
       this.#skip(command, context, args, at);
-      reply.error(SKIPPED_ERROR);
+      if (command.id === CommandId.commitTxn) skipCommit(context, args, reply, SKIPPED_ERROR);
+      else reply.error(SKIPPED_ERROR);
     } else if (!this.#isDryRun) this.#apply(command, context, args, reply);
     else if (!this.#attempt(at, () => this.#apply(command, context, args, reply)))
       this.#isTorn = true;
@@ -201,18 +252,18 @@ export class CorruptSteps implements StepFilter {
   }
 
   #skip(command: DataCommand, context: CommandContext, args: Args, at: number): void {
+    const isCommit = command.id === CommandId.commitTxn;
     const lose = (step: DataCommand, own: Args, database: number): void => {
       if (hasSteps(step.id)) return;
       for (const key of writtenKeysOf(step, own, database)) {
-        if (this.#isInScratch(context)) this.#record(key, this.#skipped.get(at)!);
-        else this.#markLost(key);
+        if (isCommit || this.#isInScratch(context)) this.#record(key, this.#skipped.get(at)!);
+        else this.#markLost(key, this.#skipped.get(at)!);
       }
     };
     const width = ARGUMENTS_PER_KEY.get(command.id);
-    if (hasSteps(command.id)) {
-      const from = command.id === CommandId.commitTxn ? args.offset(args.count - 1) : at;
-      visitSteps(args.bytes, args.view, from, lose);
-    } else if (width === undefined) lose(command, args, context.database);
+    if (hasSteps(command.id))
+      visitSteps(args.bytes, args.view, clientOperationAt(args.bytes, args.view, at), lose);
+    else if (width === undefined) lose(command, args, context.database);
     else {
       for (let index = 1; index + width <= args.count; index += width) {
         const own = argsOfParts(Array.from({ length: width }, (_, i) => args.bytesAt(index + i)));
@@ -224,13 +275,15 @@ export class CorruptSteps implements StepFilter {
   }
 
   #record({ database, key }: DatabaseKey, error: DbError | null): void {
-    if (this.#unreadable.size === 0) return;
+    if (error === null && this.#unreadable.size === 0) return;
     this.#scratchKeys = this.#scratchKeys.filter((each) => !isSame(each, database, key));
     this.#scratchKeys.push({ database, key, error });
   }
 
-  #markLost({ database, key }: DatabaseKey): void {
-    markValueLost(this.#applier.keyspace.store, database, key);
+  #markLost({ database, key }: DatabaseKey, error: DbError): void {
+    const { store } = this.#applier.keyspace;
+    if (markValueLost(store, database, key))
+      this.#lostSlots.set(slotOfKey(key), { version: store.writeIndex, error });
     if (this.#isDryRun) this.lostKeys.push(key);
   }
 

@@ -126,7 +126,9 @@ export class EntryRepair {
     reader.onCorrupt = (corruptEntry) => (this.#store === store ? this.#begin(corruptEntry) : null);
     reader.onlyReplica = {
       isOnlyReplica: () => this.#others.length === 0,
-      salvage: (corruptEntry, key) => this.#store === store && this.#salvage(corruptEntry, key),
+      isBeyondRepair: (error) => this.isBeyondRepair(error),
+      salvage: (corruptEntry, key) =>
+        this.#store === store && this.#others.length === 0 && this.#salvage(corruptEntry, key),
     };
     for (const corruptEntry of reader.corruptEntries) void this.#begin(corruptEntry);
   }
@@ -211,7 +213,7 @@ export class EntryRepair {
    */
   #salvage(corruptEntry: CorruptEntry, key: Uint8Array | null): boolean {
     const referrer = referrerOf(this.#store, corruptEntry);
-    if (this.#others.length > 0 || referrer?.ref !== 0) return false;
+    if (referrer?.ref !== 0) return false;
     if (unlessCorrupt(() => this.#store.table.loadLeaf(referrer.leaf)) !== null) return true;
     const bytes = unlessCorrupt(() => this.#shard.values!.bytesAt(corruptEntry.location));
     const keys = bytes === null ? null : salvageKeys(this.#store, corruptEntry, bytes, key);
@@ -240,13 +242,17 @@ export class EntryRepair {
   }
 
   /**
-   * Whether waiting for a repair is futile: the learners no longer have the data or cannot send it,
-   * and the only voter cannot get a full resync.
+   * Whether waiting for a repair is futile: the learners no longer have the data, cannot send it or
+   * do not answer, and the only voter cannot get a full resync.
    */
   isBeyondRepair(error: DbError): boolean {
     const { conf, id } = this.#shard.replica.raft;
-    if (!isSoleVoter(conf, id) || !isChecksumMismatch(error)) return false;
-    const { outcomes, sinceMs } = this.#repairs.get(error)!;
+    const repair = this.#repairs.get(error);
+    if (repair === undefined || !isSoleVoter(conf, id)) return false;
+    const { outcomes, sinceMs } = repair;
+    // A dead learner cannot even be removed, because that entry would wait behind this one.
+    if (this.#nowMs - sinceMs >= limits.learnerRepairWaitMsMax) return true;
+    if (!isChecksumMismatch(error)) return false;
     const isFinal = (learner: number): boolean => {
       const outcome = outcomes.get(learner);
       return outcome === RepairOutcome.repairChanged || outcome === RepairOutcome.repairTooLarge;

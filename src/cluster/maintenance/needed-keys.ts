@@ -3,11 +3,12 @@
 // partly applied state that must be discarded.
 import { viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
+import { slotOf } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
 import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
-import { visitSteps } from "../../commands/internal/operation-keys.ts";
+import { clientOperationAt, visitSteps } from "../../commands/internal/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/internal/transaction.ts";
 import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
@@ -100,6 +101,22 @@ function loadFinalizedKeys(
   const prepared = preparedTxn(keyspace, readTxnHeader(args, 8));
   const changes = prepared && isTxnLock(prepared.lock) && changesFor(prepared, args.bytesAt(2));
   if (changes) loadChangedKeys(keyspace.store, changes, onRecord);
+}
+
+/** Whether a transaction of a normal entry has a watched key in one of the slots. */
+export function watchesSlot(data: Uint8Array, slots: ReadonlyMap<number, unknown>): boolean {
+  if (slots.size === 0) return false;
+  const view = viewOf(data);
+  let isFound = false;
+  readEntryHeader(view, header);
+  let at = ENTRY_HEADER_BYTES;
+  for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
+    visitSteps(data, view, clientOperationAt(data, view, at), ({ id }, args) => {
+      if (id !== CommandId.exec) return;
+      isFound ||= !visitWatched(args, (keyAt, length) => !slots.has(slotOf(view, keyAt, length)));
+    });
+  }
+  return isFound;
 }
 
 /** Whether a normal entry may drop migrated slots while a pin needs a corrupt leaf of theirs. */

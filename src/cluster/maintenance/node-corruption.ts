@@ -32,6 +32,7 @@ export interface NodeCorruptionShard extends RepairReplyShard {
     loadPages(entry: Entry): boolean;
     onCorruption(entry: Entry, error: DbError): boolean;
     onRepairReply(from: number, reply: RepairReply): void;
+    readonly hasLostSlots: boolean;
     loadOrSkip(entry: Entry): boolean;
     waitsForCache(index: number): boolean;
     waitsForPins(entry: Entry): boolean;
@@ -99,7 +100,7 @@ export class NodeCorruption {
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
-    if (!(keeps || keyspace.hasColdValues)) return true;
+    if (!keeps && !keyspace.hasColdValues && valueMaintenance?.hasLostSlots !== true) return true;
     const isOnlyVoter = isSoleVoter(raft.conf, raft.id);
     if (isOnlyVoter && valueMaintenance?.waitsForPins(entry) === true) return false;
     if (isOnlyVoter && raft.conf.learners.length === 0)

@@ -11,6 +11,7 @@ import { ValueLogGc, type ValueLogGcOwner, type ValueLogGcShard } from "./value-
 import { flushPages } from "./flush-pages.ts";
 import { NeededPages } from "./needed-pages.ts";
 import type { Replica } from "../../replica/replica.ts";
+import { isSoleVoter } from "../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -18,9 +19,9 @@ import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isChecksumMismatch } from "../../storage/disk/value-log.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
-import { CorruptSteps } from "./corrupt-steps.ts";
+import { CorruptSteps, type LostSlot } from "./corrupt-steps.ts";
 import { formatKeys } from "./only-replica.ts";
-import { loadEntryKeys, mayDropPinnedCorruption } from "./needed-keys.ts";
+import { loadEntryKeys, mayDropPinnedCorruption, watchesSlot } from "./needed-keys.ts";
 import type { SkippedEntries } from "./skipped-entries.ts";
 import type { ValueCache } from "./value-cache.ts";
 
@@ -52,6 +53,7 @@ export class ValueLogMaintenance {
   #cacheCheckedIndex = 0;
   #isWaitingForPins = false;
   #hasSkippedSteps = false;
+  readonly #lostSlots = new Map<number, LostSlot>();
   #neededPages: NeededPages | null = null;
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
@@ -76,6 +78,7 @@ export class ValueLogMaintenance {
   attach({ store }: MemoryKeyspace): void {
     this.#resync.isTorn = false;
     this.#neededPages = null;
+    this.#lostSlots.clear();
     this.#resync.divergence = null;
     this.#entries.attach(store);
   }
@@ -88,6 +91,11 @@ export class ValueLogMaintenance {
   /** The number of value log entries that are known to be corrupt and have not been repaired. */
   get corruptEntries(): number {
     return this.#entries.count;
+  }
+
+  /** Whether skipped writes may have removed keys, on which later entries can depend. */
+  get hasLostSlots(): boolean {
+    return this.#lostSlots.size > 0;
   }
 
   /** See {@link EntryRepair.blocksTransfers}. */
@@ -128,6 +136,9 @@ export class ValueLogMaintenance {
 
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
   loadPages(entry: Entry): boolean {
+    const { conf, id } = this.#replica.raft;
+    if (watchesSlot(entry.data, this.#lostSlots) && isSoleVoter(conf, id))
+      return this.loadOrSkip(entry);
     if (!this.#replica.applier.keyspace.hasColdValues) return true;
     // A leader does not wait for the disk. A follower could apply the entry first, and tell a
     // client of a change that the leader's reads do not see yet.
@@ -155,11 +166,12 @@ export class ValueLogMaintenance {
       void result.then(() => this.#resumeApplying());
       return false;
     }
-    if (skipped.size === failed.size) {
-      if (failed.size > 0) this.#entries.saveSoon();
-    } else if (entry.index <= this.#startupIndex || this.#hasLearners) {
+    const hasNewFailures = skipped.size > failed.size;
+    const mayBeApplied = entry.index <= this.#startupIndex || this.#hasLearners;
+    if (mayBeApplied && (hasNewFailures || watchesSlot(entry.data, this.#lostSlots)))
       this.#skipSteps(entry, failed);
-    } else this.#skipped.record(entry, skipped);
+    else if (hasNewFailures) this.#skipped.record(entry, skipped);
+    else if (failed.size > 0) this.#entries.saveSoon();
     return !this.#skipped.blocksApplying;
   }
 
@@ -172,7 +184,11 @@ export class ValueLogMaintenance {
     const { applier, options } = this.#replica;
     const { environment } = this.#node;
     const { index } = entry;
-    const steps = new CorruptSteps(applier, failed);
+    const steps = new CorruptSteps(applier, {
+      failed,
+      isReplay: index <= this.#startupIndex,
+      lostSlots: this.#lostSlots,
+    });
     steps.findIn(entry, new SpeculativeState(applier, environment.clock, environment.random));
     applier.context.stepFilter = steps;
     const { count, lostKeys } = steps;
@@ -211,7 +227,7 @@ export class ValueLogMaintenance {
       if (corrupt === null) return true;
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
-      if (this.#hasLearners && (changesSlots(id) || !this.#entries.isBeyondRepair(error))) {
+      if (this.#hasLearners && !this.#entries.isBeyondRepair(error)) {
         this.#entries.blockApplyOn(error);
         return false;
       }

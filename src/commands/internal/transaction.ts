@@ -148,7 +148,13 @@ function hasChanged(context: CommandContext, args: Args): boolean {
     changed = keyHasChanged(context, args.view, at, keyAt, keyLength);
     if (changed && context.stepFilter) {
       const key = args.bytes.subarray(keyAt, keyAt + keyLength);
-      context.stepFilter.onWatchedChange?.(context, watchedDatabase(args.bytes, keyAt), key);
+      const missingAt = args.bytes[at + PRESENT_AT] === 0 ? watchedIndex(args.view, at) : null;
+      context.stepFilter.onWatchedChange?.(
+        context,
+        watchedDatabase(args.bytes, keyAt),
+        key,
+        missingAt,
+      );
     }
     return true;
   });
@@ -184,6 +190,12 @@ export function watchedDatabase(bytes: Uint8Array, keyAt: number): number {
   return bytes[keyAt - WATCH_HEADER_BYTES + DATABASE_AT]!;
 }
 
+function watchedIndex(view: DataView, at: number): number {
+  return (
+    view.getUint32(at + INDEX_LOW_AT, true) + view.getUint16(at + INDEX_HIGH_AT, true) * TWO_32
+  );
+}
+
 function keyHasChanged(
   context: CommandContext,
   view: DataView,
@@ -192,8 +204,7 @@ function keyHasChanged(
   keyLength: number,
 ): boolean {
   const keyspace = context.keyspace;
-  const index =
-    view.getUint32(at + INDEX_LOW_AT, true) + view.getUint16(at + INDEX_HIGH_AT, true) * TWO_32;
+  const index = watchedIndex(view, at);
   const database = view.getUint8(at + DATABASE_AT);
   const peek = (): number => keyspace.peek(database, view, keyAt, keyLength);
   // A key whose value is corrupt still has its version.

@@ -280,7 +280,25 @@ function nameAt({ bytes, view, offsets, lengths, keys }: TxnKeyNames, at: number
   return { bytes, view, offsets: [offsets[at]!], lengths: [lengths[at]!], keys: at < keys ? 1 : 0 };
 }
 
-function applyCommit(context: CommandContext, args: Args, reply: ReplyWriter): void {
+/**
+ * Commits with an error reply instead of running the operation. The participants get only what the
+ * step filter adds.
+ */
+export function skipCommit(
+  context: CommandContext,
+  args: Args,
+  reply: ReplyWriter,
+  error: string,
+): void {
+  applyCommit(context, args, reply, (_context, _args, commit, timeMs) => {
+    const packed = packChanges(context, commit, () => NOTHING);
+    if (packed.length > 0)
+      storeOutcomes(context.keyspace, commit.txnId ?? commit.requestId, timeMs, packed);
+    return { reply: Buffer.from(`-${error}\r\n`), packed };
+  });
+}
+
+function applyCommit(context: CommandContext, args: Args, reply: ReplyWriter, execute = run): void {
   const commit = readCommit(args);
   const { owner, number, below } = commit.requestId;
   const { sessions } = stateOf(context);
@@ -288,7 +306,7 @@ function applyCommit(context: CommandContext, args: Args, reply: ReplyWriter): v
   const isKnown = known !== null && !injectedBugs.txnCommittedTwice;
   const { reply: bytes, packed } = isKnown
     ? { reply: known, packed: null }
-    : decide(context, args, commit);
+    : decide(context, args, commit, execute);
   // If the attempt had no effect, store only a status that causes a retry. Its full reply might be
   // too long to store, and would be replaced by an error that says that the operation has run.
   const storesRetry = commit.txnId !== null && isStatus(bytes) && bytes.length > 1;
@@ -303,11 +321,12 @@ function decide(
   context: CommandContext,
   args: Args,
   commit: DecodedCommit,
+  execute: typeof run,
 ): CommitResult | { readonly reply: Uint8Array; readonly packed: null } {
   // The operation must not run at a time before any time that a participant has reported.
   const timeMs = Math.max(context.nowMs, ...commit.parts.map((part) => part.timeMs));
   stateOf(context).advanceClock(timeMs);
-  const result = commitRejectionOf(context, commit) ?? run(context, args, commit, timeMs);
+  const result = commitRejectionOf(context, commit) ?? execute(context, args, commit, timeMs);
   if (typeof result !== "number") return result;
   context.scripts?.onRejected();
   return { reply: Uint8Array.of(result), packed: null };
@@ -374,16 +393,7 @@ function run(
     if (scratch.usesUndeclared)
       return { reply: packUndeclared(scratch.undeclared), packed: NOTHING };
     if (scratch.hasDatabaseChanges && !commit.flags.allSlots) return TxnStatus.needsAllSlots;
-    const outcomes: TxnOutcome[] = [];
-    for (const { shard, names, lockNumber } of commit.parts) {
-      const changed = scratch.changesOf(names);
-      if (changed.length === 0) continue;
-      outcomes.push({
-        shard,
-        changes: lockNumber === null ? changed : withLockNumber(lockNumber, changed),
-      });
-    }
-    const packed = packOutcomes(outcomes);
+    const packed = packChanges(context, commit, (names) => scratch.changesOf(names));
     if (packed.length > 2 * limits.txnPrepareBytesMax) return TxnStatus.tooLarge;
     applyTxnChanges(context, scratch.changesOf(own), true);
     const isKept = packed.length > 0 && !injectedBugs.participantChangesNotStored;
@@ -392,6 +402,25 @@ function run(
   } finally {
     scratch.clear();
   }
+}
+
+/** Encodes the changes of all participants that have any. */
+function packChanges(
+  { stepFilter }: CommandContext,
+  { parts }: DecodedCommit,
+  changesOf: (names: TxnKeyNames) => Uint8Array,
+): Uint8Array {
+  const outcomes: TxnOutcome[] = [];
+  for (const { shard, names, lockNumber } of parts) {
+    const computed = changesOf(names);
+    const changed = stepFilter?.addLostKeys?.(names, computed) ?? computed;
+    if (changed.length === 0) continue;
+    outcomes.push({
+      shard,
+      changes: lockNumber === null ? changed : withLockNumber(lockNumber, changed),
+    });
+  }
+  return packOutcomes(outcomes);
 }
 
 function runInScratch(outer: CommandContext, context: ScratchContext, args: Args): void {

@@ -31,7 +31,7 @@ export function loadChangedKeys(
   changes: Uint8Array,
   onRecord: ((database: number, ref: Ref) => void) | null,
 ): void {
-  const { databaseChanges, removed, content } = readChanges(changes);
+  const { databaseChanges, removed, content, lost } = readChanges(changes);
   const collector = new KeyCollector(store);
   if (content.length > 0) collector.loadWhole(content);
   // The keys are changed after these flushes and swaps.
@@ -40,7 +40,7 @@ export function loadChangedKeys(
     if (second === null) databases[first] = null;
     else [databases[first], databases[second]] = [databases[second]!, databases[first]!];
   }
-  for (const { database, key } of [...removed, ...collector.keys]) {
+  for (const { database, key } of [...removed, ...collector.keys, ...lost]) {
     const db = databases[database];
     const ref = db ? store.locate(db, key, viewOf(key), 0, key.length) : 0;
     if (ref !== 0) onRecord?.(store.databases.indexOf(db!), ref);

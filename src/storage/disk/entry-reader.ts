@@ -35,6 +35,8 @@ export interface CorruptEntry extends OwnedEntry {
 export interface OnlyReplicaPolicy {
   /** Returns whether this is the only replica of the shard. */
   isOnlyReplica(): boolean;
+  /** Returns whether this is the only voter, and has given up a repair from its learners. */
+  isBeyondRepair(error: DbError): boolean;
   /**
    * Tries to make a key of a corrupt leaf available to a write that replaces it. True on success.
    */
@@ -187,7 +189,9 @@ export class EntryReader {
 
   /** Returns whether an error is corruption that no other replica can repair. */
   isBeyondRepair(error: unknown): boolean {
-    return isValueCorruption(error) && this.onlyReplica?.isOnlyReplica() === true;
+    const policy = this.onlyReplica;
+    if (policy === null || !isValueCorruption(error)) return false;
+    return policy.isOnlyReplica() || policy.isBeyondRepair(error);
   }
 
   /** Whether any entry is known to be corrupt. */

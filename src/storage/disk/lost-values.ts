@@ -7,6 +7,8 @@ import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 import { allocateRecord } from "../records/arena.ts";
 import { TWO_32, TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { setImageIndex } from "../tables/cold-page.ts";
+import type { StoredDatabase } from "../tables/database.ts";
 import { locationOf, setLocation } from "./value-log-usage.ts";
 import {
   ENTRY_HEAD_BYTES,
@@ -18,14 +20,20 @@ import {
 } from "./value-log.ts";
 
 /**
- * Replaces a key with one whose value is corrupt, as part of the current write. It does nothing if
- * the shard may not write the key, or if the key's leaf is corrupt.
+ * Replaces a key with one whose value is corrupt, as part of the current write. Returns false if
+ * the shard may not write the key.
  */
-export function markValueLost(store: KeyspaceStore, database: number, key: Uint8Array): void {
+export function markValueLost(store: KeyspaceStore, database: number, key: Uint8Array): boolean {
   const { arena, ownership, writeIndex, writePosition } = store;
   const db = store.databases[database]!;
   const old = unlessCorrupt(() => store.locate(db, key, viewOf(key), 0, key.length));
-  if (old === null || !ownership.has(store.slot) || ownership.isLocked(store.slot)) return;
+  if (!ownership.has(store.slot) || ownership.isLocked(store.slot)) return false;
+  // The skipped command may have removed the key, which a WATCH on a missing key must notice.
+  store.noteRemoval();
+  if (old === null) {
+    markLeafOutdated(store, db);
+    return true;
+  }
   const location = old !== 0 && isLost(store, old) ? locationOf(arena, old) : appendInvalid(store);
   const ref = allocateRecord(arena, db.id, TYPE_COLD, key.length, 0, NO_EXPIRY, true);
   const [words, base] = [arena.words[ref >>> 16]!, (ref & 0xffff) << 2];
@@ -37,6 +45,17 @@ export function markValueLost(store: KeyspaceStore, database: number, key: Uint8
   if (old !== 0 && arena.isTree(old)) store.freeTreesLater(old);
   store.writeCount++;
   store.installRecord(db, old, ref);
+  return true;
+}
+
+/**
+ * Records that the corrupt leaf of the located key misses the current write. It can then be
+ * repaired only from a replica that has applied this write.
+ */
+export function markLeafOutdated(store: KeyspaceStore, db: StoredDatabase): void {
+  const leaf = store.residency!.leaves.find(db, store.slot, store.keyHash);
+  if (leaf === 0 || store.isTentative) return;
+  setImageIndex(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2, store.writeIndex);
 }
 
 function isLost({ arena }: KeyspaceStore, ref: Ref): boolean {

@@ -199,7 +199,7 @@ export class ScratchKeyspace {
       }
     }
     const content = records.isEmpty ? NOTHING : records.write();
-    return writeChanges({ databaseChanges, removed, content });
+    return writeChanges({ databaseChanges, removed, content, lost: [] });
   }
 
   /**

@@ -22,6 +22,8 @@ export interface TxnChanges {
   readonly removed: readonly RemovedKey[];
   /** A snapshot chunk with the new and changed records. Empty if there are none. */
   readonly content: Uint8Array;
+  /** The keys whose results the coordinator could not compute, because its data is corrupt. */
+  readonly lost: readonly RemovedKey[];
 }
 
 const HEAD_BYTES = 8;
@@ -29,9 +31,14 @@ const DATABASE_CHANGE_BYTES = 2;
 const REMOVED_HEAD_BYTES = 5;
 /** As the second database, means that the first database was flushed. */
 const FLUSHED = 0xff;
+/** In the database number of a removed key, means that the key is lost (feature level 13). */
+const LOST_BIT = 0x80;
 
 /** Encodes changes. The result is empty if there are none. */
-export function writeChanges({ databaseChanges, removed, content }: TxnChanges): Uint8Array {
+export function writeChanges(changes: TxnChanges): Uint8Array {
+  const { databaseChanges, content } = changes;
+  const lost = changes.lost.map(({ database, key }) => ({ database: database | LOST_BIT, key }));
+  const removed = lost.length === 0 ? changes.removed : [...changes.removed, ...lost];
   if (databaseChanges.length + removed.length + content.length === 0) return content;
   let size = HEAD_BYTES + databaseChanges.length * DATABASE_CHANGE_BYTES;
   for (const { key } of removed) size += REMOVED_HEAD_BYTES + key.length;
@@ -61,8 +68,12 @@ export function writeChanges({ databaseChanges, removed, content }: TxnChanges):
  * @throws DbError `BAD_ENTRY` if the bytes are malformed.
  */
 export function readChanges(bytes: Uint8Array): TxnChanges {
-  const [databaseChanges, removed]: [DatabaseChange[], RemovedKey[]] = [[], []];
-  if (bytes.length === 0) return { databaseChanges, removed, content: bytes };
+  const [databaseChanges, removed, lost]: [DatabaseChange[], RemovedKey[], RemovedKey[]] = [
+    [],
+    [],
+    [],
+  ];
+  if (bytes.length === 0) return { databaseChanges, removed, content: bytes, lost };
   if (bytes.length < HEAD_BYTES) throw corruptChangesError();
   const view = viewOf(bytes);
   let at = HEAD_BYTES;
@@ -75,13 +86,14 @@ export function readChanges(bytes: Uint8Array): TxnChanges {
   }
   for (let left = view.getUint32(4, true); left > 0; left--) {
     const keyAt = at + REMOVED_HEAD_BYTES;
-    if (keyAt > bytes.length || bytes[at]! >= STORED_DATABASES) throw corruptChangesError();
+    const database = bytes[at]! & ~LOST_BIT;
+    if (keyAt > bytes.length || database >= STORED_DATABASES) throw corruptChangesError();
     const end = keyAt + view.getUint32(at + 1, true);
     if (end > bytes.length) throw corruptChangesError();
-    removed.push({ database: bytes[at]!, key: bytes.subarray(keyAt, end) });
+    (database === bytes[at] ? removed : lost).push({ database, key: bytes.subarray(keyAt, end) });
     at = end;
   }
-  return { databaseChanges, removed, content: bytes.subarray(at) };
+  return { databaseChanges, removed, content: bytes.subarray(at), lost };
 }
 
 function corruptChangesError(): DbError {

@@ -22,6 +22,7 @@ test("only a replica without peers leaves out the keys of corrupt leaves", () =>
     databaseChanges: [],
     removed: [{ database: 0, key: Buffer.from("c") }],
     content: source.txnKeys.read(names, Infinity)!,
+    lost: [],
   });
   const readNow = target.log.readNow.bind(target.log);
   target.log.readNow = (location) => {

@@ -14,9 +14,10 @@ import type { TxnKeyNames } from "../txn-key-names.ts";
 import type { SlotLock } from "../ownership.ts";
 import type { AccessClocks } from "../records/access-clocks.ts";
 import type { StoredDatabase } from "../tables/database.ts";
+import { markLeafOutdated, markValueLost } from "../disk/lost-values.ts";
 import { isChecksumMismatch, isValueCorruption } from "../disk/value-log.ts";
 import { dueAt, relinkFields } from "../expiry/expiry-links.ts";
-import { readChanges } from "./txn-changes.ts";
+import { readChanges, type RemovedKey } from "./txn-changes.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED, WROTE } from "../snapshots/record-writer.ts";
 import {
@@ -30,7 +31,6 @@ import {
 } from "../snapshots/format.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { flushDatabase, swapDatabases } from "../tables/flush-and-swap.ts";
-import { UndoKind } from "../tentative-writes.ts";
 
 /** The maximum number of removals in one chunk item. */
 const REMOVALS_MAX = 0xffff;
@@ -164,26 +164,30 @@ export class TxnKeys {
   /** Applies the result of {@link ScratchKeyspace.changesOf} as part of the current write. */
   applyChanges(changes: Uint8Array): void {
     const store = this.#store;
-    const { databaseChanges, removed, content } = readChanges(changes);
+    const { databaseChanges, removed, content, lost } = readChanges(changes);
     for (const { first, second } of databaseChanges) {
       if (second === null) flushDatabase(store, first);
       else swapDatabases(store, first, second);
     }
-    for (const { database, key } of removed) {
-      const db = store.databases[database]!;
-      const ref = unlessLeafIsLost(store, () => store.locate(db, key, viewOf(key), 0, key.length));
-      if (ref === null) continue;
-      if (ref !== 0) store.removeRecord(db, ref);
-      else {
-        // The key was created and removed again. A WATCH on the missing key must detect that.
-        const { removals, slot } = store;
-        if (store.isTentative)
-          store.undo.push(UndoKind.slotRemoval, undefined, 0, slot, removals[slot]!);
-        removals[slot] = store.writeIndex;
-      }
-    }
+    for (const key of removed) this.#remove(key);
     if (content.length > 0)
       (this.#loader ??= new TxnResultLoader(store, this.#access)).loadWhole(content);
+    for (const each of lost) {
+      // The memory engine cannot represent a corrupt key, and all replicas must have the same keys.
+      if (store.residency?.reader.onlyReplica?.isOnlyReplica() !== true) this.#remove(each);
+      else markValueLost(store, each.database, each.key);
+    }
+  }
+
+  #remove({ database, key }: RemovedKey): void {
+    const store = this.#store;
+    const db = store.databases[database]!;
+    const ref = unlessLeafIsLost(store, db, () =>
+      store.locate(db, key, viewOf(key), 0, key.length),
+    );
+    // The key was created and removed again. A WATCH on the missing key must detect that.
+    if (ref === 0) store.noteRemoval();
+    else if (ref !== null) store.removeRecord(db, ref);
   }
 }
 
@@ -296,17 +300,18 @@ function putRemovals(view: DataView, from: number, removals: readonly number[]):
 }
 
 /**
- * Returns null if a key's leaf is corrupt on the only replica. That key stays unreadable, but a
+ * Returns null if a key's leaf is corrupt on the only voter. That key stays unreadable, but a
  * committed transaction must still change its other keys.
  */
-function unlessLeafIsLost(store: KeyspaceStore, locate: () => Ref): Ref | null {
+function unlessLeafIsLost(store: KeyspaceStore, db: StoredDatabase, locate: () => Ref): Ref | null {
   try {
     return locate();
   } catch (error) {
     const isPermanent = isValueCorruption(error) && isChecksumMismatch(error);
-    if (isPermanent && !store.isTentative && store.residency!.reader.isBeyondRepair(error))
-      return null;
-    throw error;
+    if (!isPermanent || store.isTentative || !store.residency!.reader.isBeyondRepair(error))
+      throw error;
+    markLeafOutdated(store, db);
+    return null;
   }
 }
 
@@ -322,7 +327,7 @@ class TxnResultLoader extends RecordLoader {
   protected override adopt(db: StoredDatabase, ref: Ref): void {
     const { store } = this;
     const { arena } = store;
-    const old = unlessLeafIsLost(store, () => store.locateKeyOf(db, ref));
+    const old = unlessLeafIsLost(store, db, () => store.locateKeyOf(db, ref));
     if (old === null) {
       if (arena.isTree(ref)) store.freeTreesLater(ref);
       arena.retire(ref);
