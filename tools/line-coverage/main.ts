@@ -1,4 +1,4 @@
-// The entry point of `npm run coverage`. Runs the simulator or tests with recorder.cjs in every
+// The entry point of `npm run coverage`. Runs the simulator or tests with a recorder in every
 // process, and reports which lines of src/ they have executed.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
@@ -19,14 +19,15 @@ tests [PATH ...]   Measures the tests of all tiers, or those that match a path.
 
 A line is reached if some of its code has run, and completely reached if all of it has.
 Comments, types, imports and lines with only brackets are not counted.
-Use Node.js 20: counting blocks is several times slower in Node.js 24.`;
+For tests, use Node.js 20: counting blocks is several times slower in Node.js 24.`;
 
 const SRC = join(root, "src");
 const OUTPUT = join(root, ".build", "coverage");
 const RECORDER = join(root, "tools", "line-coverage", "recorder.cjs");
+const FLAG_RECORDER = "./tools/line-coverage/flag-recorder.mjs";
 const NOT_PRODUCT = /\.test\.ts$|\.d\.ts$|(?:^|\/)testing\/|^platform\/simulated\//;
 
-/** What recorder.cjs writes about one script. */
+/** What a recorder writes about one script. */
 interface ScriptRecord {
   readonly path: string;
   readonly length: number;
@@ -43,14 +44,17 @@ interface Bundle {
 function measure(kind: "sim" | "tests", args: readonly string[], records: string): number {
   const env: NodeJS.ProcessEnv = {
     ...process.env,
-    NODE_OPTIONS: `${process.env["NODE_OPTIONS"] ?? ""} --require ${JSON.stringify(RECORDER)}`,
     COVERAGE_RECORDS: records,
-    // Tests kill their servers, which then lose only the coverage of their last second.
-    ...(kind === "tests" && { KVORUM_SOURCE_MAPS: "1", COVERAGE_EVERY_MS: "1000" }),
+    ...(kind === "tests" && {
+      NODE_OPTIONS: `${process.env["NODE_OPTIONS"] ?? ""} --require ${JSON.stringify(RECORDER)}`,
+      KVORUM_SOURCE_MAPS: "1",
+      // Tests kill their servers, which then lose only the coverage of their last second.
+      COVERAGE_EVERY_MS: "1000",
+    }),
   };
   const command =
     kind === "sim"
-      ? ["--import", "./tools/strip-types.mjs", "sim/main.ts", ...args]
+      ? ["--import", "./tools/strip-types.mjs", "--import", FLAG_RECORDER, "sim/main.ts", ...args]
       : ["tools/test.mjs", "quick", ...(args.length > 0 ? args : ["--project=*"])];
   return spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status ?? 1;
 }

@@ -1,4 +1,4 @@
-// Preloaded into each process and thread of a measured run. It writes V8's block coverage of
+// Preloaded into each process and thread of measured tests. It writes V8's block coverage of
 // Kvorum's own code to the directory COVERAGE_RECORDS. NODE_V8_COVERAGE would also write the source
 // maps of all modules for each process, and nothing for a process that is killed.
 const { randomUUID } = require("node:crypto");
