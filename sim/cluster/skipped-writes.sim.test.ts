@@ -275,6 +275,38 @@ describe("the only voter, whose learner is down,", () => {
     expect(await after(20_000, "STRLEN {a}s")).toBe("5001");
   });
 
+  test("later repairs the keys that it has salvaged from a leaf", async () => {
+    await startWithLeaves();
+    await addReadReplica();
+    await offload();
+    const corrupt = leafCorrupterOf("{a}0", undefined, true);
+    expect(await run("SET {a}0 2")).toBe("OK");
+    learner().kill();
+    await restart(corrupt);
+    expect(await after(limits.learnerRepairWaitMsMax, "GET {a}0")).toBe("2");
+    const read = `MGET ${Array.from({ length: 39 }, (_, at) => `{a}${at + 1}`).join(" ")}`;
+    expect(await run(read)).toMatch(/corrupt/);
+    learner().start();
+    await site.advance(10_000);
+    await run(read);
+    expect(await after(10_000, read)).toEqual(Array.from({ length: 39 }, () => "1"));
+  });
+
+  test("finalizes a transaction that needs several corrupt leaves", async () => {
+    await startWithLeaves();
+    await run(`MSET ${Array.from({ length: 40 }, (_, at) => `{c}${at} 1`).join(" ")}`);
+    await addReadReplica();
+    await offload();
+    const corrupters = ["{b}0", "{c}0"].map((key) => leafCorrupterOf(key));
+    learner().kill();
+    expect(await run("MSET {a}0 2 {b}0 2 {c}0 2")).toBe("OK");
+    await site.advance(500);
+    await restart(() => corrupters.forEach((corrupt) => corrupt()));
+    expect(await after(3 * limits.learnerRepairWaitMsMax, "INCR b2")).toBe("1");
+    expect(await run("GET {a}0")).toBe("2");
+    for (const key of ["{b}0", "{c}0"]) expect(await run(`GET ${key}`)).toMatch(/corrupt/);
+  });
+
   test.each(["SET {a}0 2", "MSET {a}0 2 {b}0 2"])(
     "does not take a leaf from it that misses %s",
     async (write) => {

@@ -14,8 +14,8 @@ export interface PageAccess {
   readonly hasPages: boolean;
   /** Whether the last page that a command needed could not be read quickly. */
   readonly isDiskSlow: boolean;
-  /** Returns whether an error is corruption that no other replica can repair. */
-  isBeyondRepair(error: unknown): boolean;
+  /** See `EntryReader.mustPassOver`. */
+  mustPassOver(error: unknown): boolean;
   /** Returns whether a key is a collection that may have pages. It reads nothing from disk. */
   isPaged(database: number, view: DataView, offset: number, length: number): boolean;
   /**

@@ -78,8 +78,12 @@ export function corrupterOf(
   return () => site.world.host(name).storage.flipBit(path, offset + length - 1);
 }
 
-/** Returns a function that corrupts the whole image of a key's hash table leaf. */
-export function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => void {
+/** Returns a function that corrupts the image of a key's hash table leaf, or only its checksum. */
+export function leafCorrupterOf(
+  key: string,
+  keyspace?: MemoryKeyspace,
+  keepsKeys = false,
+): () => void {
   const bytes = Buffer.from(key);
   const { store } =
     keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.applier.keyspace;
@@ -90,7 +94,8 @@ export function leafCorrupterOf(key: string, keyspace?: MemoryKeyspace): () => v
   assert.isAbove(file, 0);
   const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
   return () => {
-    for (let at = 8; at < length; at++) machine().host.storage.flipBit(path, offset + at);
+    const [from, to] = keepsKeys ? [0, 1] : [8, length];
+    for (let at = from; at < to; at++) machine().host.storage.flipBit(path, offset + at);
   };
 }
 

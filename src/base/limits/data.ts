@@ -256,7 +256,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description:
       "Time that the only voter of a shard delays its writes for a repair from a read replica " +
       "that does not answer.",
-    whenExceeded: "The keys of the write that needs the corrupt data are reported as corrupt.",
+    whenExceeded: "The voter continues as if it were the only replica.",
     simulatedRange: [2_000, 10_000],
   },
   discardedEntriesMax: {

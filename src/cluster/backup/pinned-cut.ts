@@ -239,10 +239,9 @@ export class PinnedCut {
     if (best.includes(0)) throw tryAgainError(`no shard owns slot ${best.indexOf(0)}`);
     const pending = this.#pendingResults;
     for (const changes of states.flatMap((state) => this.#pendingResultsOf(state))) {
-      const { databaseChanges, removed, lost } = readChanges(changes);
+      const { databaseChanges, removed } = readChanges(changes);
       if (databaseChanges.length > 0) throw tryAgainError("databases are being flushed or swapped");
-      for (const { database, key } of [...removed, ...lost])
-        this.#pendingNames.add(nameOf(database, key));
+      for (const { database, key } of removed) this.#pendingNames.add(nameOf(database, key));
       pending.txnKeys.applyChanges(changes);
     }
     for (let database = 0; database < DATABASE_COUNT; database++) {

@@ -59,6 +59,8 @@ interface PendingRepair {
   readonly requests: Map<number, PendingRequest>;
   readonly outcomes: Map<number, number>;
   dueMs: number;
+  /** When a Raft log entry first had to wait for the repair, or `Infinity`. */
+  awaitedSinceMs: number;
   /** Whether the failure to repair the entry has been logged. */
   isReported: boolean;
 }
@@ -86,6 +88,7 @@ export interface EntryRepairOwner extends OnlyReplicaOwner {
 /** What the repair of value log entries needs from a shard. */
 export interface EntryRepairShard extends OnlyReplicaShard {
   readonly maintenance: { saveInBackground(isUrgent?: boolean): void };
+  readonly skipped: { onSkipped(index: number): void };
 }
 
 export class EntryRepair {
@@ -123,10 +126,12 @@ export class EntryRepair {
     this.close();
     this.#store = store;
     const { reader } = store.residency!;
+    const { replica, skipped } = this.#shard;
     reader.onCorrupt = (corruptEntry) => (this.#store === store ? this.#begin(corruptEntry) : null);
     reader.onlyReplica = {
       isOnlyReplica: () => this.#others.length === 0,
-      isBeyondRepair: (error) => this.isBeyondRepair(error),
+      isOnlyVoter: () => isSoleVoter(replica.raft.conf, replica.raft.id),
+      onValueLost: () => skipped.onSkipped(replica.applier.appliedIndex + 1),
       salvage: (corruptEntry, key) =>
         this.#store === store && this.#others.length === 0 && this.#salvage(corruptEntry, key),
     };
@@ -195,6 +200,7 @@ export class EntryRepair {
       requests,
       outcomes,
       dueMs: sinceMs,
+      awaitedSinceMs: Infinity,
       isReported: false,
     };
     this.#repairs.set(corruptEntry.error, repair);
@@ -239,6 +245,7 @@ export class EntryRepair {
    */
   blockApplyOn(error: DbError): void {
     this.#awaited = this.#repairs.get(error)!;
+    this.#awaited.awaitedSinceMs = Math.min(this.#awaited.awaitedSinceMs, this.#nowMs);
   }
 
   /**
@@ -247,11 +254,10 @@ export class EntryRepair {
    */
   isBeyondRepair(error: DbError): boolean {
     const { conf, id } = this.#shard.replica.raft;
-    const repair = this.#repairs.get(error);
-    if (repair === undefined || !isSoleVoter(conf, id)) return false;
-    const { outcomes, sinceMs } = repair;
+    if (!isSoleVoter(conf, id)) return false;
+    const { outcomes, sinceMs, awaitedSinceMs } = this.#repairs.get(error)!;
     // A dead learner cannot even be removed, because that entry would wait behind this one.
-    if (this.#nowMs - sinceMs >= limits.learnerRepairWaitMsMax) return true;
+    if (this.#nowMs - awaitedSinceMs >= limits.learnerRepairWaitMsMax) return true;
     if (!isChecksumMismatch(error)) return false;
     const isFinal = (learner: number): boolean => {
       const outcome = outcomes.get(learner);
@@ -353,7 +359,13 @@ export class EntryRepair {
     repair.requests.delete(from);
     const isGiven = outcome === RepairOutcome.repairSupplied;
     if (isGiven && applyRepair(this.#store, repair.corruptEntry, wanted, records!)) {
-      this.#onRepaired(repair, from);
+      // The keys that were salvaged from a leaf share one entry, and are repaired one at a time.
+      const { corruptEntry } = repair;
+      const hasMore =
+        corruptEntry.page === undefined && referrerOf(this.#store, corruptEntry) !== null;
+      this.#isUnsaved = true;
+      if (hasMore) this.#step(repair);
+      else this.#onRepaired(repair, from);
     } else repair.outcomes.set(from, isGiven ? RepairOutcome.repairChanged : outcome);
   }
 

@@ -307,7 +307,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
     try {
       replyBytes(reply, prepareKeys(txn, context, args));
     } catch (error) {
-      if (context.keyspace.pages?.isBeyondRepair(error) !== true) throw error;
+      if (context.keyspace.pages?.mustPassOver(error) !== true) throw error;
       // If this is a replay, the transaction may have committed, and its changes need the lock.
       // Otherwise the error makes the coordinator abort it.
       const slots = slotsPreparedBy(args).filter((slot) => context.keyspace.ownership.has(slot));

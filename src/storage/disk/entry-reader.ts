@@ -35,8 +35,10 @@ export interface CorruptEntry extends OwnedEntry {
 export interface OnlyReplicaPolicy {
   /** Returns whether this is the only replica of the shard. */
   isOnlyReplica(): boolean;
-  /** Returns whether this is the only voter, and has given up a repair from its learners. */
-  isBeyondRepair(error: DbError): boolean;
+  /** Returns whether this is the only voter, which cannot get a full resync. */
+  isOnlyVoter(): boolean;
+  /** Called when the current entry has marked a key as corrupt, which other replicas would not. */
+  onValueLost(): void;
   /**
    * Tries to make a key of a corrupt leaf available to a write that replaces it. True on success.
    */
@@ -189,9 +191,15 @@ export class EntryReader {
 
   /** Returns whether an error is corruption that no other replica can repair. */
   isBeyondRepair(error: unknown): boolean {
-    const policy = this.onlyReplica;
-    if (policy === null || !isValueCorruption(error)) return false;
-    return policy.isOnlyReplica() || policy.isBeyondRepair(error);
+    return isValueCorruption(error) && this.onlyReplica?.isOnlyReplica() === true;
+  }
+
+  /**
+   * Returns whether an error is corruption that a step of a cross-shard transaction must pass over.
+   * Its entry has already waited for any repair.
+   */
+  mustPassOver(error: unknown): boolean {
+    return isValueCorruption(error) && this.onlyReplica?.isOnlyVoter() === true;
   }
 
   /** Whether any entry is known to be corrupt. */

@@ -147,8 +147,11 @@ export function repairRequestFor(
   if (referrer === null || isInMemory(store, referrer)) return null;
   const { leaf, ref } = referrer;
   if (ref !== 0) {
+    // The keys that were salvaged from a leaf share one corrupt entry, but not its hash.
+    const hash =
+      store.hashOf(arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref)) >>> 0;
     const version = arena.versionIndex(ref);
-    return { ...shared, hashFrom, hashEnd: hashFrom + 1, version, count: 1 };
+    return { ...shared, hashFrom: hash, hashEnd: hash + 1, version, count: 1 };
   }
   const [words, base] = [arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2];
   return {
@@ -298,8 +301,8 @@ export function applyRepair(
   const referrer = referrerOf(store, corruption);
   if (referrer === null || isInMemory(store, referrer)) return false;
   if (store.databases[request.database] !== corruption.db) return false;
-  // A write that was skipped since the request has given the corrupt key a later version.
-  if (referrer.ref !== 0 && store.arena.versionIndex(referrer.ref) > request.version) return false;
+  // A write that was skipped since the request has given the corrupt key or leaf a later version.
+  if (versionOf(store, referrer) > request.version) return false;
   const refs = load(store, chunk);
   const installed =
     referrer.ref === 0
@@ -310,6 +313,11 @@ export function applyRepair(
   if (installed.length === 0) return false;
   store.residency!.reader.cache.onLoad(corruption.location.length);
   return true;
+}
+
+function versionOf({ arena, writeIndex }: KeyspaceStore, { leaf, ref }: Referrer): number {
+  if (ref !== 0) return arena.versionIndex(ref);
+  return Math.min(imageIndexOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2), writeIndex);
 }
 
 function installLeaf(

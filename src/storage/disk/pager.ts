@@ -84,8 +84,8 @@ export class Pager implements PageSource, PageAccess {
     return (isTimed || entriesBytes(arena, ref) >= this.#nodes.largeTreeBytes) && this.isEnabled;
   }
 
-  isBeyondRepair(error: unknown): boolean {
-    return this.#reader.isBeyondRepair(error);
+  mustPassOver(error: unknown): boolean {
+    return this.#reader.mustPassOver(error);
   }
 
   isPaged(database: number, view: DataView, offset: number, length: number): boolean {

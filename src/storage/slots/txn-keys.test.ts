@@ -29,7 +29,12 @@ test("only a replica without peers leaves out the keys of corrupt leaves", () =>
     throw corruptValue(location);
   };
   expect(() => target.txnKeys.applyChanges(changes)).toThrow("corrupt");
-  target.store.residency!.reader.onlyReplica = { isOnlyReplica: () => true, salvage: () => false };
+  target.store.residency!.reader.onlyReplica = {
+    isOnlyReplica: () => true,
+    isOnlyVoter: () => true,
+    onValueLost() {},
+    salvage: () => false,
+  };
   target.txnKeys.applyChanges(changes);
   expect(() => tester.read(0, "a")).toThrow("corrupt");
   target.log.readNow = readNow;

@@ -172,11 +172,11 @@ export class TxnKeys {
     for (const key of removed) this.#remove(key);
     if (content.length > 0)
       (this.#loader ??= new TxnResultLoader(store, this.#access)).loadWhole(content);
-    for (const each of lost) {
-      // The memory engine cannot represent a corrupt key, and all replicas must have the same keys.
-      if (store.residency?.reader.onlyReplica?.isOnlyReplica() !== true) this.#remove(each);
-      else markValueLost(store, each.database, each.key);
-    }
+    // The memory engine cannot represent a corrupt key, and all replicas must have the same keys.
+    const policy = lost.length === 0 ? null : store.residency?.reader.onlyReplica;
+    if (policy?.isOnlyReplica() !== true) return;
+    for (const { database, key } of lost) markValueLost(store, database, key);
+    if (!store.isTentative) policy.onValueLost();
   }
 
   #remove({ database, key }: RemovedKey): void {
@@ -308,7 +308,7 @@ function unlessLeafIsLost(store: KeyspaceStore, db: StoredDatabase, locate: () =
     return locate();
   } catch (error) {
     const isPermanent = isValueCorruption(error) && isChecksumMismatch(error);
-    if (!isPermanent || store.isTentative || !store.residency!.reader.isBeyondRepair(error))
+    if (!isPermanent || store.isTentative || !store.residency!.reader.mustPassOver(error))
       throw error;
     markLeafOutdated(store, db);
     return null;

@@ -501,7 +501,9 @@ export class BlockedClients implements FeaturePart {
    */
   #stopWaiting(waiter: BlockedClient, fallbackReply: (reply: ReplyWriter) => void): void {
     if (waiter.isFinished) return;
-    waiter.fallbackReply = fallbackReply;
+    // A timeout does not replace an error that is waiting for the attempt in flight.
+    if (waiter.fallbackReply === null || fallbackReply !== timeOut)
+      waiter.fallbackReply = fallbackReply;
     if (waiter.attempt === -1) this.#finish(waiter, fallbackReply);
   }
 
