@@ -1,9 +1,9 @@
 // Tests blocking commands from a client's perspective, on a single node and on every node of a
 // cluster.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { show } from "../support/reply.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 
@@ -180,8 +180,8 @@ describe("blocking commands on a single node", () => {
 });
 
 test("clients can block on every node of a cluster", async () => {
-  const cluster = await DevCluster.start(lab);
-  const followers = await cluster.followers();
+  const cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
+  const followers = await cluster.followerPorts();
   const leader = cluster.ports.find((port) => !followers.includes(port))!;
   for (const port of [leader, ...followers]) {
     const admin = await connect(port);
@@ -195,5 +195,5 @@ test("clients can block on every node of a cluster", async () => {
       pusher.close();
     }
   }
-  await cluster.stop();
+  await cluster.killAll();
 });

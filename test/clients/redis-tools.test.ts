@@ -1,9 +1,9 @@
 // Tests the redis-cli and redis-benchmark programs, and inline commands typed into a raw socket.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { defaultNodes } from "../support/sharded-mode.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { isInstalled } from "../support/redis-server.ts";
 
 let lab: Lab;
@@ -55,14 +55,14 @@ describe.skipIf(!isInstalled("redis-cli"))("redis-cli", () => {
   });
 
   test("passes --cluster check on every node", async () => {
-    const trio = await DevCluster.start(lab);
+    const trio = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
     for (const port of trio.ports) {
       const program = lab.start("redis-cli", ["--cluster", "check", `127.0.0.1:${port}`]);
       const { code } = await program.waitForExit();
       expect(program.output).toContain("[OK] All 16384 slots covered.");
       expect(code).toBe(0);
     }
-    await trio.stop();
+    await trio.killAll();
   });
 
   test("shows live statistics with --stat", async () => {

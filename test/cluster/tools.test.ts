@@ -5,18 +5,18 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { inheritedEnv } from "../support/program.ts";
 import { isInstalled } from "../support/redis-server.ts";
 
 let lab: Lab;
-let cluster: DevCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   lab = new Lab();
-  cluster = await DevCluster.start(lab);
+  cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no", http: true });
 });
 
 afterAll(async () => {

@@ -2,8 +2,8 @@
 // cluster. Every command is forwarded, and blocked clients are woken by writes that arrived at
 // another node.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { COMMANDS, ENDED_EARLY_MAX, compareRandomRuns, timeoutFor } from "./runs.ts";
@@ -27,8 +27,8 @@ describe.skipIf(!isInstalled("redis-server"))("Kvorum and Redis", () => {
     { timeout: timeoutFor(FORWARDED_COMMANDS * 4) },
     async () => {
       const redis = await RedisServer.start(lab);
-      const cluster = await DevCluster.start(lab);
-      const followers = await cluster.followers();
+      const cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
+      const followers = await cluster.followerPorts();
       expect(followers).toHaveLength(2);
       let opened = 0;
       const openInTurn = (): Promise<RespConnection> => {
@@ -36,7 +36,7 @@ describe.skipIf(!isInstalled("redis-server"))("Kvorum and Redis", () => {
       };
       const undecided = await compareRandomRuns(FORWARDED_COMMANDS, openInTurn, redis);
       expect(undecided, "runs that ended early").toBeLessThan(ENDED_EARLY_MAX);
-      await cluster.stop();
+      await cluster.killAll();
     },
   );
 });

@@ -1,8 +1,8 @@
 // Tests clients that request a lot of data without reading it, and requests at the size limits.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { show } from "../support/reply.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
 import { memoryOf, MIB, survives } from "./attack-harness.ts";
@@ -221,7 +221,7 @@ describe("requests at the size limit", () => {
 });
 
 test("every node rejects a reply that exceeds the output buffer limit", async () => {
-  const trio = await DevCluster.start(lab);
+  const trio = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
   const part = Buffer.alloc(MIB, "p");
   const open = (port: number): Promise<RespConnection> => RespConnection.open(port);
   const connections = await Promise.all(trio.ports.map(open));
@@ -242,7 +242,7 @@ test("every node rejects a reply that exceeds the output buffer limit", async ()
     expect((await connection.call("LINDEX", "list", "3")).text.length).toBe(part.length);
     connection.close();
   }
-  await trio.stop();
+  await trio.killAll();
 });
 
 describe("very large commands and transactions", () => {

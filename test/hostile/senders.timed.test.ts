@@ -3,9 +3,9 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { show } from "../support/reply.ts";
 import { encode, RespConnection } from "../support/resp-connection.ts";
 import { memoryOf, MIB, survives } from "./attack-harness.ts";
@@ -59,7 +59,7 @@ test("a partial command has no effect, however its connection ends", async () =>
 });
 
 test("a client that half-closes after sending its commands gets all replies", async () => {
-  const trio = await DevCluster.start(lab);
+  const trio = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
   const ports = [server.port, ...trio.ports];
   for (let round = 0; round < 40; round++) {
     const port = ports[round % ports.length]!;
@@ -72,7 +72,7 @@ test("a client that half-closes after sending its commands gets all replies", as
     const expected = round % 2 === 0 ? 6 : 9;
     expect(connection.unread.map(show), `${port}`).toHaveLength(expected);
   }
-  await trio.stop();
+  await trio.killAll();
 });
 
 test("announced lengths use no memory before the bytes arrive", async () => {

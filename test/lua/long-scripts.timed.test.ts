@@ -2,7 +2,6 @@
 // KILL stops them.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { ProcessCluster } from "../support/process-cluster.ts";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { type Argument, RespConnection } from "../support/resp-connection.ts";
@@ -55,8 +54,8 @@ describe.each([
   beforeAll(async () => {
     if (nodes === 1) ports = [(await KvorumServer.start(lab, { fsync: "no" })).port];
     else {
-      const cluster = await DevCluster.start(lab);
-      const followers = await cluster.followers();
+      const cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
+      const followers = await cluster.followerPorts();
       // List the leader last.
       ports = [...followers, ...cluster.ports.filter((port) => !followers.includes(port))];
     }
@@ -175,8 +174,8 @@ describe.each([
   { how: "shuts down gracefully", signal: "SIGTERM" },
 ] as const)("a leader that $how", ({ signal }) => {
   test("leaves no effects of its script, which reruns on the next leader", async () => {
-    const cluster = await DevCluster.start(lab);
-    const [first = 0, second = 0] = await cluster.followers();
+    const cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
+    const [first = 0, second = 0] = await cluster.followerPorts();
     const leader = cluster.ports.find((port) => port !== first && port !== second)!;
     const processId = /process_id:(\d+)/.exec(await send(leader, "INFO", "server"))?.[1];
     const source = `redis.call('INCR', 'runs')
@@ -187,7 +186,7 @@ describe.each([
     process.kill(Number(processId), signal);
     expect(await reply).toBe(":2");
     for (const port of [first, second]) expect(await send(port, "GET", "runs")).toBe('"2"');
-    await cluster.program.kill();
+    await cluster.killAll();
   });
 });
 

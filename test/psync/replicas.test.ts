@@ -12,10 +12,10 @@ import { runCommands } from "../backup/helpers.ts";
 import { change, fill } from "../import/all-types.ts";
 import { contentsOf } from "../import/contents.ts";
 import { Importer } from "../import/importer.ts";
-import { DevCluster } from "../support/dev-cluster.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { save } from "../support/save.ts";
@@ -255,7 +255,7 @@ describe.skipIf(!hasRedis)("a node with a change feed", () => {
 
 describe.skipIf(!hasRedis)("a sharded cluster", () => {
   it("keeps transactions whole during slot migration, and replicates from any node", async () => {
-    const cluster = await DevCluster.start(lab);
+    const cluster = await ProcessCluster.start(lab, { formation: "join", fsync: "no" });
     const { ports } = cluster;
     const client = await RespConnection.open(ports[0]!);
     await ensureShards(ports[0]!, 3);
@@ -287,6 +287,6 @@ describe.skipIf(!hasRedis)("a sharded cluster", () => {
     await expect.poll(() => replicationIdOf(replica), SOON).not.toBe(stream);
     await runCommands(client, "FLUSHALL", "MSET a 1 b 2 c 3 d 4");
     await expectSame(client, replica);
-    await cluster.stop();
+    await cluster.killAll();
   });
 });

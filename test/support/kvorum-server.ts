@@ -18,7 +18,7 @@ const defaultEngine: Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? "di
 const ALL_COLD = join(repository, "test", "support", "all-cold.mjs");
 
 /** Returns the environment variables that make a node use the given storage engine. */
-export function environmentFor(engine: Engine = defaultEngine): NodeJS.ProcessEnv {
+function environmentFor(engine: Engine = defaultEngine): NodeJS.ProcessEnv {
   if (engine !== "disk") return {};
   return { NODE_OPTIONS: `${process.env["NODE_OPTIONS"] ?? ""} --import=${ALL_COLD}` };
 }

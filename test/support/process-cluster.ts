@@ -112,8 +112,10 @@ export class ProcessCluster {
     await Promise.all(waiting.map((index) => this.restart(index)));
     const haveVoted = async (): Promise<boolean> =>
       (await this.field(await this.leader(), "voters")) === `${nodes}`;
+    // A single node is a voter once it is ready. Polling it would add to its measured startup cost.
+    const isSingle = this.members().length === 1;
     if (formation === "join") await this.untilHealthy();
-    else await this.until("all nodes are voters", haveVoted, SLOW_WAIT_MS_MAX);
+    else if (!isSingle) await this.until("all nodes are voters", haveVoted, SLOW_WAIT_MS_MAX);
     this.#isFormed = true;
     await ensureShards(this.ports[0]!, shards);
     if (formation === "join" && shards > 1) await this.#untilReplicated();
@@ -313,6 +315,17 @@ export class ProcessCluster {
   /** Like {@link leader}, but the leader must also hold a lease. */
   leaseholder(...except: number[]): Promise<number> {
     return this.until("a leader holds a lease", () => this.findLeaseholder(...except));
+  }
+
+  /** Waits until the system shard has a leader, and returns the other servers' client ports. */
+  followerPorts(): Promise<number[]> {
+    // The role alone is not enough, because it is "leader" on a node that leads any shard.
+    const isLeader = (info: NodeInfo | null): boolean =>
+      info?.get("role") === "leader" && info.get("leader_id") === info.get("node_id");
+    return this.until("the system shard has a leader", async () => {
+      const infos = await Promise.all(this.others().map((index) => this.info(index)));
+      return infos.some(isLeader) && this.ports.filter((_, at) => !isLeader(infos[at] ?? null));
+    });
   }
 
   /** Waits until all nodes are online, each server has a voter, and all agree on the leader. */
