@@ -1,14 +1,9 @@
 // The servers that `npm run bench:compare` measures: builds of Kvorum, and other products.
-import { join } from "node:path";
 import { type Children, until } from "../servers/children.ts";
-import { KvorumProcess, peerAddressOf } from "../servers/kvorum.ts";
+import { startKvorumCluster } from "../servers/kvorum.ts";
 import { startKvrocks } from "../servers/kvrocks.ts";
-import { freePort } from "../servers/ports.ts";
 import { RedisNode, redisProgram } from "../servers/redis.ts";
 import { findLeaderPort, respondsToPing } from "../servers/resp-control.ts";
-
-/** The offsets of a node's client port, HTTP port and peer port. */
-const PORT_OFFSETS = [0, 2_000, 10_000];
 
 /** The configuration that a workload needs. */
 export interface Setup {
@@ -71,31 +66,20 @@ export function kvorumBuild(name: string, command: readonly string[]): Contender
   return {
     name,
     nodesMax: Infinity,
-    async start(children, { fsync, nodes: count }) {
-      const ports: number[] = [];
-      while (ports.length < count) ports.push(await freePort(PORT_OFFSETS));
-      const group = ["--join", ports.map(peerAddressOf).join(), "--bootstrap-expect", `${count}`];
-      const nodes = ports.map((port) => {
-        const directory = join(children.directory, `kvorum-${port}`);
-        const flags = ["--port", `${port}`, "--data", directory, "--fsync", fsync];
+    async start(children, { fsync, nodes }) {
+      const cluster = await startKvorumCluster(children, {
+        nodes,
+        fsync,
+        command: command.at(-1)!,
+        wrapper: () => command.slice(0, -1),
         // Automatic sharding would change the configuration during a measurement.
-        if (count > 1) flags.push(...group, "--balance", "off");
-        return new KvorumProcess(children, port, directory, [...command, "server", ...flags]);
+        flags: nodes > 1 ? ["--balance", "off"] : [],
       });
-      for (const node of nodes) node.start();
-      const processes = nodes.map(({ child }) => child);
-      let leaderPort = 0;
-      await until(`${name} starts`, processes, async () => {
-        if (!processes.every((child) => /\bready\b/.test(child.log()))) return false;
-        leaderPort = await findLeaderPort(ports);
-        return true;
-      });
-      return {
-        leaderPort,
-        followerPorts: ports.filter((port) => port !== leaderPort),
-        pids: processes.map(({ pid }) => pid),
-        kill: async () => void (await Promise.all(nodes.map((node) => node.kill()))),
-      };
+      const { ports, pids } = cluster;
+      const poll = (): Promise<number | null> => findLeaderPort(ports).catch(() => null);
+      const leaderPort = await cluster.until(`${name} has a leader`, poll);
+      const followerPorts = ports.filter((port) => port !== leaderPort);
+      return { leaderPort, followerPorts, pids, kill: () => cluster.killAll() };
     },
   };
 }

@@ -5,10 +5,10 @@ import { runRedisBenchmark } from "../load/redis-benchmark.ts";
 import type { LoadResult } from "../load/result.ts";
 import { readIfExists, runningPids, statusBytes } from "../proc.ts";
 import { pingDuring } from "../run/stall.ts";
-import { pause, until } from "../servers/children.ts";
-import { startKvorumGroup } from "../servers/kvorum.ts";
+import { pause } from "../servers/children.ts";
+import { startKvorumCluster } from "../servers/kvorum.ts";
 import { startKvrocks } from "../servers/kvrocks.ts";
-import { findLeaderPort, infoFields, request, withClient } from "../servers/resp-control.ts";
+import { infoFields, request, withClient } from "../servers/resp-control.ts";
 import { pairedRatio } from "../stats.ts";
 import {
   cpuUsFor,
@@ -126,16 +126,9 @@ export function collectionRow(name: string): EnginesRow {
 export const countElections: EnginesRow = async ({ children, sizes }) => {
   const { "collection-cache-mb": cacheMb, "element-bytes": bytes, seconds } = sizes;
   const flags = ["--engine", "disk", "--maxmemory", `${cacheMb}mb`];
-  const nodes = await startKvorumGroup(children, flags);
-  const ports = nodes.map(({ port }) => port);
-  let port = 0;
-  const isFormed = async (): Promise<boolean> => {
-    const infos = await Promise.all(ports.map((each) => infoFields(each, "kvorum")));
-    port = await findLeaderPort(ports);
-    return infos.every((info) => info.get("voters") === `${ports.length}`);
-  };
-  const processes = nodes.map(({ child }) => child);
-  await until("three nodes form a cluster", processes, isFormed, { everyMs: 500 });
+  const cluster = await startKvorumCluster(children, { flags });
+  await cluster.untilHealthy();
+  const port = cluster.ports[await cluster.leader()]!;
   const termOf = async (): Promise<number> =>
     Number((await infoFields(port, "kvorum")).get("term"));
   const firstTerm = await termOf();

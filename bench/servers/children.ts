@@ -5,6 +5,7 @@ import { openSync, closeSync, readFileSync, mkdtempSync, rmSync, statfsSync } fr
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { Lab } from "../../test/support/lab.ts";
 import { runningPids } from "../proc.ts";
 
 const REAPER = join(dirname(fileURLToPath(import.meta.url)), "reaper.mjs");
@@ -29,6 +30,7 @@ export class Children {
   readonly directory: string;
   readonly #reaper: ChildProcess;
   readonly #children = new Set<Child>();
+  #lab: Lab | null = null;
   #logCount = 0;
 
   /** @param parent The parent of the fresh directory. See {@link diskDirectory}. */
@@ -40,6 +42,11 @@ export class Children {
     });
     this.#reaper.unref();
     this.#notifyReaper("folder", this.directory);
+  }
+
+  /** The lab for Kvorum clusters. It is on the same disk, and {@link close} closes it. */
+  get lab(): Lab {
+    return (this.#lab ??= new Lab("disk", dirname(this.directory)));
   }
 
   /** Starts `command` in its own process group. */
@@ -106,6 +113,7 @@ export class Children {
 
   /** Kills the remaining children, removes the directory, and lets the reaper exit. */
   async close(): Promise<void> {
+    await this.#lab?.close();
     await Promise.all([...this.#children].map((child) => this.kill(child)));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 20 });
     this.#notifyReaper("folder-removed", this.directory);

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { ClusterOptions } from "../../test/support/process-cluster.ts";
+import { type ClusterOptions, ProcessCluster } from "../../test/support/process-cluster.ts";
 import { filesOpenedSynced } from "../proc.ts";
 import { type Child, type Children, until } from "./children.ts";
 import { freePort } from "./ports.ts";
@@ -124,61 +124,63 @@ export function kvorumVersion(): string {
   return git("rev-parse", "--short", "HEAD") + (isChanged ? "+" : "");
 }
 
-/** Returns the peer address of the node that has the given client port. */
-export function peerAddressOf(port: number): string {
-  return `127.0.0.1:${port + PEER_PORT_DISTANCE}`;
-}
-
-/**
- * Starts three servers that bootstrap a cluster, with the extra flags `extraFlags`. Does not wait
- * for them.
- */
-export async function startKvorumGroup(
+/** Starts a cluster and waits until all nodes are voters. Kills the nodes if that fails. */
+export async function startKvorumCluster(
   children: Children,
-  extraFlags: readonly string[] = [],
-): Promise<KvorumProcess[]> {
-  const ports: number[] = [];
-  for (let node = 0; node < NODES; node++) {
-    ports.push(await freePort([0, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE]));
+  options: ClusterOptions = {},
+): Promise<ProcessCluster> {
+  const cluster = new ProcessCluster(children.lab, { ...BENCHMARK_CLUSTER, ...options });
+  try {
+    await cluster.form();
+  } catch (error) {
+    await cluster.killAll();
+    throw error;
   }
-  const peers = ports.map(peerAddressOf);
-  const nodes = ports.map((port, index) => {
-    const directory = join(children.directory, `kvorum-${port}`);
-    const join_ = peers.filter((_, other) => other !== index).join(",");
-    const own = ["server", "--port", String(port), "--data", directory, "--fsync", "always"];
-    const group = ["--join", join_, "--bootstrap-expect", String(NODES)];
-    return new KvorumProcess(children, port, directory, [
-      kvorumPath,
-      ...own,
-      ...group,
-      ...extraFlags,
-    ]);
-  });
-  for (const node of nodes) node.start();
-  return nodes;
+  return cluster;
 }
 
 /** Starts three Kvorum servers for the failover benchmark, and waits until they have a leader. */
 export async function startKvorumFailover(context: StartContext): Promise<FailoverCluster> {
-  const nodes = await startKvorumGroup(context.children);
-  const ports = nodes.map(({ port }) => port);
+  const cluster = await startKvorumCluster(context.children);
+  const { ports } = cluster;
   const leader = async (): Promise<number> => ports.indexOf(await findLeaderPort(ports));
   const isHealthy = async (): Promise<boolean> => {
     const roles = await Promise.all(ports.map(roleOf));
     return roles.filter((role) => role === "master").length === 1;
   };
-  const processes = nodes.map(({ child }) => child);
-  await until("three Kvorum servers form a cluster", processes, isHealthy);
   return {
     family: "kvorum",
-    nodes,
+    nodes: ports.map((_, index) => restartableNode(context.children, cluster, index)),
     leader,
     isHealthy,
     writer: (node, timeoutMs) => RespWriter.open(ports[node]!, timeoutMs),
     existing: async (prefix, count) => existingKeys(ports[await leader()]!, prefix, count),
-    stop: async () => {
-      await Promise.all(nodes.map((node) => node.stop()));
+    stop: () => cluster.killAll(),
+  };
+}
+
+function restartableNode(children: Children, cluster: ProcessCluster, at: number): RestartableNode {
+  const server = cluster.nodes[at]!;
+  return {
+    port: server.port,
+    get roots() {
+      return [server.program.pid];
     },
+    get child(): Child {
+      const { program } = server;
+      return {
+        pid: program.pid,
+        exited: program.exited.then(() => undefined),
+        log: () => program.output,
+        isAlive: () => program.exitStatus === null,
+      };
+    },
+    // The failover time includes the kill, so the node is killed in the same way as an etcd node.
+    kill() {
+      cluster.expectExit(at, true);
+      return children.kill(this.child);
+    },
+    start: () => void cluster.launch(at),
   };
 }
 
