@@ -40,6 +40,8 @@ interface PendingStep {
   readonly onEnd: (outcome: Outcome) => void;
   /** Called if slots have left the shard. If it is absent, the step is resent to the same shard. */
   readonly onMoved?: () => void;
+  /** With `onMoved`, the shard's epoch when the caller chose that shard. */
+  readonly epoch?: number | undefined;
   /** Returns true if the caller no longer needs the reply. */
   readonly isGone?: (() => boolean) | undefined;
   /** True if an earlier attempt may have run. A rejection by a later leader does not reset it. */
@@ -146,8 +148,20 @@ export class ShardLogs implements LogPort {
         if (end.outcome === "done") resolve(end.reply);
         else resolve(end === SHARD_REMOVED ? null : replyOf(end));
       };
-      const step = { command, args, database, sinceMs, onEnd, onMoved, isGone, mayHaveRun: false };
-      const submit = (): void => this.#sessionOf(shard, "allKeys").submit(step);
+      const epoch = this.#directory.endpointOf(shard)?.epoch;
+      const step = {
+        command,
+        args,
+        database,
+        sinceMs,
+        onEnd,
+        onMoved,
+        epoch,
+        isGone,
+        mayHaveRun: false,
+      };
+      const kind = command.id === CommandId.watchVersions ? "borrower" : "allKeys";
+      const submit = (): void => this.#sessionOf(shard, kind).submit(step);
       const arrival = this.#directory.fetchSpan?.(shard, command, database, args) ?? null;
       if (arrival === null) submit();
       else void arrival.then(submit);
@@ -243,6 +257,11 @@ class StepSession implements ReplyTarget {
     if (endpoint === undefined) {
       if (this.#directory.isRemoved(this.#shard)) this.#endForRemovedShard(step);
       else this.#retries.push(step);
+      return;
+    }
+    // A retry gets the current epoch, so the leader would not notice that slots have left since.
+    if (step.onMoved !== undefined && step.epoch !== endpoint.epoch) {
+      step.onMoved();
       return;
     }
     const sequence = this.#next++;

@@ -25,7 +25,7 @@ import { systemNamesFor } from "../../commands/locks/fences.ts";
 import { pointerOf } from "../../commands/internal/slot-tokens.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
-import { type Outcome, notExecuted, replyOf } from "../../replica/outcome.ts";
+import { type Outcome, notExecuted } from "../../replica/outcome.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
 import { LegacyTxns, type TxnIdAllocator } from "./legacy-txns.ts";
 import { recallReply } from "./recall-reply.ts";
@@ -115,7 +115,8 @@ export class TxnGateway implements TxnIdAllocator {
   ): Promise<CrossShardOutcome> {
     const { command, args, database, protocol } = operation;
     if (command.id === CommandId.watchVersions) {
-      return { outcome: "done", reply: await readVersions(this.#port, operation, map) };
+      const reply = await readVersions(this.#port, operation, map);
+      return reply === null ? AGAIN : { outcome: "done", reply };
     }
     if (readsAllKeys(command.id)) {
       const reply = await this.#allKeys.read(operation, map);
@@ -265,23 +266,22 @@ function transactionOf(
 
 /**
  * Reads the versions for `WATCH` across shards. Each version comes from the Raft log of the key's
- * shard, and is comparable only within that shard.
+ * shard, and is comparable only within that shard. Returns null if slots have migrated.
  */
 async function readVersions(
   port: LogPort,
   { command, args, database }: CrossShardOperation,
   map: SlotOwners,
-): Promise<Uint8Array> {
-  const outcomes = await Promise.all(
+): Promise<Uint8Array | null> {
+  const parts = await Promise.all(
     Array.from({ length: args.count - 1 }, (_, index) => {
       const key = Uint8Array.from(args.bytesAt(index + 1));
       const shard = map.shardOf(slotOfKey(key));
-      return port.run(shard, command, argsOf(["", key]), database);
+      return port.read(shard, command, argsOf(["", key]), database);
     }),
   );
-  const replies = outcomes.map((outcome) =>
-    "reply" in outcome ? outcome.reply : replyOf(outcome),
-  );
+  const replies = parts.filter((reply) => reply !== null);
+  if (replies.length < parts.length) return null;
   const versions = replies.map((reply) => bulkOf(reply));
   const failed = versions.findIndex((version) => version?.length !== WATCH_VERSION_BYTES);
   if (failed !== -1) return replies[failed]!;
