@@ -42,6 +42,12 @@ describe("ShardClock", () => {
     onApplied(propose(clock));
   }
 
+  test("several changes of leader do not make delayed entries due early", () => {
+    for (let changes = 0; changes < 10; changes++) apply(leader());
+    expect(leader().nowMs()).toBeGreaterThan(START_MS + HEADROOM_MS);
+    expect(leader().passedMs()).toBe(START_MS);
+  });
+
   test("a new leader starts at the latest time at which the last one may have read", () => {
     apply(leader(700));
     expect(leader().readMs()).toBe(START_MS + 700 + HEADROOM_MS);

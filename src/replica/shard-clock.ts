@@ -99,11 +99,12 @@ export class ShardClock {
   }
 
   /**
-   * Returns the shard clock without the jump to the upper bound that a new leader makes. Use it for
-   * events that must not happen early, such as the release of delayed entries.
+   * Returns the shard clock without the jumps to the upper bound that new leaders make, which add
+   * up. Use it for events that must not happen early, such as the release of delayed entries. A
+   * greater lead is taken to mean that the local clock is behind.
    */
   passedMs(): number {
-    return Math.max(this.#localMs(), this.nowMs() - HEADROOM_MS);
+    return Math.max(this.#localMs(), this.nowMs() - limits.otherShardAheadMsMax);
   }
 
   /** The latest time that is accepted from other shards, so that one wrong clock cannot spread. */
