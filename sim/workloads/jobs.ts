@@ -46,7 +46,9 @@ export class JobWorkload implements Workload {
 
   async #groups(client: WorkloadClient): Promise<readonly ReplyValue[] | null> {
     if (!(await client.ensureConnected())) return null;
-    await client.send(["XGROUP", "CREATE", QUEUE, GROUP, "0", "MKSTREAM"]);
+    const { replies } = await client.send(["XGROUP", "CREATE", QUEUE, GROUP, "0", "MKSTREAM"]);
+    const reply = replies?.[0];
+    if (outcomeOf(reply) !== "ok" && !textOf(reply).startsWith("BUSYGROUP")) return null;
     return (await client.send(["XINFO", "GROUPS", QUEUE])).replies;
   }
 

@@ -27,7 +27,7 @@ export class ScanWorkload implements Workload {
   }
 
   async prepare(client: WorkloadClient): Promise<void> {
-    await client.send(["MSET", ...this.#stable.flatMap((key) => [key, "1"])]);
+    await client.sendUntilOk(["MSET", ...this.#stable.flatMap((key) => [key, "1"])]);
   }
 
   async step(client: WorkloadClient): Promise<number> {
