@@ -12,6 +12,11 @@ const LATENCY_MS_MAX = 3_000;
  * them one after another, and each lock costs a commit and a wait for the transactions before it.
  */
 const LOCK_SHARD_MS = 250;
+/**
+ * Such a command first makes up to four rounds that wait for chains of transactions. On slow links
+ * and disks, these take longer than the locks: up to this many times the slowest hop and sync.
+ */
+const LOCK_ALL_HOPS = 200;
 /** Matches the name of a command that may lock all shards, also in the source of a script. */
 const LOCKING_ALL = /(^|')(DBSIZE|FLUSHALL|FLUSHDB|KEYS|SWAPDB)('|$)/;
 /**
@@ -76,7 +81,9 @@ export class ProgressCheck {
     if (!this.#isBounded) return Infinity;
     const { serving } = this.#fleet;
     const counts = serving.map(({ server }) => server!.cluster.node.shardSet.plan.shards.length);
-    return Math.max(0, ...counts) * LOCK_SHARD_MS;
+    const { delayMs, diskMs } = this.#plan;
+    const roundsMs = LOCK_ALL_HOPS * (delayMs.max + diskMs.max);
+    return Math.max(roundsMs, Math.max(0, ...counts) * LOCK_SHARD_MS);
   }
 
   /** Records a pipeline that is being sent. {@link check} must follow when it ends. */
