@@ -205,13 +205,14 @@ export class SessionOutput {
       session.closeFor("output buffer limit before authentication");
       return;
     }
-    if (this.mayGrow) return;
     const { outputBufferBytesMax, subscriberBuffer } = server.options;
     const ownBytesMax = session.state.receivesPushes ? subscriberBuffer.hardBytes : 0;
-    if (connection.bufferedBytes > (ownBytesMax || outputBufferBytesMax)) {
+    const bytesMax = Math.max(ownBytesMax || outputBufferBytesMax, session.queryBufferBytes);
+    if (connection.bufferedBytes > bytesMax) {
       session.closeFor("output buffer limit");
       return;
     }
+    if (this.mayGrow) return;
     session.holds.awaitsDrain = true;
     session.holds.pause();
     session.holds.keepReading();

@@ -243,6 +243,19 @@ describe("a subscriber", () => {
     expect(listener.replies()).toBe(">3 $7 message $1 a $1 m");
   });
 
+  test("is closed at a hard limit below the replies that any client may leave unread", async () => {
+    const subscriberBuffer = { hardBytes: 300_000, softBytes: 0, softMs: 0 };
+    const tester = await ServerTester.start({ subscriberBuffer });
+    const [stuck, sender] = [tester.connect(), tester.connect()];
+    stuck.ask("SUBSCRIBE stuck");
+    stuck.connection.readsReplies = false;
+    for (let count = 0; count < 4; count++) {
+      expect(stuck.closed).toBe(false);
+      sender.call("PUBLISH", "stuck", "x".repeat(90_000));
+    }
+    expect(stuck.closed).toBe(true);
+  });
+
   test("is closed if it does not read its messages", async () => {
     const subscriberBuffer = { hardBytes: 3_000_000, softBytes: 1_500_000, softMs: 5_000 };
     const tester = await ServerTester.start({ subscriberBuffer });
