@@ -12,11 +12,14 @@ export const APPLIED_ERROR: string = Buffer.from(REPLY_NOT_STORED).toString("lat
 export const CROSS_SHARD_SIZE_ERROR: RegExp =
   /^ERR the keys of this command span multiple shards and contain more than /;
 
+/** The error of the limit on the replies that a leader queues for one node. */
+export const QUEUED_REPLIES_ERROR: RegExp = /^ERR too many large replies are queued /;
+
 /** The errors of the size limits. A workload with large commands or replies expects them. */
 export const SIZE_LIMIT_ERRORS: readonly RegExp[] = [
   /^ERR the (command|transaction) is too large/,
   CROSS_SHARD_SIZE_ERROR,
-  /^ERR too many large replies are queued /,
+  QUEUED_REPLIES_ERROR,
   /^TOO_LARGE /,
 ];
 

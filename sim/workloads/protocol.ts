@@ -5,7 +5,7 @@ import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
-import { isReplyTableFull } from "./error-replies.ts";
+import { isReplyTableFull, QUEUED_REPLIES_ERROR } from "./error-replies.ts";
 import { printReply } from "./version-history.ts";
 import { pickOne } from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
@@ -171,7 +171,9 @@ export class ProtocolWorkload implements Workload {
     own.connection!.resumeReading();
     const replies = (await Promise.all([reads, last])).flatMap((each) => each.replies ?? []);
     const expected = [...Array.from({ length: SLOW_READS }, () => value), `${value.length}`];
-    this.#compare(own, "slow reads", replies, expected);
+    // Through another node, a burst of large replies may reach a documented limit.
+    const end = replies.findIndex((reply) => QUEUED_REPLIES_ERROR.test(textOf(reply)));
+    this.#compare(own, "slow reads", end === -1 ? replies : replies.slice(0, end), expected);
   }
 
   /** The commands that precede a half-close run in order, unless the client is paused. */
