@@ -1,7 +1,7 @@
 // Tests that a stepwise read of one collection returns the value as of its start, although the
 // value changes between the steps.
-import { limits } from "../base/limits/limits.ts";
-import { beforeAll, describe, expect, test } from "vitest";
+import { changeLimits, limits } from "../base/limits/limits.ts";
+import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { RespWriter } from "../resp/writer.ts";
 import { appliedCommands } from "./internal/applied-commands.ts";
 import type { LongRead } from "./command.ts";
@@ -202,4 +202,16 @@ describe("detection of long reads", () => {
     tester.run("hset", "big", "field", "x".repeat(100_000));
     expect(isLong(tester, "hgetall", ["big"])).toBe(false);
   });
+});
+
+test.each([
+  ["", false],
+  ["m", true],
+])("a small set of members like '%s100' is read in steps: %s", (prefix, isLong) => {
+  changeLimits({ longReadKeys: 5 });
+  onTestFinished(() => changeLimits({}));
+  const tester = new CommandTester();
+  tester.run("sadd", "set", ...Array.from({ length: 256 }, (_, at) => `${prefix}${100 + at}`));
+  const { long } = appliedCommands.byName("smembers")!;
+  expect(long!.isValueLong!(argsOf(["smembers", "set"]), tester.keyspace, 0)).toBe(isLong);
 });

@@ -33,6 +33,8 @@ export interface ElementsCommand<Value> {
   readonly rangeOf: (value: Value, args: Args) => ElementRange<Value> | null;
   /** Whether the arguments alone show that the read is short, so that no key lookup is needed. */
   readonly isShort?: (args: Args) => boolean;
+  /** Whether the reply may need another order than that of the value, which steps cannot give. */
+  readonly maySort?: (value: Value) => boolean;
 }
 
 /**
@@ -67,6 +69,7 @@ export function longElements<Value extends CollectionValue>(
       if (keyspace.footprintOf(ref) <= longReadKeys) return false;
       const value = poolOf(keyspace).get(0);
       open(value, database, args, ref);
+      if (command.maySort?.(value) === true) return false;
       return value.count > longReadKeys && (rangeOf(value, args)?.count ?? 0) > longReadKeys;
     },
     begin: (context, args) =>

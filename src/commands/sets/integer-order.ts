@@ -27,6 +27,12 @@ function isSortCandidate(context: CommandContext, count: number): boolean {
   return count > 1 && count <= INTEGER_SET_COUNT_MAX && !isLegacyEntry(context);
 }
 
+/** Whether a set may be a small set of integers. It reads at most the first member. */
+export function mayBeAscending(set: SetValue): boolean {
+  if (set.count > INTEGER_SET_COUNT_MAX || !set.first()) return false;
+  return !Number.isNaN(parseRoundedInteger(set.bytes, set.memberOffset, set.memberLength));
+}
+
 /**
  * Returns the members of a small set of integers in ascending order, valid until the next call.
  * Returns null for other sets, for sets with fewer than two members, and in Raft log entries from

@@ -8,7 +8,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
-import { replyMembers } from "./integer-order.ts";
+import { mayBeAscending, replyMembers } from "./integer-order.ts";
 import { addMember, findMember, openSet, openSetAt, readSet, replyMember } from "./open-set.ts";
 import { putMember } from "./set-expiry.ts";
 
@@ -89,6 +89,7 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     apply: smembers,
     long: longElements({
       type: RecordType.set,
+      maySort: mayBeAscending,
       poolOf: ({ sets }) => sets,
       rangeOf: (set) => wholeValue(set, MEMBERS),
     }),
