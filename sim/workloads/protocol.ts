@@ -1,6 +1,7 @@
 // Clients that use a connection in unusual ways: inline commands, protocol errors, large pipelines,
 // slow reading, a half-closed socket, `CLIENT PAUSE` and `CLIENT KILL`. Each step has a new key, so
 // every reply is known in advance.
+import { REJECTED_ON_RETRY } from "../../src/replica/outcome.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -248,7 +249,10 @@ export class ProtocolWorkload implements Workload {
     for (const [at, reply] of (replies ?? []).entries()) {
       const [text, wanted] = [printReply(reply), expected[at]];
       const matches = wanted instanceof RegExp ? wanted.test(text) : wanted === text;
-      const mayFail = client.hadFaultWithin(0) || text.startsWith("OOM ") || isReplyTableFull(text);
+      // A write that is resent after a reset or a leadership transfer can meet the same limits.
+      const isAtLimit =
+        text.startsWith("OOM ") || isReplyTableFull(text) || text === REJECTED_ON_RETRY.error;
+      const mayFail = client.hadFaultWithin(0) || isAtLimit;
       if (!matches && reply.kind === "error" && mayFail) return;
       const shown = `${text.slice(0, 200)}, not ${String(wanted).slice(0, 200)}`;
       this.#expect(matches, "wrong reply", `reply ${at} to ${JSON.stringify(what)}: ${shown}`);
