@@ -15,6 +15,7 @@ describe("parseOptions", () => {
     { argv: ["--bug", "--survey"], expected: { injected: "all", survey: true, seeds: 10 } },
     { argv: ["--fault", "old tail"], expected: { overrides: { fault: "old tail" }, seeds: 200 } },
     { argv: ["--fault", "zone"], expected: { overrides: { fault: "zone" } } },
+    { argv: ["--fault", "failpoint"], expected: { overrides: { fault: "failpoint" } } },
     { argv: ["--splits"], expected: { overrides: { splits: true } } },
     { argv: ["--fault", "split step"], expected: { overrides: { fault: "split step" } } },
     { argv: ["--workload", "long reply"], expected: { overrides: { workload: "long reply" } } },
@@ -50,6 +51,12 @@ describe("parseOptions", () => {
     { argv: ["--limit", "rain=1"], message: 'unknown limit "rain". Valid names: ' },
     { argv: ["--limit", "snapshotsMax"], message: "--limit snapshotsMax= must be a non-negative" },
     { argv: ["--survey"], message: "--survey requires --bug" },
+    { argv: ["--from", "x"], message: '--from must be a non-negative number, not "x"' },
+    { argv: ["--seed", "1.5"], message: "--seed must be an integer" },
+    { argv: ["--seed", "1e20"], message: "--seed must be an integer" },
+    { argv: ["--seed", "3", "--seeds", "9"], message: "--seed cannot be used with --seeds" },
+    { argv: ["--bug", "--ordinary", "--minutes", "1"], message: "cannot be used with --minutes" },
+    { argv: ["--json", "missing/report.json"], message: 'the directory "missing" does not exist' },
     { argv: ["--sed", "1"], message: "--sed" },
   ])("rejects $argv", ({ argv, message }) => {
     expect(() => parseOptions(argv)).toThrow(message);

@@ -1,8 +1,10 @@
 // The command-line options of `npm run sim`.
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { parseArgs } from "node:util";
 import { availableParallelism } from "node:os";
 import { DEAD_NODES_FAULT } from "./faults/dead-nodes.ts";
-import { SPLIT_FAULT } from "./faults/failpoints.ts";
+import { FAILPOINT_FAULT, SPLIT_FAULT } from "./faults/failpoints.ts";
 import { AIMED_FAULTS } from "./faults/aimed.ts";
 import { FAULTS } from "./faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "./faults/pairs.ts";
@@ -50,6 +52,20 @@ const FLAGS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
+type Flag = keyof typeof FLAGS;
+
+/** Pairs of options of which one would be ignored. */
+const CONFLICTS: readonly (readonly [Flag, Flag])[] = [
+  ["seed", "seeds"],
+  ["seed", "from"],
+  ["trace", "replay"],
+  ["trace", "json"],
+  ["bug", "replay"],
+  ["bug", "json"],
+  ["ordinary", "minutes"],
+  ["ordinary", "trace"],
+];
+
 /** The parsed command line. */
 export interface SimOptions {
   readonly from: number;
@@ -92,7 +108,7 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --jobs N         number of processes (default: one per core)
   --commands N     number of commands per client (default: ${long}; with --short: ${short})
   --fault NAME     inject only this kind of fault, such as "old tail"
-  --on-disk        use the disk engine (see docs/internals/value-log.md)
+  --on-disk        use the disk engine on all or half of the nodes (see docs/internals/value-log.md)
   --splits         split shards in every run (see docs/internals/shard-splits.md)
   --workload NAME  run only this workload, such as "long reply"
   --scenario NAME  end each run with this scenario, such as "hot key"
@@ -107,7 +123,8 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --no-minimize    report failures without minimizing their faults and limits
   --json FILE      write the report to this file as JSON
 
-Each failed seed is printed with the command that reproduces it, and the exit status is then 1.`;
+The first failed seeds are printed in full, with the commands that reproduce them. The exit status
+is 1 after a finding or an undecided check, and 2 if an option is invalid.`;
 
 /**
  * Parses the command line.
@@ -124,6 +141,8 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     options: FLAGS,
   });
   const { seed, bug: injected = "", trace = false, survey = false, ordinary = false } = values;
+  const conflict = CONFLICTS.find((pair) => pair.every((flag) => values[flag] !== undefined));
+  if (conflict !== undefined) throw new Error(`--${conflict.join(" cannot be used with --")}`);
   if (trace && seed === undefined) throw new Error("--trace requires --seed N");
   if (survey && injected === "") throw new Error("--survey requires --bug");
   if (ordinary && injected === "") throw new Error("--ordinary requires --bug");
@@ -131,11 +150,11 @@ export function parseOptions(argv: readonly string[]): SimOptions {
   const defaultSeeds = injected === "" ? SEEDS : survey ? SURVEY_SEEDS : INJECTED_BUG_SEEDS;
   const unlimited = minutes > 0 ? Number.MAX_SAFE_INTEGER : defaultSeeds;
   // A search for injected bugs fails if it has no seeds, but any other run would succeed.
-  const parseSeeds = injected === "" || survey ? countOf : numberOf;
+  const parseSeeds = injected === "" || survey ? countOf : integerOf;
   const seeds = seed === undefined ? parseSeeds("--seeds", values.seeds, unlimited) : 1;
   const overrides: Partial<RunSpec> = {
     ...(values.short === true && { short: true }),
-    ...(values.commands !== undefined && { commands: numberOf("--commands", values.commands, 0) }),
+    ...(values.commands !== undefined && { commands: integerOf("--commands", values.commands, 0) }),
     ...(values.fault !== undefined && { fault: parseFaultName(values.fault) }),
     ...(values["on-disk"] === true && { onDisk: true }),
     ...(values.splits === true && { splits: true }),
@@ -144,7 +163,7 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     ...(values.limit !== undefined && { limits: parseLimits(values.limit) }),
   };
   return {
-    from: numberOf("--seed", seed ?? values.from, 1),
+    from: integerOf(seed === undefined ? "--from" : "--seed", seed ?? values.from, 1),
     seeds,
     minutes,
     jobs: Math.min(seeds, countOf("--jobs", values.jobs, availableParallelism())),
@@ -155,15 +174,21 @@ export function parseOptions(argv: readonly string[]): SimOptions {
     trace,
     injected,
     minimize: values["no-minimize"] !== true,
-    json: values.json ?? "",
+    json: parseReportFile(values.json ?? ""),
     help: values.help ?? false,
   };
+}
+
+/** Checks the directory now, because the report is written only after the last seed. */
+function parseReportFile(file: string): string {
+  if (existsSync(dirname(file))) return file;
+  throw new Error(`--json: the directory "${dirname(file)}" does not exist`);
 }
 
 function parseFaultName(name: string): string {
   const names = [...FAULTS, ...PAIR_FAULTS, ...AIMED_FAULTS, ZONE_FAULT]
     .map((fault) => fault.name)
-    .concat(DEAD_NODES_FAULT, SPLIT_FAULT);
+    .concat(DEAD_NODES_FAULT, FAILPOINT_FAULT, SPLIT_FAULT);
   if (name === "" || names.includes(name)) return name;
   throw new Error(`unknown fault "${name}". Valid names: ${names.join(", ")}`);
 }
@@ -197,6 +222,12 @@ function numberOf(name: string, text: string | undefined, defaultValue: number):
     throw new Error(`${name} must be a non-negative number, not "${text}"`);
   }
   return value;
+}
+
+function integerOf(name: string, text: string | undefined, defaultValue: number): number {
+  const value = numberOf(name, text, defaultValue);
+  if (Number.isSafeInteger(value)) return value;
+  throw new Error(`${name} must be an integer below 2^53, not "${text}"`);
 }
 
 function countOf(name: string, text: string | undefined, defaultValue: number): number {

@@ -30,6 +30,8 @@ test.each([
   ["--engine tape", "--engine must be one of"],
   ["--shards 1.5", "--shards"],
   ["--seed x", "--seed"],
+  ["--seconds 5 --minutes 2", "--seconds cannot be used with --minutes"],
+  ["--profile kill --dir data", "--dir requires the profile disk"],
 ])("%s is rejected", (line, message) => {
   expect(() => parse(line)).toThrow(message);
 });

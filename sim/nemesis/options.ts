@@ -33,6 +33,15 @@ const DEFAULTS = {
   restores: 4,
 } as const;
 
+/** The options that only some profiles use, with those profiles. */
+const PROFILE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  megabytes: ["scale", "disk"],
+  "add-nodes": ["scale"],
+  restores: ["scale"],
+  dir: ["disk"],
+  cgroup: ["disk"],
+};
+
 /** One run of a profile, with the flags that repeat it. */
 export interface PlannedRun {
   readonly profile: Profile;
@@ -72,7 +81,7 @@ ${profileLines.join("\n")}
 
 Run "npm run build" first. Clock faults require libfaketime (Debian: apt-get install libfaketime).
 To use another libfaketimeMT.so.1, set KVORUM_FAKETIME to its path.
-The exit status is 1 if there are findings or undecided checks.`;
+The exit status is 1 if there are findings or undecided checks, and 2 if an option is invalid.`;
 
 /**
  * Returns the runs that a command line requests, or null for `--help`.
@@ -86,13 +95,16 @@ export function parseOptions(args: readonly string[]): PlannedRun[] | null {
     options: {
       ...{ seconds: text, minutes: text, shards: text, workers: text, megabytes: text },
       ...{ memory: text, "add-nodes": text, restores: text, engine: text, dir: text, cgroup: text },
-      ...{ profile: { ...text, multiple: true }, rounds: text, seed: text, keep: flag, help: flag },
+      ...{ profile: { ...text, multiple: true }, rounds: text, seed: text, keep: flag },
+      help: { ...flag, short: "h" },
     },
   });
   const { profile: chosen, rounds = "1", seed = `${randomInt(SEED_MAX)}`, help, ...rest } = values;
   if (help === true) return null;
   if (!/^\d+$/.test(seed)) throw new Error(`--seed must be a whole number, not "${seed}"`);
   const { minutes, keep = false, ...texts } = rest;
+  if (minutes !== undefined && texts.seconds !== undefined)
+    throw new Error("--seconds cannot be used with --minutes");
   if (minutes !== undefined) texts.seconds = `${60 * parsePositive("minutes", minutes, false)}`;
   const given = parseSettings(texts);
   const isPossible = (name: string): boolean =>
@@ -106,6 +118,10 @@ export function parseOptions(args: readonly string[]): PlannedRun[] | null {
     if (!isPossible(name)) throw new Error(`the profile ${name} does not support --workers`);
   }
   const names = chosen ?? DEFAULT_PROFILES.filter(isPossible);
+  for (const [option, users] of Object.entries(PROFILE_OPTIONS)) {
+    if (option in given && !users.some((name) => names.includes(name)))
+      throw new Error(`--${option} requires the profile ${users.join(" or ")}`);
+  }
   return Array.from({ length: names.length * parsePositive("rounds", rounds, true) }, (_, at) => {
     const name = names[at % names.length]!;
     const [profile, own] = [PROFILES[name]!, { seed: Number(seed) + at, ...given }];
