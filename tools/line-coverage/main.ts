@@ -26,6 +26,8 @@ const OUTPUT = join(root, ".build", "coverage");
 const RECORDER = join(root, "tools", "line-coverage", "recorder.cjs");
 const FLAG_RECORDER = "./tools/line-coverage/flag-recorder.mjs";
 const NOT_PRODUCT = /\.test\.ts$|\.d\.ts$|(?:^|\/)testing\/|^platform\/simulated\//;
+/** The exit status with which the simulator and the test runner reject their options. */
+const INVALID_OPTIONS_STATUS = 2;
 
 /** What a recorder writes about one script. */
 interface ScriptRecord {
@@ -102,19 +104,33 @@ function addSaved(sources: Sources, file: string): void {
   console.log(`The earlier results of ${changed.length} changed files were discarded.`);
 }
 
+function reject(message: string): number {
+  console.error(`coverage: ${message}\n\n${HELP}`);
+  return 2;
+}
+
 async function main(words: readonly string[]): Promise<number> {
   const isAdding = words[0] === "--add";
   const [kind, ...args] = words.slice(isAdding ? 1 : 0);
-  if (kind !== "sim" && kind !== "tests") {
+  if (words.includes("--help") || words.includes("-h")) {
     console.log(HELP);
-    return kind === "--help" ? 0 : 2;
+    return 0;
   }
+  if (kind !== "sim" && kind !== "tests")
+    return reject(`KIND must be sim or tests${kind === undefined ? "" : `, not "${kind}"`}`);
+  if (args.includes("--add")) return reject(`--add must come before ${kind}`);
   mkdirSync(OUTPUT, { recursive: true });
   const sources = await loadSources();
   const records = mkdtempSync(join(OUTPUT, "records-"));
   const status = measure(kind, args, records);
   addRecords(sources, records);
   rmSync(records, { recursive: true });
+  // A typo in an option or a path must not replace results that took hours to collect.
+  const hasRun = [...sources.values()].some((source) => source.hasRun);
+  if (!hasRun || status === INVALID_OPTIONS_STATUS) {
+    console.error("coverage: nothing was measured, so any earlier results are kept");
+    return status === 0 ? 1 : status;
+  }
   const savedFile = join(OUTPUT, `${kind}.json`);
   if (isAdding && existsSync(savedFile)) addSaved(sources, savedFile);
   writeFileSync(savedFile, JSON.stringify([...sources].map(([path, one]) => [path, one.save()])));

@@ -48,6 +48,11 @@ export class SourceCoverage {
     this.#hash = createHash("sha256").update(code.slice(0, mapAt)).digest("hex");
   }
 
+  /** Whether any of the file's code has run. */
+  get hasRun(): boolean {
+    return this.#executed.size > 0;
+  }
+
   add(executed: readonly Token[]): void {
     for (const token of executed) this.#executed.add(token);
   }
