@@ -207,11 +207,10 @@ describe("detection of long reads", () => {
 test.each([
   ["", false],
   ["m", true],
-])("a small set of members like '%s100' is read in steps: %s", (prefix, isLong) => {
+])("a small set of members like '%s100' is read in steps: %s", (prefix, expected) => {
   changeLimits({ longReadKeys: 5 });
   onTestFinished(() => changeLimits({}));
   const tester = new CommandTester();
-  tester.run("sadd", "set", ...Array.from({ length: 256 }, (_, at) => `${prefix}${100 + at}`));
-  const { long } = appliedCommands.byName("smembers")!;
-  expect(long!.isValueLong!(argsOf(["smembers", "set"]), tester.keyspace, 0)).toBe(isLong);
+  tester.run("sadd", "set", ...Array.from({ length: 500 }, (_, at) => `${prefix}${1e15 + at}`));
+  expect(isLong(tester, "smembers", ["set"])).toBe(expected);
 });
