@@ -23,9 +23,9 @@ import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import type { CommandRoute, SlotMap } from "./slot-map.ts";
-import { waitFailure } from "../../replica/outcome.ts";
 import { isError } from "../transactions/log-port.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import { failureFor } from "../../replica/read-failure.ts";
 
 /** The components that run a cross-shard operation on the node of its client. */
 export interface CrossShardServices {
@@ -62,8 +62,8 @@ export async function runPipeline(
   if (outcome.outcome === "notDone") return outcome.isTooLarge === true ? "tooLarge" : "notDone";
   if (outcome.outcome !== "done") {
     if (injectedBugs.uncertainPipelineRetried) return "notDone";
-    for (const { target, sequence, isWrite } of operations) {
-      target.failReply(sequence, isWrite ? outcome : waitFailure("shard", false));
+    for (const { target, sequence, bytes } of operations) {
+      target.failReply(sequence, failureFor(outcome, bytes));
     }
     return "answered";
   }
@@ -113,7 +113,7 @@ export async function runCrossShard(
     if (earlier.kind === "known" && undeclared === null) {
       failpoints.reached?.("sessionQueue.reply.found");
       if (earlier.reply.length > 0) target.rawReply(sequence, earlier.reply);
-      else target.failReply(sequence, REPLY_DISCARDED);
+      else target.failReply(sequence, failureFor(REPLY_DISCARDED, bytes));
       return operations.slice(1);
     }
   }
@@ -141,9 +141,6 @@ export async function runCrossShard(
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);
     if (outcome.usec !== undefined) target.onTimed?.(command, outcome.usec, args, 0);
-  } else {
-    const isRead = !isWrite && outcome.outcome === "unknown";
-    target.failReply(sequence, isRead ? waitFailure("shard", false) : outcome);
-  }
+  } else target.failReply(sequence, failureFor(outcome, bytes));
   return operations.slice(1);
 }

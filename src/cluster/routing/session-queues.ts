@@ -31,6 +31,7 @@ import {
 import { invariant } from "../../base/invariant.ts";
 import { keySlotsOf, type CommandRoute } from "./slot-map.ts";
 import { pipelineKindOf, type QueuedOperation } from "./queued-operation.ts";
+import { failureFor } from "../../replica/read-failure.ts";
 
 /** The limits on the scripts that are sent to a shard as one operation. */
 const SCRIPTS_MAX = 64;
@@ -359,7 +360,7 @@ export class SessionQueues {
   #failFirst(sessionQueue: SessionQueue, wait: WaitReason): void {
     const { bytes, isWrite, target, sequence } = this.#dequeue(sessionQueue);
     const mayHaveRun = isWrite && hasOrigin(bytes, 0);
-    target.failReply(sequence, waitFailure(wait, mayHaveRun));
+    target.failReply(sequence, failureFor(waitFailure(wait, mayHaveRun), bytes));
     this.#host.onAnswered();
   }
 

@@ -307,12 +307,12 @@ export class Forwarder {
   }
 
   #endRejected(from: number, operation: OutstandingOperation, failure: Failure): void {
-    const { target, sequence, isRead, attempts } = operation;
+    const { isRead, attempts } = operation;
     const mayHaveRun = !isRead && attempts > 1 && !injectedBugs.rejectionCoversAllAttempts;
     operation.attempts--;
     this.#discardHeldAfter(operation);
     this.#endAnswered(operation, 0);
-    target.failReply(sequence, mayHaveRun ? REJECTED_ON_RETRY : failure);
+    operation.fail(mayHaveRun ? REJECTED_ON_RETRY : failure);
     this.#sendNext(from, operation);
   }
 
@@ -469,9 +469,9 @@ export class Forwarder {
       this.#discardHeldAfter(operation);
       this.#remove(operation);
       failpoints.reached?.("forward.abandoned");
-      const { target, sequence, attempts, isRead, wasRejected } = operation;
+      const { attempts, isRead, wasRejected } = operation;
       const timeout = waitFailure("answer", !isRead && attempts > 0);
-      target.failReply(sequence, wasRejected ? READ_OVERTAKEN : timeout);
+      operation.fail(wasRejected ? READ_OVERTAKEN : timeout);
       answered = true;
     }
     this.#hasUnsendable = false;

@@ -5,6 +5,8 @@ import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { isClientSession } from "./writer-identities.ts";
+import type { Failure } from "../outcome.ts";
+import { failureFor } from "../read-failure.ts";
 
 /**
  * Operations of at least this size may use the transport's bulk connection. To preserve the order,
@@ -115,6 +117,11 @@ export class OutstandingOperation implements ForwardedOperation {
   get isBehindScript(): boolean {
     const { needsSending, bytes } = this.queue.oldest!;
     return !needsSending && isScripted(operationCommandId(viewOf(bytes), 0));
+  }
+
+  /** Reports to the client that the operation has failed. */
+  fail(failure: Failure): void {
+    this.target.failReply(this.sequence, failureFor(failure, this.bytes));
   }
 
   /** Adds a part of the reply. Returns all parts if the reply is complete, and otherwise null. */

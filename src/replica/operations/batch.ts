@@ -30,6 +30,7 @@ import {
 } from "../outcome.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
+import { failureFor } from "../read-failure.ts";
 
 const RUNS_INITIAL = 64;
 
@@ -296,9 +297,13 @@ export class Batch {
   failUncertain(): void {
     const readFailure = waitFailure("majority", false);
     const writeFailure = waitFailure("majority", !injectedBugs.uncertainReportedNotApplied);
-    this.replyTargets.forEach((kind, target, sequence) =>
-      target.failReply(sequence, kind === LOGGED ? writeFailure : readFailure),
-    );
+    this.forEachStored((kind, { bytes }, at, _length, target, sequence) => {
+      const failure = kind === LOGGED ? writeFailure : readFailure;
+      target.failReply(
+        sequence,
+        target.isRemote === true ? failure : failureFor(failure, bytes, at),
+      );
+    });
   }
 
   /**
@@ -310,7 +315,10 @@ export class Batch {
       // For a remote client, report only this attempt. Its node accounts for the other attempts.
       const wasSent = kind === LOGGED && hasOrigin(bytes, at) && target.isRemote !== true;
       const isExec = unscripted(operationCommandId(view, at)) === CommandId.exec;
-      target.failReply(sequence, wasSent ? sentFailure : isExec ? execFailure : failure);
+      target.failReply(
+        sequence,
+        wasSent ? failureFor(sentFailure, bytes, at) : isExec ? execFailure : failure,
+      );
     });
   }
 

@@ -1,0 +1,34 @@
+// Keeps `UNCERTAIN` away from reads that go through the Raft log: quorum reads, and transactions
+// and scripts that cannot write.
+import { Buffer } from "node:buffer";
+import { viewOf } from "../base/bytes.ts";
+import { CommandId } from "../commands/ids.ts";
+import { visitSteps } from "../commands/internal/operation-keys.ts";
+import { ScriptFlag, unscripted } from "../commands/internal/script.ts";
+import { type Failure, waitFailure } from "./outcome.ts";
+
+const READ_UNANSWERED = waitFailure("answer", false);
+
+/**
+ * Returns the failure that a client gets for the encoded operation at `at`. Do not use it for a
+ * response to another node, which must still know that its attempt may have been logged.
+ */
+export function failureFor(failure: Failure, bytes: Uint8Array, at = 0): Failure {
+  return failure.outcome === "unknown" && !mayWrite(bytes, at) ? READ_UNANSWERED : failure;
+}
+
+function mayWrite(bytes: Uint8Array, at: number): boolean {
+  const writes: boolean[] = [];
+  visitSteps(bytes, viewOf(bytes), at, ({ id, flags }, args) => {
+    if (unscripted(id) === CommandId.exec || id === CommandId.scriptPipeline) writes.push(false);
+    else if (id !== CommandId.script) writes.push(flags.includes("write"));
+    else
+      writes.push(
+        !Buffer.from(args.bytesAt(2))
+          .toString("latin1")
+          .split(":")[0]!
+          .includes(ScriptFlag.onlyReads),
+      );
+  });
+  return writes.length === 0 || writes.includes(true);
+}
