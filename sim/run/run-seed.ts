@@ -23,7 +23,7 @@ import type { RunFinding, RunReport } from "./report.ts";
 import { SimRun } from "./run.ts";
 import { shortened } from "./short-plan.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
-import { pickWorkloads, withWorkloads } from "./workloads.ts";
+import { forbidsEviction, pickWorkloads, withWorkloads } from "./workloads.ts";
 
 /** The number of commands per client, unless a run specifies it. */
 export const DEFAULT_COMMANDS = { long: 1_000, short: 60 } as const;
@@ -135,10 +135,12 @@ export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
   const lowered = Object.entries({ ...chosen.limits, ...limits }).filter(
     ([name]) => !without.has(name),
   );
+  const memory =
+    forbidsEviction(workload) && ({ maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" } as const);
   const plan = {
     ...chosen,
     ...spec.tuning,
-    knobs: { ...chosen.knobs, ...spec.knobs },
+    knobs: { ...chosen.knobs, ...memory, ...spec.knobs },
     stopAt: spec.stopAt ?? [],
     limits: Object.fromEntries(lowered),
   };

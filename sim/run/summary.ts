@@ -63,22 +63,31 @@ export class SeedSummary {
     for (const [name, count] of report.crashes) addTo(this.crashes, name, count);
   }
 
+  /** JSON has no maps, so the counts become objects. */
+  toJSON(): Record<string, unknown> {
+    const plain = (value: unknown): unknown =>
+      value instanceof Map ? Object.fromEntries(value) : value;
+    return Object.fromEntries(Object.entries(this).map(([name, value]) => [name, plain(value)]));
+  }
+
   /** Formats the totals. `wallMs` is the elapsed time of the whole invocation. */
   format(wallMs: number, jobs: number): string {
     const hours = (this.simulatedMs / 3_600_000).toFixed(2);
     const each = (total: number): string => (total / this.seeds).toFixed(0);
+    // The rules of workloads are checked once for each run, and are not counted.
+    const checked = [...this.checks].filter(([, count]) => count > 0);
     const lines = [
-      `seeds        ${this.seeds}, ${this.failed} failed, ${this.undecided} undecided`,
-      `simulated    ${hours} h in ${(wallMs / 1000).toFixed(1)} s, with ${jobs} processes`,
-      `per seed     ${each(this.cpuMs)} ms of CPU time, ${each(this.commands)} commands, ` +
-        `${each(this.events)} events (at most ${this.eventsMax})`,
       `workloads    ${formatCounts(this.workloads)}`,
       ...this.#faultLines(),
       `splits       in ${this.splits} seeds`,
       `scenarios    ${formatCounts(this.scenarios)}`,
       `limits       ${formatCounts(this.limits)}`,
       ...this.#failpointLines(),
-      `rules        ${[...this.checks].map(([rule, count]) => `${rule} ${count}`).join("; ")}`,
+      `invariants   ${checked.map(([rule, count]) => `${rule} ${count}`).join("; ")}`,
+      `simulated    ${hours} h in ${(wallMs / 1000).toFixed(1)} s, with ${jobs} processes`,
+      `per seed     ${each(this.cpuMs)} ms of CPU time, ${each(this.commands)} commands, ` +
+        `${each(this.events)} events (at most ${this.eventsMax})`,
+      `seeds        ${this.seeds}, ${this.failed} failed, ${this.undecided} undecided`,
     ];
     return lines.join("\n");
   }

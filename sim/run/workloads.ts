@@ -64,6 +64,11 @@ export function withWorkloads(base: SimPlan, workloads: string[], without: Omiss
   };
 }
 
+/** Whether the named workload would report evicted keys as lost. */
+export function forbidsEviction(workload: string): boolean {
+  return WORKLOADS.some(({ name, evicts }) => name === workload && evicts === false);
+}
+
 /** Creates the workloads of a plan. */
 export function workloadsOf(plan: SimPlan, fleet: Fleet): Workload[] {
   const { seed, largeFraction, workloads } = plan;
