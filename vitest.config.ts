@@ -2,7 +2,7 @@
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { defineConfig, type ViteUserConfig } from "vitest/config";
-import { V8_FLAGS } from "./sim/run/v8-flags.ts";
+import { LONG_RUN_FLAGS, V8_FLAGS } from "./sim/run/v8-flags.ts";
 
 /** The directories whose tests run inside the test process. All others start real processes. */
 const IN_PROCESS = "{bench,proto,sim,src,tools,test/conformance,test/raft,test/redis-suite}";
@@ -35,11 +35,13 @@ const COMMON = {
   hookTimeout: HANG_MS,
 };
 
+const STRIP_TYPES = ["--import", "./tools/strip-types.mjs"];
+
 /** Node loads these tests itself, which is faster than vitest's runner but rules out `vi.mock`. */
 const COMPUTING = {
   ...COMMON,
   setupFiles: ["test/support/unit-setup.ts"],
-  execArgv: [...V8_FLAGS, "--import", "./tools/strip-types.mjs"],
+  execArgv: [...V8_FLAGS, ...STRIP_TYPES],
   experimental: { viteModuleRunner: false, nodeLoader: false },
   // By default one core stays idle, which is half of a small machine.
   maxWorkers: availableParallelism(),
@@ -50,7 +52,12 @@ const WITH_PROCESSES = { ...COMMON, maxWorkers: PROCESS_FILES_AT_ONCE, env: SHOR
 const PROJECTS = [
   { ...COMPUTING, name: "unit", include: [`${IN_PROCESS}/**/*.test.ts`], exclude: [SLOW, SCALED] },
   { ...COMPUTING, name: "scaled", include: [`${IN_PROCESS}/${SCALED}`] },
-  { ...COMPUTING, name: "slow", include: [`${IN_PROCESS}/${SLOW}`] },
+  {
+    ...COMPUTING,
+    name: "slow",
+    include: [`${IN_PROCESS}/${SLOW}`],
+    execArgv: [...LONG_RUN_FLAGS, ...STRIP_TYPES],
+  },
   { ...WITH_PROCESSES, name: "smoke", include: [SMOKE], sequence: { groupOrder: 1 } },
   {
     ...WITH_PROCESSES,

@@ -2,7 +2,7 @@
 import { fork, type ChildProcess } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { RunSpec, SeedReport } from "./run-seed.ts";
-import { SEED_WORKER_FLAGS } from "./v8-flags.ts";
+import { LONG_RUN_FLAGS } from "./v8-flags.ts";
 
 /** A run that is sent to a child process. */
 export interface SeedTask extends RunSpec {
@@ -58,7 +58,7 @@ function runInChild(
   next: () => SeedTask | null,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
-  const execArgv = [...process.execArgv, ...SEED_WORKER_FLAGS];
+  const execArgv = [...process.execArgv, ...LONG_RUN_FLAGS];
   const child = fork(WORKER, [], { execArgv, serialization: "advanced" });
   return new Promise((resolve, reject) => {
     let current: SeedTask | null = first;

@@ -14,10 +14,10 @@ export const V8_FLAGS: readonly string[] = [
 ];
 
 /**
- * The flags for workers that only run seeds. Without the additional ones, which older versions of
+ * The flags for workers that run seeds or slow tests. Without the additional ones, which older versions of
  * V8 lack, every 64 MiB of buffers start a full collection, and those take a tenth of the time.
  */
-export const SEED_WORKER_FLAGS: readonly string[] =
+export const LONG_RUN_FLAGS: readonly string[] =
   Number.parseInt(process.versions.node, 10) >= 24
     ? [...V8_FLAGS, "--external-memory-accounted-in-global-limit", "--no-incremental-marking"]
     : V8_FLAGS;

@@ -17,7 +17,15 @@ function simulate(...args: string[]): Promise<{ readonly status: number; readonl
 }
 
 test("runs seeds and prints a summary", async () => {
-  const { status, text } = await simulate("--seeds", "2", "--commands", "20", "--no-minimize");
+  const { status, text } = await simulate(
+    "--short",
+    "--seeds",
+    "2",
+    "--commands",
+    "20",
+    "--jobs",
+    "1",
+  );
   expect(text).toContain("seeds        2, 0 failed, 0 undecided");
   expect(status).toBe(0);
 });

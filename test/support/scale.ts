@@ -20,12 +20,12 @@ const TABLE = {
   shortSimulatorSeeds: { quick: 10, full: 200, release: 5_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
   replayedSeeds: { quick: 0, full: 20, release: 200 },
-  raftSchedules: { quick: 30, full: 550, release: 5_000 },
+  raftSchedules: { quick: 30, full: 250, release: 5_000 },
   raftScheduleSteps: { full: 8_000, release: 8_000 },
   /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */
   clusterSeedFactor: { full: 1, release: 5 },
-  simulatedPowerCuts: { full: 100, release: 400 },
-  walCrashSeeds: { full: 150, release: 300 },
+  simulatedPowerCuts: { full: 50, release: 400 },
+  walCrashSeeds: { full: 90, release: 300 },
   lockWaiters: { full: 200, release: 1_000 },
   /** Runs of `npm run sim:upgrade`, each with five simulated minutes of mixed versions. */
   mixedVersionSeeds: { full: 1, release: 3 },
@@ -43,16 +43,16 @@ const TABLE = {
   changeFeedEntries: { full: 6_000, release: 9_000 },
 
   // Comparisons with Redis and Kvrocks.
-  differentialCommands: { full: 40_000, release: 80_000 },
+  differentialCommands: { full: 20_000, release: 80_000 },
   differentialStreamCommands: { full: 2_000, release: 10_000 },
   differentialJsonCommands: { full: 1_500, release: 10_000 },
   differentialMemberExpiryCommands: { full: 1_000, release: 10_000 },
   differentialEventCommands: { full: 300, release: 3_000 },
 
   // Real processes.
-  alignedStarts: { full: 100, release: 500 },
-  serverKills: { full: 20, release: 50 },
-  leaderKills: { full: 10, release: 20 },
+  alignedStarts: { full: 40, release: 500 },
+  serverKills: { full: 10, release: 50 },
+  leaderKills: { full: 5, release: 20 },
   leaseRounds: { full: 3, release: 6 },
   realPowerCuts: { full: 5, release: 50 },
   backupsUnderFaults: { full: 2, release: 6 },

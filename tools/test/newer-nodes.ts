@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { installBeside } from "../side-install.mjs";
 
-/** A version, and the path filters of the tests that run on it. */
+/** A version, and the path filters of the tests that the release tier runs on it. */
 export interface NewerNode {
   readonly version: string;
   readonly paths: readonly string[];

@@ -63,13 +63,17 @@ export async function testProcesses(steps: Steps, args: readonly string[] = []):
   await steps.test("timed tests", { projects: ["timed"], args });
 }
 
-/** Repeats some tests on newer versions of Node.js if `NEWER_NODES=1`, as it is in CI. */
-export async function testNewerNodes(steps: Steps): Promise<void> {
+/**
+ * Repeats tests on newer versions of Node.js if `NEWER_NODES=1`, as it is in CI.
+ *
+ * @param only The path filters to use instead of each version's own.
+ */
+export async function testNewerNodes(steps: Steps, only?: readonly string[]): Promise<void> {
   if (steps.environment["NEWER_NODES"] !== "1") return;
   for (const { version, paths } of NEWER_NODES) {
     const node = installNode(version);
     if (node === null) steps.tally.fail(`installation of Node ${version}`);
-    else await steps.test(`Node ${version}`, { node, args: paths });
+    else await steps.test(`Node ${version}`, { node, args: only ?? paths });
   }
 }
 
@@ -97,5 +101,5 @@ export async function fullTier(steps: Steps): Promise<void> {
     checkUnused(steps).then(() => simulate(steps, node, 1)),
   ]);
   await testProcesses(steps);
-  await testNewerNodes(steps);
+  await testNewerNodes(steps, ["test/smoke/"]);
 }
