@@ -1,4 +1,5 @@
 // The Node.js options for processes that run simulations in parallel, one per core.
+import { availableParallelism, totalmem } from "node:os";
 
 /**
  * Simulated nodes discard gigabytes of buffers. By default V8 frees them in background threads, and
@@ -13,11 +14,15 @@ export const V8_FLAGS: readonly string[] = [
   "--no-flush-bytecode",
 ];
 
+/** With fewer collections, a worker grows to about half of this. */
+const CORE_BYTES_MIN = 6 * 2 ** 30;
+
 /**
  * The flags for workers that run seeds or slow tests. Without the additional ones, which older versions of
  * V8 lack, every 64 MiB of buffers start a full collection, and those take a tenth of the time.
  */
 export const LONG_RUN_FLAGS: readonly string[] =
-  Number.parseInt(process.versions.node, 10) >= 24
+  Number.parseInt(process.versions.node, 10) >= 24 &&
+  totalmem() / availableParallelism() >= CORE_BYTES_MIN
     ? [...V8_FLAGS, "--external-memory-accounted-in-global-limit", "--no-incremental-marking"]
     : V8_FLAGS;
