@@ -8,6 +8,7 @@ import { freePort } from "../../bench/servers/ports.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
+import { scale } from "../support/scale.ts";
 import { unpackInto } from "./packed.ts";
 
 const FRAMEWORKS = join(repository, ".build", "frameworks");
@@ -169,10 +170,13 @@ test.skipIf(isSkipped)("Jest works with real and fake timers", async () => {
   expect(said).toMatch(/^Tests: +8 passed, 8 total$/m);
 });
 
-describe.skipIf(isSkipped).each([
-  ["external", 'serverExternalPackages: ["kvorum"]'],
+/** The release tier repeats the slow Next.js tests with the setting that is less likely to break. */
+const NEXT_SETTINGS = [
   ["bundled", ""],
-])("Next.js, with the library %s", (name, setting) => {
+  ...(scale === "release" ? [["external", 'serverExternalPackages: ["kvorum"]']] : []),
+];
+
+describe.skipIf(isSkipped).each(NEXT_SETTINGS)("Next.js, with the library %s", (name, setting) => {
   const next = join(home, "node_modules", "next", "dist", "bin", "next");
   // Without `agentUpgrade: false`, Next.js checks online for newer versions.
   const config = `module.exports = {

@@ -20,12 +20,12 @@ const TABLE = {
   shortSimulatorSeeds: { quick: 10, full: 200, release: 5_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
   replayedSeeds: { quick: 0, full: 20, release: 200 },
-  raftSchedules: { quick: 30, full: 250, release: 5_000 },
+  raftSchedules: { quick: 30, full: 550, release: 5_000 },
   raftScheduleSteps: { full: 8_000, release: 8_000 },
   /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */
   clusterSeedFactor: { full: 1, release: 5 },
-  simulatedPowerCuts: { full: 50, release: 400 },
-  walCrashSeeds: { full: 90, release: 300 },
+  simulatedPowerCuts: { full: 100, release: 400 },
+  walCrashSeeds: { full: 150, release: 300 },
   lockWaiters: { full: 200, release: 1_000 },
   /** Runs of `npm run sim:upgrade`, each with five simulated minutes of mixed versions. */
   mixedVersionSeeds: { full: 1, release: 3 },
