@@ -6,7 +6,7 @@ import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
-import { isReplyTableFull, QUEUED_REPLIES_ERROR } from "./error-replies.ts";
+import { hasSmallReplyTable, isReplyTableFull, QUEUED_REPLIES_ERROR } from "./error-replies.ts";
 import { printReply } from "./version-history.ts";
 import { pickOne } from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
@@ -86,10 +86,15 @@ export class ProtocolWorkload implements Workload {
   /** Any error may occur, because each reply is compared with its own pattern. */
   readonly expectedErrors: readonly RegExp[] = [/^/];
   readonly #findings: Finding[] = [];
+  readonly #hasMemoryLimit: boolean;
   #checked = 0;
   #steps = 0;
   /** The time at which the last `CLIENT PAUSE` was known to be over. */
   #pausedUntilMs = 0;
+
+  constructor(hasMemoryLimit: boolean) {
+    this.#hasMemoryLimit = hasMemoryLimit;
+  }
 
   prepare(client: WorkloadClient): Promise<void> {
     return client.awaitAllServers();
@@ -196,7 +201,10 @@ export class ProtocolWorkload implements Workload {
         !client.hadFaultWithin(client.nowMs() - startMs) &&
         this.#pausedUntilMs < startMs;
       if (found.length === numbers.length || !isGuaranteed) return;
-      if (isLate) return this.#expect(false, "commands lost at a half-close", printReply(reply));
+      // A limit may have rejected writes, and this client has not read their errors.
+      const mayBeRejected = this.#hasMemoryLimit || hasSmallReplyTable();
+      if (isLate)
+        return this.#expect(mayBeRejected, "commands lost at a half-close", printReply(reply));
     }
   }
 

@@ -226,7 +226,7 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     long: 0.2,
     short: 0.1,
     allowsShardOrder: true,
-    create: () => new ProtocolWorkload(),
+    create: ({ evicts }) => new ProtocolWorkload(evicts),
   },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
   { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },
