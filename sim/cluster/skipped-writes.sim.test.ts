@@ -324,7 +324,7 @@ describe("the only voter, whose learner is down,", () => {
   );
 });
 
-test("the only voter finalizes a transaction in a leaf that its learner has overwritten", async () => {
+test("the only voter finalizes in a leaf that its learner has overwritten", async () => {
   await startWithLeaves();
   await addReadReplica();
   await offload();

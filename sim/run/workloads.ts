@@ -66,7 +66,7 @@ export function withWorkloads(base: SimPlan, workloads: string[], without: Omiss
 
 /** Whether the named workload would report evicted keys as lost. */
 export function forbidsEviction(workload: string): boolean {
-  return WORKLOADS.some(({ name, evicts }) => name === workload && evicts === false);
+  return WORKLOADS.some((row) => row.name === workload && row.evicts === false);
 }
 
 /** Creates the workloads of a plan. */

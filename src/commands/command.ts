@@ -1,6 +1,5 @@
 // The types that define a command: its description, the function that applies it to the data, and
 // the context in which that function runs.
-import type { TxnKeyNames } from "../storage/txn-key-names.ts";
 import type { DbError } from "../base/errors.ts";
 import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
 import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
@@ -508,7 +507,7 @@ export interface StepFilter {
   /** Called when a cross-shard commit loads a key with a placeholder for its corrupt value. */
   onUnreadable?(key: Uint8Array, error: DbError, isLeafCorrupt: boolean): void;
   /** Adds the keys of skipped steps to the encoded changes for a participant with these keys. */
-  addLostKeys?(names: TxnKeyNames, changes: Uint8Array): Uint8Array;
+  addLostKeys?(keys: readonly Uint8Array[], changes: Uint8Array): Uint8Array;
   /**
    * Called before a transaction is aborted because a watched key seems to have changed.
    *

@@ -170,7 +170,7 @@ test.skipIf(isSkipped)("Jest works with real and fake timers", async () => {
   expect(said).toMatch(/^Tests: +8 passed, 8 total$/m);
 });
 
-/** The release tier repeats the slow Next.js tests with the setting that is less likely to break. */
+/** The release tier repeats the slow Next.js tests with the less fragile setting. */
 const NEXT_SETTINGS = [
   ["bundled", ""],
   ...(scale === "release" ? [["external", 'serverExternalPackages: ["kvorum"]']] : []),

@@ -50,7 +50,7 @@ export function instrument(file, code) {
   visit(program, null);
   let [result, at] = ["", 0];
   for (const [position, text] of insertions.toSorted(([one], [other]) => one - other)) {
-    result += code.slice(at, position) + text;
+    result += code.slice(at, position).concat(text);
     at = position;
   }
   return { code: result + code.slice(at), ranges };

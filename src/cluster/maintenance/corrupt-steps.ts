@@ -38,7 +38,6 @@ import {
   unlessCorrupt,
 } from "../../storage/disk/value-log.ts";
 import { readChanges, writeChanges } from "../../storage/slots/txn-changes.ts";
-import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import { type DatabaseKey, writtenKeysOf } from "./written-keys.ts";
 
 /** The commands that treat each of their keys separately, and their arguments per key. */
@@ -140,10 +139,9 @@ export class CorruptSteps implements StepFilter {
     if (isLeafCorrupt) this.#unwritable.set(nameOf(key), error);
   }
 
-  addLostKeys({ bytes, offsets, lengths, keys }: TxnKeyNames, changes: Uint8Array): Uint8Array {
+  addLostKeys(names: readonly Uint8Array[], changes: Uint8Array): Uint8Array {
     // Participants of an earlier release would reject the changes.
     if (this.#applier.context.semantics < Semantics.uniformChecks) return changes;
-    const names = offsets.slice(0, keys).map((at, nth) => bytes.subarray(at, at + lengths[nth]!));
     const lost = this.#scratchKeys.filter(
       ({ key, error }) => error !== null && names.some((name) => key.equals(name)),
     );

@@ -413,7 +413,7 @@ function packChanges(
   const outcomes: TxnOutcome[] = [];
   for (const { shard, names, lockNumber } of parts) {
     const computed = changesOf(names);
-    const changed = stepFilter?.addLostKeys?.(names, computed) ?? computed;
+    const changed = stepFilter?.addLostKeys?.(keysOf(names), computed) ?? computed;
     if (changed.length === 0) continue;
     outcomes.push({
       shard,
@@ -421,6 +421,10 @@ function packChanges(
     });
   }
   return packOutcomes(outcomes);
+}
+
+function keysOf({ bytes, offsets, lengths, keys }: TxnKeyNames): Uint8Array[] {
+  return offsets.slice(0, keys).map((at, nth) => bytes.subarray(at, at + lengths[nth]!));
 }
 
 function runInScratch(outer: CommandContext, context: ScratchContext, args: Args): void {
