@@ -16,11 +16,11 @@ const script = (flags: string): Uint8Array => encode("kvorum.script", "", flags,
 test.each([
   ["a read", GET, "notDone"],
   ["an empty transaction", encode("exec", ""), "notDone"],
-  ["a transaction of reads", encode("exec", "", GET, script("r:")), "notDone"],
-  ["a read-only function", script("r:f"), "notDone"],
+  ["a transaction of reads", encode("exec", "", GET, GET), "notDone"],
+  ["a read-only script, which can publish", script("r:"), "unknown"],
   ["a write", SET, "unknown"],
   ["a transaction with a write", encode("exec", "", GET, SET), "unknown"],
-  ["a function whose name has the letter of the flag", script(":read"), "unknown"],
+  ["a transaction with a script", encode("exec", "", GET, script("r:")), "unknown"],
 ])("the outcome of %s", (_name, bytes, outcome) => {
   expect(failureFor(REJECTED_ON_RETRY, bytes).outcome).toBe(outcome);
 });

@@ -1,10 +1,9 @@
 // Keeps `UNCERTAIN` away from reads that go through the Raft log: quorum reads, and transactions
-// and scripts that cannot write.
-import { Buffer } from "node:buffer";
+// that only read.
 import { viewOf } from "../base/bytes.ts";
 import { CommandId } from "../commands/ids.ts";
 import { visitSteps } from "../commands/internal/operation-keys.ts";
-import { ScriptFlag, unscripted } from "../commands/internal/script.ts";
+import { unscripted } from "../commands/internal/script.ts";
 import { type Failure, waitFailure } from "./outcome.ts";
 
 const READ_UNANSWERED = waitFailure("answer", false);
@@ -19,16 +18,9 @@ export function failureFor(failure: Failure, bytes: Uint8Array, at = 0): Failure
 
 function mayWrite(bytes: Uint8Array, at: number): boolean {
   const writes: boolean[] = [];
-  visitSteps(bytes, viewOf(bytes), at, ({ id, flags }, args) => {
-    if (unscripted(id) === CommandId.exec || id === CommandId.scriptPipeline) writes.push(false);
-    else if (id !== CommandId.script) writes.push(flags.includes("write"));
-    else
-      writes.push(
-        !Buffer.from(args.bytesAt(2))
-          .toString("latin1")
-          .split(":")[0]!
-          .includes(ScriptFlag.onlyReads),
-      );
+  // Every script counts as a write, because even a read-only one can publish a message.
+  visitSteps(bytes, viewOf(bytes), at, ({ id, flags }) => {
+    writes.push(unscripted(id) !== CommandId.exec && flags.includes("write"));
   });
   return writes.length === 0 || writes.includes(true);
 }
