@@ -67,6 +67,9 @@ export const LEVEL_VALUE_PARTS = 13;
 /** From this level on, a command has the same checks and outcome in every wrapper. */
 const LEVEL_UNIFORM_CHECKS = 13;
 
+/** From this level on, cross-shard transactions log commands instead of values. */
+const LEVEL_COMMAND_TXNS = 14;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
@@ -94,6 +97,7 @@ export type ClusterFeature =
   | "crossSlotHistory"
   | "loggedReads"
   | "loggedJsonReads"
+  | "commandTxns"
   | "shardSplits"
   | "pagedCollections";
 
@@ -130,6 +134,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   loggedReads: LEVEL_RECOVERY_AND_JSON_8,
   /** JSON reads do too. */
   loggedJsonReads: LEVEL_UNIFORM_CHECKS,
+  /** Cross-shard transactions send commands to the shards that own their keys. */
+  commandTxns: LEVEL_COMMAND_TXNS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

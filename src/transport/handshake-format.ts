@@ -8,7 +8,7 @@ import { MAC_BYTES } from "../platform/authenticator.ts";
  * level, which determines what the Raft log, snapshots and messages may contain. See
  * docs/internals/feature-levels.md.
  */
-export const PROTOCOL_VERSION = 13;
+export const PROTOCOL_VERSION = 14;
 export const PROTOCOL_VERSION_MIN = 1;
 
 export const NONCE_BYTES = 32;
